@@ -37,5 +37,5 @@ pub mod sandbox;
 pub mod schedule;
 mod shaper;
 #[cfg(test)]
-#[path = "../tests/support/skipped.rs"]
+#[path = "../tests/integration/support/skipped.rs"]
 mod skipped;

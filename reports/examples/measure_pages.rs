@@ -4,7 +4,7 @@
 
 #![allow(clippy::print_stdout, reason = "the figures are its output")]
 
-#[path = "../tests/browser/mod.rs"]
+#[path = "../tests/integration/browser/mod.rs"]
 mod browser;
 
 use std::error::Error;

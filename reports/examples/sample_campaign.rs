@@ -2,8 +2,8 @@
 //!
 //! `cargo run -p splitbrain-reports --example sample_campaign -- OUT.html [NIGHTS] [UNITS]`
 
-#[path = "../tests/made_up_campaign/mod.rs"]
-mod made_up_campaign;
+#[path = "../tests/integration/sample_campaign/mod.rs"]
+mod sample_campaign;
 
 use std::error::Error;
 use std::{env, fs};
@@ -15,6 +15,6 @@ fn main() -> Result<(), Box<dyn Error>> {
     let out = arguments.next().ok_or("name the file to write")?;
     let nights = arguments.next().map_or(Ok(30), |text| text.parse())?;
     let units = arguments.next().map_or(Ok(334), |text| text.parse())?;
-    fs::write(out, campaign_page(&made_up_campaign::campaign(nights, units)))?;
+    fs::write(out, campaign_page(&sample_campaign::campaign(nights, units)))?;
     Ok(())
 }

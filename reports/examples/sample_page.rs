@@ -2,8 +2,8 @@
 //!
 //! `cargo run -p splitbrain-reports --example sample_page -- OUT_DIR [violation|pass|unknown|harness-error|empty|hostile|wide] [OPS]`
 
-#[path = "../tests/made_up/mod.rs"]
-mod made_up;
+#[path = "../tests/integration/sample_run/mod.rs"]
+mod sample_run;
 
 use std::error::Error;
 use std::path::PathBuf;
@@ -17,14 +17,14 @@ fn main() -> Result<(), Box<dyn Error>> {
     let kind = arguments.next().unwrap_or_else(|| "violation".into());
     let ops = arguments.next().map_or(Ok(20_000), |text| text.parse())?;
     let run = match kind.as_str() {
-        "empty" => made_up::empty(),
-        "hostile" => made_up::hostile(),
+        "empty" => sample_run::empty(),
+        "hostile" => sample_run::hostile(),
         // Each process on a lane of its own, as in a history of unknown concurrency.
-        "wide" => made_up::MadeUp {
+        "wide" => sample_run::MadeUp {
             concurrency: 0,
-            ..made_up::run(7, ops)
+            ..sample_run::run(7, ops)
         },
-        _ => made_up::run(7, ops).judged(&kind),
+        _ => sample_run::run(7, ops).judged(&kind),
     };
     fs::create_dir_all(folder.join("plots"))?;
     fs::write(folder.join("report.html"), run_page(&run.report()))?;

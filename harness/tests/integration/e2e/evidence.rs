@@ -1,0 +1,232 @@
+//! Verdicts on systems that are slow, stop serving, keep nothing, or crash behind a wrapper script.
+
+use std::fs;
+use std::path::Path;
+
+use crate::support::{self, has_python, said};
+use splitbrain_reports::results::{Results, SystemError};
+use splitbrain_runner::test_file::Test;
+use tempfile::TempDir;
+
+/// A system file for `programs/flawed.py` behind a wrapper script.
+struct System {
+    directory: TempDir,
+}
+
+impl System {
+    /// The script runs `before` and then the node, with this flaw. `$2` is the data directory.
+    fn new(flaw: &str, before: &str, keys: &str) -> Self {
+        let directory = tempfile::tempdir().unwrap();
+        let node = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/programs/flawed.py");
+        let script = format!("{before}\nexec python3 '{}' \"$1\" {flaw} \"$2\"", node.display());
+        fs::write(directory.path().join("node.sh"), script).unwrap();
+        let file = format!(
+            "name = 'flawed'\ncommand = ['sh', '{{folder}}/node.sh', '{{client}}', '{{data}}']\nversions = 'none'\n\
+             workloads = ['register', 'log']\n{keys}\n[[read-mode]]\nname = 'any'\n"
+        );
+        fs::write(directory.path().join("system.toml"), file).unwrap();
+        Self { directory }
+    }
+
+    /// The exit code and the output of a command.
+    fn command(&self, command: &str, options: &str) -> (Option<i32>, String) {
+        let mut command = support::splitbrain(&[command, "system.toml"]);
+        let output = command
+            .args(options.split(' '))
+            .current_dir(&self.directory)
+            .output()
+            .unwrap();
+        (output.status.code(), said(&output))
+    }
+
+    #[track_caller]
+    fn run(&self, options: &str, code: i32, texts: &[&str]) -> Results {
+        let (exit, output) = self.command("run", options);
+        assert_eq!(exit, Some(code), "{output}");
+        for text in texts {
+            assert!(output.contains(text), "{text}: {output}");
+        }
+        results(&self.directory.path().join("store"))
+    }
+}
+
+fn results(store: &Path) -> Results {
+    serde_json::from_slice(&fs::read(store.join("latest/results.json")).unwrap()).unwrap()
+}
+
+fn unmet(results: &Results) -> Vec<&str> {
+    let unmet = results.evidence.iter().filter(|condition| !condition.met);
+    unmet.map(|condition| condition.name.as_str()).collect()
+}
+
+const ONE_NODE: &str = "--nodes 1 --rate 200 --keys 5 --time-limit 3s";
+
+#[test]
+fn a_system_that_stops_serving_does_not_pass() {
+    if has_python() {
+        let results = System::new("hangs", "", "").run(ONE_NODE, 3, &["hint: the system stopped serving"]);
+        assert_eq!(unmet(&results), ["final-reads"]);
+    }
+}
+
+#[test]
+fn a_hunt_does_not_pass_a_store_that_keeps_nothing() {
+    if has_python() {
+        let options = "--nodes 1 --nemesis pause --workload log --budget 5s";
+        let (exit, output) = System::new("keeps-nothing", "", "").command("hunt", options);
+        assert!(exit == Some(3) && output.contains("no poll returned"), "{output}");
+    }
+}
+
+#[test]
+fn a_store_that_keeps_nothing_does_not_pass() {
+    if has_python() {
+        let system = System::new("keeps-nothing", "", "");
+        for (options, text) in [
+            ("--workload log", "no poll returned"),
+            ("--claim legal", "no any read returned"),
+        ] {
+            let results = system.run(&format!("{ONE_NODE} {options}"), 3, &[text]);
+            assert_eq!(unmet(&results), ["writes-read-back"]);
+        }
+    }
+}
+
+#[test]
+fn a_missing_failover_is_reported_and_required_only_if_the_file_promises_one() {
+    if !has_python() {
+        return;
+    }
+    let options = "--nodes 3 --rate 200 --nemesis pause:primaries --time-limit 4s --seed 1";
+    let run = |keys, code, text| System::new("fixed-leader", "", keys).run(options, code, &[text]);
+    let unstated = run("", 0, "but no failover happened");
+    assert_eq!(
+        (unstated.failovers, unmet(&unstated)),
+        (Some(0), vec!["failover"])
+    );
+    assert_eq!(
+        unmet(&run("failover = true", 3, "hint: omit --time-limit")),
+        ["failover"]
+    );
+    assert_eq!(unmet(&run("failover = false", 0, "failovers: 0")), [""; 0]);
+}
+
+/// No election can end before 3 s, and no default fault lasts that long.
+#[test]
+fn the_leader_is_isolated_until_a_slow_system_has_failed_over() {
+    let store = tempfile::tempdir().unwrap();
+    let line = "run raft --nodes 3 --read-mode leader-local --claim linearizable --nemesis partition --rate 300 --keys 5 \
+                --option election-timeout-ms=3000 --option leader-quorum-timeout-ms=600000 --stop-on-violation --store";
+    let words: Vec<&str> = line.split(' ').chain(store.path().to_str()).collect();
+    let output = support::output(&words);
+    assert_eq!(output.status.code(), Some(1), "{}", said(&output));
+    let isolation = results(store.path()).faults[0].in_force_ns();
+    assert!(
+        isolation.end - isolation.start > 2_500_000_000,
+        "{}",
+        said(&output)
+    );
+}
+
+#[test]
+fn the_stored_run_has_the_faults_that_were_scaled_to_the_measured_failover() {
+    let store = tempfile::tempdir().unwrap();
+    let line = "run raft --nodes 3 --read-mode read-index --nemesis partition --rate 300 --option election-timeout-ms=2000 \
+                --time-limit 24s --store";
+    let words: Vec<&str> = line.split(' ').chain(store.path().to_str()).collect();
+    let output = support::output(&words);
+    assert_eq!(output.status.code(), Some(0), "{}", said(&output));
+    let (results, test) = (
+        results(store.path()),
+        Test::read(&store.path().join("latest/test.json")).unwrap(),
+    );
+    assert!(
+        results.failovers > Some(0) && test.measured_failover_time.is_some(),
+        "{}",
+        said(&output)
+    );
+    assert_eq!(test.schedule.events.len(), results.faults.len());
+    assert_eq!(test.schedule.validate(3), Ok(()));
+}
+
+/// A background process that aborts once the node is under load.
+const ABORTS: &str = "python3 -c 'import os, sys, time
+while not os.path.exists(sys.argv[1]): time.sleep(0.01)
+print(\"assertion failed\", file=sys.stderr, flush=True); os.abort()' \"$2/loaded\" &";
+
+#[test]
+fn a_crash_behind_a_wrapper_is_named_and_is_the_result_of_a_hunt() {
+    if !has_python() {
+        return;
+    }
+    let system = System::new("none", ABORTS, "");
+    let crash = "was killed by signal 6 (SIGABRT): assertion failed";
+    let results = system.run(ONE_NODE, 4, &["⊘ node crashed", "n1: python", crash]);
+    assert_eq!(results.system_error, Some(SystemError::Crash));
+    let (exit, output) = system.command(
+        "hunt",
+        "--nodes 1 --nemesis pause --workload register --budget 60s",
+    );
+    assert!(
+        exit == Some(1) && output.contains("✗ flawed: node crashed"),
+        "{output}"
+    );
+    assert!(system.directory.path().join("store/corpus/flawed.json").is_file());
+}
+
+#[test]
+fn a_server_that_fails_behind_a_wrapper_is_a_crash() {
+    // The wrapper starts the node only once the server listens.
+    let server = "mkdir -p \"$2\"; python3 -c 'import os, socket, sys, time
+listener = socket.create_server((\"\", 9000)); open(sys.argv[1] + \"/listens\", \"w\")
+while not os.path.exists(sys.argv[1] + \"/loaded\"): time.sleep(0.01)
+sys.exit(\"disk full\")' \"$2\" &
+until [ -e \"$2/listens\" ]; do sleep 0.01; done";
+    if has_python() {
+        System::new("none", server, "").run(
+            ONE_NODE,
+            4,
+            &["⊘ node crashed", "exited with status 1: disk full"],
+        );
+    }
+}
+
+#[test]
+fn a_helper_that_fails_is_no_crash() {
+    if has_python() {
+        System::new("none", "sh -c 'sleep 0.2; exit 1' &\nfalse", "").run(ONE_NODE, 0, &[]);
+    }
+}
+
+#[test]
+fn a_server_that_does_not_start_is_named_with_its_status_and_log() {
+    // Nothing collects the exit status of the background process.
+    let before = "sh -c 'echo bad configuration >&2; sleep 0.2; exit 9' &\nexec sleep 600";
+    let texts = [
+        "⊘ system did not start",
+        "n1: sh exited with status 9",
+        "bad configuration",
+        "`start-timeout`",
+    ];
+    let results = System::new("none", before, "start-timeout = '2s'").run(ONE_NODE, 4, &texts);
+    assert_eq!(results.system_error, Some(SystemError::NoStart));
+}
+
+#[test]
+fn a_malformed_response_under_load_is_an_error_of_the_system() {
+    if has_python() {
+        let results =
+            System::new("malformed", "", "").run(ONE_NODE, 4, &["⊘ malformed response", "n1's response to"]);
+        assert_eq!(results.system_error, Some(SystemError::MalformedResponse));
+    }
+}
+
+#[test]
+fn a_hunt_that_cannot_save_its_corpus_does_not_start() {
+    let system = System::new("none", "", "");
+    let (exit, output) = system.command("hunt", "--corpus node.sh/corpus.json");
+    assert!(
+        exit == Some(4) && output.contains("cannot save the corpus"),
+        "{output}"
+    );
+}

@@ -1,0 +1,136 @@
+//! `hunt`: finds a planted bug without a recipe, remembers what it has seen, and refuses what makes no sense.
+
+use std::fs;
+use std::path::Path;
+
+use splitbrain_studies::hunt::Record;
+
+use crate::support::{self, said};
+
+fn hunt(store: &Path, args: &[&str]) -> (Option<i32>, String, Option<Record>) {
+    let store = store.to_str().unwrap();
+    let output = support::output(&[&["hunt", "--json", "--store", store], args].concat());
+    let record = serde_json::from_slice(&output.stdout).ok();
+    (output.status.code(), said(&output), record)
+}
+
+#[test]
+fn a_planted_bug_is_found_and_its_run_left_like_any_other() {
+    let store = tempfile::tempdir().unwrap();
+    let args = [
+        "raft/apply-before-commit",
+        "--budget",
+        "5m",
+        "--no-simulator",
+        "--seed",
+        "3",
+    ];
+    let (code, text, record) = hunt(store.path(), &args);
+    assert_eq!(code, Some(1), "{text}");
+    let found = record.unwrap().found.unwrap();
+    let run = found.run.unwrap();
+    for file in [
+        "hunt.json",
+        "results.json",
+        "history.jsonl",
+        "report.html",
+        "sights.json",
+    ] {
+        assert!(run.join(file).is_file(), "{file} is not in {}", run.display());
+    }
+    assert!(!run.join("tried").exists(), "nothing else is left");
+    // What others do with runs, they do with this one.
+    let output = support::output(&["report", run.to_str().unwrap()]);
+    assert!(output.status.success(), "{}", said(&output));
+}
+
+#[test]
+fn a_clean_system_keeps_its_promises_and_the_next_search_goes_on_from_this_one() {
+    let store = tempfile::tempdir().unwrap();
+    let args = [
+        "zab",
+        "--budget",
+        "12s",
+        "--jobs",
+        "2",
+        "--workload",
+        "register",
+        "--nemesis",
+        "kill,pause",
+    ];
+    let (code, text, record) = hunt(store.path(), &args);
+    assert_eq!(code, Some(0), "{text}");
+    let first = record.unwrap();
+    assert!(
+        first.found.is_none() && first.runs > 0 && first.seen.different > 0,
+        "{text}"
+    );
+    assert!(store.path().join("corpus/zab.json").is_file());
+    let (_, _, second) = hunt(store.path(), &args);
+    assert!(second.unwrap().seen.different > first.seen.different);
+}
+
+#[test]
+fn a_search_without_guidance_keeps_no_memory_and_one_without_time_says_so() {
+    let store = tempfile::tempdir().unwrap();
+    let (code, text, record) = hunt(
+        store.path(),
+        &[
+            "raft",
+            "--unguided",
+            "--no-simulator",
+            "--nemesis=pause",
+            "--budget=1s",
+        ],
+    );
+    assert_eq!((code, record.unwrap().runs), (Some(0), 1), "{text}");
+    assert!(
+        text.contains("more than --budget") && !store.path().join("corpus").exists(),
+        "{text}"
+    );
+}
+
+/// Searches a system whose nodes are this program.
+fn hunt_program(program: &str) -> (Option<i32>, String, Option<Record>) {
+    let store = tempfile::tempdir().unwrap();
+    let file = store.path().join("broken.toml");
+    let mode = "[[read-mode]]\nname = 'any'\nclaim = 'linearizable'\n";
+    fs::write(&file, format!("name = 'broken'\ncommand = ['{program}']\n{mode}")).unwrap();
+    hunt(store.path(), &[file.to_str().unwrap(), "--jobs", "1"])
+}
+
+#[test]
+fn a_system_that_does_not_start_ends_the_search() {
+    let (code, text, _) = hunt_program("false");
+    assert_eq!(code, Some(3), "{text}");
+    assert!(text.contains("no cluster served a client"), "{text}");
+}
+
+#[test]
+fn a_missing_program_is_told_once() {
+    let (code, text, _) = hunt_program("no-such-program");
+    assert_eq!(code, Some(4), "{text}");
+    assert_eq!(text.matches("no-such-program").count(), 1, "{text}");
+    assert_eq!(text.matches("error: ").count(), 1, "{text}");
+}
+
+#[test]
+fn what_makes_no_sense_is_refused() {
+    let store = tempfile::tempdir().unwrap();
+    let corpus = store.path().join("corpus.json");
+    fs::write(&corpus, "seen: everything").unwrap();
+    let corpus = corpus.to_str().unwrap();
+    let cases: [(&[&str], &str); 6] = [
+        (&["--budget", "0s"], "more than 0"),
+        (&["--nemesis", "kill:one"], "write kill, not kill:one"),
+        (&["raft", "--mutant", "zab/trunc-ignored"], "--system zab"),
+        (&["etcd", "--workload", "broadcast"], "does not support"),
+        (&["--corpus", corpus], "name another file with --corpus"),
+        (&["quorum", "--nemesis", "membership"], "impossible with quorum"),
+    ];
+    for (args, expected) in cases {
+        let (code, text, _) = hunt(store.path(), args);
+        assert_eq!(code, Some(2), "{args:?}: {text}");
+        assert!(text.contains(expected), "{args:?}: {text}");
+    }
+}

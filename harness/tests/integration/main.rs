@@ -1,0 +1,17 @@
+//! End-to-end tests of the `splitbrain` binary.
+
+mod bad_input;
+#[path = "../../../reports/tests/integration/browser/mod.rs"]
+mod browser;
+mod check_files;
+mod compatibility;
+mod docs;
+mod e2e;
+mod fetch;
+mod isolation;
+mod pages_and_exports;
+mod serve;
+mod simulate;
+mod support;
+mod witness;
+mod workloads;

@@ -1,0 +1,439 @@
+//! Simulated campaigns: hundreds of clean seeds, planted bugs, and replays.
+
+use std::process::Output;
+
+use splitbrain_studies::simulate::{Campaign, Finding, Watcher, hunt, named};
+use splitbrain_systems::systems;
+use splitbrain_workloads::WORKLOADS;
+
+use crate::support::{self, output as splitbrain};
+
+struct Unwatched;
+
+impl Watcher for Unwatched {
+    fn seeds_done(&self, _done: u64, _failed: u64) {}
+}
+
+fn hunt_in(system: &str, mutant: Option<&'static str>, seeds: std::ops::Range<u64>) -> Finding {
+    let campaign = Campaign::new(named(system).unwrap(), mutant);
+    hunt(&campaign, seeds, &Unwatched)
+}
+
+#[test]
+fn clean_seeds_break_nothing() {
+    for system in ["raft", "zab", "paxos"] {
+        let finding = hunt_in(system, None, 0..300);
+        assert!(finding.caught.is_none(), "{system}: {:#?}", finding.caught);
+        assert_eq!(finding.without_verdict, None);
+        assert_eq!(finding.seeds, 300);
+        assert!(finding.answers > 100_000 && finding.faults > 3_000, "{finding:?}");
+    }
+}
+
+/// The bugs whose windows are wide under virtual time. For the others a thousand seeds and more may be needed: see
+/// `splitbrain mutants`.
+#[test]
+fn planted_bugs_are_caught() {
+    const WIDE: [(&str, &[&str]); 3] = [
+        (
+            "raft",
+            &[
+                "term-not-persisted",
+                "vote-without-log-check",
+                "conflict-not-truncated",
+                "majority-as-half",
+                "answer-before-commit",
+                "apply-before-commit",
+                "follower-read-without-wait",
+                "snapshot-forgets-last",
+                "local-read-after-restart",
+            ],
+        ),
+        (
+            "zab",
+            &[
+                "current-epoch-not-persisted",
+                "accepted-epoch-not-persisted",
+                "trunc-ignored",
+                "serves-before-synchronized",
+                "votes-by-myid",
+                "commit-without-quorum",
+                "commits-out-of-order",
+                "ack-before-sync",
+                "observers-counted",
+                "diff-skips-one",
+                "snap-loses-proposals",
+                "session-without-zxid-check",
+                "answer-before-commit",
+            ],
+        ),
+        (
+            "paxos",
+            &[
+                "acceptance-forgotten",
+                "accepted-before-sync",
+                "ballots-shared",
+                "accepted-ignored",
+                "majority-as-half",
+                "answer-before-chosen",
+                "any-ballot-chosen",
+                "applied-out-of-order",
+                "snapshot-forgets-last",
+                "local-read-after-restart",
+            ],
+        ),
+    ];
+    for (name, mutants) in WIDE {
+        let system = systems().iter().find(|system| system.name() == name).unwrap();
+        let planted: Vec<_> = system.mutants().iter().map(|mutant| mutant.name).collect();
+        for mutant in mutants {
+            assert!(planted.contains(mutant), "{name}/{mutant} is no mutant any more");
+            let finding = hunt_in(name, Some(*mutant), 0..300);
+            assert!(finding.caught.is_some(), "{name}/{mutant} escaped");
+        }
+    }
+}
+
+/// Each of them is looked for by the workload that its recipe names, of which there is one for each promise of the objects.
+#[test]
+fn every_workload_catches_the_bug_that_is_planted_for_it() {
+    for system in ["raft", "zab"] {
+        let planted = systems()
+            .iter()
+            .find(|found| found.name() == system)
+            .unwrap()
+            .mutants();
+        let planted = planted
+            .iter()
+            .filter(|mutant| mutant.args.iter().any(|arg| arg.starts_with("--workload")));
+        let mut count = 0;
+        for mutant in planted {
+            let name = format!("--mutant={system}/{}", mutant.name);
+            let hunt = ["simulate", system, "--seeds=0..40", &name];
+            let run = splitbrain(&[&hunt[..], mutant.args].concat());
+            assert_eq!(run.status.code(), Some(1), "{name} escaped: {run:?}");
+            count += 1;
+        }
+        assert_eq!(count, 11);
+    }
+}
+
+/// A few seeds for each: all go through the same faults.
+#[test]
+fn every_workload_is_kept_by_clean_systems() {
+    // What a lock without tokens guards is lost, whoever serves the lock.
+    let names = WORKLOADS.iter().map(|workload| workload.name);
+    let names = names.filter(|name| *name != "unfenced-lock");
+    let systems = ["raft", "zab", "paxos", "2pc"];
+    for (workload, system) in names.flat_map(|name| systems.map(|system| (name, system))) {
+        let options = ["--system", system, "--workload", workload, "--seeds", "0..4"];
+        let run = splitbrain(&[&["simulate"], &options[..]].concat());
+        let said = String::from_utf8(run.stdout).unwrap();
+        assert_eq!(run.status.code(), Some(0), "{system} {workload}: {said}");
+    }
+}
+
+#[test]
+fn registers_in_kv_and_znodes_are_simulated_and_their_other_workloads_refused() {
+    let code = |line: &str| {
+        let run = splitbrain(&line.split(' ').collect::<Vec<_>>());
+        (run.status.code(), String::from_utf8(run.stderr).unwrap())
+    };
+    for system in ["kv", "znodes"] {
+        assert_eq!(code(&format!("simulate {system} --seeds 0..20")).0, Some(0));
+        let (refused, said) = code(&format!("simulate {system} --workload lock"));
+        assert!(refused == Some(2) && said.contains("splitbrain run"), "{said}");
+    }
+    for broken in [
+        "simulate --mutant kv/compare-older",
+        "simulate kv --read-mode serializable --claim linearizable",
+        "simulate znodes --read-mode local --claim linearizable",
+    ] {
+        assert_eq!(code(broken).0, Some(1), "{broken}");
+    }
+}
+
+/// By what clients saw, which no invariant of the protocol shows.
+#[test]
+fn planted_bugs_are_seen_by_other_workloads_than_registers() {
+    for (mutant, workload, anomaly) in [
+        (
+            "raft/follower-read-without-wait",
+            "list-append",
+            "not linearizable",
+        ),
+        ("zab/offset-after-message", "log", "workload invariant violated"),
+    ] {
+        let system = mutant.split('/').next().unwrap();
+        let options = ["--system", system, "--mutant", mutant, "--workload", workload];
+        let run = splitbrain(&[&["simulate"], &options[..]].concat());
+        let text = String::from_utf8(run.stdout).unwrap();
+        assert!(run.status.code() == Some(1) && text.contains(anomaly), "{text}");
+    }
+}
+
+#[test]
+fn a_run_of_another_workload_comes_down_to_a_few_ops_as_well() {
+    let store = tempfile::tempdir().unwrap();
+    let more = ["--workload", "set", "--nemesis", "partition"];
+    let (text, file) = shrunk("raft/follower-read-without-wait", &more, store.path());
+    assert!(sizes(&text, "ops").1 <= 4, "{text}");
+    let again = splitbrain(&["simulate", "--replay", file.to_str().unwrap()]);
+    assert_eq!(again.status.code(), Some(1));
+    let story = String::from_utf8(again.stdout).unwrap();
+    assert!(text.starts_with(&story), "{story}\n{text}");
+}
+
+/// ZooKeeper's caveat: the leader answers a sync without asking a quorum, so around a change of leader what is read
+/// behind it may be stale. A read by quorum never is. (Few clients: an isolated leader with a write outstanding
+/// answers no sync.)
+#[test]
+fn a_sync_at_an_isolated_leader_is_stale_and_a_quorum_read_is_not() {
+    let simulate = |mode: &str| {
+        let run = splitbrain(&[
+            "simulate",
+            "--system=zab",
+            "--nemesis=partition",
+            "--claim=linearizable",
+            "--rate=40",
+            "--nodes=5",
+            "--observers=0",
+            "--seeds=0..200",
+            &format!("--read-mode={mode}"),
+        ]);
+        (run.status.code(), String::from_utf8(run.stdout).unwrap())
+    };
+    let (code, said) = simulate("sync-local");
+    assert!(code == Some(1) && said.contains("not linearizable"), "{said}");
+    let (code, said) = simulate("quorum");
+    assert_eq!(code, Some(0), "{said}");
+}
+
+/// Quorums that meet make a regular register and no linearizable one: that takes readers who write back.
+#[test]
+fn the_latest_of_a_quorum_is_not_linearizable_unless_it_is_written_back() {
+    let simulate = |mode: &str| {
+        let mode = format!("--read-mode={mode}");
+        let run = splitbrain(&[
+            "simulate",
+            "quorum",
+            "--claim=linearizable",
+            "--seeds=0..300",
+            &mode,
+        ]);
+        (run.status.code(), String::from_utf8(run.stdout).unwrap())
+    };
+    let (code, said) = simulate("quorum");
+    assert!(code == Some(1) && said.contains("not linearizable"), "{said}");
+    let (code, said) = simulate("atomic");
+    assert_eq!(code, Some(0), "{said}");
+}
+
+#[test]
+fn a_seed_is_replayed_byte_for_byte() {
+    let args = ["simulate", "--seeds", "7", "--safety-time", "2s", "--trace"];
+    let (first, second) = (splitbrain(&args), splitbrain(&args));
+    // The last lines tell how long it took in real time.
+    let trace = |output: &Output| {
+        let text = String::from_utf8(output.stdout.clone()).unwrap();
+        text.lines()
+            .take_while(|line| !line.starts_with("raft: "))
+            .map(str::to_owned)
+            .collect::<Vec<_>>()
+    };
+    assert!(
+        trace(&first).len() > 1_000,
+        "{}",
+        String::from_utf8_lossy(&first.stderr)
+    );
+    assert_eq!(trace(&first), trace(&second));
+}
+
+#[test]
+fn a_failing_seed_tells_its_faults_and_how_to_replay_it() {
+    let failing = splitbrain(&[
+        "simulate",
+        "--mutant",
+        "raft/term-not-persisted",
+        "--seeds",
+        "0..50",
+    ]);
+    assert_eq!(failing.status.code(), Some(1));
+    let text = String::from_utf8(failing.stdout).unwrap();
+    let replay = text
+        .lines()
+        .find_map(|line| line.strip_prefix("to replay it: splitbrain "))
+        .expect(&text);
+    assert!(text.contains("Faults up to that point:"), "{text}");
+    assert!(!text.contains("ppm"), "{text}");
+    let args: Vec<_> = replay.split(' ').filter(|arg| *arg != "--trace").collect();
+    let again = splitbrain(&args);
+    assert_eq!(again.status.code(), Some(1), "{replay}");
+    let what = |text: &str| {
+        text.lines()
+            .find(|line| line.starts_with("seed "))
+            .map(str::to_owned)
+    };
+    let again = String::from_utf8(again.stdout).unwrap();
+    assert_eq!(what(&again), what(&text));
+    assert!(!again.contains("3 or 5 nodes"), "one seed has one size: {again}");
+}
+
+#[test]
+fn bad_options_are_refused() {
+    let cases: [(&[&str], &str); 12] = [
+        (&["--workload", "sett"], "did you mean `set`"),
+        (
+            &["--workload", "set", "--read-mode", "leader-local"],
+            "cannot check",
+        ),
+        (&["--workload", "log", "--claim", "linearizable"], "own-rule"),
+        (&["--observers", "1"], "does not support observers"),
+        (
+            &["--system", "zab", "--read-mode", "observer-local"],
+            "reads from observers",
+        ),
+        (&["--claim", "perfect"], "unknown consistency model"),
+        (&["--system", "roft"], "known: raft"),
+        (&["--mutant", "raft/none"], "unknown mutant"),
+        (&["--seeds", "5..1"], "contains no seed"),
+        (&["--nodes", "0"], "between 1 and"),
+        (&["--seeds", "0..2", "--trace"], "single seed"),
+        (&["--nemesis", "earthquake"], "known: partition, kill"),
+    ];
+    for (args, expected) in cases {
+        let output = splitbrain(&[&["simulate"], args].concat());
+        let said = String::from_utf8_lossy(&output.stderr).into_owned();
+        assert_eq!(output.status.code(), Some(2), "{args:?}: {said}");
+        assert!(said.contains(expected), "{args:?}: {said}");
+    }
+}
+
+/// What `--shrink` says of the first seed that fails, and the file that it keeps.
+fn shrunk(mutant: &str, more: &[&str], store: &std::path::Path) -> (String, std::path::PathBuf) {
+    let store = store.to_str().unwrap();
+    let system = format!("--system={}", mutant.split('/').next().unwrap());
+    let words = [
+        "simulate", &system, "--mutant", mutant, "--shrink", "--store", store,
+    ];
+    let run = splitbrain(&[&words[..], more].concat());
+    let text = String::from_utf8(run.stdout).unwrap();
+    assert_eq!(run.status.code(), Some(1), "{mutant}: {text}");
+    let file = text
+        .lines()
+        .find_map(|line| line.strip_prefix("again   splitbrain simulate --replay "));
+    let file = file.expect(&text).into();
+    (text, file)
+}
+
+/// The number of faults or ops, as it was and as it is.
+fn sizes(text: &str, of: &str) -> (usize, usize) {
+    let row = text.lines().find(|line| line.starts_with(of)).expect(text);
+    let mut numbers = row
+        .split_whitespace()
+        .filter_map(|word| word.parse::<usize>().ok());
+    (numbers.next().unwrap(), numbers.next().unwrap())
+}
+
+#[test]
+fn the_run_of_a_failing_seed_comes_down_to_a_few_faults_and_ops() {
+    let store = tempfile::tempdir().unwrap();
+    for (mutant, is_quick) in [
+        ("raft/term-not-persisted", true),
+        ("raft/answer-before-commit", false),
+        ("zab/commit-without-quorum", true),
+        ("zab/current-epoch-not-persisted", false),
+    ] {
+        let (text, file) = shrunk(mutant, &[], store.path());
+        let kept = std::fs::read(&file).unwrap();
+        let ((_, faults), (ops_before, ops)) = (sizes(&text, "faults"), sizes(&text, "ops"));
+        assert!(faults <= 6 && ops <= 12 && ops * 20 <= ops_before, "{text}");
+        assert!(text.lines().count() < 60, "{text}");
+        // Once more it is the same, byte for byte, and so is the run that the file plays.
+        if is_quick {
+            assert_eq!(shrunk(mutant, &[], store.path()).0, text);
+            assert_eq!(std::fs::read(&file).unwrap(), kept);
+        }
+        let replay = ["simulate", "--replay", file.to_str().unwrap()];
+        let again = splitbrain(&replay);
+        assert_eq!(again.status.code(), Some(1));
+        let story = String::from_utf8(again.stdout).unwrap();
+        assert!(text.starts_with(&story), "{story}\n{text}");
+        let json = String::from_utf8(splitbrain(&[&replay[..], &["--json"]].concat()).stdout).unwrap();
+        assert!(json.contains("\"verdict\":\"violation\""), "{json}");
+        let trace = String::from_utf8(splitbrain(&[&replay[..], &["--trace"]].concat()).stdout).unwrap();
+        assert!(trace.ends_with(&story) && trace.lines().count() > story.lines().count());
+    }
+}
+
+#[test]
+fn a_failing_seed_is_told_where_its_small_run_cannot_be_kept() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let run = splitbrain(&[
+        "simulate",
+        "--mutant=raft/term-not-persisted",
+        "--shrink",
+        "--store",
+        file.path().to_str().unwrap(),
+    ]);
+    let [text, said] = [run.stdout, run.stderr].map(|text| String::from_utf8(text).unwrap());
+    assert_eq!(run.status.code(), Some(1), "{said}");
+    assert!(
+        text.contains("to replay it: ") && said.contains("error: "),
+        "{text}{said}"
+    );
+}
+
+#[test]
+fn a_kept_run_that_somebody_has_spoilt_is_refused() {
+    let store = tempfile::tempdir().unwrap();
+    let (_, file) = shrunk("raft/term-not-persisted", &[], store.path());
+    let text = std::fs::read_to_string(&file).unwrap();
+    let spoilt = [
+        (text.replacen("nodes = ", "nodes = 9", 1), "the seed has"),
+        (text.replacen("--system raft", "--system roft", 1), "known: raft"),
+        (text.replacen("persists", "persist", 1), "persist"),
+        (text[..text.len() / 2].to_owned() + "=", "toml"),
+    ];
+    for (text, expected) in spoilt {
+        std::fs::write(&file, text).unwrap();
+        let output = splitbrain(&["simulate", "--replay", file.to_str().unwrap()]);
+        let said = String::from_utf8_lossy(&output.stderr).into_owned();
+        assert_eq!(output.status.code(), Some(2), "{said}");
+        assert!(said.contains(expected) && !said.contains("panicked"), "{said}");
+    }
+}
+
+/// Slow clients leave a cluster fewer chances to show that it has recovered.
+#[test]
+fn correct_protocols_pass_guided_seeds_at_the_low_rate_of_a_search() {
+    for system in ["raft", "zab", "paxos"] {
+        let line = format!("simulate --system {system} --guided --rate 50 --threads 1 --seeds 0..100");
+        let output = splitbrain(&line.split(' ').collect::<Vec<_>>());
+        let said = support::said(&output);
+        assert!(
+            output.status.success() && said.contains("100 guided seeds"),
+            "{said}"
+        );
+    }
+}
+
+/// On one thread a guided simulation is the same every time.
+#[test]
+fn guided_seeds_fail_more_often_and_one_fails_again_without_guidance() {
+    let json = |arguments: &str| -> serde_json::Value {
+        let line = format!("simulate {arguments} --json");
+        let output = splitbrain(&line.split_whitespace().collect::<Vec<_>>());
+        serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{}", support::said(&output)))
+    };
+    let all = "--mutant raft/change-without-joint --rate 50 --keep-going --threads 1 --seeds 0..1000";
+    let (guided, fresh) = (json(&format!("{all} --guided")), json(all));
+    let failed = |finding: &serde_json::Value| finding["failed"].as_u64().unwrap();
+    assert!(failed(&guided) > 2 * failed(&fresh), "{guided} {fresh}");
+
+    let replay = guided["caught"]["replay"].as_str().unwrap();
+    let again = replay
+        .trim_start_matches("splitbrain simulate")
+        .trim_end_matches("--trace");
+    assert_eq!(json(again)["caught"], guided["caught"]);
+}

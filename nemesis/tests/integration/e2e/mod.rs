@@ -1,0 +1,4 @@
+//! Tests that run real processes in namespaces.
+
+mod faults;
+mod sandbox;

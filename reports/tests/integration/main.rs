@@ -1,0 +1,10 @@
+//! Tests of the HTML reports.
+
+mod browser;
+mod campaign_page;
+mod check_page;
+mod comparison_page;
+mod run_page;
+mod sample_campaign;
+mod sample_run;
+mod timelines;

@@ -1,0 +1,6 @@
+//! Tests of whole nodes and their services.
+
+mod services;
+mod shell;
+mod simulated_services;
+mod support;

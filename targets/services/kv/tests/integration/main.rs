@@ -1,0 +1,4 @@
+//! Tests of the key-value store.
+
+mod golden;
+mod store;

@@ -1,0 +1,4 @@
+//! Tests of the znode tree.
+
+mod golden;
+mod tree;

@@ -1,0 +1,4 @@
+//! Tests of the client drivers.
+
+mod client;
+mod servers;
