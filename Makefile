@@ -1,9 +1,10 @@
 # Development tasks. Each target installs its own prerequisites.
-.PHONY: help demo test setup tools build package lint docs bench bench-table agree fuzz
+.PHONY: help demo test test-systems setup tools build package lint docs bench bench-table agree fuzz
 
 help:
 	@echo 'make demo         compare Raft and ZAB under the same faults'
-	@echo 'make test         run all tests'
+	@echo 'make test         run the tests that need only Rust and a C toolchain'
+	@echo 'make test-systems install real servers, Chromium and Slurm, and run the other tests'
 	@echo 'make build        build target/release/splitbrain'
 	@echo 'make package      build a tarball, a Debian package and crates in dist/'
 	@echo 'make lint         check formatting, clippy and rustdoc'
@@ -12,9 +13,9 @@ help:
 	@echo 'make fuzz         fuzz each history parser (MINUTES=10)'
 	@echo 'make agree        compare the checkers with brute force (FACTOR=12)'
 
-# Build tools, plus the databases that some tests need.
+# Build tools, plus everything that `make test-systems` needs.
 setup: tools
-	@scripts/databases
+	@scripts/setup-systems
 
 tools:
 	@scripts/setup
@@ -28,8 +29,11 @@ package: build
 demo: build
 	@scripts/demo
 
-test: setup
+test: tools
 	@scripts/test
+
+test-systems: setup
+	@scripts/test-systems
 
 lint: tools
 	cargo fmt --all --check
