@@ -32,7 +32,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         fs::metadata(page)?.len() as f64 / 1e6
     );
     for _ in 0..times {
-        let mut browser = browser::start(1280, 900).ok_or("there is no Chromium")?;
+        let mut browser = browser::start(1280, 900);
         match kind.as_str() {
             "run" => measure_run(&mut browser, page),
             "campaign" => measure_campaign(&mut browser, page),

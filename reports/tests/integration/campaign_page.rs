@@ -178,10 +178,9 @@ fn a_campaign_of_nothing_has_a_page() {
 const READY: &str = "window.campaign && document.querySelector('#run-rows tr')";
 
 #[test]
+#[ignore = "needs Chromium; run make test-systems"]
 fn in_a_browser_nothing_is_injected() {
-    let Some(mut browser) = browser::start(1280, 900) else {
-        return;
-    };
+    let mut browser = browser::start(1280, 900);
     let folder = tempfile::tempdir().unwrap();
     let page = folder.path().join("campaign.html");
     fs::write(&page, campaign_page(&sample_campaign::hostile(MARKUP))).unwrap();
@@ -200,10 +199,9 @@ fn in_a_browser_nothing_is_injected() {
 }
 
 #[test]
+#[ignore = "needs Chromium; run make test-systems"]
 fn in_a_browser_nights_cells_filters_and_sorting_agree_with_the_data() {
-    let Some(mut browser) = browser::start(1280, 900) else {
-        return;
-    };
+    let mut browser = browser::start(1280, 900);
     let campaign = sample_campaign::campaign(9, 120);
     let folder = tempfile::tempdir().unwrap();
     let page = folder.path().join("campaign.html");
@@ -284,10 +282,9 @@ fn in_a_browser_nights_cells_filters_and_sorting_agree_with_the_data() {
 }
 
 #[test]
+#[ignore = "needs Chromium; run make test-systems"]
 fn in_a_browser_nothing_is_wider_than_a_narrow_screen() {
-    let Some(mut browser) = browser::start(400, 800) else {
-        return;
-    };
+    let mut browser = browser::start(400, 800);
     let folder = tempfile::tempdir().unwrap();
     let page = folder.path().join("campaign.html");
     fs::write(&page, campaign_page(&sample_campaign::campaign(30, 60))).unwrap();
@@ -299,10 +296,9 @@ fn in_a_browser_nothing_is_wider_than_a_narrow_screen() {
 
 /// Chromium leaves a button out of the heads that it repeats on each page.
 #[test]
+#[ignore = "needs Chromium; run make test-systems"]
 fn in_a_browser_the_heads_of_tables_on_paper_are_no_buttons() {
-    let Some(mut browser) = browser::start(1280, 900) else {
-        return;
-    };
+    let mut browser = browser::start(1280, 900);
     let folder = tempfile::tempdir().unwrap();
     let page = folder.path().join("campaign.html");
     fs::write(&page, campaign_page(&sample_campaign::campaign(5, 60))).unwrap();

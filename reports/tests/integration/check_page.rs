@@ -252,10 +252,9 @@ const LISTEN: &str = "window.drawn = []; const paint = CanvasRenderingContext2D.
 
 /// Short bars show how their op begins, and no number of a linearization covers that.
 #[test]
+#[ignore = "needs Chromium; run make test-systems"]
 fn labels_of_ops_can_be_read() {
-    let Some(mut browser) = browser::start(1280, 900) else {
-        return;
-    };
+    let mut browser = browser::start(1280, 900);
     let ops: Vec<CheckedOp> = (0..12)
         .map(|at| CheckedOp {
             process: (at % 2).to_string(),
@@ -307,6 +306,7 @@ fn labels_of_ops_can_be_read() {
 
 /// On a telephone the whole drawing is in sight, from its beginning.
 #[test]
+#[ignore = "needs Chromium; run make test-systems"]
 fn the_counterexample_fits_any_screen() {
     let ops = [
         op(0, "write 1"),
@@ -322,9 +322,7 @@ fn the_counterexample_fits_any_screen() {
     let file = folder.path().join("page.html");
     std::fs::write(&file, check_page(&page)).unwrap();
     for width in [400, 1280] {
-        let Some(mut browser) = browser::start(width, 900) else {
-            return;
-        };
+        let mut browser = browser::start(width, 900);
         browser.open_file(&file, "window.historyView");
         let fits = "(() => { const box = document.getElementById('counterexample-drawing'); \
             const shown = [...box.querySelectorAll('svg')].filter((svg) => svg.getBoundingClientRect().width > 0); \

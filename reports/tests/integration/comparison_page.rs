@@ -369,6 +369,7 @@ const COLLISIONS: &str = "(() => {
 })()";
 
 #[test]
+#[ignore = "needs Chromium; run make test-systems"]
 fn forty_ways_to_read_do_not_collide_in_the_cap_chart() {
     let mut many = comparison();
     let models = ["linearizable", "ordered-sequential", "session", "legal"];
@@ -384,9 +385,7 @@ fn forty_ways_to_read_do_not_collide_in_the_cap_chart() {
     let path = folder.path().join("comparison.html");
     std::fs::write(&path, comparison_page(&many)).unwrap();
     for (width, height) in [(1280, 720), (390, 844)] {
-        let Some(mut browser) = browser::start(width, height) else {
-            return;
-        };
+        let mut browser = browser::start(width, height);
         browser.open_file(&path, "document.querySelector('svg.cap')");
         assert_eq!(browser.eval(COLLISIONS), serde_json::json!([]), "{width}");
     }
@@ -394,6 +393,7 @@ fn forty_ways_to_read_do_not_collide_in_the_cap_chart() {
 
 /// With all that two systems offer, on the screen of a laptop; and on that of a phone nothing sticks out.
 #[test]
+#[ignore = "needs Chromium; run make test-systems"]
 fn the_summary_fits_one_screen() {
     let mut all = comparison();
     all.reason =
@@ -425,9 +425,7 @@ fn the_summary_fits_one_screen() {
     let path = folder.path().join("comparison.html");
     std::fs::write(&path, comparison_page(&all)).unwrap();
     for (width, height) in [(1280, 720), (390, 844)] {
-        let Some(mut browser) = browser::start(width, height) else {
-            return;
-        };
+        let mut browser = browser::start(width, height);
         browser.open_file(&path, "document.querySelector('.summary')");
         let bottom = browser.eval("document.getElementById('summary').getBoundingClientRect().bottom");
         assert!(

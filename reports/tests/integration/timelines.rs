@@ -58,10 +58,9 @@ fn pages(run: &sample_run::MadeUp, text: &str) -> [(&'static str, String); 2] {
 }
 
 #[test]
+#[ignore = "needs Chromium; run make test-systems"]
 fn windows_lanes_and_ops_are_moved_through() {
-    let Some(mut browser) = browser::start(1280, 900) else {
-        return;
-    };
+    let mut browser = browser::start(1280, 900);
     let folder = tempfile::tempdir().unwrap();
     for (name, html) in pages(&sample_run::run(7, 3_000), "") {
         let page = folder.path().join(format!("{name}.html"));
@@ -118,10 +117,9 @@ fn windows_lanes_and_ops_are_moved_through() {
 /// Each op is below the node that it was asked of, also those of a client that goes from node to node; and the nodes can be
 /// folded by their buttons, by a key, and by a link.
 #[test]
+#[ignore = "needs Chromium; run make test-systems"]
 fn clients_are_below_the_nodes_that_they_ask() {
-    let Some(mut browser) = browser::start(1280, 900) else {
-        return;
-    };
+    let mut browser = browser::start(1280, 900);
     let folder = tempfile::tempdir().unwrap();
     let page = folder.path().join("report.html");
     let mut run = sample_run::run(7, 3_000);
@@ -170,10 +168,9 @@ fn clients_are_below_the_nodes_that_they_ask() {
 
 /// With very many clients, all nodes are folded at first.
 #[test]
+#[ignore = "needs Chromium; run make test-systems"]
 fn many_clients_are_folded_at_first() {
-    let Some(mut browser) = browser::start(390, 844) else {
-        return;
-    };
+    let mut browser = browser::start(390, 844);
     let folder = tempfile::tempdir().unwrap();
     let page = folder.path().join("report.html");
     let mut run = sample_run::run(7, 20_000);
@@ -205,10 +202,9 @@ fn many_clients_are_folded_at_first() {
 
 /// An op of unknown outcome retires its process, and its client goes on as another one in the same lane.
 #[test]
+#[ignore = "needs Chromium; run make test-systems"]
 fn a_lane_is_named_by_the_processes_in_view() {
-    let Some(mut browser) = browser::start(1280, 900) else {
-        return;
-    };
+    let mut browser = browser::start(1280, 900);
     let folder = tempfile::tempdir().unwrap();
     let page = folder.path().join("report.html");
     fs::write(&page, run_page(&sample_run::run(7, 3_000).report())).unwrap();
@@ -232,10 +228,9 @@ fn a_lane_is_named_by_the_processes_in_view() {
 
 /// Of the run's page, whose lanes do not fit on this screen; both timelines share the stage that this is about.
 #[test]
+#[ignore = "needs Chromium; run make test-systems"]
 fn paper_shows_every_lane() {
-    let Some(mut browser) = browser::start(1280, 400) else {
-        return;
-    };
+    let mut browser = browser::start(1280, 400);
     let folder = tempfile::tempdir().unwrap();
     let page = folder.path().join("report.html");
     fs::write(&page, run_page(&sample_run::run(7, 3_000).report())).unwrap();
@@ -250,10 +245,9 @@ fn paper_shows_every_lane() {
 }
 
 #[test]
+#[ignore = "needs Chromium; run make test-systems"]
 fn in_a_browser_nothing_is_injected() {
-    let Some(mut browser) = browser::start(1280, 900) else {
-        return;
-    };
+    let mut browser = browser::start(1280, 900);
     let folder = tempfile::tempdir().unwrap();
     for (name, html) in pages(&sample_run::hostile(), MARKUP) {
         let page = folder.path().join(format!("{name}.html"));

@@ -8,6 +8,7 @@
 
 use std::fs::{File, OpenOptions};
 use std::io::{BufRead as _, BufReader, Write as _};
+use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::thread;
@@ -31,17 +32,14 @@ pub struct Browser {
     _profile: TempDir,
 }
 
-/// Starts one with a window of this size. None if there is no Chromium on this machine, which is said.
-pub fn start(width: u32, height: u32) -> Option<Browser> {
+/// Starts Chromium with a window of this size.
+pub fn start(width: u32, height: u32) -> Browser {
     let path = std::env::var_os("PATH").unwrap_or_default();
-    let found = NAMES
+    let program = NAMES
         .iter()
-        .find(|name| std::env::split_paths(&path).any(|folder| folder.join(name).is_file()));
-    let Some(program) = found else {
-        eprintln!("skipped: there is no Chromium on this machine");
-        return None;
-    };
-    Some(Browser::start(program, width, height))
+        .find(|name| std::env::split_paths(&path).any(|directory| directory.join(name).is_file()))
+        .expect("Chromium is not on the PATH; run make test-systems to install it");
+    Browser::start(program, width, height)
 }
 
 impl Browser {
@@ -64,7 +62,6 @@ impl Browser {
             .arg(program)
             .args([
                 "--headless",
-                "--no-sandbox",
                 "--disable-gpu",
                 "--disable-quic",
                 "--no-first-run",
@@ -74,6 +71,8 @@ impl Browser {
                 "--hide-scrollbars",
                 "--remote-debugging-pipe",
             ])
+            // Chromium's own sandbox does not start as root.
+            .args((profile.path().metadata().unwrap().uid() == 0).then_some("--no-sandbox"))
             .arg(format!("--window-size={width},{height}"))
             .arg(format!(
                 "--user-data-dir={}",
