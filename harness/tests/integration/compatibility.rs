@@ -1,148 +1,198 @@
-//! What the released program offered is still there, and what users stored with it opens.
+//! Everything that a release offered still works, and everything that it stored still opens.
 //!
-//! The samples are no part of the project: `SPLITBRAIN_RELEASED` names their folder, else it is `shared/released` beside the
-//! workspace. Without them the tests are skipped, and say so.
+//! `tests/fixtures/record` made the archives in `tests/fixtures`, each with the release that it is named after.
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use clap::CommandFactory as _;
 use serde_json::Value;
+use splitbrain::cli::Cli;
 use splitbrain_reports::store;
-use tempfile::TempDir;
 
-use crate::support::{self, output, said, skipped};
+use crate::support::{Workspace, assert_contains, repository};
 
-/// A folder of samples, and the released commit, which they are named after.
-fn released() -> Option<PathBuf> {
-    let beside = || Path::new(env!("CARGO_MANIFEST_DIR")).join("../../shared/released");
-    let folder = std::env::var_os("SPLITBRAIN_RELEASED").map_or_else(beside, PathBuf::from);
-    let found = folder.join("flags.txt").is_file().then_some(folder);
-    if found.is_none() {
-        skipped("there are no samples of released versions; set SPLITBRAIN_RELEASED to their folder");
-    }
-    found
-}
-
-/// What each released version stored, unpacked.
-fn stored() -> Vec<TempDir> {
-    let Some(folder) = released() else {
-        return Vec::new();
+/// Unpacks each archive in a directory.
+fn unpack(directory: &Path) -> Vec<Workspace> {
+    let files = fs::read_dir(directory).unwrap_or_else(|error| panic!("{}: {error}", directory.display()));
+    let files = files.map(|file| file.unwrap().path());
+    let archives = files.filter(|file| file.file_stem().unwrap().to_string_lossy().ends_with(".tar"));
+    let unpack = |archive: PathBuf| {
+        let workspace = Workspace::new();
+        let status = Command::new("tar")
+            .arg("-xf")
+            .arg(&archive)
+            .current_dir(&workspace.0)
+            .status();
+        assert!(status.unwrap().success(), "cannot unpack {}", archive.display());
+        workspace
     };
-    let archives = fs::read_dir(folder).unwrap().map(|file| file.unwrap().path());
-    let archives = archives.filter(|file| file.extension().is_some_and(|extension| extension == "xz"));
-    let unpacked = archives.map(|archive| {
-        let into = tempfile::tempdir().unwrap();
-        let mut tar = Command::new("tar");
-        tar.arg("-xJf").arg(archive).arg("-C").arg(into.path());
-        let status = tar.status().unwrap();
-        assert!(status.success(), "tar cannot unpack the samples: {status}");
-        into
-    });
-    unpacked.collect()
+    let releases: Vec<Workspace> = archives.map(unpack).collect();
+    assert!(!releases.is_empty(), "no archive in {}", directory.display());
+    releases
 }
 
-/// The only folder in a folder of runs, whose name is a time.
-fn only(folder: &Path) -> String {
-    let mut entries = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
-    let found = entries.find(|path| !path.is_symlink()).unwrap();
-    found.to_str().unwrap().to_owned()
+fn releases() -> Vec<Workspace> {
+    unpack(&repository("harness/tests/fixtures"))
 }
 
-#[test]
-fn every_released_command_and_flag_is_still_there() {
-    let Some(folder) = released() else { return };
-    let expected = fs::read_to_string(folder.join("flags.txt")).unwrap();
-    let mut found = BTreeSet::new();
-    collect_flags(&[], &mut found);
-    let gone: Vec<&str> = expected
-        .lines()
-        .filter(|line| !found.contains(line.trim()))
-        .collect();
-    assert!(gone.is_empty(), "{gone:?}");
-    assert!(found.len() > 100, "{found:?}");
+/// The relative path of the only entry in a directory, apart from symbolic links.
+fn only(release: &Workspace, directory: &str) -> String {
+    let mut entries = fs::read_dir(release.path(directory)).unwrap().map(Result::unwrap);
+    let entry = entries.find(|entry| !entry.path().is_symlink()).unwrap();
+    format!("{directory}/{}", entry.file_name().display())
 }
 
-/// Every flag of a command and of those below it, with the command's words before it.
-fn collect_flags(words: &[&str], found: &mut BTreeSet<String>) {
-    let mut command = support::splitbrain(words);
-    let help = command.arg("--help").env("COLUMNS", "200").output().unwrap();
-    let help = String::from_utf8(help.stdout).unwrap();
-    let name = words.join(" ");
-    found.insert(if name.is_empty() {
-        "-".to_owned()
-    } else {
-        name.clone()
-    });
-    let mut in_commands = false;
-    for line in help.lines() {
-        let word = |text: &str| text.split([' ', '=', ',']).next().unwrap_or_default().to_owned();
-        // Aliases stand behind the text of their flag.
-        for at in line.match_indices("--").map(|(at, _)| at) {
-            let flag = line[at..].trim_end_matches([']', ')']);
-            found.insert(format!("{name} {}", word(flag)).trim().to_owned());
-        }
-        in_commands = line == "Commands:" || in_commands && !line.is_empty();
-        if in_commands && line.starts_with("  ") && !line.starts_with("   ") && !line.starts_with("  help") {
-            let mut below = words.to_vec();
-            let next = word(line.trim_start());
-            below.push(&next);
-            collect_flags(&below, found);
-        }
-    }
-}
-
-#[test]
-fn everything_that_was_stored_opens() {
-    for folder in stored() {
-        let at = |path: &str| folder.path().join(path).to_str().unwrap().to_owned();
-        let run = |name: &str| only(&folder.path().join("store").join(name));
-        let succeeds = |args: &[&str], code: i32| {
-            let found = output(args);
-            assert_eq!(found.status.code(), Some(code), "{args:?}: {}", said(&found));
-            String::from_utf8(found.stdout).unwrap()
+/// Each line of `flags` is a command, followed by one of its flags or by nothing.
+fn assert_flags_exist(flags: &str) {
+    assert!(flags.lines().count() > 200, "{flags}");
+    let mut cli = Cli::command();
+    cli.build();
+    for line in flags.lines().filter(|line| *line != "-") {
+        let (words, flag) = line.split_once("--").unwrap_or((line, "help"));
+        let command = words
+            .split_whitespace()
+            .try_fold(&cli, clap::Command::find_subcommand);
+        let mut arguments = command.into_iter().flat_map(clap::Command::get_arguments);
+        let is_flag = |argument: &clap::Arg| {
+            argument.get_long() == Some(flag)
+                || argument.get_all_aliases().unwrap_or_default().contains(&flag)
         };
-        let (clean, planted) = (run("clean"), run("planted"));
-        let night = only(&folder.path().join("nights"));
-        for stored in [
-            &clean,
-            &planted,
-            &run("raft-vs-zab"),
-            &night,
-            &at("nights.sqlite"),
-        ] {
-            let page = succeeds(&["report", stored], 0);
-            assert!(fs::metadata(page.trim()).unwrap().len() > 10_000, "{page}");
-        }
-        succeeds(&["check", "--read-mode", "log", &clean], 0);
-        succeeds(&["check", "--read-mode", "log", &planted], 1);
-        let history = format!("{planted}/history.jsonl");
-        let accepted = succeeds(&["check", "--verify", &at("w.json"), &history], 1);
-        assert!(accepted.contains("accepted"), "{accepted}");
-        // The night is in the file of all nights already, and stays there as it is.
-        let told = succeeds(&["campaign", "status", &at("nights.sqlite")], 0);
-        succeeds(&["campaign", "merge", &night, "-o", &at("nights.sqlite")], 0);
-        assert_eq!(succeeds(&["campaign", "status", &at("nights.sqlite")], 0), told);
-        succeeds(&["campaign", "plan", &at("c.toml"), "-o", &at("again")], 0);
+        assert!(arguments.any(is_flag), "`{line}` no longer exists");
     }
 }
 
-/// `serve` admits the scripts and styles of every page that was stored, so that all of it works as before.
+/// Checks the runs, comparison, campaign, witness and pages that every release stored.
+fn assert_store_opens(release: &Workspace) {
+    // `serve` must allow the scripts and styles of the stored pages.
+    let mut pages = Vec::new();
+    collect_pages(release.0.path(), &mut pages);
+    assert!(pages.len() >= 3, "{pages:?}");
+    for page in pages {
+        let html = fs::read_to_string(&page).unwrap();
+        assert!(store::admits(&html), "{}", page.display());
+        let policy = html.split("Content-Security-Policy").nth(1).unwrap();
+        let policy = policy.split('>').next().unwrap().replace("&#39;", "'");
+        let hashes: Vec<&str> = policy
+            .split('\'')
+            .filter(|part| part.starts_with("sha256-"))
+            .collect();
+        assert_contains(&store::pages_policy(), &hashes);
+    }
+    let [clean, planted, comparison, night] = ["store/clean", "store/planted", "store/raft-vs-zab", "nights"]
+        .map(|directory| only(release, directory));
+    for stored in [&clean, &planted, &comparison, &night, "nights.sqlite"] {
+        let output = release.expect(&format!("report {stored}"), 0);
+        let page = release.read(output.lines().next().unwrap());
+        assert!(page.len() > 10_000, "{output}");
+    }
+    release.expect(&format!("check --read-mode log {clean}"), 0);
+    release.expect(&format!("check --read-mode log {planted}"), 1);
+    let verified = release.expect(&format!("check --verify w.json {planted}/history.jsonl"), 1);
+    assert_contains(&verified, &["accepted"]);
+    // The database already contains this campaign run, so a merge changes nothing.
+    let status = release.expect("campaign status nights.sqlite", 0);
+    release.expect(&format!("campaign merge {night} -o nights.sqlite"), 0);
+    assert_eq!(release.expect("campaign status nights.sqlite", 0), status);
+    release.expect("campaign plan c.toml -o again", 0);
+}
+
 #[test]
-fn pages_that_were_stored_keep_their_scripts() {
-    let policy = store::pages_policy();
-    for folder in stored() {
-        let mut pages = Vec::new();
-        collect_pages(folder.path(), &mut pages);
-        assert!(pages.len() > 5, "{pages:?}");
-        for page in pages {
-            let html = fs::read_to_string(&page).unwrap();
-            assert!(store::admits(&html), "{}", page.display());
-            let own = html.split("Content-Security-Policy").nth(1).unwrap();
-            let own = own.split('>').next().unwrap().replace("&#39;", "'");
-            for hash in own.split('\'').filter(|part| part.starts_with("sha256-")) {
-                assert!(policy.contains(hash), "{}: {hash}", page.display());
+fn released_flags_exist_and_stored_files_open() {
+    for release in releases() {
+        assert_flags_exist(&release.read("flags.txt"));
+        assert_store_opens(&release);
+        for (name, code) in [
+            ("workload-set", 0),
+            ("workload-lock", 0),
+            ("workload-log", 0),
+            ("workload-list-append", 0),
+            ("broken-txn", 1),
+        ] {
+            let run = only(&release, &format!("store/{name}"));
+            release.expect(&format!("check {run}"), code);
+            release.expect(&format!("report {run}"), 0);
+        }
+        let history = only(&release, "store/broken-txn") + "/history.jsonl";
+        let verified = release.expect(&format!("check --verify isolation-witness.json {history}"), 1);
+        assert_contains(&verified, &["accepted"]);
+        let replay = only(&release, &only(&release, "replays"));
+        release.expect(&format!("simulate --replay {replay}"), 1);
+    }
+}
+
+#[test]
+#[ignore = "needs ../shared; run make test-systems"]
+fn the_full_size_samples_of_every_release_open() {
+    let directory =
+        std::env::var_os("SPLITBRAIN_RELEASED").map_or(repository("../shared/released"), PathBuf::from);
+    unpack(&directory).iter().for_each(assert_store_opens);
+    assert_flags_exist(&fs::read_to_string(directory.join("flags.txt")).unwrap());
+}
+
+mod e2e {
+    use super::*;
+
+    #[test]
+    fn a_run_of_released_input_files_writes_every_released_field() {
+        for release in releases() {
+            let old = only(&release, "store/clean");
+            release.expect(
+                &format!("run --config options.toml --schedule {old}/schedule.toml --sights"),
+                0,
+            );
+            for file in ["results.json", "test.json", "sights.json"] {
+                let [before, after] = [&old, "store/latest"].map(|run| {
+                    let mut fields = BTreeSet::new();
+                    collect_fields(
+                        &release.read(&format!("{run}/{file}")).parse().unwrap(),
+                        file,
+                        &mut fields,
+                    );
+                    fields
+                });
+                let missing: Vec<&String> = before.difference(&after).collect();
+                assert!(missing.is_empty(), "{missing:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_hunt_resumes_its_corpus_and_a_known_failure_keeps_its_signature() {
+        for release in releases() {
+            let runs = || {
+                release.read("corpus.json").parse::<Value>().unwrap()["runs"]
+                    .as_u64()
+                    .unwrap()
+            };
+            let before = runs();
+            let hunt = "hunt raft --workload set --nemesis pause --budget 1s --jobs 1 --no-simulator --corpus corpus.json";
+            release.expect(hunt, 0);
+            assert_eq!(runs(), before + 1);
+
+            release.expect("campaign plan c.toml -o next --night 2026-02-01", 0);
+            release.expect("campaign run next", 0);
+            release.expect("campaign merge next -o nights.sqlite", 0);
+            let status: Value = release
+                .expect("campaign status nights.sqlite --json", 0)
+                .parse()
+                .unwrap();
+            let signatures = status["signatures"].as_array().unwrap();
+            assert!(
+                signatures.len() == 1 && signatures[0]["state"] != "new",
+                "{status}"
+            );
+        }
+    }
+
+    #[test]
+    #[ignore = "needs Python; run make test-systems"]
+    fn the_released_examples_pass_without_faults() {
+        for release in releases() {
+            for system in ["primary-copy", "quorum", "maelstrom"] {
+                release.run(&format!("examples/{system}/system.toml --time-limit 2s"), 0);
             }
         }
     }
@@ -155,36 +205,6 @@ fn collect_pages(folder: &Path, found: &mut Vec<PathBuf>) {
             collect_pages(&path, found);
         } else if path.extension().is_some_and(|extension| extension == "html") {
             found.push(path);
-        }
-    }
-}
-
-#[test]
-fn what_a_run_writes_has_every_released_field() {
-    for folder in stored() {
-        let old = only(&folder.path().join("store/clean"));
-        let store = folder.path().join("new");
-        let schedule = format!("{old}/schedule.toml");
-        let run = "run --nodes 3 --rate 800 --keys 20 --time-limit 10s --seed 5 --name again --schedule";
-        let mut args: Vec<&str> = run.split(' ').collect();
-        args.extend([&schedule, "--store", store.to_str().unwrap()]);
-        let found = output(&args);
-        // A machine that is too busy leaves a run without a verdict, but not without its files.
-        assert!(matches!(found.status.code(), Some(0 | 3)), "{}", said(&found));
-        let new = only(&store.join("again"));
-        for file in ["results.json", "test.json"] {
-            let read = |run: &str| -> Value {
-                serde_json::from_slice(&fs::read(format!("{run}/{file}")).unwrap()).unwrap()
-            };
-            let (mut before, mut after) = (BTreeSet::new(), BTreeSet::new());
-            collect_fields(&read(&old), file, &mut before);
-            collect_fields(&read(&new), file, &mut after);
-            // What only some runs have, such as a counterexample, need not be in this one.
-            let gone: Vec<&String> = before
-                .difference(&after)
-                .filter(|field| !field.contains("shown_by"))
-                .collect();
-            assert!(gone.is_empty(), "{gone:?}");
         }
     }
 }

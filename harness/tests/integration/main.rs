@@ -11,6 +11,7 @@ mod fetch;
 mod isolation;
 mod pages_and_exports;
 mod serve;
+mod servers;
 mod simulate;
 mod support;
 mod witness;

@@ -39,8 +39,9 @@ def transact(steps):
 
 def answer(body):
     global total
-    # Every twentieth request that changes something is acknowledged, and forgotten.
-    forgets = BUG and body["type"] not in ("read", "poll") and next(asked) % 20 == 0
+    # Every twentieth request that changes something is acknowledged, and forgotten. Forgotten deltas must not cancel out.
+    changes = body["type"] not in ("read", "poll") and body.get("delta", 1) > 0
+    forgets = BUG and changes and next(asked) % 20 == 0
     match body["type"]:
         case "topology":
             return {}
@@ -72,7 +73,7 @@ def answer(body):
 for line in sys.stdin:
     message = json.loads(line)
     src, body = message["src"], message["body"]
-    if HANGS and me == "n3" and next(asked) > 200:
+    if HANGS and me == "n3" and next(asked) > 40:
         continue
     if body["type"] == "init":
         me = body["node_id"]

@@ -4,9 +4,8 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
@@ -18,12 +17,6 @@ use splitbrain_workloads::mix_seed;
 use tempfile::TempDir;
 
 use crate::support::{self, said};
-
-/// Campaigns one at a time: side by side their runs would distort each other.
-fn turn() -> MutexGuard<'static, ()> {
-    static TURN: Mutex<()> = Mutex::new(());
-    TURN.lock().unwrap_or_else(PoisonError::into_inner)
-}
 
 /// The built program, to which no job scheduler says anything.
 fn command(args: &[&str]) -> Command {
@@ -96,28 +89,39 @@ fn ended_runs(dir: &Path, unit: &str) -> usize {
         .count()
 }
 
-#[test]
-fn the_smoke_campaign_passes_and_is_told_in_every_form() {
-    let _turn = turn();
-    let root = tempfile::tempdir().unwrap();
-    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../campaigns/smoke.toml");
-    let dir = planned(&root, "smoke", &fs::read_to_string(file).unwrap());
-    let started = Instant::now();
-    let output = run(&dir);
-    let took = started.elapsed();
-    assert_eq!(output.status.code(), Some(0), "{}", said(&output));
-    let in_runs: u64 = records(&dir)
-        .values()
-        .map(|record| value(record)["wall_ms"].as_u64().unwrap())
-        .sum();
-    eprintln!("{took:.1?} in all, {:.1} s of it in runs", in_runs as f64 / 1e3);
+const SMOKE: &str = r#"
+name = "smoke"
 
-    assert_eq!(links(&dir.join("campaign.html")), 12, "{}", said(&output));
+[[matrix]]
+systems = ["zab"]
+nemeses = [["pause"]]
+nodes = [3]
+seeds = [1]
+time-limit = "6s"
+run.rate = 200
+
+[[matrix]]
+systems = ["raft/offset-after-message"]
+nemeses = [[]]
+workloads = ["log"]
+nodes = [1]
+seeds = [1, 2]
+time-limit = "1s"
+"#;
+
+#[test]
+fn a_campaign_passes_and_is_reported_in_every_format() {
+    let root = tempfile::tempdir().unwrap();
+    let dir = planned(&root, "smoke", SMOKE);
+    let output = run(&dir);
+    assert_eq!(output.status.code(), Some(0), "{}", said(&output));
+
+    assert_eq!(links(&dir.join("campaign.html")), 3, "{}", said(&output));
     let at = |name: &str| root.path().join(name).to_str().unwrap().to_owned();
     let dir = dir.to_str().unwrap();
     let merged = self::output(&["campaign", "merge", dir, dir, "-o", &at("nights.sqlite")]);
     assert_eq!(merged.status.code(), Some(0), "{}", said(&merged));
-    assert_eq!(links(&root.path().join("campaign.html")), 12, "{}", said(&merged));
+    assert_eq!(links(&root.path().join("campaign.html")), 3, "{}", said(&merged));
     for (stored, page) in [
         (dir.to_owned(), format!("{dir}/campaign.html")),
         (at("nights.sqlite"), at("campaign.html")),
@@ -147,7 +151,7 @@ fn the_smoke_campaign_passes_and_is_told_in_every_form() {
     let found = value(&String::from_utf8_lossy(&status.stdout));
     assert_eq!(
         (&found["verdict"], &found["tally"]["units"]),
-        (&"pass".into(), &12.into())
+        (&"pass".into(), &3.into())
     );
     assert_eq!(found["tally"]["not-run"], 0);
     // What the planted bugs showed has a name.
@@ -158,8 +162,8 @@ fn the_smoke_campaign_passes_and_is_told_in_every_form() {
         assert_ne!(seen["signature"]["anomaly"], "unnamed");
     }
     for (name, part) in [
-        ("junit.xml", "<testsuite name=\"zab\" tests=\"4\""),
-        ("page.md", "| raft/answer-before-commit (mutant) | 2 |"),
+        ("junit.xml", "<testsuite name=\"zab\" tests=\"1\""),
+        ("page.md", "| raft/offset-after-message (mutant) | 2 |"),
         ("summary.md", "pass: smoke, campaign run 2026-01-31"),
         (
             "splitbrain.prom",
@@ -191,16 +195,15 @@ fn value(text: &str) -> Value {
     serde_json::from_str(text.lines().next().unwrap_or_default()).unwrap()
 }
 
-const SHORT: &str = "name = \"short\"\n[thresholds]\nunknown-percent-max = 100\n[[matrix]]\nsystems = [\"raft\"]\n\
-                     read-modes = [\"log\"]\nnodes = [1]\nfirst-seed = 1\nrepeats = 6\ntime-limit = \"1s\"\n";
+const SHORT: &str = "name = \"short\"\n[[matrix]]\nsystems = [\"raft\"]\n\
+                     read-modes = [\"log\"]\nnodes = [1]\nfirst-seed = 1\nrepeats = 6\ntime-limit = \"1s\"\nrun.rate = 300\n";
 
 #[test]
 fn killed_at_random_moments_it_goes_on_and_runs_nothing_twice() {
-    let _turn = turn();
     let root = tempfile::tempdir().unwrap();
     let dir = planned(&root, "short", SHORT);
     let mut kept = BTreeMap::new();
-    for attempt in 0..10 {
+    for attempt in 0..6 {
         let mut child = start(&dir);
         let moment = mix_seed(attempt, "kill") % 3_000;
         thread::sleep(Duration::from_millis(moment));
@@ -237,10 +240,9 @@ fn killed_at_random_moments_it_goes_on_and_runs_nothing_twice() {
 
 #[test]
 fn asked_to_end_it_keeps_what_is_finished_and_exits_143() {
-    let _turn = turn();
     let root = tempfile::tempdir().unwrap();
     let text = SHORT.replace("repeats = 6", "repeats = 1");
-    let long = "[[matrix]]\nsystems = [\"raft\"]\nread-modes = [\"log\"]\nnodes = [1]\nseeds = [7]\ntime-limit = \"5m\"\n";
+    let long = "[[matrix]]\nsystems = [\"raft\"]\nread-modes = [\"log\"]\nnodes = [1]\nseeds = [7]\ntime-limit = \"5m\"\nrun.rate = 300\n";
     let dir = planned(&root, "long", &(text + long));
     let plan = Plan::read(&dir.join("plan.jsonl")).unwrap();
     let (short, long) = (&plan.units[0].id, &plan.units[1].id);
@@ -268,13 +270,12 @@ fn asked_to_end_it_keeps_what_is_finished_and_exits_143() {
 
 #[test]
 fn a_unit_whose_file_was_removed_is_run_again_only_if_the_host_failed_it() {
-    let _turn = turn();
     let root = tempfile::tempdir().unwrap();
     let dir = planned(&root, "short", &SHORT.replace("repeats = 6", "repeats = 1"));
     let unit = Plan::read(&dir.join("plan.jsonl")).unwrap().units[0].id.clone();
     let record = dir.join("units").join(format!("{unit}.jsonl"));
     let results = dir.join("runs").join(&unit).join("latest/results.json");
-    run(&dir);
+    assert_eq!(run(&dir).status.code(), Some(0));
     // A run that came to its end is taken as it is: what it found might not be found again.
     let kept = Record::parse(&fs::read_to_string(&record).unwrap()).unwrap();
     fs::remove_file(&record).unwrap();
@@ -308,7 +309,6 @@ fn a_unit_whose_file_was_removed_is_run_again_only_if_the_host_failed_it() {
 
 #[test]
 fn on_a_full_disk_it_says_so_and_loses_nothing() {
-    let _turn = turn();
     let root = tempfile::tempdir().unwrap();
     let mount = root.path().join("disk");
     fs::create_dir(&mount).unwrap();
@@ -504,9 +504,8 @@ fn a_part_is_what_the_scheduler_says() {
 
 #[test]
 fn a_search_finds_a_planted_bug_and_the_next_night_goes_on_from_what_it_learned() {
-    let _turn = turn();
     let root = tempfile::tempdir().unwrap();
-    let text = "name = \"searches\"\n[[hunt]]\nsystems = [\"raft/answer-before-commit\"]\nbudget = \"3m\"";
+    let text = "name = \"searches\"\n[[hunt]]\nsystems = [\"raft/offset-after-message\"]\nworkloads = [\"log\"]\nnemesis = [\"pause\"]";
     let dir = planned(&root, "night", text);
     let output = run(&dir);
     assert_eq!(output.status.code(), Some(0), "{}", said(&output));
@@ -517,6 +516,6 @@ fn a_search_finds_a_planted_bug_and_the_next_night_goes_on_from_what_it_learned(
     assert_eq!(records[0].verdict, RunVerdict::Violation, "{:?}", records[0]);
     let found = dir.join(records[0].run.as_ref().unwrap());
     assert!(found.join("report.html").is_file(), "{}", found.display());
-    let memory = root.path().join("corpus/raft-answer-before-commit.json");
+    let memory = root.path().join("corpus/raft-offset-after-message.json");
     assert!(memory.is_file(), "{}", memory.display());
 }

@@ -20,6 +20,7 @@ fn start(store: &TempDir, args: &[&str]) -> Child {
         "compare",
         "--nodes",
         "3",
+        "--rate=300",
         "--store",
         store.path().to_str().unwrap(),
     ];
@@ -97,7 +98,7 @@ fn systems_are_compared_on_what_both_serve() {
         "--workload=set",
         "--observers=0",
         "--nemesis=partition:isolated-leader",
-        "--time-limit=10s",
+        "--time-limit=6s",
         "--seed=7",
     ];
     let output = start(&store, &args).wait_with_output().unwrap();

@@ -1,31 +1,10 @@
-//! Why a claim was broken, as whole runs tell it: who answered, in what state; and whether a write was lost or only missed.
+//! Counterexamples of complete runs: which node responded in which state, and whether a write was lost.
 
 use std::fs;
 
-use splitbrain_reports::results::{NemesisEvent, Results, RunVerdict};
-use tempfile::TempDir;
+use splitbrain_reports::results::{NemesisEvent, RunVerdict};
 
-use crate::support::{self, said};
-
-/// A run in a store of its own, and what it found and said.
-fn run(line: &str) -> (TempDir, Results, String) {
-    let store = tempfile::tempdir().unwrap();
-    let mut args: Vec<&str> = line.split_whitespace().collect();
-    args.extend(["--store", store.path().to_str().unwrap()]);
-    let output = support::output(&args);
-    let text = fs::read(store.path().join("latest/results.json"));
-    let text = text.unwrap_or_else(|_| panic!("{}", said(&output)));
-    (store, serde_json::from_slice(&text).unwrap(), said(&output))
-}
-
-/// For longer than a leader leads on that hears from nobody: so all that it answers, it answers while it is cut off.
-const CUT_OFF: &str = "
-[[fault]]
-kind = \"partition\"
-variant = \"isolated-leader\"
-start = \"1s\"
-stop = \"5s\"
-";
+use crate::support::{self, Workspace};
 
 /// Whether a node was seen in another role soon after: then it may have changed before.
 fn changed_soon_after(nemesis: &str, node: &str, at_ns: u64) -> bool {
@@ -40,15 +19,17 @@ fn changed_soon_after(nemesis: &str, node: &str, at_ns: u64) -> bool {
 
 #[test]
 fn a_stale_read_names_the_node_that_answered_its_role_its_term_and_the_fault() {
-    let folder = tempfile::tempdir().unwrap();
-    let schedule = folder.path().join("schedule.toml");
-    fs::write(&schedule, CUT_OFF).unwrap();
-    let options = "--nodes 3 --time-limit 6s --read-mode leader-local --claim linearizable";
-    let (store, results, said) = run(&format!("run {options} --schedule {}", schedule.display()));
+    // The isolated node remains leader and keeps responding to reads.
+    let workspace = Workspace::with_faults(&["partition isolated-leader 1s 4s"]);
+    let options =
+        "--read-mode leader-local --claim linearizable --option leader-quorum-timeout-ms=600000 --keys 5";
+    let (results, said) = workspace.run(&format!("{options} --schedule faults.toml --time-limit 5s"), 1);
     assert_eq!(results.verdict, RunVerdict::Violation, "{said}");
     assert_eq!(results.claims[0].anomaly.as_deref(), Some("stale-read"), "{said}");
-    let run = store.path().join("latest");
+    let run = workspace.path("store/latest");
     let found = results.counterexample.unwrap();
+    assert!(found.ops.len() <= 6, "{found:?}");
+    assert_eq!(found.ops.iter().filter(|op| op.culprit).count(), 1);
     let (wrong, culprit) = (
         &found.answered[0],
         found.ops.iter().find(|op| op.culprit).unwrap(),
@@ -81,20 +62,16 @@ fn a_stale_read_names_the_node_that_answered_its_role_its_term_and_the_fault() {
     );
 }
 
-/// Nodes acknowledge what they have not synced, and all lose power.
+/// The isolated leader acknowledges writes that it discards after the partition heals. With this many keys, most are not overwritten.
 #[test]
-fn an_acknowledged_write_that_is_gone_for_good_is_called_lost() {
-    if !support::disks_can_fail() {
-        return;
-    }
-    // The recipe of `splitbrain mutants`, by which as good as every run shows it.
-    let recipe = "--nodes 3 --fault-time 300ms-1s --fault-gap 100ms-400ms --keys 1000 --time-limit 12s";
-    let lost = (1..=3).any(|seed| {
-        let line = format!("run --mutant raft/ack-before-sync --nemesis power {recipe} --seed {seed}");
-        let (_store, results, _) = run(&line);
-        let mut claims = results.claims.iter();
-        claims
-            .any(|claim| claim.anomaly.as_deref() == Some("lost-write") && claim.reason.contains(" was lost"))
-    });
-    assert!(lost, "no run of three has lost a write");
+fn an_acknowledged_write_that_disappears_is_reported_as_lost() {
+    let workspace = Workspace::with_faults(&["partition isolated-leader 1s 4s"]);
+    let options = "--mutant answer-before-commit --read-mode log --key-distribution uniform --keys 5000";
+    let (results, output) = workspace.run(&format!("{options} --schedule faults.toml --time-limit 5s"), 1);
+    assert_eq!(
+        results.claims[0].anomaly.as_deref(),
+        Some("lost-write"),
+        "{output}"
+    );
+    assert!(results.claims[0].reason.contains(" was lost"), "{output}");
 }

@@ -1,39 +1,19 @@
-//! What `run --sights` writes down, of a system with a leader and of one without.
+//! What `run --coverage` records, with and without a leader.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
 
-use splitbrain_reports::results::Results;
 use splitbrain_runner::sights::Sights;
 
-use crate::support::{self, said};
+use crate::support::Workspace;
 
 /// A short run with faults, and its sights.
 fn run(system: &str) -> Sights {
-    let store = tempfile::tempdir().unwrap();
-    let output = support::output(&[
-        "run",
-        "--sights",
-        "--system",
-        system,
-        "--nodes",
-        "3",
-        "--nemesis",
-        "kill",
-        "--fault-time",
-        "300ms-500ms",
-        "--time-limit",
-        "6s",
-        "--seed",
-        "5",
-        "--store",
-        store.path().to_str().unwrap(),
-    ]);
-    // On a busy machine the verdict may be unknown: it is not what is tested here.
-    assert!(matches!(output.status.code(), Some(0 | 3)), "{}", said(&output));
-    let read = |file: &str| fs::read(store.path().join("latest").join(file)).unwrap();
-    let results: Results = serde_json::from_slice(&read("results.json")).unwrap();
-    let sights: Sights = serde_json::from_slice(&read("sights.json")).unwrap();
+    let workspace = Workspace::with_faults(&["kill named 1s 1500ms n1", "kill named 2500ms 3s n2"]);
+    let (results, _) = workspace.run(
+        &format!("{system} --coverage --schedule faults.toml --time-limit 5s"),
+        0,
+    );
+    let sights: Sights = serde_json::from_str(&workspace.read("store/latest/sights.json")).unwrap();
     assert_eq!((sights.version, sights.missed), (1, 0));
     assert!(sights.packets > 100, "only {} packets", sights.packets);
     let faults: BTreeSet<u32> = results.faults.iter().map(|fault| fault.id).collect();

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use crate::support::{self, has_python, said};
+use crate::support::{self, Workspace, said};
 use splitbrain_reports::results::{Results, SystemError};
 use splitbrain_runner::test_file::Test;
 use tempfile::TempDir;
@@ -62,41 +62,36 @@ fn unmet(results: &Results) -> Vec<&str> {
 const ONE_NODE: &str = "--nodes 1 --rate 200 --keys 5 --time-limit 3s";
 
 #[test]
+#[ignore = "needs Python; run make test-systems"]
 fn a_system_that_stops_serving_does_not_pass() {
-    if has_python() {
-        let results = System::new("hangs", "", "").run(ONE_NODE, 3, &["hint: the system stopped serving"]);
-        assert_eq!(unmet(&results), ["final-reads"]);
-    }
+    let results = System::new("hangs", "", "").run(ONE_NODE, 3, &["hint: the system stopped serving"]);
+    assert_eq!(unmet(&results), ["final-reads"]);
 }
 
 #[test]
+#[ignore = "needs Python; run make test-systems"]
 fn a_hunt_does_not_pass_a_store_that_keeps_nothing() {
-    if has_python() {
-        let options = "--nodes 1 --nemesis pause --workload log --budget 5s";
-        let (exit, output) = System::new("keeps-nothing", "", "").command("hunt", options);
-        assert!(exit == Some(3) && output.contains("no poll returned"), "{output}");
-    }
+    let options = "--nodes 1 --nemesis pause --workload log --budget 5s";
+    let (exit, output) = System::new("keeps-nothing", "", "").command("hunt", options);
+    assert!(exit == Some(3) && output.contains("no poll returned"), "{output}");
 }
 
 #[test]
+#[ignore = "needs Python; run make test-systems"]
 fn a_store_that_keeps_nothing_does_not_pass() {
-    if has_python() {
-        let system = System::new("keeps-nothing", "", "");
-        for (options, text) in [
-            ("--workload log", "no poll returned"),
-            ("--claim legal", "no any read returned"),
-        ] {
-            let results = system.run(&format!("{ONE_NODE} {options}"), 3, &[text]);
-            assert_eq!(unmet(&results), ["writes-read-back"]);
-        }
+    let system = System::new("keeps-nothing", "", "");
+    for (options, text) in [
+        ("--workload log", "no poll returned"),
+        ("--claim legal", "no any read returned"),
+    ] {
+        let results = system.run(&format!("{ONE_NODE} {options}"), 3, &[text]);
+        assert_eq!(unmet(&results), ["writes-read-back"]);
     }
 }
 
 #[test]
+#[ignore = "needs Python; run make test-systems"]
 fn a_missing_failover_is_reported_and_required_only_if_the_file_promises_one() {
-    if !has_python() {
-        return;
-    }
     let options = "--nodes 3 --rate 200 --nemesis pause:primaries --time-limit 4s --seed 1";
     let run = |keys, code, text| System::new("fixed-leader", "", keys).run(options, code, &[text]);
     let unstated = run("", 0, "but no failover happened");
@@ -111,39 +106,25 @@ fn a_missing_failover_is_reported_and_required_only_if_the_file_promises_one() {
     assert_eq!(unmet(&run("failover = false", 0, "failovers: 0")), [""; 0]);
 }
 
-/// No election can end before 3 s, and no default fault lasts that long.
+/// No election can end within 3 s, and no default fault lasts that long.
 #[test]
 fn the_leader_is_isolated_until_a_slow_system_has_failed_over() {
-    let store = tempfile::tempdir().unwrap();
-    let line = "run raft --nodes 3 --read-mode leader-local --claim linearizable --nemesis partition --rate 300 --keys 5 \
-                --option election-timeout-ms=3000 --option leader-quorum-timeout-ms=600000 --stop-on-violation --store";
-    let words: Vec<&str> = line.split(' ').chain(store.path().to_str()).collect();
-    let output = support::output(&words);
-    assert_eq!(output.status.code(), Some(1), "{}", said(&output));
-    let isolation = results(store.path()).faults[0].in_force_ns();
-    assert!(
-        isolation.end - isolation.start > 2_500_000_000,
-        "{}",
-        said(&output)
-    );
+    let options = "--read-mode leader-local --claim linearizable --nemesis partition --keys 5 --stop-on-violation \
+                   --option election-timeout-ms=3000 --option leader-quorum-timeout-ms=600000";
+    let (results, output) = Workspace::new().run(options, 1);
+    let isolation = results.faults[0].in_force_ns();
+    assert!(isolation.end - isolation.start > 2_500_000_000, "{output}");
 }
 
 #[test]
 fn the_stored_run_has_the_faults_that_were_scaled_to_the_measured_failover() {
-    let store = tempfile::tempdir().unwrap();
-    let line = "run raft --nodes 3 --read-mode read-index --nemesis partition --rate 300 --option election-timeout-ms=2000 \
-                --time-limit 24s --store";
-    let words: Vec<&str> = line.split(' ').chain(store.path().to_str()).collect();
-    let output = support::output(&words);
-    assert_eq!(output.status.code(), Some(0), "{}", said(&output));
-    let (results, test) = (
-        results(store.path()),
-        Test::read(&store.path().join("latest/test.json")).unwrap(),
-    );
+    let workspace = Workspace::new();
+    let options = "--read-mode read-index --nemesis partition --option election-timeout-ms=2000 --time-limit 24s --rate 100";
+    let (results, output) = workspace.run(options, 0);
+    let test = Test::read(&workspace.path("store/latest/test.json")).unwrap();
     assert!(
         results.failovers > Some(0) && test.measured_failover_time.is_some(),
-        "{}",
-        said(&output)
+        "{output}"
     );
     assert_eq!(test.schedule.events.len(), results.faults.len());
     assert_eq!(test.schedule.validate(3), Ok(()));
@@ -155,10 +136,8 @@ while not os.path.exists(sys.argv[1]): time.sleep(0.01)
 print(\"assertion failed\", file=sys.stderr, flush=True); os.abort()' \"$2/loaded\" &";
 
 #[test]
+#[ignore = "needs Python; run make test-systems"]
 fn a_crash_behind_a_wrapper_is_named_and_is_the_result_of_a_hunt() {
-    if !has_python() {
-        return;
-    }
     let system = System::new("none", ABORTS, "");
     let crash = "was killed by signal 6 (SIGABRT): assertion failed";
     let results = system.run(ONE_NODE, 4, &["⊘ node crashed", "n1: python", crash]);
@@ -175,6 +154,7 @@ fn a_crash_behind_a_wrapper_is_named_and_is_the_result_of_a_hunt() {
 }
 
 #[test]
+#[ignore = "needs Python; run make test-systems"]
 fn a_server_that_fails_behind_a_wrapper_is_a_crash() {
     // The wrapper starts the node only once the server listens.
     let server = "mkdir -p \"$2\"; python3 -c 'import os, socket, sys, time
@@ -182,20 +162,17 @@ listener = socket.create_server((\"\", 9000)); open(sys.argv[1] + \"/listens\", 
 while not os.path.exists(sys.argv[1] + \"/loaded\"): time.sleep(0.01)
 sys.exit(\"disk full\")' \"$2\" &
 until [ -e \"$2/listens\" ]; do sleep 0.01; done";
-    if has_python() {
-        System::new("none", server, "").run(
-            ONE_NODE,
-            4,
-            &["⊘ node crashed", "exited with status 1: disk full"],
-        );
-    }
+    System::new("none", server, "").run(
+        ONE_NODE,
+        4,
+        &["⊘ node crashed", "exited with status 1: disk full"],
+    );
 }
 
 #[test]
+#[ignore = "needs Python; run make test-systems"]
 fn a_helper_that_fails_is_no_crash() {
-    if has_python() {
-        System::new("none", "sh -c 'sleep 0.2; exit 1' &\nfalse", "").run(ONE_NODE, 0, &[]);
-    }
+    System::new("none", "sh -c 'sleep 0.2; exit 1' &\nfalse", "").run(ONE_NODE, 0, &[]);
 }
 
 #[test]
@@ -213,12 +190,11 @@ fn a_server_that_does_not_start_is_named_with_its_status_and_log() {
 }
 
 #[test]
+#[ignore = "needs Python; run make test-systems"]
 fn a_malformed_response_under_load_is_an_error_of_the_system() {
-    if has_python() {
-        let results =
-            System::new("malformed", "", "").run(ONE_NODE, 4, &["⊘ malformed response", "n1's response to"]);
-        assert_eq!(results.system_error, Some(SystemError::MalformedResponse));
-    }
+    let results =
+        System::new("malformed", "", "").run(ONE_NODE, 4, &["⊘ malformed response", "n1's response to"]);
+    assert_eq!(results.system_error, Some(SystemError::MalformedResponse));
 }
 
 #[test]

@@ -1,36 +1,45 @@
-//! Programs for Maelstrom that ask its services.
+//! Programs that were written for Maelstrom.
 
 use std::fs;
-use std::path::Path;
 
-use crate::support::{self, has_python, said};
+use crate::support::{Workspace, assert_contains, repository};
 
-/// Runs a system and expects this exit code, and this text.
-fn expect(system: &str, options: &str, (code, told): (i32, &str)) {
-    let store = tempfile::tempdir().unwrap();
-    let run = [
-        "run",
-        system,
-        "--nodes",
-        "3",
-        "--time-limit",
-        "5s",
-        "--store",
-        store.path().to_str().unwrap(),
-    ];
-    let options: Vec<&str> = run.into_iter().chain(options.split(' ')).collect();
-    let output = support::output(&options);
-    assert_eq!(output.status.code(), Some(code), "{}", said(&output));
-    assert!(said(&output).contains(told), "{}", said(&output));
+/// A workspace with a copy of these files of `examples/maelstrom`.
+fn example(files: [&str; 2]) -> Workspace {
+    let workspace = Workspace::new();
+    for file in files {
+        fs::copy(repository("examples/maelstrom").join(file), workspace.path(file)).unwrap();
+    }
+    workspace
 }
 
-/// The total outlives its nodes, since it is in none of them.
 #[test]
-fn a_counter_in_a_service_comes_to_the_right_total() {
-    if has_python() {
-        let example = Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples/maelstrom/counter.toml");
-        expect(example.to_str().unwrap(), "--nemesis kill", (0, "the claim held"));
-    }
+#[ignore = "needs Python; run make test-systems"]
+fn the_register_example_passes_until_it_reads_locally() {
+    let workspace = example(["system.toml", "lin_kv.py"]);
+    let run = |options: &str, code, text| {
+        let (_, output) = workspace.run(&format!("system.toml {options}"), code);
+        assert_contains(&output, &[text]);
+        // Maelstrom's protocol has no roles.
+        let roles = ["leading", "following", "a follower"];
+        assert!(!roles.iter().any(|role| output.contains(role)), "{output}");
+    };
+    run("--nemesis partition,pause --time-limit 8s", 0, "the claim held");
+    let program = workspace.read("lin_kv.py");
+    let local = "elif me == \"n1\" or body[\"type\"] == \"read\":";
+    workspace.write("lin_kv.py", &program.replace("elif me == \"n1\":", local));
+    run("--keys 5 --time-limit 2s", 1, "read is not linearizable");
+    // The program's last output is reported, not that of the process which hosts it.
+    workspace.write("lin_kv.py", "raise SystemExit('no configuration')");
+    let (results, output) = workspace.run("system.toml", 4);
+    assert_eq!(results.ended[0].last_lines, ["no configuration"], "{output}");
+}
+
+/// The total is in a service, so it survives the nodes.
+#[test]
+#[ignore = "needs Python; run make test-systems"]
+fn the_counter_example_passes_under_kills() {
+    example(["counter.toml", "counter.py"]).run("counter.toml --nemesis kill --time-limit 5s", 0);
 }
 
 /// Every node passes on what it is asked.
@@ -53,25 +62,82 @@ for line in sys.stdin:
 "#;
 
 #[test]
-fn who_takes_another_service_for_linearizable_is_caught() {
-    if !has_python() {
-        return;
-    }
-    let folder = tempfile::tempdir().unwrap();
-    fs::write(folder.path().join("proxy.py"), PROXY).unwrap();
-    let file = folder.path().join("proxy.toml");
-    let system = "name = \"proxy\"\nprotocol = \"maelstrom\"\noptions.service = \"lin-kv\"\n\
-                  command = [\"python3\", \"{folder}/proxy.py\", \"{service}\"]";
-    fs::write(&file, system).unwrap();
-    for (options, expected) in [
-        ("--nemesis partition,pause", (0, "the claim held")),
-        ("--option service=seq-kv", (1, "read is not linearizable")),
-        // With this seed one replica had not heard of the cas when the next came to it.
+#[ignore = "needs Python; run make test-systems"]
+fn only_lin_kv_is_linearizable() {
+    let workspace = Workspace::new();
+    workspace.write("proxy.py", PROXY);
+    let system = "name = 'proxy'\nprotocol = 'maelstrom'\noptions.service = 'lin-kv'\n\
+                  command = ['python3', '{folder}/proxy.py', '{service}']";
+    workspace.write("proxy.toml", system);
+    for (options, code, text) in [
+        ("--nemesis partition,pause --time-limit 5s", 0, "the claim held"),
         (
-            "--option service=lww-kv --claim legal --seed 2",
-            (0, "the claim held"),
+            "--option service=seq-kv --keys 5 --time-limit 3s",
+            1,
+            "read is not linearizable",
+        ),
+        (
+            "--option service=lww-kv --claim legal --seed 2 --time-limit 3s",
+            0,
+            "the claim held",
         ),
     ] {
-        expect(file.to_str().unwrap(), options, expected);
+        assert_contains(&workspace.run(&format!("proxy.toml {options}"), code).1, &[text]);
     }
+}
+
+/// Runs `programs/one_store.py` with a flaw, and returns the output.
+fn run_store(workload: &str, flaw: &str, code: i32) -> String {
+    let workspace = Workspace::new();
+    workspace.write("store.py", include_str!("../../programs/one_store.py"));
+    let system = format!(
+        "name = 'store'\nprotocol = 'maelstrom'\nworkloads = ['{workload}']\n\
+         command = ['python3', '{{folder}}/store.py', '{workload}', '{flaw}']"
+    );
+    workspace.write("store.toml", &system);
+    workspace.run("store.toml --time-limit 3s", code).1
+}
+
+fn bugs_are_detected(workloads: &[&str]) {
+    for workload in workloads {
+        run_store(workload, "none", 0);
+        run_store(workload, "bug", 1);
+    }
+}
+
+#[test]
+#[ignore = "needs Python; run make test-systems"]
+fn linearizable_workloads_detect_bugs() {
+    bugs_are_detected(&[
+        "echo",
+        "unique-ids",
+        "kafka",
+        "txn-list-append",
+        "txn-rw-register",
+    ]);
+}
+
+#[test]
+#[ignore = "needs Python; run make test-systems"]
+fn set_workloads_detect_bugs() {
+    bugs_are_detected(&["g-set", "broadcast"]);
+}
+
+#[test]
+#[ignore = "needs Python; run make test-systems"]
+fn counter_workloads_detect_bugs() {
+    bugs_are_detected(&["g-counter", "pn-counter"]);
+}
+
+#[test]
+#[ignore = "needs Python; run make test-systems"]
+fn a_program_that_exits_or_hangs_does_not_pass() {
+    assert_contains(
+        &run_store("broadcast", "end", 4),
+        &["node crashed", "that was all"],
+    );
+    assert_contains(
+        &run_store("broadcast", "hang", 3),
+        &["n3 did not complete the final reads"],
+    );
 }

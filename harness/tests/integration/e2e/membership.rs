@@ -2,37 +2,18 @@
 
 use std::fs;
 use std::ops::Range;
-use std::path::Path;
 
 use splitbrain_checker::history::{Action, History, Outcome, read_native_file};
-use splitbrain_reports::results::{Results, RunVerdict};
+use splitbrain_reports::results::Results;
 
-use crate::support::{self, said};
+use crate::support::{self, Workspace, said, schedule};
 
-/// Plays these faults, which must all be proven and break nothing.
-fn play(schedule: &str, args: &[&str]) -> (Results, History) {
-    let store = tempfile::tempdir().unwrap();
-    let file = store.path().join("faults.toml");
-    fs::write(&file, schedule).unwrap();
-    let path = |path: &Path| path.to_str().unwrap().to_owned();
-    let (file, folder) = (path(&file), path(store.path()));
-    let run = [
-        "run",
-        "--nodes",
-        "3",
-        "--seed",
-        "3",
-        "--schedule",
-        &file,
-        "--store",
-        &folder,
-    ];
-    let output = support::output(&[&run[..], args].concat());
-    assert_eq!(output.status.code(), Some(0), "{}", said(&output));
-    let latest = store.path().join("latest");
-    let results: Results = serde_json::from_slice(&fs::read(latest.join("results.json")).unwrap()).unwrap();
-    assert_eq!(results.verdict, RunVerdict::Pass, "{}", results.reason);
-    let parsed = read_native_file(&latest.join("history.jsonl")).unwrap();
+/// Runs a schedule, which must pass.
+fn play(schedule: &str, options: &str) -> (Results, History) {
+    let workspace = Workspace::new();
+    workspace.write("faults.toml", schedule);
+    let (results, _) = workspace.run(&format!("{options} --schedule faults.toml"), 0);
+    let parsed = read_native_file(&workspace.path("store/latest/history.jsonl")).unwrap();
     (results, parsed.history)
 }
 
@@ -48,29 +29,12 @@ fn ok_ops(history: &History, node: u16, within: &Range<u64>, reads: bool) -> usi
 
 #[test]
 fn a_voter_that_leaves_serves_nobody_and_one_that_joins_votes() {
-    let schedule = r#"
-        [[fault]]
-        kind = "membership"
-        variant = "leave"
-        nodes = ["n3"]
-        start = "1s"
-        stop = "3s"
-
-        [[fault]]
-        kind = "membership"
-        variant = "replace"
-        nodes = ["n3", "n4"]
-        start = "4s"
-        stop = "7s"
-
-        [[fault]]
-        kind = "pause"
-        variant = "named"
-        nodes = ["n2"]
-        start = "5s"
-        stop = "6500ms"
-    "#;
-    let (results, history) = play(schedule, &["--time-limit", "9s", "--read-mode", "log"]);
+    let faults = schedule(&[
+        "membership leave 1s 3s n3",
+        "membership replace 5s 8500ms n3 n4",
+        "pause named 6s 8s n2",
+    ]);
+    let (results, history) = play(&faults, "--time-limit 11s --read-mode log");
     assert_eq!(results.spares, 1);
     let [left, replaced, paused] = &results.faults[..] else {
         panic!("{:?}", results.faults);
@@ -93,16 +57,8 @@ fn a_voter_that_leaves_serves_nobody_and_one_that_joins_votes() {
 
 #[test]
 fn an_observer_that_leaves_serves_nobody_until_it_is_back() {
-    let schedule = r#"
-        [[fault]]
-        kind = "membership"
-        variant = "leave"
-        nodes = ["n4"]
-        start = "1s"
-        stop = "3s"
-    "#;
-    let args = ["--system", "zab", "--observers", "1", "--time-limit", "6s"];
-    let (results, history) = play(schedule, &args);
+    let faults = schedule(&["membership leave 1s 3s n4"]);
+    let (results, history) = play(&faults, "zab --observers 1 --time-limit 6s");
     let (felt, away) = (results.faults[0].felt_ns(), results.faults[0].in_force_ns());
     assert!(ok_ops(&history, 4, &(0..felt.start), true) > 10);
     assert_eq!(

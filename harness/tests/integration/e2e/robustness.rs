@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::Output;
 
-use crate::support::{self, has_python, said};
+use crate::support::{self, said};
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -75,10 +75,8 @@ impl Workspace {
 const RUN: &str = "run mine.toml --nodes 1 --rate 50 --time-limit 1s";
 
 #[test]
+#[ignore = "needs Python; run make test-systems"]
 fn a_run_caps_logs_and_data_and_says_so() {
-    if !has_python() {
-        return;
-    }
     let workspace = Workspace::new();
     let summary = said(&workspace.run(RUN, 1));
     for note in [
@@ -98,10 +96,8 @@ fn a_run_caps_logs_and_data_and_says_so() {
 }
 
 #[test]
+#[ignore = "needs Python; run make test-systems"]
 fn a_bug_report_is_complete_and_values_stay_text_everywhere() {
-    if !has_python() {
-        return;
-    }
     let workspace = Workspace::new();
     let terminal = said(&workspace.run(&format!("{RUN} --junit junit.xml"), 1));
     workspace.run("repro store/latest --runs 1 --store elsewhere", 1);

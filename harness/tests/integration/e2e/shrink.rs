@@ -2,11 +2,8 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::thread;
-use std::time::Duration;
 
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
+use nix::sys::signal::Signal;
 use splitbrain_reports::results::{Claim, ClaimVerdict, LatencyMs, Results, RunVerdict, StalenessFigures};
 use splitbrain_runner::config::resolve;
 use splitbrain_runner::options::RunOptions;
@@ -15,7 +12,7 @@ use splitbrain_studies::shrink::record::{End, Shrunk};
 use splitbrain_studies::shrink::target::Target;
 use tempfile::TempDir;
 
-use crate::support::{self, output, said};
+use crate::support::{self, Workspace, output, said};
 
 /// The faults of a run as a file: the leader is cut off twice.
 const ISOLATED_TWICE: &str = r#"
@@ -188,68 +185,57 @@ fn what_is_no_failed_run_is_refused_with_what_to_do() {
     assert_eq!(left.count(), 0, "nothing is left of what could not begin");
 }
 
-/// A stored run of a planted bug, under two faults, that broke its claim.
-fn failed_run(root: &TempDir) -> PathBuf {
-    let faults = root.path().join("faults.toml");
-    fs::write(&faults, ISOLATED_TWICE).unwrap();
-    let store = root.path().join("store");
-    for seed in ["1", "2", "3", "4", "5"] {
-        let output = output(&[
-            "run",
-            "--mutant=raft/answer-before-commit",
-            "--read-mode=log",
-            "--nodes=3",
-            "--time-limit=5s",
-            "--schedule",
-            faults.to_str().unwrap(),
-            "--seed",
-            seed,
-            "--store",
-            store.to_str().unwrap(),
-        ]);
-        if output.status.code() == Some(1) {
-            return store.join("latest").canonicalize().unwrap();
-        }
-    }
-    panic!("the planted bug was never caught");
-}
-
+/// This mutant fails in every run, with or without faults, so the result does not depend on timing.
 #[test]
-fn a_planted_bugs_failure_becomes_a_smaller_run_of_its_own() {
-    let root = tempfile::tempdir().unwrap();
-    let run = failed_run(&root);
-    // Nobody needs the file that the faults came from.
-    fs::remove_file(root.path().join("faults.toml")).unwrap();
-    interrupted_early_it_leaves_nothing(&root, &run);
+fn a_failing_run_shrinks_to_a_minimal_run() {
+    let workspace = Workspace::with_faults(&["pause named 500ms 700ms n1"]);
+    let options =
+        "--mutant offset-after-message --workload log --read-mode log --nodes 1 --keys 1 --concurrency 2";
+    workspace.run(&format!("{options} --schedule faults.toml --time-limit 2s"), 1);
+    let run = workspace.path("store/latest").canonicalize().unwrap();
     let before = fs::read(run.join("results.json")).unwrap();
-    let output = output(&["shrink", run.to_str().unwrap(), "--json", "--time-limit", "45s"]);
+    fs::remove_file(workspace.path("faults.toml")).unwrap();
+    let shrink = || workspace.command(&format!("shrink {} --json", run.display()));
+
+    // An interrupt during the first measurement leaves nothing.
+    let child = shrink().spawn().unwrap();
+    let entries = || {
+        fs::read_dir(workspace.path("store/raft-log-shrunk"))
+            .into_iter()
+            .flatten()
+    };
+    support::wait_until("shrink has started a run", || {
+        entries().any(|entry| entry.unwrap().path().join("tried/latest").exists())
+    });
+    support::signal(&child, Signal::SIGINT);
+    support::finish(child, 130);
+    assert_eq!(entries().count(), 0);
+
+    let output = shrink().output().unwrap();
     assert_eq!(output.status.code(), Some(1), "{}", said(&output));
     let shrunk: Shrunk = serde_json::from_slice(&output.stdout).unwrap();
-    assert!(
-        matches!(shrunk.end, End::Minimal | End::Budget | End::Rounds),
-        "{}",
-        said(&output)
-    );
-    assert_eq!((shrunk.before.faults, shrunk.before.time_limit_ms), (2, 5_000));
-    assert!(shrunk.after.faults <= 2 && shrunk.after.time_limit_ms <= 5_000);
-    assert_eq!(shrunk.subject, "raft/answer-before-commit");
     assert_eq!(
-        (shrunk.from.as_path(), &before),
-        (run.as_path(), &fs::read(run.join("results.json")).unwrap())
+        (shrunk.end, shrunk.before.faults, shrunk.after.faults),
+        (End::Minimal, 1, 0),
+        "{shrunk:?}"
     );
-    assert!(shrunk.whole.failed > 0 && shrunk.runs as usize >= shrunk.steps.len());
-    // A smaller run is taken for nothing but two failures of the same kind.
+    assert!(
+        shrunk.after.time_limit_ms < shrunk.before.time_limit_ms,
+        "{shrunk:?}"
+    );
+    assert!(shrunk.after.ops < shrunk.before.ops, "{shrunk:?}");
+    assert_eq!(shrunk.subject, "raft/offset-after-message");
+    assert_eq!(
+        (&shrunk.from, before),
+        (&run, fs::read(run.join("results.json")).unwrap())
+    );
+    // A candidate is accepted only after two failures of the same kind.
     for step in shrunk.steps.iter().filter(|step| step.taken) {
         assert_eq!(step.tally.failed, 2, "{step:?}");
     }
     is_a_run_of_its_own(&shrunk);
-    let repro = support::output(&["repro", shrunk.run.to_str().unwrap(), "--times", "1"]);
-    assert!(
-        said(&repro).contains("of 1 run reproduced a violation"),
-        "{}",
-        said(&repro)
-    );
-    assert_ne!(repro.status.code(), Some(2), "{}", said(&repro));
+    let output = workspace.expect(&format!("repro {} --times 1", shrunk.run.display()), 1);
+    support::assert_contains(&output, &["1 of 1 run reproduced a violation"]);
 }
 
 fn is_a_run_of_its_own(shrunk: &Shrunk) {
@@ -290,15 +276,4 @@ fn is_a_run_of_its_own(shrunk: &Shrunk) {
     for other in &shrunk.others {
         assert!(other.run.join("results.json").is_file());
     }
-}
-
-fn interrupted_early_it_leaves_nothing(root: &TempDir, run: &Path) {
-    let child = support::start(&["shrink", run.to_str().unwrap()]);
-    // It runs the whole by now; where it does not yet, the signal ends it all the same.
-    thread::sleep(Duration::from_secs(2));
-    kill(Pid::from_raw(child.id().cast_signed()), Signal::SIGINT).unwrap();
-    let output = child.wait_with_output().unwrap();
-    assert_eq!(output.status.code(), Some(130), "{}", said(&output));
-    let left = fs::read_dir(root.path().join("store/raft-register-shrunk")).unwrap();
-    assert_eq!(left.count(), 0, "{}", said(&output));
 }

@@ -1,9 +1,135 @@
-//! Systems of one's own that have less than others, or need more before they start.
+//! Systems that are described by a system file.
 
 use std::fs;
-use std::process::Output;
 
-use crate::support::{self, has_python, said};
+use crate::support::{Workspace, assert_contains, repository, schedule};
+
+/// A workspace with a copy of a directory of `examples`.
+fn example(name: &str) -> Workspace {
+    let workspace = Workspace::new();
+    for file in ["system.toml", "node.py"] {
+        fs::copy(repository("examples").join(name).join(file), workspace.path(file)).unwrap();
+    }
+    workspace
+}
+
+#[test]
+#[ignore = "needs Python; run make test-systems"]
+fn the_primary_copy_example_loses_writes_unless_it_syncs() {
+    let workspace = example("primary-copy");
+    let kills = fs::read_to_string(repository("examples/primary-copy/kill-primary.toml")).unwrap();
+    workspace.write("faults.toml", &kills);
+    let options = "system.toml --schedule faults.toml --time-limit 10s";
+    assert_contains(&workspace.run(options, 1).1, &["primary-copy, 3 nodes"]);
+    // A replica also restarts while the primary is down, so it cannot fetch its state.
+    workspace.write(
+        "faults.toml",
+        &(schedule(&["terminate named 3s 3300ms n2"]) + &kills),
+    );
+    workspace.run(&format!("{options} --option sync=yes"), 0);
+}
+
+/// Its versions are per key, and replicas apply writes to different keys in different orders.
+#[test]
+#[ignore = "needs Python; run make test-systems"]
+fn the_quorum_example_passes_with_and_without_versions() {
+    let workspace = example("quorum");
+    let options = "system.toml --nemesis partition --time-limit 8s --rate 100";
+    workspace.run(options, 0);
+    let program = workspace
+        .read("node.py")
+        .replace("\"version\": version", "\"version\": 0");
+    let program = program.replace("\"version\": new[0]", "\"version\": 0");
+    workspace.write("node.py", &program.replace("version=version", "version=0"));
+    workspace.write(
+        "system.toml",
+        &workspace.read("system.toml").replace("per-key", "none"),
+    );
+    workspace.run(&format!("{options} --read-mode atomic"), 0);
+}
+
+#[test]
+fn a_node_that_exits_at_startup_is_reported_with_its_output() {
+    let workspace = Workspace::new();
+    let command = "['sh', '-c', 'echo no configuration >&2; exit 1']";
+    workspace.write(
+        "mine.toml",
+        &format!("name = 'mine'\ncommand = {command}\n[[read-mode]]\nname = 'any'"),
+    );
+    let (results, output) = workspace.run("mine.toml", 4);
+    assert_contains(
+        &output,
+        &[
+            "⊘ node crashed  mine, 3 nodes",
+            "exited with status 1: no configuration",
+        ],
+    );
+    assert!(
+        !output.contains("read mode") && !output.contains("harness error"),
+        "{output}"
+    );
+    assert_eq!(results.ended[0].last_lines, ["no configuration"]);
+    assert_contains(
+        &workspace.read("store/latest/report.html"),
+        &["<h1>Node crashed</h1>"],
+    );
+}
+
+#[test]
+#[ignore = "needs Python; run make test-systems"]
+fn a_run_in_which_a_node_exits_is_checked_up_to_that_point() {
+    let workspace = example("primary-copy");
+    let exit = "import os, sys, threading\n\
+                def end():\n    print('out of ids', file=sys.stderr, flush=True)\n    os._exit(7)\n\
+                if sys.argv[1] == 'n2': threading.Timer(5, end).start()\n";
+    workspace.write("node.py", &(exit.to_owned() + &workspace.read("node.py")));
+    let (results, output) = workspace.run("system.toml --time-limit 7s", 4);
+    assert_eq!(results.ended.len(), 1, "{output}");
+    assert_eq!(results.reason, "n2: python3 exited with status 7: out of ids");
+    assert!(results.ops.ok > 100 && output.contains("read mode"), "{output}");
+}
+
+#[test]
+fn invalid_files_and_duplicate_names_are_refused() {
+    let workspace = Workspace::new();
+    let system = "name = 'mine'\ncommand = ['serve']\n[[read-mode]]\nname = 'any'\n";
+    workspace.write("mine.toml", &format!("{system}claim = 'strong'"));
+    assert_contains(&workspace.expect("run mine.toml", 2), &["mine.toml: unknown"]);
+    workspace.write("old.toml", system);
+    workspace.write("new.toml", system);
+    let error = workspace.expect("compare --systems old.toml,new.toml", 2);
+    assert_contains(&error, &["give one of them another name"]);
+}
+
+#[test]
+#[ignore = "needs Python; run make test-systems"]
+fn protocol_errors_are_reported_before_the_load() {
+    let node = r#"
+import json, socketserver, sys
+class Client(socketserver.StreamRequestHandler):
+    def handle(self):
+        for line in self.rfile:
+            request = json.loads(line)
+            answer = {
+                "status": {"type": "status_ok", "role": sys.argv[2], "term": 1, "committed": 0, "applied": 0, "last": 0},
+                "read": {"type": "error", "code": 20},
+                "write": {"type": "write_ok"},
+            }[request["body"]["type"]]
+            answer["in_reply_to"] = request["body"]["msg_id"]
+            self.wfile.write(json.dumps({"src": "n1", "dest": "c1", "body": answer}).encode() + b"\n")
+host, port = sys.argv[1].split(":")
+socketserver.ThreadingTCPServer((host, int(port)), Client).serve_forever()
+"#;
+    let workspace = Workspace::new();
+    workspace.write("node.py", node);
+    let system = "name = 'mine'\ncommand = ['python3', '{folder}/node.py', '{client}', '{role}']\n\
+                  start-timeout = '5s'\noptions.role = 'leader'\n[[read-mode]]\nname = 'any'";
+    workspace.write("mine.toml", system);
+    let (_, output) = workspace.run("mine.toml --nodes 1", 4);
+    assert_contains(&output, &["a write returned", "lacks the field `version`"]);
+    let (_, output) = workspace.run("mine.toml --nodes 1 --option role=follower", 4);
+    assert_contains(&output, &["n1 reports the role follower"]);
+}
 
 /// A node that knows reads and writes, and ends if it is asked anything before its cluster was formed.
 const NODE: &str = r#"
@@ -41,58 +167,32 @@ name = "any"
 claim = "linearizable"
 "#;
 
-/// A run of that node, whose cluster is formed by this script; and what the script has printed.
-fn run(join: &str, more: &[&str]) -> (Output, String) {
-    let folder = tempfile::tempdir().unwrap();
-    let path = |name: &str| folder.path().join(name);
-    fs::write(path("node.py"), NODE).unwrap();
-    fs::write(path("join.sh"), join).unwrap();
-    fs::write(path("system.toml"), SYSTEM).unwrap();
-    let (system, store) = (path("system.toml"), path("store"));
-    let run = [
-        "run",
-        system.to_str().unwrap(),
-        "--store",
-        store.to_str().unwrap(),
-    ];
-    let options = ["--nodes", "1", "--time-limit", "2s"];
-    let output = support::output(&[&run[..], &options, more].concat());
-    let printed = fs::read_to_string(store.join("latest/after-start.log")).unwrap_or_default();
-    (output, printed)
-}
-
 #[test]
-fn a_cluster_is_formed_before_it_is_asked_and_not_for_what_it_lacks() {
-    if !has_python() {
-        return;
-    }
-    let (output, printed) = run("echo \"$1\"; sleep 0.3; touch \"$2\"", &[]);
-    assert_eq!(output.status.code(), Some(0), "{}", said(&output));
-    assert_eq!(printed, "n1=10.77.0.1:7000\n");
-    assert!(
-        said(&output).contains("the system has no cas"),
-        "{}",
-        said(&output)
+#[ignore = "needs Python; run make test-systems"]
+fn after_start_runs_before_any_request_and_missing_operations_are_left_out() {
+    let workspace = Workspace::new();
+    workspace.write("node.py", NODE);
+    workspace.write("system.toml", SYSTEM);
+    let run = |join: &str, options: &str, code| {
+        workspace.write("join.sh", join);
+        workspace
+            .run(&format!("system.toml --nodes 1 --time-limit 2s {options}"), code)
+            .1
+    };
+    let output = run("echo \"$1\"; sleep 0.3; touch \"$2\"", "", 0);
+    assert_eq!(
+        workspace.read("store/latest/after-start.log"),
+        "n1=10.77.0.1:7000\n"
     );
-    assert!(!said(&output).contains("leader"), "{}", said(&output));
-    // Nothing would be left to ask for but reads.
-    let (output, _) = run("touch \"$2\"", &["--mix", "read=1,cas=1"]);
-    assert_eq!(output.status.code(), Some(4), "{}", said(&output));
     assert!(
-        said(&output).contains("where cas_ok is expected"),
-        "{}",
-        said(&output)
+        output.contains("the system has no cas") && !output.contains("leader"),
+        "{output}"
     );
-}
-
-#[test]
-fn a_cluster_that_cannot_be_formed_ends_the_run_with_the_reason() {
-    if !has_python() {
-        return;
-    }
-    let (output, _) = run("echo no quorum >&2; exit 3", &[]);
-    assert_eq!(output.status.code(), Some(4), "{}", said(&output));
-    for told in ["exit status: 3", "no quorum", "after-start.log"] {
-        assert!(said(&output).contains(told), "{}", said(&output));
-    }
+    // Without cas, only reads would be left.
+    assert_contains(
+        &run("true", "--mix read=1,cas=1", 4),
+        &["where cas_ok is expected"],
+    );
+    let output = run("echo no quorum >&2; exit 3", "", 4);
+    assert_contains(&output, &["exit status: 3", "no quorum", "after-start.log"]);
 }

@@ -1,24 +1,21 @@
-//! Starting the built program, and hearing what it says.
+//! Runs the `splitbrain` binary and reads its output.
 
-#![allow(
-    dead_code,
-    unreachable_pub,
-    reason = "each test file uses a part of this module"
-)]
+#![allow(unreachable_pub, reason = "a module of a test binary")]
 
-#[path = "../../../../nemesis/tests/integration/support/skipped.rs"]
-mod skipped;
-
+use std::fs;
 use std::io::{Read as _, Write as _};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
-pub(crate) use skipped::skipped;
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+use splitbrain_reports::results::Results;
+use tempfile::TempDir;
 
 /// How long a test waits for something that takes a second on an idle machine.
-pub const PATIENCE: Duration = Duration::from_secs(60);
+const PATIENCE: Duration = Duration::from_secs(60);
 
 /// The built program with these arguments. What the environment of the tests says is no part of them.
 pub fn splitbrain(args: &[&str]) -> Command {
@@ -48,7 +45,7 @@ pub fn output_of(args: &[&str], input: &str) -> Output {
     child.wait_with_output().unwrap()
 }
 
-/// Starts it, so that it can be watched and asked to end.
+/// Starts it, with its output piped.
 pub fn start(args: &[&str]) -> Child {
     splitbrain(args)
         .stdout(Stdio::piped())
@@ -68,37 +65,129 @@ pub fn said(output: &Output) -> String {
 
 /// Waits until so many bytes of `history` are on the disk.
 pub fn await_history(history: &Path, child: &mut Child, bytes: u64) {
-    let started = Instant::now();
-    while history.metadata().map_or(0, |file| file.len()) < bytes {
+    wait_until("the history is written", || {
         if let Some(status) = child.try_wait().unwrap() {
             let mut text = String::new();
             child.stderr.take().unwrap().read_to_string(&mut text).unwrap();
             panic!("it ended early with {status}: {text}");
         }
-        assert!(started.elapsed() < PATIENCE, "no history in {PATIENCE:?}");
+        history.metadata().is_ok_and(|file| file.len() >= bytes)
+    });
+}
+
+/// The absolute path of a file in the repository.
+pub fn repository(path: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap().join(path)
+}
+
+#[track_caller]
+pub fn assert_contains(text: &str, parts: &[&str]) {
+    for part in parts {
+        assert!(text.contains(part), "`{part}` is not in:\n{text}");
+    }
+}
+
+/// A schedule file with one fault for each `KIND VARIANT START STOP [NODE...]`.
+pub fn schedule(faults: &[&str]) -> String {
+    let table = |fault: &&str| {
+        let words: Vec<&str> = fault.split(' ').collect();
+        let [kind, variant, start, stop, nodes @ ..] = &words[..] else {
+            panic!("incomplete fault: {fault}");
+        };
+        format!(
+            "[[fault]]\nkind = '{kind}'\nvariant = '{variant}'\nstart = '{start}'\nstop = '{stop}'\nnodes = {nodes:?}\n"
+        )
+    };
+    "wait-for-load = true\n".to_owned() + &faults.iter().map(table).collect::<String>()
+}
+
+/// A temporary working directory for commands. Runs are stored in its `store`.
+pub struct Workspace(pub TempDir);
+
+impl Workspace {
+    pub fn new() -> Self {
+        Self(tempfile::tempdir().unwrap())
+    }
+
+    /// A workspace with a [`schedule`] in `faults.toml`.
+    pub fn with_faults(faults: &[&str]) -> Self {
+        let workspace = Self::new();
+        workspace.write("faults.toml", &schedule(faults));
+        workspace
+    }
+
+    pub fn path(&self, name: &str) -> PathBuf {
+        self.0.path().join(name)
+    }
+
+    pub fn write(&self, name: &str, text: &str) {
+        fs::write(self.path(name), text).unwrap();
+    }
+
+    #[track_caller]
+    pub fn read(&self, name: &str) -> String {
+        fs::read_to_string(self.path(name)).unwrap()
+    }
+
+    /// The command for a line of arguments, which are separated by white space.
+    pub fn command(&self, line: &str) -> Command {
+        let mut command = splitbrain(&line.split_whitespace().collect::<Vec<_>>());
+        command
+            .current_dir(&self.0)
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped());
+        command
+    }
+
+    /// Runs a command, asserts its exit code and returns its output.
+    #[track_caller]
+    pub fn expect(&self, line: &str, code: i32) -> String {
+        finish(self.command(line).spawn().unwrap(), code)
+    }
+
+    /// `splitbrain run` with three nodes and a fixed seed, unless `options` say otherwise. The default rate is low, so
+    /// that several runs can share two cores.
+    pub fn run_command(&self, options: &str) -> Command {
+        let mut command = self.command(&format!("run {options}"));
+        command.envs([
+            ("SPLITBRAIN_NODES", "3"),
+            ("SPLITBRAIN_SEED", "3"),
+            ("SPLITBRAIN_RATE", "200"),
+        ]);
+        command
+    }
+
+    /// Executes [`Self::run_command`], asserts its exit code and returns its results and output.
+    #[track_caller]
+    pub fn run(&self, options: &str, code: i32) -> (Results, String) {
+        let output = finish(self.run_command(options).spawn().unwrap(), code);
+        (self.results(), output)
+    }
+
+    /// The results of the latest run.
+    pub fn results(&self) -> Results {
+        serde_json::from_str(&self.read("store/latest/results.json")).unwrap()
+    }
+}
+
+/// Waits for a command, asserts its exit code and returns its output.
+#[track_caller]
+pub fn finish(child: Child, code: i32) -> String {
+    let output = child.wait_with_output().unwrap();
+    assert_eq!(output.status.code(), Some(code), "{}", said(&output));
+    said(&output)
+}
+
+pub fn signal(child: &Child, signal: Signal) {
+    kill(Pid::from_raw(child.id().cast_signed()), signal).unwrap();
+}
+
+/// Polls a condition until it holds.
+#[track_caller]
+pub fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
+    let started = Instant::now();
+    while !holds() {
+        assert!(started.elapsed() < PATIENCE, "timed out waiting until {what}");
         thread::sleep(Duration::from_millis(10));
     }
-}
-
-/// Whether disks can be made to fail on this host: many give FUSE to nobody but root. Where they cannot the test is
-/// skipped, and says so; so does `make test` at its end.
-pub fn disks_can_fail() -> bool {
-    let doctor = output(&["doctor", "--json"]);
-    let findings: serde_json::Value = serde_json::from_slice(&doctor.stdout).unwrap();
-    let mut checks = findings["checks"].as_array().unwrap().iter();
-    let power = checks.find(|check| check["name"] == "power").unwrap();
-    if power["possible"] == true {
-        return true;
-    }
-    skipped(power);
-    false
-}
-
-/// Whether there is Python, in which the examples are written. Without it the test is skipped, and says so.
-pub fn has_python() -> bool {
-    let found = Command::new("python3").arg("--version").output().is_ok();
-    if !found {
-        skipped("python3 is not in any folder of the PATH");
-    }
-    found
 }

@@ -1,5 +1,4 @@
 //! The real etcd and ZooKeeper, and the services `kv` and `znodes` that take their places, one node each, asked for more than registers.
-//! Where a real one is not installed its tests are skipped, and say so.
 
 use std::net::IpAddr;
 use std::path::Path;
@@ -52,12 +51,11 @@ impl Drop for Node {
 }
 
 impl Node {
-    /// Starts one, and waits until it leads. `None` where it is not installed.
-    async fn start(name: &str, address: [u8; 4]) -> Option<Self> {
+    /// Starts one, and waits until it leads.
+    async fn start(name: &str, address: [u8; 4]) -> Self {
         let system = *systems().iter().find(|system| system.name() == name).unwrap();
         if let Some(missing) = system.missing(None) {
-            eprintln!("skipped: {}", missing.problem);
-            return None;
+            panic!("{}; run make test-systems", missing.problem);
         }
         let data = tempfile::tempdir().unwrap();
         let at = NodeAddrs::at(NodeId(1), IpAddr::from(address));
@@ -98,7 +96,7 @@ impl Node {
         tokio::time::timeout(LONG, leads)
             .await
             .expect("a node that leads");
-        Some(node)
+        node
     }
 
     async fn status(&self) -> Option<Role> {
@@ -303,9 +301,7 @@ async fn locks(node: &Node) {
 
 /// All that clients ask etcd for.
 async fn serves_as_etcd(name: &str, address: [u8; 4]) {
-    let Some(node) = Node::start(name, address).await else {
-        return;
-    };
+    let node = Node::start(name, address).await;
     answers_as_the_bundled_systems_do(&node).await;
     loses_no_update(&node).await;
     queues(&node).await;
@@ -315,6 +311,7 @@ async fn serves_as_etcd(name: &str, address: [u8; 4]) {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd; run make test-systems"]
 async fn etcd_serves_more_than_registers() {
     serves_as_etcd("etcd", [127, 83, 1, 1]).await;
 }
@@ -340,9 +337,7 @@ async fn keep_awake(mut client: Client) {
 
 /// All that clients ask ZooKeeper for.
 async fn serves_as_zookeeper(name: &str, address: [u8; 4]) {
-    let Some(node) = Node::start(name, address).await else {
-        return;
-    };
+    let node = Node::start(name, address).await;
     let awake = tokio::spawn(keep_awake(node.connect().await));
     answers_as_the_bundled_systems_do(&node).await;
     loses_no_update(&node).await;
@@ -359,6 +354,7 @@ async fn serves_as_zookeeper(name: &str, address: [u8; 4]) {
 }
 
 #[tokio::test]
+#[ignore = "needs ZooKeeper; run make test-systems"]
 async fn zookeeper_serves_more_than_registers() {
     serves_as_zookeeper("zookeeper", [127, 83, 1, 2]).await;
 }

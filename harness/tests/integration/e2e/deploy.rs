@@ -1,0 +1,68 @@
+//! The packages and the examples in `deploy`.
+
+use std::fs;
+use std::process::Command;
+
+use crate::support::{Workspace, assert_contains, repository, said};
+
+/// Runs a shell script in the workspace, with `$REPOSITORY` and `$BINARY` set. It must succeed.
+fn shell(workspace: &Workspace, script: &str) -> String {
+    let output = Command::new("sh")
+        .args(["-ec", script])
+        .env("REPOSITORY", repository(""))
+        .env("BINARY", env!("CARGO_BIN_EXE_splitbrain"))
+        .current_dir(&workspace.0)
+        .output()
+        .unwrap();
+    assert!(output.status.success(), "{script}\n{}", said(&output));
+    said(&output)
+}
+
+#[test]
+#[ignore = "needs dpkg-deb; run make test-systems"]
+fn packages_contain_the_binary_and_its_documentation() {
+    let workspace = Workspace::new();
+    // The test binary is large, so a wrapper is packaged in its place.
+    workspace.write("wrapper", "#!/bin/sh\nexec \"$BINARY\" \"$@\"\n");
+    let script = r#"
+        chmod +x wrapper
+        SPLITBRAIN=wrapper "$REPOSITORY/scripts/package" --without-crates dist
+        mkdir tar
+        tar -xzf dist/*.tar.gz -C tar --strip-components=1
+        dpkg-deb --extract dist/*.deb deb
+        for tree in tar deb/usr; do
+            $tree/bin/splitbrain list systems
+            ls $tree/share/man/man1/splitbrain-run.1* $tree/share/bash-completion/completions/splitbrain
+            ls $tree/share/doc/splitbrain/docs/getting-started/tutorial.md
+            ls $tree/share/doc/splitbrain/examples/primary-copy/node.py
+        done"#;
+    shell(&workspace, script);
+}
+
+#[test]
+#[ignore = "needs actionlint; run make test-systems"]
+fn the_github_workflow_is_valid() {
+    shell(
+        &Workspace::new(),
+        r#"actionlint "$REPOSITORY/deploy/github/nightly.yml""#,
+    );
+}
+
+#[test]
+#[ignore = "needs root and Slurm; run make test-systems"]
+fn a_slurm_job_array_runs_each_unit_of_a_campaign_once() {
+    let workspace = Workspace::new();
+    let campaign = "name = 'slurm'\n[[matrix]]\nsystems = ['raft', 'zab']\nnemeses = [['pause']]\nnodes = [3]\n\
+                    seeds = [1]\ntime-limit = '6s'\nrun.rate = 200";
+    workspace.write("campaign.toml", campaign);
+    workspace.expect("campaign plan campaign.toml -o night", 0);
+    let script = r#"
+        PATH=$(dirname "$BINARY"):$PATH "$REPOSITORY/harness/tests/programs/with-slurm" \
+            sbatch --wait --array=0-1 --output=task-%a.log "$REPOSITORY/deploy/slurm/nightly.sh" "$PWD/night""#;
+    shell(&workspace, script);
+    assert_contains(&workspace.read("task-0.log"), &["slice:1/2", "Slurm"]);
+    assert_contains(&workspace.read("task-1.log"), &["slice:2/2", "Slurm"]);
+    assert_eq!(fs::read_dir(workspace.path("night/runs")).unwrap().count(), 2);
+    workspace.expect("campaign merge night -o nights.sqlite", 0);
+    assert_contains(&workspace.expect("campaign status nights.sqlite", 0), &["pass"]);
+}

@@ -1,0 +1,116 @@
+//! Short runs of the real servers, at least one for each driver.
+
+use crate::support::{Workspace, assert_contains};
+
+/// Asserts that a run of `seconds` under a [schedule](crate::support::schedule) passes.
+fn passes(options: &str, faults: &[&str], seconds: u32) {
+    let nemesis = if faults.is_empty() {
+        "--nemesis none"
+    } else {
+        "--schedule faults.toml"
+    };
+    let line = format!("run {options} {nemesis} --time-limit {seconds}s --seed 5 --rate 200");
+    let workspace = Workspace::with_faults(faults);
+    let output = workspace.expect(&line, 0);
+    let results = workspace.results();
+    assert!(results.ops.ok > 50 && results.ops.ok_writes > 10, "{output}");
+    assert_eq!(results.faults.len(), faults.len(), "{output}");
+}
+
+#[test]
+#[ignore = "needs etcd; run make test-systems"]
+fn etcd_passes_through_a_failover() {
+    passes(
+        "etcd --nodes 3",
+        &["partition isolated-leader 1s 6s", "kill one 7s 8s"],
+        11,
+    );
+    for workload in ["list-append", "log"] {
+        passes(
+            &format!("etcd --nodes 3 --workload {workload}"),
+            &["kill primaries 1s 5s"],
+            7,
+        );
+    }
+}
+
+/// etcd does not sync the directories that it creates, so a disk model stricter than Linux would lose all of its data.
+#[test]
+#[ignore = "needs /dev/fuse and etcd; run make test-systems"]
+fn etcd_survives_a_power_failure() {
+    passes("etcd --nodes 3", &["power all 1s 2s"], 8);
+}
+
+/// One fault per run: before 3.8.5, a fault during synchronization with the leader may lose writes (ZOOKEEPER-4643).
+#[test]
+#[ignore = "needs ZooKeeper; run make test-systems"]
+fn zookeeper_passes_through_a_failover() {
+    passes("zookeeper --nodes 3", &["kill primaries 1s 5s"], 12);
+    for workload in ["bank", "queue"] {
+        passes(&format!("zookeeper --nodes 1 --workload {workload}"), &[], 4);
+    }
+}
+
+#[test]
+#[ignore = "needs NATS; run make test-systems"]
+fn nats_passes_with_a_paused_server() {
+    passes("nats --nodes 3", &["pause named 1s 2s n2"], 6);
+}
+
+#[test]
+#[ignore = "needs PostgreSQL; run make test-systems"]
+fn postgresql_passes_with_a_standby() {
+    let options = "postgresql --observers 1 --read-mode repeatable-read,standby";
+    passes(options, &["kill named 1s 2s n1", "pause named 3s 4s n2"], 8);
+    for workload in ["rw-register", "bank"] {
+        passes(&format!("postgresql --workload {workload}"), &[], 3);
+    }
+}
+
+/// Snapshot isolation allows write skew.
+#[test]
+#[ignore = "needs PostgreSQL; run make test-systems"]
+fn postgresql_repeatable_read_is_not_serializable() {
+    let line = "run postgresql --nemesis none --read-mode repeatable-read --claim serializable --keys 3 --stop-on-violation";
+    assert_contains(&Workspace::new().expect(line, 1), &["G2-item"]);
+}
+
+#[test]
+#[ignore = "needs MariaDB; run make test-systems"]
+fn mariadb_passes_all_workloads() {
+    for workload in ["list-append", "rw-register", "bank"] {
+        passes(&format!("mariadb --workload {workload}"), &[], 3);
+    }
+}
+
+/// When n1 is back, the members of a later primary component are killed. Galera does not recover from that by itself.
+#[test]
+#[ignore = "needs Galera; run make test-systems"]
+fn galera_recovers_all_commits_after_staggered_kills() {
+    // Long-lived keys are read again after the outage.
+    let options = "galera --keys 20 --ops-per-key 10000 --option innodb_snapshot_isolation=1";
+    passes(options, &["kill named 1s 5s n1", "kill named 5200ms 6s n2 n3"], 8);
+}
+
+/// Exit code 0 means that the affected configuration failed and the control passed.
+fn reproduces(bug: &str) {
+    Workspace::new().expect(&format!("known-bugs {bug}"), 0);
+}
+
+#[test]
+#[ignore = "needs MariaDB; run make test-systems"]
+fn known_bug_mariadb_35124() {
+    reproduces("mariadb-35124");
+}
+
+#[test]
+#[ignore = "needs Galera; run make test-systems"]
+fn known_bug_galera_618() {
+    reproduces("galera-618");
+}
+
+#[test]
+#[ignore = "needs Galera; run make test-systems"]
+fn known_bug_mariadb_38999() {
+    reproduces("mariadb-38999");
+}
