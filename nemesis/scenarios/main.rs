@@ -21,7 +21,6 @@ mod using;
 use std::error::Error;
 use std::process::ExitCode;
 
-use splitbrain_nemesis::facility::Facility;
 use splitbrain_nemesis::sandbox::{self, Entered};
 
 type Outcome = Result<(), Box<dyn Error>>;
@@ -42,8 +41,6 @@ fn main() -> ExitCode {
     let outcome = match arguments.as_slice() {
         ["node", address, clock] => node::serve(address, clock, None),
         ["node", address, clock, data] => node::serve(address, clock, Some(data)),
-        ["probe"] => sandboxing::probe(&[Facility::Cuts, Facility::Losses]),
-        ["probe", "disks"] => sandboxing::probe(&[Facility::Disks]),
         ["threads"] => sandboxing::threads(),
         ["write-on", text] => group::write_on(text),
         ["sync-by", how, data] => syncing::program(how, data),

@@ -36,6 +36,3 @@ mod rng;
 pub mod sandbox;
 pub mod schedule;
 mod shaper;
-#[cfg(test)]
-#[path = "../tests/integration/support/skipped.rs"]
-mod skipped;

@@ -228,10 +228,9 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs libfaketime; run make test-systems"]
     fn a_program_shows_the_time_that_it_is_told() {
-        let Some(library) = find_faketime() else {
-            return crate::skipped::skipped("libfaketime is not installed");
-        };
+        let library = find_faketime().expect("libfaketime is not installed; run make test-systems");
         let folder = tempfile::tempdir().unwrap();
         let clock = PreloadedClock::new(library, folder.path().join("clock")).unwrap();
         let mut command = Command::new("sh");

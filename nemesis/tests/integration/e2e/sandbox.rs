@@ -9,7 +9,7 @@ use std::process::{Child, Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::support::{SCENARIOS, possible, possible_with_disks, run, succeed};
+use crate::support::{SCENARIOS, run, succeed};
 use nix::sys::signal::{Signal, kill, killpg};
 use nix::unistd::Pid;
 use rand_chacha::ChaCha8Rng;
@@ -19,9 +19,6 @@ const PATIENCE: Duration = Duration::from_secs(10);
 
 #[test]
 fn exit_codes_and_signals_are_passed_out() {
-    if !possible() {
-        return;
-    }
     for (arguments, code) in [(["exit", "0"], 0), (["exit", "7"], 7), (["exit", "255"], 255)] {
         assert_eq!(run(&arguments).status.code(), Some(code));
     }
@@ -31,18 +28,13 @@ fn exit_codes_and_signals_are_passed_out() {
 
 #[test]
 fn world_is_private_and_set_up() {
-    if possible() {
-        succeed(&["world"]);
-    }
+    succeed(&["world"]);
 }
 
 /// What a program shares with others by memory it shares within the sandbox alone. People keep folders in the same place,
 /// and may name one of them for the run.
 #[test]
 fn shared_memory_is_the_sandboxs_own() {
-    if !possible() {
-        return;
-    }
     let name = (1 << 30 | std::process::id()).to_string();
     let system_v = || fs::read_to_string("/proc/sysvipc/shm").unwrap();
     let kept = tempfile::tempdir_in("/dev/shm").unwrap();
@@ -65,9 +57,7 @@ fn shared_memory_is_the_sandboxs_own() {
 
 #[test]
 fn orphans_are_reaped() {
-    if possible() {
-        succeed(&["orphans"]);
-    }
+    succeed(&["orphans"]);
 }
 
 #[test]
@@ -78,9 +68,6 @@ fn programs_with_threads_are_refused() {
 /// What a terminal does: it signals the foreground group, which is the supervisor's.
 #[test]
 fn signals_arrive_inside_exactly_once() {
-    if !possible() {
-        return;
-    }
     let mut child = Command::new(SCENARIOS)
         .arg("signals")
         .stdout(Stdio::piped())
@@ -201,11 +188,8 @@ fn expect_line(child: &mut Child, expected: &str) {
 
 #[test]
 fn nothing_is_left_when_the_supervisor_is_killed_at_any_moment() {
-    if !possible() {
-        return;
-    }
     let before = Host::look();
-    let mut rng = ChaCha8Rng::seed_from_u64(u64::from(std::process::id()));
+    let mut rng = ChaCha8Rng::seed_from_u64(1);
     for round in 0..10 {
         let mark = format!("SPLITBRAIN_LEAK_TEST={}-{round}", std::process::id());
         let mut child = start_busy(&mark);
@@ -234,10 +218,8 @@ fn nothing_is_left_when_the_supervisor_is_killed_at_any_moment() {
 
 /// A process that asks itself, and is killed, must not wait for its own answer for ever.
 #[test]
+#[ignore = "needs /dev/fuse; run make test-systems"]
 fn a_run_can_be_killed_while_it_awaits_an_answer_of_its_own_disk() {
-    if !possible_with_disks() {
-        return;
-    }
     let mut child = Command::new(SCENARIOS)
         .arg("stalled")
         .stdout(Stdio::piped())
@@ -265,9 +247,6 @@ fn a_run_can_be_killed_while_it_awaits_an_answer_of_its_own_disk() {
 
 #[test]
 fn nothing_is_left_when_the_run_is_ended_by_a_signal() {
-    if !possible() {
-        return;
-    }
     let before = Host::look();
     let mark = format!("SPLITBRAIN_LEAK_TEST={}-ended", std::process::id());
     let mut child = start_busy(&mark);
@@ -282,9 +261,6 @@ fn nothing_is_left_when_the_run_is_ended_by_a_signal() {
 
 #[test]
 fn two_runs_at_once_do_not_disturb_each_other() {
-    if !possible() {
-        return;
-    }
     let runs: Vec<_> = (0..2).map(|_| thread::spawn(|| succeed(&["kill"]))).collect();
     for run in runs {
         run.join().unwrap();
