@@ -8,9 +8,9 @@ use crate::anomaly::Anomaly;
 use crate::decide::{Cycle, TRIED};
 use crate::facts::{Facts, Version};
 use crate::graph::Kind;
+use crate::messages::{listed, shown};
 use crate::numbers::NONE;
 use crate::told::Told;
-use crate::txns::{listed, shown};
 
 /// Tells of a cycle: which transactions it has, and for each step why the one comes before the next.
 pub(crate) fn explain(txns: &dyn Told, facts: &Facts, cycle: &Cycle) -> Anomaly {

@@ -26,6 +26,7 @@
 //! seen in a history.
 
 mod anomaly;
+mod check;
 mod clocks;
 mod counters;
 mod csr;
@@ -38,11 +39,14 @@ mod graph;
 mod level;
 mod limits;
 mod lists;
+mod messages;
 mod micro_ops;
 mod numbers;
+mod observe;
 mod observed;
 mod quick;
 mod report;
+mod set_members;
 mod sets;
 mod steps;
 mod table;
@@ -56,6 +60,8 @@ mod witness;
 mod written;
 
 pub use anomaly::{Anomaly, AnomalyKind};
+pub use check::{check_level, check_levels};
 pub use level::{Isolation, Level, Order, UnknownLevel};
-pub use report::{Options, Report, Standing, check_level, check_levels, check_transactions};
+pub use limits::Options;
+pub use report::{Report, Standing, check_transactions};
 pub use witness::{Proof, Refusal, prove};

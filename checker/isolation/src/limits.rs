@@ -5,7 +5,14 @@ use std::time::{Duration, Instant};
 
 use splitbrain_checker::linearizable;
 
-use crate::report::Options;
+/// What a check may cost.
+#[derive(Clone, Debug, Default)]
+pub struct Options {
+    /// After which time what is not decided stays so.
+    pub time_limit: Option<Duration>,
+    /// How much memory the check may take beside the calls, in bytes, as far as it is known beforehand.
+    pub memory_limit_bytes: Option<usize>,
+}
 
 /// The limit that was reached before there was an answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]

@@ -6,10 +6,11 @@ use splitbrain_checker::history::Outcome;
 
 use crate::anomaly::AnomalyKind;
 use crate::csr::Lists;
+use crate::messages::{listed, shown};
 use crate::micro_ops::sequence;
 use crate::numbers::NONE;
 use crate::observed::{INITIAL, NOTHING, Observed, same};
-use crate::txns::{Read, Txns, listed, shown};
+use crate::txns::{Read, Txns};
 use crate::written::Written;
 
 /// Finds out what all reads of lists saw.

@@ -5,7 +5,7 @@
 use splitbrain_checker::call::{Call, Datum};
 use splitbrain_checker::history::Outcome;
 
-use crate::txns::shown;
+use crate::messages::shown;
 
 /// What a micro-op does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

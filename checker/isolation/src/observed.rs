@@ -6,8 +6,9 @@ use splitbrain_checker::history::Outcome;
 
 use crate::anomaly::{Anomalies, AnomalyKind};
 use crate::csr::Lists;
+use crate::messages::shown;
 use crate::numbers::NONE;
-use crate::txns::{Read, Txns, shown};
+use crate::txns::{Read, Txns};
 use crate::written::Written;
 
 /// For what a read saw: what was there before all writes.
@@ -33,8 +34,8 @@ pub(crate) struct Observed {
 }
 
 impl Observed {
-    pub(crate) fn of(txns: &Txns<'_>) -> Self {
-        let written = Written::of(txns);
+    /// What the reads of registers show. The reads of other types are added to it.
+    pub(crate) fn of_registers(txns: &Txns<'_>, written: &Written<'_>) -> Self {
         let mut observed = Self {
             seen: vec![NOTHING; txns.reads.len()],
             without_own: FxHashSet::default(),
@@ -47,12 +48,9 @@ impl Observed {
         for (at, read) in txns.reads.iter().enumerate() {
             if !txns.is_list[read.key as usize] {
                 let version = txns.versions.of_reads.get(&(at as u32)).copied();
-                observed.seen[at] = observed.register(txns, &written, read, version);
+                observed.seen[at] = observed.register(txns, written, read, version);
             }
         }
-        crate::sets::observe(txns, &mut observed);
-        crate::lists::observe(txns, &written, &mut observed);
-        crate::versions::order(txns, &mut observed);
         observed
     }
 

@@ -1,33 +1,21 @@
 //! The levels of a history, each with what became of it.
 
-use std::time::Duration;
-
 use splitbrain_checker::call::Calls;
 use splitbrain_checker::codec::Transactions;
 use splitbrain_checker::model::BadCall;
 
 use crate::anomaly::{Anomalies, Anomaly};
-use crate::counters;
 use crate::decide::{Found, Judge};
 use crate::explain::explain;
 use crate::facts::Facts;
 use crate::flat::{self, Flat};
 use crate::graph::TXNS_MAX;
 use crate::level::{Isolation, Level, Order};
-use crate::limits::Limits;
-use crate::observed::Observed;
+use crate::limits::{Limits, Options};
+use crate::observe::observe;
 use crate::quick;
 use crate::told::Told;
 use crate::txns::Txns;
-
-/// What a check may cost.
-#[derive(Clone, Debug, Default)]
-pub struct Options {
-    /// After which time what is not decided stays so.
-    pub time_limit: Option<Duration>,
-    /// How much memory the check may take beside the calls, in bytes, as far as it is known beforehand.
-    pub memory_limit_bytes: Option<usize>,
-}
 
 /// What became of a level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -84,22 +72,6 @@ impl Report {
     }
 }
 
-/// Decides about all levels.
-///
-/// # Errors
-/// If a call is no transaction.
-pub fn check_levels(calls: &Calls, options: &Options) -> Result<Report, BadCall> {
-    check(calls, &Level::all().collect::<Vec<_>>(), options)
-}
-
-/// Decides about one level.
-///
-/// # Errors
-/// If a call is no transaction.
-pub fn check_level(calls: &Calls, level: Level, options: &Options) -> Result<Report, BadCall> {
-    check(calls, &[level], options)
-}
-
 /// Decides about one level of transactions that were read into flat arrays, as [`check_level`] does of their calls. `None` where a
 /// read is wrong by itself, or does not tell whose write it saw: then the calls have to be looked at.
 #[must_use]
@@ -121,15 +93,6 @@ pub fn check_transactions(txns: &Transactions, level: Level, options: &Options) 
     Some(levels.report(&facts, &[level], &limits, flat::groups(txns)))
 }
 
-fn check(calls: &Calls, wanted: &[Level], options: &Options) -> Result<Report, BadCall> {
-    let limits = Limits::new(options);
-    // Only a history that is refused is searched for counters, so that all others are read once.
-    check_traceable(calls, wanted, &limits).or_else(|bad| match counters::are_in(calls) {
-        true => counters::check(calls, wanted, &limits),
-        false => Err(bad),
-    })
-}
-
 /// Decides about transactions whose reads tell whose writes they saw: those without counters.
 pub(crate) fn check_traceable(calls: &Calls, wanted: &[Level], limits: &Limits) -> Result<Report, BadCall> {
     let txns = match Txns::of(calls, limits)? {
@@ -145,7 +108,7 @@ pub(crate) fn check_traceable(calls: &Calls, wanted: &[Level], limits: &Limits) 
             });
         }
     };
-    let mut observed = Observed::of(&txns);
+    let mut observed = observe(&txns);
     let facts = Facts::of(&txns, &observed);
     let anomalies = std::mem::take(&mut observed.anomalies);
     let levels = Levels {

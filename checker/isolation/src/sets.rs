@@ -2,69 +2,14 @@
 //! tells of every element whether it was there.
 
 use rustc_hash::{FxHashMap, FxHashSet};
-use splitbrain_checker::call::{Calls, Datum};
+use splitbrain_checker::call::Datum;
 use splitbrain_checker::history::Outcome;
 
 use crate::anomaly::AnomalyKind;
+use crate::messages::shown;
 use crate::micro_ops::{Deed, MicroOp, micro_ops};
-use crate::numbers::Numbers;
 use crate::observed::Observed;
-use crate::txns::{Txns, Write, shown};
-
-/// A member: its set and its element.
-type Member<'a> = (&'a Datum, &'a Datum);
-
-/// The sets of a history with all that anybody adds to them.
-#[derive(Default)]
-pub(crate) struct Sets<'a> {
-    /// By set its elements, each with the number of its register.
-    by_set: FxHashMap<&'a Datum, Vec<(&'a Datum, u32)>>,
-    numbers: FxHashMap<Member<'a>, u32>,
-}
-
-impl<'a> Sets<'a> {
-    /// Finds all sets, gives a number to each member, and tells the members in the order of these numbers.
-    pub(crate) fn of(calls: &'a Calls, numbers: &mut Numbers<'a>) -> (Self, Vec<Member<'a>>) {
-        let mut sets = Self::default();
-        let mut members = Vec::new();
-        for call in &calls.calls {
-            // What is wrong with a call is told when it is read.
-            let _ = micro_ops(
-                call,
-                |MicroOp {
-                     deed,
-                     key: set,
-                     value: element,
-                     ..
-                 }| {
-                    if deed == Deed::Add && !sets.numbers.contains_key(&(set, element)) {
-                        let number = numbers.reserve();
-                        sets.numbers.insert((set, element), number);
-                        sets.by_set.entry(set).or_default().push((element, number));
-                        members.push((set, element));
-                    }
-                    Ok(())
-                },
-            );
-        }
-        (sets, members)
-    }
-
-    /// Whether this key is a set.
-    pub(crate) fn has(&self, key: &Datum) -> bool {
-        !self.by_set.is_empty() && self.by_set.contains_key(key)
-    }
-
-    /// The elements of a set, each with the number of its register.
-    pub(crate) fn members(&self, set: &Datum) -> &[(&'a Datum, u32)] {
-        self.by_set.get(set).map_or(&[], Vec::as_slice)
-    }
-
-    /// The register of a member.
-    pub(crate) fn number(&self, set: &'a Datum, element: &'a Datum) -> Option<u32> {
-        self.numbers.get(&(set, element)).copied()
-    }
-}
+use crate::txns::{Txns, Write};
 
 /// Notes what is wrong with reads of sets that no single member shows.
 pub(crate) fn observe(txns: &Txns<'_>, observed: &mut Observed) {

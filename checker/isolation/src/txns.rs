@@ -1,19 +1,26 @@
 //! From calls to reads and writes in flat arrays, with numbers for keys.
 
 use rustc_hash::{FxHashMap, FxHashSet};
-use splitbrain_checker::call::{Call, Calls, Datum, excerpt};
+use splitbrain_checker::call::{Call, Calls, Datum};
 use splitbrain_checker::history::Outcome;
 use splitbrain_checker::model::BadCall;
 
 use crate::limits::{Limits, Spent};
+use crate::messages::shown;
 use crate::micro_ops::{Deed, MicroOp, may_be_list, micro_ops};
 use crate::numbers::Numbers;
-use crate::sets::Sets;
+use crate::set_members::Sets;
 use crate::steps::{self, Steps};
-use crate::versions::Versions;
 
 pub(crate) type Write<'a> = steps::Write<&'a Datum>;
 pub(crate) type Read<'a> = steps::Read<&'a Datum>;
+
+/// The versions that micro-ops came with, by the numbers of writes and reads.
+#[derive(Debug, Default)]
+pub(crate) struct Versions {
+    pub(crate) of_writes: FxHashMap<u32, i64>,
+    pub(crate) of_reads: FxHashMap<u32, i64>,
+}
 
 /// What transactions did, in the order of their calls and within each in its own.
 #[derive(Debug)]
@@ -313,20 +320,5 @@ impl<'a, 'l> Reader<'a, 'l> {
             return Err(Stopped::Bad(bad_call(txns.calls, read.txn, why)));
         }
         Ok(txns)
-    }
-}
-
-/// What was read, for messages: of a long list what is `telling`, and its end.
-pub(crate) fn listed(value: &Datum, telling: &[&Datum]) -> String {
-    shown(&excerpt(value, telling))
-}
-
-/// A value for messages: what a file holds may be of any length.
-pub(crate) fn shown(value: &(impl ToString + ?Sized)) -> String {
-    const MAX: usize = 60;
-    let text = value.to_string();
-    match text.char_indices().nth(MAX) {
-        Some((end, _)) => format!("{}...", &text[..end]),
-        None => text,
     }
 }

@@ -5,15 +5,9 @@ use splitbrain_checker::history::Outcome;
 
 use crate::anomaly::AnomalyKind;
 use crate::csr::Lists;
+use crate::messages::shown;
 use crate::observed::{NOTHING, Observed};
-use crate::txns::{Txns, shown};
-
-/// The versions that micro-ops came with, by the numbers of writes and reads.
-#[derive(Debug, Default)]
-pub(crate) struct Versions {
-    pub(crate) of_writes: FxHashMap<u32, i64>,
-    pub(crate) of_reads: FxHashMap<u32, i64>,
-}
+use crate::txns::Txns;
 
 /// Puts the writes that no read of a list has put in order behind the others, by their versions. That takes a version of its own for
 /// each of a key's writers.

@@ -7,8 +7,9 @@ use splitbrain_checker::history::Outcome;
 use splitbrain_checker::model::BadCall;
 
 use super::transaction;
+use crate::messages::shown;
 use crate::micro_ops::{Deed, MicroOp, sequence};
-use crate::txns::{bad_call, shown};
+use crate::txns::bad_call;
 
 type Balances = BTreeMap<Datum, i64>;
 

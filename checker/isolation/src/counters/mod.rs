@@ -20,9 +20,10 @@ use self::bank::Bank;
 use crate::anomaly::Anomaly;
 use crate::level::{Isolation, Level};
 use crate::limits::Limits;
+use crate::messages::shown;
 use crate::micro_ops::{Deed, MicroOp, micro_ops};
 use crate::report::{Report, Standing, check_traceable};
-use crate::txns::{bad_call, shown};
+use crate::txns::bad_call;
 
 const UNCLEAR: &str = "a sum does not identify the increments that it includes; append to a list instead, or write a register \
      with its version";

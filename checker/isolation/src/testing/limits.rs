@@ -10,7 +10,7 @@ use crate::edges::{Reads, graph};
 use crate::facts::Facts;
 use crate::graph::{Kind, Kinds};
 use crate::limits::Limits;
-use crate::observed::Observed;
+use crate::observe::observe;
 use crate::txns::Txns;
 use crate::{Level, Options, Standing, check_level, check_levels};
 
@@ -36,7 +36,7 @@ fn many_sessions_cost_no_more_than_few() {
     let calls = calls(&serial(2_000));
     let limits = Limits::new(&Options::default());
     let txns = Txns::of(&calls, &limits).unwrap().unwrap();
-    let facts = Facts::of(&txns, &Observed::of(&txns));
+    let facts = Facts::of(&txns, &observe(&txns));
     let kinds = Kinds::of(&[Kind::WriteRead, Kind::Session, Kind::RealTime]);
     let graph = graph(&facts, &[], kinds, Reads::Last);
     let concluded = conclude(&facts, &graph, kinds, Which::All, true, &limits).unwrap();

@@ -6,8 +6,7 @@ use splitbrain_checker::call::{Calls, Datum};
 use splitbrain_checker::history::Outcome;
 
 use super::Refusal;
-use super::record::{Flaw, Read};
-use crate::level::Isolation::{ReadCommitted, ReadUncommitted};
+use crate::level::Isolation::{self, ReadCommitted, ReadUncommitted};
 use crate::limits::Limits;
 use crate::micro_ops::{Deed, MicroOp, micro_ops};
 
@@ -17,6 +16,25 @@ pub(super) struct Access<'a> {
     pub(super) txn: usize,
     pub(super) step: usize,
     pub(super) op: MicroOp<'a>,
+}
+
+/// A read of what other transactions wrote.
+pub(super) struct Read {
+    /// Its place in its transaction.
+    pub(super) step: usize,
+    pub(super) object: usize,
+    /// Whose writes it shows, in their order.
+    pub(super) shown: Vec<usize>,
+    /// Whether its transaction writes the object as well, and the read has all that it wrote so far.
+    pub(super) updates: bool,
+}
+
+/// What no order can explain.
+pub(super) struct Flaw {
+    pub(super) txn: usize,
+    /// The weakest level that forbids it.
+    pub(super) breaks: Isolation,
+    pub(super) what: &'static str,
 }
 
 /// All that was done to one object.

@@ -9,9 +9,9 @@ use crate::counters;
 use crate::decide::{Found, Judge};
 use crate::facts::Facts;
 use crate::level::{Isolation, Level, Order};
-use crate::limits::{Limits, Spent};
-use crate::observed::Observed;
-use crate::report::{Options, Report, Standing};
+use crate::limits::{Limits, Options, Spent};
+use crate::observe::observe;
+use crate::report::{Report, Standing};
 use crate::txns::Txns;
 
 /// A proof of what `report` says of `level`, which [`Proof::validate`] has accepted.
@@ -29,7 +29,7 @@ pub fn prove(calls: &Calls, report: &Report, level: Level, options: &Options) ->
     let limits = Limits::new(options);
     let txns = Txns::of(calls, &limits).map_err(|bad| bad.why)?;
     let txns = txns.map_err(|spent| spent.to_string())?;
-    let facts = Facts::of(&txns, &Observed::of(&txns));
+    let facts = Facts::of(&txns, &observe(&txns));
     let anomalies = report.anomalies.iter().filter(|anomaly| anomaly.breaks(level));
     let proof = match (
         report.standing(level),

@@ -18,8 +18,7 @@ use splitbrain_checker::history::Outcome;
 use self::record::Record;
 use self::replay::Replay;
 use crate::level::{Isolation, Level};
-use crate::limits::{Limits, Spent};
-use crate::report::Options;
+use crate::limits::{Limits, Options, Spent};
 
 /// What shows a verdict. Transactions are given by the positions of their calls.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

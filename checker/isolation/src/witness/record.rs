@@ -6,7 +6,7 @@ use splitbrain_checker::call::{Calls, Datum};
 use splitbrain_checker::history::Outcome;
 
 use super::Refusal;
-use super::accesses::{Access, Accesses, by_object, counts, misused};
+use super::accesses::{Access, Accesses, Flaw, Read, by_object, counts, misused};
 use crate::level::Isolation::{self, ReadAtomic, ReadCommitted, ReadUncommitted};
 use crate::limits::{Limits, Spent};
 use crate::micro_ops::{Deed, MicroOp, may_be_list, sequence};
@@ -31,24 +31,6 @@ pub(super) struct Object {
     pub(super) is_list: bool,
     pub(super) ordered: Vec<usize>,
     pub(super) rest: Vec<usize>,
-}
-
-pub(super) struct Read {
-    /// Its place in its transaction.
-    pub(super) step: usize,
-    pub(super) object: usize,
-    /// Whose writes it shows, in their order.
-    pub(super) shown: Vec<usize>,
-    /// Whether its transaction writes the object as well, and the read has all that it wrote so far.
-    pub(super) updates: bool,
-}
-
-/// What no order can explain.
-pub(super) struct Flaw {
-    pub(super) txn: usize,
-    /// The weakest level that forbids it.
-    pub(super) breaks: Isolation,
-    pub(super) what: &'static str,
 }
 
 /// A read of a list, what it shows of others, and the append of each of these elements, where that is known.

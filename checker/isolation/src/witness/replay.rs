@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use splitbrain_checker::call::Calls;
 use splitbrain_checker::history::Outcome;
 
-use super::record::{Read, Record};
+use super::accesses::Read;
+use super::record::Record;
 use crate::level::{Isolation, Level, Order};
 use crate::limits::{Limits, Spent};
 

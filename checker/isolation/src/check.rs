@@ -1,0 +1,34 @@
+//! The entry points for a history of calls, which choose between the graph algorithms and those for counters.
+
+use splitbrain_checker::call::Calls;
+use splitbrain_checker::model::BadCall;
+
+use crate::counters;
+use crate::level::Level;
+use crate::limits::{Limits, Options};
+use crate::report::{Report, check_traceable};
+
+/// Decides about all levels.
+///
+/// # Errors
+/// If a call is no transaction.
+pub fn check_levels(calls: &Calls, options: &Options) -> Result<Report, BadCall> {
+    check(calls, &Level::all().collect::<Vec<_>>(), options)
+}
+
+/// Decides about one level.
+///
+/// # Errors
+/// If a call is no transaction.
+pub fn check_level(calls: &Calls, level: Level, options: &Options) -> Result<Report, BadCall> {
+    check(calls, &[level], options)
+}
+
+fn check(calls: &Calls, wanted: &[Level], options: &Options) -> Result<Report, BadCall> {
+    let limits = Limits::new(options);
+    // Only a history that is refused is searched for counters, so that all others are read once.
+    check_traceable(calls, wanted, &limits).or_else(|bad| match counters::are_in(calls) {
+        true => counters::check(calls, wanted, &limits),
+        false => Err(bad),
+    })
+}
