@@ -9,6 +9,8 @@
 use std::collections::VecDeque;
 use std::fmt::Write as _;
 
+use petgraph::algo::kosaraju_scc;
+use petgraph::graph::DiGraph;
 use rustc_hash::FxHashMap;
 
 use super::Consistency;
@@ -235,7 +237,7 @@ impl<'a> Order<'a> {
 
     /// The ops of a short cycle, each with why it comes before the next; `None` where there is none.
     fn shortest_cycle(&self) -> Option<Vec<(u32, Why)>> {
-        let knot = self.knot()?;
+        let knot = self.smallest_component()?;
         let mut is_in = vec![false; self.ops.len()];
         knot.iter().for_each(|node| is_in[*node as usize] = true);
         let next = Neighbours::new(self, |node| is_in[node as usize]);
@@ -247,55 +249,16 @@ impl<'a> Order<'a> {
             .min_by_key(Vec::len)
     }
 
-    /// A knot with the fewest nodes, in ascending order: each of them comes before each. Whatever is on a cycle is in a knot, and
-    /// whatever is in a knot is on a cycle (Tarjan 1972).
-    fn knot(&self) -> Option<Vec<u32>> {
-        const DONE: u32 = u32::MAX;
-        let next = Neighbours::new(self, |_| true);
-        let mut smallest: Option<Vec<u32>> = None;
-        // By node when it was found, from 1, and the earliest found that it leads back to.
-        let (mut found, mut back) = (vec![0_u32; next.nodes], vec![0_u32; next.nodes]);
-        let (mut count, mut open, mut path) = (0, Vec::new(), Vec::new());
-        for root in 0..next.nodes as u32 {
-            let mut new = (found[root as usize] == 0).then_some(root);
-            loop {
-                if let Some(node) = new.take() {
-                    count += 1;
-                    (found[node as usize], back[node as usize]) = (count, count);
-                    open.push(node);
-                    path.push((node, next.of(node)));
-                }
-                let Some((node, edges)) = path.last_mut() else {
-                    break;
-                };
-                let at = *node as usize;
-                if let Some((edge, others)) = edges.split_first() {
-                    *edges = others;
-                    match found[edge.to as usize] {
-                        0 => new = Some(edge.to),
-                        when => back[at] = back[at].min(when),
-                    }
-                    continue;
-                }
-                path.pop();
-                if let Some((before, _)) = path.last() {
-                    let before = *before as usize;
-                    back[before] = back[before].min(back[at]);
-                }
-                if back[at] < found[at] {
-                    continue;
-                }
-                let first = open.iter().rposition(|node| *node as usize == at);
-                let mut knot = open.split_off(first.expect("it is open until its knot is known"));
-                knot.iter().for_each(|node| found[*node as usize] = DONE);
-                let is_knot = knot.len() > 1 || next.of(knot[0]).iter().any(|edge| edge.to == knot[0]);
-                if is_knot && smallest.as_ref().is_none_or(|other| knot.len() < other.len()) {
-                    knot.sort_unstable();
-                    smallest = Some(knot);
-                }
-            }
-        }
-        smallest
+    /// The smallest strongly connected component that contains a cycle, in ascending order.
+    fn smallest_component(&self) -> Option<Vec<u32>> {
+        let graph = DiGraph::<(), ()>::from_edges(self.edges.iter().map(|edge| (edge.from, edge.to)));
+        // Unlike petgraph's `tarjan_scc`, this does not recurse, so a long history cannot overflow the stack.
+        let components = kosaraju_scc(&graph).into_iter();
+        let cyclic = components.filter(|nodes| nodes.len() > 1 || graph.contains_edge(nodes[0], nodes[0]));
+        let smallest = cyclic.min_by_key(|nodes| (nodes.len(), nodes.iter().min().copied()))?;
+        let mut nodes: Vec<u32> = smallest.iter().map(|node| node.index() as u32).collect();
+        nodes.sort_unstable();
+        Some(nodes)
     }
 
     /// A cycle of edges without moments, and without what stands between two ops that one reason orders.
