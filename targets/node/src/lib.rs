@@ -23,6 +23,7 @@ mod clients;
 mod clock;
 mod clock_control;
 mod data_dir;
+mod erased;
 mod host;
 mod maelstrom;
 mod peers;

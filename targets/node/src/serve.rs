@@ -176,16 +176,20 @@ async fn serve_with<P: Hosted + 'static, S: Service<P>>(
     host.begin()?;
     ready()?;
 
-    let (input, inputs) = mpsc::channel::<Input<P>>(MAX_INPUTS);
+    let (input, inputs) = mpsc::channel(MAX_INPUTS);
     let known = peers.into_keys().collect();
     let listeners = [
-        tokio::spawn(accept_peers::<P::Message, _>(
+        tokio::spawn(accept_peers(
             sockets.peers,
             id,
             known,
             input.clone(),
+            Input::of_peer::<P>,
         )),
-        tokio::spawn(S::listen(sockets.clients, Door::new(id, input, host.applied()))),
+        tokio::spawn(S::listen(
+            sockets.clients,
+            Door::new::<P>(id, input, host.applied()),
+        )),
     ];
     let result = host.run(inputs, stop).await;
     for listener in listeners.into_iter().chain(orders) {

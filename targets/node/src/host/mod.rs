@@ -29,6 +29,7 @@ use tokio_util::sync::CancellationToken;
 use crate::candor::Candor;
 use crate::clients::{ClientRequest, Outbox};
 use crate::clock::ShellClock;
+use crate::erased::Erased;
 use crate::peers::Outbound;
 use crate::pending::Pending;
 use crate::protocols::Hosted;
@@ -43,21 +44,17 @@ const MAX_BATCH: usize = 1024;
 const MAX_UNPERSISTED: u64 = 1024;
 
 /// What reaches the core from outside.
-pub(crate) enum Input<P: Protocol> {
-    Peer {
-        from: NodeId,
-        message: P::Message,
-    },
-    Client {
-        asker: Asker,
-        request: ClientRequest<P::ReadMode>,
-    },
+pub(crate) enum Input {
+    Peer { from: NodeId, message: Erased },
+    Client { asker: Asker, request: ClientRequest },
     ClientGone(Arc<Outbox>),
 }
 
-impl<P: Protocol> From<(NodeId, P::Message)> for Input<P> {
-    fn from((from, message): (NodeId, P::Message)) -> Self {
-        Self::Peer { from, message }
+impl Input {
+    /// Decodes a message of the protocol `P`.
+    pub(crate) fn of_peer<P: Protocol>(from: NodeId, frame: &[u8]) -> postcard::Result<Self> {
+        let message = Erased::new(postcard::from_bytes::<P::Message>(frame)?);
+        Ok(Self::Peer { from, message })
     }
 }
 
@@ -75,7 +72,7 @@ pub(crate) struct Host<P: Protocol, S> {
     candor: Candor,
     /// What it has said, if it lies.
     traitor: Traitor<P::Message>,
-    peers: Outbound<P::Message>,
+    peers: Outbound,
     wal: Writer<P::Record>,
     progress: watch::Receiver<Progress>,
     /// Messages that wait for their position to be persisted, in order.
@@ -96,7 +93,7 @@ impl<P: Hosted, S: Service<P>> Host<P, S> {
         incarnation: Incarnation,
         core: P,
         (clock, candor): (ShellClock, Candor),
-        peers: Outbound<P::Message>,
+        peers: Outbound,
         (wal, progress): (Writer<P::Record>, watch::Receiver<Progress>),
         state: S,
     ) -> Self {
@@ -141,7 +138,7 @@ impl<P: Hosted, S: Service<P>> Host<P, S> {
     /// If the log cannot be written, or a snapshot not be restored.
     pub(crate) async fn run(
         mut self,
-        mut inputs: mpsc::Receiver<Input<P>>,
+        mut inputs: mpsc::Receiver<Input>,
         stop: CancellationToken,
     ) -> Result<(), NodeError> {
         let mut batch = Vec::with_capacity(MAX_BATCH);
@@ -198,14 +195,14 @@ impl<P: Hosted, S: Service<P>> Host<P, S> {
     }
 
     /// One batch of inputs, all of them received before the clock is read here.
-    fn turn(&mut self, batch: &mut Vec<Input<P>>) -> Result<(), NodeError> {
+    fn turn(&mut self, batch: &mut Vec<Input>) -> Result<(), NodeError> {
         let now = Instant::now();
         self.core.tick(self.clock.now());
         self.persisted(now)?;
         let mut requests = Vec::new();
         for input in batch.drain(..) {
             match input {
-                Input::Peer { from, message } => self.core.receive(from, message),
+                Input::Peer { from, message } => self.core.receive(from, message.take()),
                 Input::Client { asker, request } => requests.push((asker, request)),
                 Input::ClientGone(outbox) => {
                     requests.retain(|(asker, _): &(Asker, _)| !asker.is_at(&outbox));
@@ -244,7 +241,7 @@ impl<P: Hosted, S: Service<P>> Host<P, S> {
         Ok(())
     }
 
-    fn request(&mut self, asker: Asker, request: ClientRequest<P::ReadMode>, now: Instant) {
+    fn request(&mut self, asker: Asker, request: ClientRequest, now: Instant) {
         let command = match request {
             ClientRequest::Connect { last_seen } => {
                 let body = if self.core.admits(last_seen) {
@@ -257,7 +254,7 @@ impl<P: Hosted, S: Service<P>> Host<P, S> {
             }
             ClientRequest::Read { query, mode } => {
                 if let Some(id) = self.open(asker, now) {
-                    self.core.read(id, mode, query);
+                    self.core.read(id, mode.take(), query);
                 }
                 return;
             }

@@ -94,12 +94,6 @@ enum Event {
     Left(ClientId),
 }
 
-impl From<(NodeId, String)> for Event {
-    fn from((_, line): (NodeId, String)) -> Self {
-        Self::Arrived(line)
-    }
-}
-
 /// Why a host ends.
 enum End {
     /// The program ended with this status. The last words are its own.
@@ -149,11 +143,12 @@ async fn host(args: &MaelstromArgs) -> Result<Infallible, End> {
     };
     let (events, mut inbox) = mpsc::channel(EVENTS_MAX);
     let others: BTreeSet<NodeId> = addrs.keys().copied().collect();
-    tokio::spawn(accept_peers::<String, Event>(
+    tokio::spawn(accept_peers(
         listen(*own).await?,
         me,
         others,
         events.clone(),
+        |_, frame| postcard::from_bytes(frame).map(Event::Arrived),
     ));
 
     let mut program = start(&args.program)?;
@@ -265,7 +260,7 @@ struct Host {
     nodes: Vec<NodeId>,
     /// The program's standard input.
     input: mpsc::UnboundedSender<String>,
-    peers: Outbound<String>,
+    peers: Outbound,
     /// What the program asks of Maelstrom's services.
     services: Option<mpsc::Sender<String>>,
     clients: HashMap<ClientId, Listener>,

@@ -5,7 +5,6 @@ use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use serde::de::DeserializeOwned;
 use splitbrain_consensus::{Incarnation, NodeId};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
@@ -40,16 +39,17 @@ impl Newest {
     }
 }
 
+/// Decodes a frame from a peer into an input of the node.
+type Decode<I> = fn(NodeId, &[u8]) -> postcard::Result<I>;
+
 /// Accepts connections of `peers` for ever, and hands what arrives on them to `inputs`, with its sender.
-pub(crate) async fn accept_peers<M, I>(
+pub(crate) async fn accept_peers<I: Send + 'static>(
     listener: TcpListener,
     me: NodeId,
     peers: BTreeSet<NodeId>,
     inputs: mpsc::Sender<I>,
-) where
-    M: DeserializeOwned + Send + 'static,
-    I: From<(NodeId, M)> + Send + 'static,
-{
+    decode: Decode<I>,
+) {
     let (peers, newest) = (Arc::new(peers), Arc::new(Newest::default()));
     loop {
         let Ok((stream, addr)) = listener.accept().await else {
@@ -58,27 +58,25 @@ pub(crate) async fn accept_peers<M, I>(
         };
         let (peers, newest, inputs) = (Arc::clone(&peers), Arc::clone(&newest), inputs.clone());
         tokio::spawn(async move {
-            if let Err(error) = receive::<M, I>(stream, me, &peers, &newest, &inputs).await {
+            if let Err(error) = receive(stream, me, &peers, &newest, &inputs, decode).await {
                 tracing::debug!(%addr, "closed a peer connection: {error}");
             }
         });
     }
 }
 
-async fn receive<M, I>(
+async fn receive<I>(
     stream: TcpStream,
     me: NodeId,
     peers: &BTreeSet<NodeId>,
     newest: &Newest,
     inputs: &mpsc::Sender<I>,
-) -> io::Result<()>
-where
-    M: DeserializeOwned,
-    I: From<(NodeId, M)>,
-{
+    decode: Decode<I>,
+) -> io::Result<()> {
     let refused = |why: &str| Err(io::Error::new(io::ErrorKind::InvalidData, why));
     let mut frames = FrameReader::new(stream);
-    let Some(hello) = timeout(HELLO_TIMEOUT, frames.next::<Hello>()).await?? else {
+    let hello = frames.next(|frame| postcard::from_bytes::<Hello>(frame));
+    let Some(hello) = timeout(HELLO_TIMEOUT, hello).await?? else {
         return Ok(());
     };
     if !hello.is_of_this_version() || hello.to != me || !peers.contains(&hello.from) {
@@ -90,11 +88,11 @@ where
     };
     loop {
         let message = tokio::select! {
-            message = frames.next::<M>() => message?,
+            message = frames.next(|frame| decode(hello.from, frame)) => message?,
             () = replaced.cancelled() => return Ok(()),
         };
         let Some(message) = message else { return Ok(()) };
-        if inputs.send(I::from((hello.from, message))).await.is_err() {
+        if inputs.send(message).await.is_err() {
             return Ok(());
         }
     }

@@ -15,7 +15,7 @@ use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 
-use super::frame::{Hello, append_frame};
+use super::frame::{Frame, Hello, append_frame};
 
 /// How many messages may wait for one peer. The newest beyond are dropped.
 const QUEUE_MESSAGES: usize = 1024;
@@ -36,27 +36,27 @@ const UNACKNOWLEDGED_MAX: Duration = Duration::from_secs(1);
 const WRITE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// What this node sends to the others.
-pub(crate) struct Outbound<M> {
-    links: BTreeMap<NodeId, Lanes<M>>,
+pub(crate) struct Outbound {
+    links: BTreeMap<NodeId, Lanes>,
 }
 
 /// The connections to one peer, which take turns.
-struct Lanes<M> {
-    lanes: Vec<LinkHandle<M>>,
+struct Lanes {
+    lanes: Vec<LinkHandle>,
     turn: AtomicUsize,
 }
 
-struct LinkHandle<M> {
-    queue: mpsc::Sender<Queued<M>>,
+struct LinkHandle {
+    queue: mpsc::Sender<Queued>,
     dropped: Arc<AtomicU64>,
 }
 
-struct Queued<M> {
+struct Queued {
     since: Instant,
-    message: M,
+    message: Box<dyn Frame>,
 }
 
-impl<M: Serialize + Send + 'static> Outbound<M> {
+impl Outbound {
     /// Starts a task for each of so many connections to every peer but `me`.
     pub(crate) fn start(
         me: NodeId,
@@ -94,7 +94,11 @@ impl<M: Serialize + Send + 'static> Outbound<M> {
     }
 
     /// Sends a message, or drops it: where the peer is unknown, unreachable or slow. Never waits.
-    pub(crate) fn send(&self, to: NodeId, message: M, now: Instant) {
+    pub(crate) fn send(&self, to: NodeId, message: impl Serialize + Send + 'static, now: Instant) {
+        self.enqueue(to, Box::new(message), now);
+    }
+
+    fn enqueue(&self, to: NodeId, message: Box<dyn Frame>, now: Instant) {
         let Some(Lanes { lanes, turn }) = self.links.get(&to) else {
             tracing::debug!(%to, "dropped a message to a node with an unknown address");
             return;
@@ -106,15 +110,15 @@ impl<M: Serialize + Send + 'static> Outbound<M> {
     }
 }
 
-struct Link<M> {
+struct Link {
     peer: NodeId,
     addr: SocketAddr,
     hello: Hello,
-    messages: mpsc::Receiver<Queued<M>>,
+    messages: mpsc::Receiver<Queued>,
     dropped: Arc<AtomicU64>,
 }
 
-impl<M: Serialize> Link<M> {
+impl Link {
     /// Connects, sends, and connects anew, until the node drops its end of the queue.
     async fn run(mut self) {
         let mut backoff = BACKOFF_MIN;
@@ -178,12 +182,12 @@ impl<M: Serialize> Link<M> {
         }
     }
 
-    fn encode(&self, batch: &mut Vec<Queued<M>>, bytes: &mut Vec<u8>) {
+    fn encode(&self, batch: &mut Vec<Queued>, bytes: &mut Vec<u8>) {
         let now = Instant::now();
         for Queued { since, message } in batch.drain(..) {
             if now.saturating_duration_since(since) > STALE_AFTER {
                 self.dropped.fetch_add(1, Ordering::Relaxed);
-            } else if let Err(len) = append_frame(bytes, &message) {
+            } else if let Err(len) = message.append_to(bytes) {
                 tracing::error!(peer = %self.peer, len, "dropped a message that is too long for a frame");
             }
         }

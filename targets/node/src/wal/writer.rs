@@ -1,6 +1,7 @@
 //! The thread that writes the log. What was queued while it wrote is written next, all of it in one piece and
 //! under one `fdatasync`: the busier the node, the more records share the cost of a sync (group commit).
 
+use std::marker::PhantomData;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread::JoinHandle;
@@ -35,17 +36,49 @@ pub enum Progress {
 /// The handle of the log's thread. Dropping it writes what is queued, then ends the thread.
 #[derive(Debug)]
 pub struct Writer<R> {
-    batches: Option<Sender<Batch<R>>>,
-    thread: Option<JoinHandle<()>>,
+    thread: Thread,
+    records: PhantomData<fn(R)>,
 }
 
 impl<R: Serialize + Send + 'static> Writer<R> {
     /// Starts the thread. Positions begin above 0.
     #[must_use]
     pub fn start(segment: Segment) -> (Self, watch::Receiver<Progress>) {
-        let (batches, queue) = channel();
+        let (thread, progress) = Thread::start(segment);
+        let records = PhantomData;
+        (Self { thread, records }, progress)
+    }
+
+    /// Queues a batch. After a failure it is dropped: nothing will be reported for it.
+    pub fn submit(&self, batch: Batch<R>) {
+        self.thread.submit(Box::new(move |segment, sync| {
+            if batch.replace {
+                segment.replace(&batch.records)?;
+                *sync = false;
+            } else {
+                segment.append(&batch.records);
+                *sync |= batch.sync;
+            }
+            Ok(batch.position)
+        }));
+    }
+}
+
+/// Adds a batch to the segment, updates whether the next flush must sync, and returns the batch's position.
+type Job = Box<dyn FnOnce(&mut Segment, &mut bool) -> Result<u64, WalError> + Send>;
+
+/// The part of a [`Writer`] that does not depend on the record type, and so is compiled once.
+#[derive(Debug)]
+struct Thread {
+    jobs: Option<Sender<Job>>,
+    handle: Option<JoinHandle<()>>,
+}
+
+impl Thread {
+    fn start(segment: Segment) -> (Self, watch::Receiver<Progress>) {
+        let (jobs, queue) = channel();
         let (report, progress) = watch::channel(Progress::Persisted(0));
-        let thread = std::thread::Builder::new()
+        let handle = std::thread::Builder::new()
             .name("wal".into())
             .spawn(move || {
                 if let Err(error) = write_all(segment, &queue, &report) {
@@ -53,50 +86,37 @@ impl<R: Serialize + Send + 'static> Writer<R> {
                 }
             })
             .expect("the system grants a thread at start");
-        (
-            Self {
-                batches: Some(batches),
-                thread: Some(thread),
-            },
-            progress,
-        )
+        let (jobs, handle) = (Some(jobs), Some(handle));
+        (Self { jobs, handle }, progress)
     }
 
-    /// Queues a batch. After a failure it is dropped: nothing will be reported for it.
-    pub fn submit(&self, batch: Batch<R>) {
-        if let Some(batches) = &self.batches {
+    fn submit(&self, job: Job) {
+        if let Some(jobs) = &self.jobs {
             // The receiver is gone only after a failure, which the other channel reports.
-            let _ = batches.send(batch);
+            let _ = jobs.send(job);
         }
     }
 }
 
-impl<R> Drop for Writer<R> {
+impl Drop for Thread {
     fn drop(&mut self) {
-        self.batches = None;
-        if let Some(thread) = self.thread.take() {
+        self.jobs = None;
+        if let Some(handle) = self.handle.take() {
             // A panic of the thread was printed by itself, and ends the node's main loop by the closed channel.
-            let _ = thread.join();
+            let _ = handle.join();
         }
     }
 }
 
-fn write_all<R: Serialize>(
+fn write_all(
     mut segment: Segment,
-    queue: &Receiver<Batch<R>>,
+    queue: &Receiver<Job>,
     report: &watch::Sender<Progress>,
 ) -> Result<(), WalError> {
     while let Ok(first) = queue.recv() {
         let (mut position, mut sync) = (0, false);
-        for batch in std::iter::once(first).chain(std::iter::from_fn(|| queue.try_recv().ok())) {
-            position = batch.position;
-            if batch.replace {
-                segment.replace(&batch.records)?;
-                sync = false;
-            } else {
-                segment.append(&batch.records);
-                sync |= batch.sync;
-            }
+        for job in std::iter::once(first).chain(std::iter::from_fn(|| queue.try_recv().ok())) {
+            position = job(&mut segment, &mut sync)?;
         }
         segment.flush(sync)?;
         report.send_replace(Progress::Persisted(position));
