@@ -4,6 +4,7 @@
 use rustc_hash::FxHashMap;
 
 use crate::history::{Action, History, Key, Op, Outcome, Value, VersionScope};
+use crate::sort::SortByInts;
 
 /// The writes of one value of one key that happened or may have happened.
 #[derive(Clone, Copy, Debug)]
@@ -157,6 +158,6 @@ pub(crate) fn by_key(history: &History) -> Vec<(Key, Vec<u32>)> {
         });
         keys[slot].1.push(position);
     }
-    keys.sort_unstable_by_key(|(key, _)| *key);
+    keys.sort_by_ints(|(key, _)| key.0);
     keys
 }

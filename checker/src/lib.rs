@@ -53,7 +53,10 @@ mod lower;
 pub mod model;
 pub mod ongoing;
 pub mod orders;
+mod parallel;
 mod recent;
+#[doc(hidden)]
+pub mod sort;
 pub mod staleness;
 #[cfg(test)]
 mod testing;

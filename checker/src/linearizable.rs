@@ -2,14 +2,14 @@
 
 use std::time::{Duration, Instant};
 
-use rayon::prelude::*;
-
 pub use crate::budget::{Budget, Reached, Spent, Undecided};
 use crate::counterexample::{Counterexample, explain};
 use crate::frontier::{self, Register, register_ops};
 use crate::history::{History, Key, OpIndex};
 use crate::lower::{KeyOps, split};
+use crate::parallel;
 use crate::recent;
+use crate::sort::SortByInts;
 use crate::zones::{self, Witness};
 
 /// So many keys with violations are explained at most; the smallest counterexample is shown.
@@ -213,7 +213,7 @@ fn decide_all(history: &History, options: &Options, deadline: Option<Instant>) -
     };
     let memory_bytes = options.memory_limit_bytes / threads;
     // Longest first, so that no long key starts when all others are done.
-    keys.sort_by_key(|key| std::cmp::Reverse(key.ops.len()));
+    keys.sort_by_ints(|key| std::cmp::Reverse(key.ops.len()));
     let decide_key = |key: KeyOps| {
         let budget = Budget::new(deadline, memory_bytes);
         let (algorithm, decision) = decide(&key, &budget);
@@ -225,11 +225,11 @@ fn decide_all(history: &History, options: &Options, deadline: Option<Instant>) -
         }
     };
     let mut decided: Vec<Decided> = if threads > 1 {
-        keys.into_par_iter().map(decide_key).collect()
+        parallel::map(keys, decide_key)
     } else {
         keys.into_iter().map(decide_key).collect()
     };
-    decided.sort_by_key(|decided| decided.key.key);
+    decided.sort_by_ints(|decided| decided.key.key.0);
     decided
 }
 
@@ -324,7 +324,7 @@ fn verdict(history: &History, decided: &[Decided], options: &Options, deadline: 
         .collect();
     if !invalid.is_empty() {
         // Where the evidence is small already, the counterexample will be.
-        invalid.sort_by_key(|(key, decision)| (evidence_len(key, decision), key.key));
+        invalid.sort_by_ints(|(key, decision)| (evidence_len(key, decision), key.key.0));
         invalid.truncate(MAX_EXPLAINED_KEYS);
         return explained(history, &invalid, options, deadline);
     }
@@ -374,7 +374,7 @@ fn explained(
         }
     };
     let counterexamples: Vec<Result<Counterexample, UnknownReason>> = match in_parallel {
-        true => invalid.par_iter().enumerate().map(explain_key).collect(),
+        true => parallel::map(invalid.iter().enumerate().collect(), explain_key),
         false => invalid.iter().enumerate().map(explain_key).collect(),
     };
     let mut best: Option<Counterexample> = None;

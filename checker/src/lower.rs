@@ -6,6 +6,7 @@
 use rustc_hash::FxHashMap;
 
 use crate::history::{Action, History, Key, Op, Outcome, Value};
+use crate::sort::SortByInts;
 
 /// The id of nil, the initial value.
 pub(crate) const NIL: u32 = 0;
@@ -118,7 +119,7 @@ pub(crate) fn split(history: &History) -> Vec<KeyOps> {
         keys[slot].push(position, op);
     }
     let mut keys: Vec<KeyOps> = keys.into_iter().map(Lowering::finish).collect();
-    keys.sort_unstable_by_key(|ops| ops.key);
+    keys.sort_by_ints(|ops| ops.key.0);
     keys
 }
 
@@ -186,7 +187,7 @@ impl Lowering {
 
     fn finish(mut self) -> KeyOps {
         if !self.ops.is_sorted_by_key(|op| op.start) {
-            self.ops.sort_by_key(|op| op.start);
+            self.ops.sort_by_ints(|op| op.start);
         }
         let values = self.ids.count + 1;
         KeyOps {

@@ -15,6 +15,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 
 use crate::history::{Action, Event, EventKind, History, Key, Op, Outcome, ProcessId, ReadModeId, Value};
 use crate::ledger::written;
+use crate::sort::SortByInts;
 
 /// How much is kept.
 #[derive(Clone, Copy, Debug)]
@@ -156,7 +157,7 @@ impl Ongoing {
                 chain.forget(&self.room);
             }
         }
-        ops.sort_unstable_by_key(|op| op.invoked_ns);
+        ops.sort_by_ints(|op| op.invoked_ns);
         if self.events >= self.room.events {
             self.forget_idle_keys();
         }

@@ -14,6 +14,7 @@ use rustc_hash::FxHashMap;
 use crate::budget::Budget;
 use crate::linearizable::{Decision, by_frontier};
 use crate::lower::{Effect, KeyOp, KeyOps};
+use crate::sort::SortByInts;
 use crate::zones::Witness;
 
 /// Histories of fewer ops have no past to speak of.
@@ -80,7 +81,7 @@ impl<'a> Part<'a> {
         }
         let observed: Vec<u32> = ops.iter().filter_map(|(_, op)| op.effect.observes()).collect();
         ops.extend(observed.into_iter().filter_map(|value| hidden.remove(&value)));
-        ops.sort_unstable_by_key(|(at, _)| *at);
+        ops.sort_by_ints(|(at, _)| *at);
         Self { key, ops }
     }
 

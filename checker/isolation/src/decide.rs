@@ -7,6 +7,8 @@
 use std::cell::{Cell, RefCell};
 use std::cmp::Reverse;
 
+use splitbrain_checker::sort::SortByInts;
+
 use crate::anomaly::AnomalyKind;
 use crate::clocks::{Missed, Which, conclude};
 use crate::edges::{Pair, Reads, graph};
@@ -341,7 +343,7 @@ fn cycles(facts: &Facts, graph: &Graph, level: Level, pairs: &[Pair]) -> Vec<Cyc
     if knots.is_empty() {
         return Vec::new();
     }
-    knots.sort_by_key(Vec::len);
+    knots.sort_by_ints(Vec::len);
     knots.truncate(CYCLES_MAX);
     let mut paths = Paths::new(graph, kinds);
     let cycle = |knot: &Vec<u32>| named(facts, paths.cycle(knot), level, pairs);

@@ -5,6 +5,8 @@
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
+use splitbrain_checker::sort::SortByInts;
+
 use crate::csr::Lists;
 use crate::facts::{Facts, Seen};
 use crate::graph::{Edges, Graph, Kind, Kinds};
@@ -217,7 +219,7 @@ fn sessions(facts: &Facts, edges: &mut Edges) {
 fn real_time(facts: &Facts, edges: &mut Edges) {
     let mut txns: Vec<u32> = (0..facts.len() as u32).collect();
     if !facts.start.is_sorted() {
-        txns.sort_by_key(|txn| facts.start[*txn as usize]);
+        txns.sort_by_ints(|txn| facts.start[*txn as usize]);
     }
     let mut open = BinaryHeap::new();
     let mut now = NONE;

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 
 use splitbrain_checker::call::Datum;
+use splitbrain_checker::sort::SortByInts;
 
 use crate::anomaly::Anomaly;
 use crate::decide::{Cycle, TRIED};
@@ -135,7 +136,7 @@ impl Teller<'_> {
             .iter()
             .filter(|wrote| self.facts.left(next, wrote.key).is_some());
         let mut both: Vec<&Version> = both.collect();
-        both.sort_by_key(|wrote| !is_before(wrote));
+        both.sort_by_ints(|wrote| !is_before(wrote));
         let Some(Version { key, .. }) = both.first() else {
             return format!("{one} wrote before {other}");
         };
@@ -198,7 +199,7 @@ impl Teller<'_> {
             .filter(|seen| self.facts.left(next, seen.of.key).is_some());
         let mut both: Vec<Version> = both.map(|seen| seen.of).collect();
         both.retain(|of| self.facts.writer(*of) != Some(next));
-        both.sort_by_key(|of| !self.lacks(*of, next));
+        both.sort_by_ints(|of| !self.lacks(*of, next));
         match both.first() {
             Some(of) => {
                 let (saw, wrote) = (self.saw(txn, *of, next), self.wrote(next, of.key, false));

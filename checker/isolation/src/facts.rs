@@ -2,6 +2,7 @@
 
 use splitbrain_checker::codec::Interval;
 use splitbrain_checker::history::Outcome;
+use splitbrain_checker::sort::SortByInts;
 
 use crate::csr::Lists;
 use crate::numbers::{NONE, Numbers};
@@ -292,7 +293,7 @@ impl Facts {
             let writers = self.writers.of(key);
             order.clear();
             order.extend(0..writers.len() as u32);
-            order[self.fixed[key] as usize..].sort_by_key(|at| ranks[writers[*at as usize] as usize]);
+            order[self.fixed[key] as usize..].sort_by_ints(|at| ranks[writers[*at as usize] as usize]);
             for _ in 0..=writers.len() {
                 versions.push(0);
             }

@@ -2,6 +2,7 @@
 
 use rustc_hash::FxHashMap;
 use splitbrain_checker::history::Outcome;
+use splitbrain_checker::sort::SortByInts;
 
 use crate::anomaly::AnomalyKind;
 use crate::csr::Lists;
@@ -21,7 +22,7 @@ pub(crate) fn order(txns: &Txns<'_>, observed: &mut Observed) {
     for key in 0..txns.keys.len() {
         let version = |write: &u32| versions.get(write).copied();
         let mut rest = unordered.of(key).to_vec();
-        rest.sort_by_key(version);
+        rest.sort_by_ints(version);
         let is_whole = rest.is_sorted_by(|a, b| version(a).is_some() && version(a) < version(b));
         let all = || by_reads.of(key).iter().chain(&rest);
         let told: Vec<(u32, i64)> = all()

@@ -1,5 +1,7 @@
 //! Monotonic atomic view and read atomic, which ask of each transaction alone what it saw of others.
 
+use splitbrain_checker::sort::SortByInts;
+
 use crate::clocks::{Concluded, Which, conclude};
 use crate::edges::{Reads, graph};
 use crate::facts::{Facts, Version};
@@ -50,7 +52,7 @@ pub(crate) fn direct(facts: &Facts, level: Level, limits: &Limits) -> Result<Con
 /// Each session sees what it wrote last.
 fn by_session(facts: &Facts, concluded: &mut Concluded) {
     let mut by_session: Vec<u32> = (0..facts.len() as u32).collect();
-    by_session.sort_by_key(|txn| facts.session[*txn as usize]);
+    by_session.sort_by_ints(|txn| facts.session[*txn as usize]);
     let mut last = vec![(NONE, 0); facts.writers.len()];
     for txn in by_session {
         let session = facts.session[txn as usize];

@@ -2,6 +2,7 @@
 
 use super::{DeltaAtomicity, Key};
 use crate::lower::{KeyOp, KeyOps};
+use crate::sort::SortByInts;
 use crate::zones;
 
 /// The least Δ of a key.
@@ -38,7 +39,7 @@ fn is_atomic(key: &Key<'_>, delta: u64) -> bool {
         KeyOp { start, ..*op }
     };
     let mut ops: Vec<KeyOp> = key.ops.ops.iter().zip(&key.stale).map(shift).collect();
-    ops.sort_by_key(|op| op.start);
+    ops.sort_by_ints(|op| op.start);
     let shifted = KeyOps { ops, ..*key.ops };
     matches!(zones::check(&shifted), zones::Answer::Linearizable)
 }

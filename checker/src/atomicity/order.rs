@@ -6,13 +6,14 @@
 
 use super::Key;
 use crate::lower::{Effect, NEVER, NIL};
+use crate::sort::SortByInts;
 
 /// The least k if updates happened in this order (positions in the key); `None` if they cannot have.
 pub(super) fn least_k(key: &Key<'_>, updates: &[u32]) -> Option<u64> {
     let place = places(key, updates)?;
     let ops = &key.ops.ops;
     let mut by_end: Vec<u32> = (0..).zip(ops).map(|(at, _)| at).collect();
-    by_end.sort_unstable_by_key(|at| ops[*at as usize].end);
+    by_end.sort_by_ints(|at| ops[*at as usize].end);
     let mut reached = vec![0_u64; ops.len()];
     let (mut ended, mut floor, mut k) = (0, 0, 1);
     for (at, op) in ops.iter().enumerate() {
@@ -98,7 +99,7 @@ pub(super) fn by_zones(key: &Key<'_>, updates: &[u32]) -> Vec<Vec<u32>> {
                 (at, c.is_forward(), c)
             })
             .collect();
-        order.sort_by_key(|(at, is_forward, _)| (*at, *is_forward));
+        order.sort_by_ints(|(at, is_forward, _)| (*at, *is_forward));
         order
             .iter()
             .flat_map(|(.., c)| c.updates.iter().copied())

@@ -18,6 +18,7 @@ use super::finding::Known;
 use crate::counterexample::{AnomalyClass, Counterexample};
 use crate::history::{Key, Op, Outcome};
 use crate::ledger::written;
+use crate::sort::SortByInts;
 
 /// Cycles are looked for from so many ops at most; the shortest one found is shown.
 const STARTS_MAX: usize = 64;
@@ -299,7 +300,7 @@ impl Neighbours {
     fn new(order: &Order<'_>, counts: impl Fn(u32) -> bool) -> Self {
         let counts = |edge: &&Edge| counts(edge.from) && counts(edge.to);
         let mut edges: Vec<Edge> = order.edges.iter().filter(counts).copied().collect();
-        edges.sort_by_key(|edge| edge.from);
+        edges.sort_by_ints(|edge| edge.from);
         Self {
             edges,
             nodes: order.ops.len(),

@@ -8,6 +8,7 @@ use crate::counterexample::{AnomalyClass, Counterexample, EvidenceOp, Teller};
 use crate::history::{History, Key, Op, Outcome, VersionScope};
 use crate::ledger::{Ledger, shown, written};
 use crate::linearizable::UnknownReason;
+use crate::sort::SortByInts;
 
 /// A write whose version is known.
 #[derive(Clone, Copy, Debug)]
@@ -40,7 +41,7 @@ impl<'a> Known<'a> {
             }
         }
         for writes in writes.values_mut() {
-            writes.sort_unstable_by_key(|w| (w.version, w.op));
+            writes.sort_by_ints(|w| (w.version, w.op));
         }
         Self {
             ledger,

@@ -10,6 +10,7 @@ use rustc_hash::FxHashSet;
 use super::{Model, TimedOp};
 use crate::budget::{Budget, Spent};
 use crate::lower::NEVER;
+use crate::sort::SortByInts;
 
 /// A state to go on in, and the op that leads to it.
 type Choice = (u32, u32);
@@ -54,7 +55,7 @@ pub(crate) fn dive<M: Model>(
 ) -> Result<Option<Vec<u32>>, Spent> {
     let (mut returns, optional): (Vec<u32>, Vec<u32>) =
         (0..ops.len() as u32).partition(|at| ops[*at as usize].end != NEVER);
-    returns.sort_unstable_by_key(|at| (ops[*at as usize].end, *at));
+    returns.sort_by_ints(|at| (ops[*at as usize].end, *at));
     let mut ring: Vec<u32> = returns.clone();
     ring.push(ops.len() as u32);
     ring.sort_unstable();
@@ -207,7 +208,7 @@ impl<M: Model> Dive<'_, M> {
             .collect();
         // Of those that are equal the first to begin comes last, and so is tried first.
         choices.reverse();
-        choices.sort_by_key(|(fits, is_required, _)| (*fits, *is_required));
+        choices.sort_by_ints(|(fits, is_required, _)| (*fits, *is_required));
         choices.into_iter().map(|(.., choice)| choice).collect()
     }
 }

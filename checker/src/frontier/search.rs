@@ -8,6 +8,7 @@ use super::table::{Layout, Table};
 use super::{Model, TimedOp};
 use crate::budget::{Budget, Spent};
 use crate::lower::NEVER;
+use crate::sort::SortByInts;
 
 /// What the search found. Ops are given by their tags; orders of them only where they were asked for.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -51,7 +52,7 @@ pub(crate) fn search<M: Model>(
         .filter(|(_, op)| op.end != NEVER)
         .map(|(i, _)| i)
         .collect();
-    returns.sort_unstable_by_key(|i| (ops[*i as usize].end, *i));
+    returns.sort_by_ints(|i| (ops[*i as usize].end, *i));
     let mut search = Search::new(model, ops, &returns, budget, trace);
     let mut next_call = 0;
     let count = returns.len();
@@ -207,7 +208,7 @@ impl<'a, M: Model> Search<'a, M> {
         let paths = rows.zip(&self.current_paths).take(DEAD_MAX);
         let dead = paths.map(|(row, path)| self.configuration(state(row), *path));
         let mut dead: Vec<(u32, Vec<u32>)> = dead.collect();
-        dead.sort_by_key(|(state, order)| (std::cmp::Reverse(order.len()), *state));
+        dead.sort_by_ints(|(state, order)| (std::cmp::Reverse(order.len()), *state));
         let mut seen: FxHashSet<(u32, Vec<u32>)> = FxHashSet::default();
         dead.retain(|configuration| seen.insert(configuration.clone()));
         for op in dead.iter_mut().flat_map(|(_, order)| order) {
@@ -256,7 +257,7 @@ impl<'a, M: Model> Search<'a, M> {
             room = room.saturating_sub(order.len().max(1));
             orders.push((state, order));
         }
-        orders.sort_by_key(|(state, order)| (std::cmp::Reverse(order.len()), *state));
+        orders.sort_by_ints(|(state, order)| (std::cmp::Reverse(order.len()), *state));
         // One that shows nothing which a longer one does not show is left out.
         let mut shown: FxHashSet<u32> = FxHashSet::default();
         let shows =

@@ -3,11 +3,10 @@
 
 use std::io::{BufRead, ErrorKind};
 
-use rayon::prelude::*;
-
 use super::native::{Line, MAX_LINE_BYTES, parse_line};
 use super::native_line::parse_written;
 use super::{Problem, Warning};
+use crate::parallel;
 
 /// How much of a file is in memory at a time: enough that handing out chunks costs nothing beside parsing them.
 const WINDOW_BYTES: usize = 2 << 20;
@@ -126,7 +125,7 @@ fn take_lines(
     let parsed: Vec<Chunk<'_>> = match chunks[..] {
         [] => Vec::new(),
         [chunk] => vec![parse_chunk(chunk)],
-        _ => chunks.into_par_iter().map(parse_chunk).collect(),
+        _ => parallel::map(chunks, parse_chunk),
     };
     for chunk in parsed {
         // Nor do they go on for ever.

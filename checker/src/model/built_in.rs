@@ -3,13 +3,14 @@
 use std::fmt;
 use std::str::FromStr;
 
+use super::any_part::{Lower, lower};
 use super::counter::Counter;
 use super::kv::KeyValue;
 use super::lists::ListAppend;
 use super::lock::{FencedLock, Lock};
 use super::lower::{BadCall, no_such};
 use super::multi_register::MultiRegister;
-use super::parts::{check_parts, decide_parts, find_orders, verify_parts};
+use super::parts::{check_parts, decide_parts, find_orders, verify_certificate, verify_parts};
 use super::queue::{Any, First, Last, Queue};
 use super::register::Register;
 use super::report::{CallReport, CallVerdict};
@@ -65,65 +66,11 @@ macro_rules! models {
                 }
             }
 
-            fn check(self, calls: &Calls, options: &Options) -> Result<CallReport, BadCall> {
+            /// How a model that is an object splits a history into parts.
+            fn lower(self) -> Option<Lower> {
                 match self {
-                    $(Self::$variant => check_parts::<$model>(calls, options),)+
-                    $(Self::$ruled)|+ => by_rule(self, calls, options).map(as_calls),
-                }
-            }
-
-            fn orders(self, calls: &Calls, options: &Options) -> Result<Vec<ObjectOrders>, BadCall> {
-                match self {
-                    $(Self::$variant => find_orders::<$model>(calls, options),)+
-                    $(Self::$ruled)|+ => Ok(Vec::new()),
-                }
-            }
-
-            fn decide(self, calls: &Calls, options: &Options) -> Result<Result<bool, Spent>, BadCall> {
-                match self {
-                    $(Self::$variant => decide_parts::<$model>(calls, options),)+
-                    $(Self::$ruled)|+ => by_rule(self, calls, options).map(|report| match report.verdict {
-                        RuleVerdict::Valid => Ok(true),
-                        RuleVerdict::Invalid(_) => Ok(false),
-                        RuleVerdict::Unknown(_) => Err(Spent::Untold),
-                    }),
-                }
-            }
-
-            fn verify(self, calls: &Calls, orders: &[Vec<u32>]) -> Result<Result<(), String>, BadCall> {
-                match self {
-                    $(Self::$variant => verify_parts::<$model>(calls, orders),)+
-                    $(Self::$ruled)|+ => Ok(Err(format!("the model `{self}` is not an object, so it has no linearizations"))),
-                }
-            }
-
-            fn labels(self, calls: &Calls) -> Result<Vec<Option<String>>, BadCall> {
-                match self {
-                    $(Self::$variant => certify::labels::<$model>(calls),)+
-                    $(Self::$ruled)|+ => Ok(Vec::new()),
-                }
-            }
-
-            fn beginning(self, calls: &Calls, options: &Options) -> Result<Option<Datum>, BadCall> {
-                match self {
-                    $(Self::$variant => initial::find::<$model>(calls, options),)+
-                    $(Self::$ruled)|+ => Ok(None),
-                }
-            }
-
-            /// What might be told of each call, see [`parts::reasons`](super::parts::reasons).
-            #[cfg(test)]
-            pub(crate) fn reasons(self, calls: &Calls) -> Result<Vec<String>, BadCall> {
-                match self {
-                    $(Self::$variant => super::parts::reasons::<$model>(calls),)+
-                    $(Self::$ruled)|+ => Ok(Vec::new()),
-                }
-            }
-
-            fn accept(self, calls: &Calls, certificate: &Certificate) -> Result<Result<(), Refusal>, BadCall> {
-                match self {
-                    $(Self::$variant => certify::verify::<$model>(calls, certificate),)+
-                    $(Self::$ruled)|+ => Ok(Err(Refusal::NoObject(self.name()))),
+                    $(Self::$variant => Some(lower::<$model>),)+
+                    $(Self::$ruled)|+ => None,
                 }
             }
         }
@@ -211,7 +158,10 @@ fn by_rule(model: BuiltIn, calls: &Calls, options: &Options) -> Result<rules::Ru
 /// If a call is none of the model's.
 pub fn check_calls(calls: &Calls, model: BuiltIn, options: &Options) -> Result<CallReport, BadCall> {
     model.admits(calls)?;
-    in_pool(options, || model.check(calls, options))
+    in_pool(options, || match model.lower() {
+        Some(lower) => check_parts(lower, calls, options),
+        None => by_rule(model, calls, options).map(as_calls),
+    })
 }
 
 /// As [`check_calls`], but only decides and explains nothing: whether `calls` are linearizable, or the limit that was
@@ -225,7 +175,14 @@ pub fn decide_calls(
     options: &Options,
 ) -> Result<Result<bool, Spent>, BadCall> {
     model.admits(calls)?;
-    model.decide(calls, options)
+    match model.lower() {
+        Some(lower) => decide_parts(lower, calls, options),
+        None => by_rule(model, calls, options).map(|report| match report.verdict {
+            RuleVerdict::Valid => Ok(true),
+            RuleVerdict::Invalid(_) => Ok(false),
+            RuleVerdict::Unknown(_) => Err(Spent::Untold),
+        }),
+    }
 }
 
 impl BuiltIn {
@@ -297,9 +254,9 @@ impl BuiltIn {
     /// # Errors
     /// If a call is none of the model's.
     pub fn missing_initial(self, calls: &Calls, options: &Options) -> Result<Option<Datum>, BadCall> {
-        match calls.initial {
-            Some(_) => Ok(None),
-            None => self.beginning(calls, options),
+        match (&calls.initial, self.lower()) {
+            (None, Some(lower)) => initial::find(lower, calls, options),
+            _ => Ok(None),
         }
     }
 
@@ -324,7 +281,8 @@ impl BuiltIn {
     /// If a call is none of the model's.
     pub fn find_orders(self, calls: &Calls, options: &Options) -> Result<Vec<ObjectOrders>, BadCall> {
         self.admits(calls)?;
-        self.orders(calls, options)
+        self.lower()
+            .map_or(Ok(Vec::new()), |lower| find_orders(lower, calls, options))
     }
 
     /// Whether these orders, one for each object, are linearizations of `calls`, by [`super::validate()`]; and if not,
@@ -333,7 +291,12 @@ impl BuiltIn {
     /// # Errors
     /// If a call is none of the model's.
     pub fn verify_orders(self, calls: &Calls, orders: &[Vec<u32>]) -> Result<Result<(), String>, BadCall> {
-        self.verify(calls, orders)
+        match self.lower() {
+            Some(lower) => verify_parts(lower, calls, orders),
+            None => Ok(Err(format!(
+                "the model `{self}` is not an object, so it has no linearizations"
+            ))),
+        }
     }
 
     /// What shows `verdict` on `calls`; `None` where that is no verdict, or the model is no object.
@@ -341,9 +304,14 @@ impl BuiltIn {
     /// # Errors
     /// If a call is none of the model's.
     pub fn certificate(self, calls: &Calls, verdict: &CallVerdict) -> Result<Option<Certificate>, BadCall> {
+        let Some(lower) = self.lower() else {
+            return Ok(None);
+        };
         Ok(match verdict {
-            _ if self.has_rule() => None,
-            CallVerdict::Valid(orders) => Some(certify::valid(self.labels(calls)?, orders)),
+            CallVerdict::Valid(orders) => {
+                let labels = lower(calls)?.iter().map(|part| part.label()).collect();
+                Some(certify::valid(labels, orders))
+            }
             CallVerdict::Invalid(found) => Some(certify::invalid(calls, found)),
             CallVerdict::Unknown(_) | CallVerdict::Disagreement(_) => None,
         })
@@ -360,6 +328,23 @@ impl BuiltIn {
         certificate: &Certificate,
     ) -> Result<Result<(), Refusal>, BadCall> {
         self.admits(calls)?;
-        self.accept(calls, certificate)
+        match self.lower() {
+            Some(lower) => verify_certificate(lower, calls, certificate),
+            None => Ok(Err(Refusal::NoObject(self.name()))),
+        }
+    }
+
+    /// The reasons that would be given if each call that returned were the culprit. None of them is true of a
+    /// linearizable history.
+    #[cfg(test)]
+    pub(crate) fn reasons(self, calls: &Calls) -> Result<Vec<String>, BadCall> {
+        let mut reasons = Vec::new();
+        for part in self.lower().map_or(Ok(Vec::new()), |lower| lower(calls))? {
+            let ops = part.subject();
+            let all: Vec<u32> = (0..ops.count()).collect();
+            let returned = all.iter().filter(|at| ops.end_ns(**at).is_some());
+            reasons.extend(returned.filter_map(|culprit| part.why(calls, *culprit, &all)));
+        }
+        Ok(reasons)
     }
 }

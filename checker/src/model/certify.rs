@@ -3,18 +3,13 @@
 
 use rustc_hash::FxHashSet;
 
-use super::lower::{BadCall, Named, Part};
+use super::TimedOp;
+use super::lower::{Named, Part};
 use super::report::CallsCounterexample;
-use super::{TimedOp, validate};
 use crate::call::Calls;
 use crate::certificate::sub_history::{Kept, refute};
 use crate::certificate::{Certificate, Counted, Linearization, Proof, Refusal};
 use crate::counterexample::Weakening;
-
-/// The objects of a history, in the order of their first call.
-pub(super) fn labels<M: Named>(calls: &Calls) -> Result<Vec<Option<String>>, BadCall> {
-    Ok(M::parts(calls)?.into_iter().map(|part| part.label).collect())
-}
 
 /// That `orders` are linearizations of these objects.
 pub(super) fn valid(labels: Vec<Option<String>>, orders: &[Vec<u32>]) -> Certificate {
@@ -43,50 +38,11 @@ pub(super) fn invalid(calls: &Calls, found: &CallsCounterexample) -> Certificate
     }
 }
 
-/// Whether a certificate shows its verdict.
-pub(super) fn verify<M: Named>(
-    calls: &Calls,
-    certificate: &Certificate,
-) -> Result<Result<(), Refusal>, BadCall> {
-    let parts = M::parts(calls)?;
-    Ok(match certificate {
-        Certificate::Valid { linearizations } => {
-            Refusal::of_objects(parts.iter().map(|part| part.label.as_deref()), linearizations).and_then(
-                |()| {
-                    let mut pairs = parts.iter().zip(linearizations);
-                    pairs.try_for_each(|(part, claimed)| verify_order(part, claimed))
-                },
-            )
-        }
-        Certificate::Invalid { object, proof } => {
-            let mut named = parts.iter().filter(|part| part.label == *object);
-            match (named.next(), proof) {
-                (None, _) => Err(Refusal::of_object(object.as_deref())),
-                (Some(part), Proof::SubHistory { ops }) => verify_part(part, ops),
-                (Some(_), Proof::Cycle(_)) => Err(Refusal::NotForModel("a cycle")),
-                (Some(_), _) => Err(Refusal::NotForModel("one response")),
-            }
-        }
-    })
-}
-
-fn verify_order<M: Named>(part: &Part<M>, claimed: &Linearization) -> Result<(), Refusal> {
-    let mut ops = Vec::with_capacity(claimed.order.len());
-    for call in &claimed.order {
-        ops.push(place(part, *call)? as u32);
-    }
-    validate(&part.model, &part.ops, &ops).map_err(|flaw| {
-        Refusal::of_order(
-            claimed.object.as_deref(),
-            flaw.rename(|op| part.calls[op as usize]),
-        )
-    })
-}
-
-fn verify_part<M: Named>(part: &Part<M>, ops: &[Counted]) -> Result<(), Refusal> {
+/// Whether the calls `ops` prove that `part` is not linearizable.
+pub(super) fn verify_part<M: Named>(part: &Part<M>, ops: &[Counted]) -> Result<(), Refusal> {
     let mut kept: Vec<Kept<M::Op>> = Vec::with_capacity(ops.len());
     for counted in ops {
-        let place = place(part, counted.op)?;
+        let place = place(&part.calls, counted.op)?;
         let pending = match counted.weakened {
             None => false,
             Some(Weakening::Pending) => true,
@@ -145,8 +101,6 @@ fn without_others<M: Named>(part: &Part<M>, kept: &[Kept<M::Op>]) -> Option<(M, 
 }
 
 /// The place of a call among the ops of its part.
-fn place<M: Named>(part: &Part<M>, call: u32) -> Result<usize, Refusal> {
-    part.calls
-        .binary_search(&call)
-        .map_err(|_| Refusal::NoSuchOp(call))
+pub(super) fn place(calls: &[u32], call: u32) -> Result<usize, Refusal> {
+    calls.binary_search(&call).map_err(|_| Refusal::NoSuchOp(call))
 }

@@ -4,15 +4,14 @@ use std::borrow::Cow;
 use std::time::{Duration, Instant};
 
 use super::culprit::{self, Blame};
-use super::interned::{Interned, Machine};
+use super::search::{Found, search};
 use super::shrink::shrink;
+use super::subject::{Subject, Typed};
 use super::validate::Flaw;
-use super::{Model, Shortcut, TimedOp, validate};
+use super::{Model, TimedOp, validate};
 use crate::budget::{Budget, Reached, Spent};
-use crate::frontier;
 use crate::history::sane_interval;
 use crate::linearizable::Options;
-use crate::lower::NEVER;
 
 /// A verdict on a history of a model. Ops are given by their positions.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -73,7 +72,12 @@ pub fn check_model<M: Model>(model: &M, ops: &[TimedOp<M::Op>], options: &Option
         Decided::Linearizable(order) => ModelVerdict::Linearizable(order),
         Decided::Unknown(spent, _) => ModelVerdict::Unknown(spent),
         Decided::Disagreement => ModelVerdict::Disagreement,
-        Decided::Refuted(refuted) => explain(model, ops, refuted, &budget, options.shrink_time_limit),
+        Decided::Refuted(refuted) => explain(
+            &Typed::new(model, ops),
+            refuted,
+            &budget,
+            options.shrink_time_limit,
+        ),
     }
 }
 
@@ -84,6 +88,25 @@ pub(super) enum Decided<S> {
     /// A limit was reached, and how far the search came by then, where one tells.
     Unknown(Spent, Option<Reached>),
     Disagreement,
+}
+
+impl<S> Decided<S> {
+    /// The same, with each state of a search that got stuck converted, given the order that led to it.
+    pub(super) fn map<T>(self, convert: impl Fn(&S, &[u32]) -> T) -> Decided<T> {
+        match self {
+            Self::Linearizable(order) => Decided::Linearizable(order),
+            Self::Refuted(Refuted::BySearch { culprit, dead }) => {
+                let dead = dead
+                    .into_iter()
+                    .map(|(state, order)| (convert(&state, &order), order))
+                    .collect();
+                Decided::Refuted(Refuted::BySearch { culprit, dead })
+            }
+            Self::Refuted(Refuted::ByShortcut(evidence)) => Decided::Refuted(Refuted::ByShortcut(evidence)),
+            Self::Unknown(spent, reached) => Decided::Unknown(spent, reached),
+            Self::Disagreement => Decided::Disagreement,
+        }
+    }
 }
 
 /// What is known of a history without a linearization once that is known.
@@ -108,14 +131,13 @@ pub(super) fn decide<M: Model>(model: &M, ops: &[TimedOp<M::Op>], budget: &Budge
     }
 }
 
-/// Explains why `ops` have no linearization, within `budget`, and for `limit` at most but for a last look.
-pub(super) fn explain<M: Model>(
-    model: &M,
-    ops: &[TimedOp<M::Op>],
-    refuted: Refuted<M::State>,
+/// Explains why `subject` has no linearization, within `budget`, and for `limit` at most but for a last look.
+pub(super) fn explain<S>(
+    subject: &dyn Subject,
+    refuted: Refuted<S>,
     budget: &Budget,
     limit: Duration,
-) -> ModelVerdict<M::State> {
+) -> ModelVerdict<S> {
     // What is left of the time is for the second algorithm.
     let shrinking = budget.share(3, 4).within(limit);
     let (blame, dead) = match refuted {
@@ -129,16 +151,16 @@ pub(super) fn explain<M: Model>(
         }
         Refuted::ByShortcut(evidence) => {
             // Half of the time is for shrinking, which is worth as much.
-            let blame = culprit::find(model, ops, &evidence, &shrinking.share(1, 2));
+            let blame = culprit::find(subject, &evidence, &shrinking.share(1, 2));
             (blame, Vec::new())
         }
     };
-    let Some(shrunk) = shrink(model, ops, &blame, &shrinking, budget) else {
+    let Some(shrunk) = shrink(subject, &blame, &shrinking, budget) else {
         return ModelVerdict::Disagreement;
     };
     let culprit = match blame.is_first {
         true => blame.culprit,
-        false => culprit::of_part(model, ops, &shrunk.ops, &blame, budget),
+        false => culprit::of_part(subject, &shrunk.ops, &blame, budget),
     };
     ModelVerdict::NotLinearizable(Stuck {
         culprit,
@@ -148,43 +170,6 @@ pub(super) fn explain<M: Model>(
         ops: shrunk.ops,
         verified: shrunk.verified,
     })
-}
-
-/// What a search found; ops by their positions.
-pub(super) enum Found<S> {
-    Linearizable(Vec<u32>),
-    Stuck {
-        culprit: u32,
-        dead: Vec<(S, Vec<u32>)>,
-        longest: Vec<(S, Vec<u32>)>,
-    },
-    /// A shortcut found that there is no linearization, because of these.
-    Refuted(Vec<u32>),
-}
-
-/// Whether `ops` have a linearization: by the model's shortcut, or else by a search.
-pub(super) fn holds<M: Model>(model: &M, ops: &[TimedOp<M::Op>], budget: &Budget) -> Result<bool, Spent> {
-    if let Some(found) = model.shortcut(ops, budget)? {
-        return Ok(matches!(found, Shortcut::Linearizable(_)));
-    }
-    Ok(by_dive(model, ops, budget)?.is_some()
-        || matches!(by_search(model, ops, budget, false)?, Found::Linearizable(_)))
-}
-
-/// Finds a linearization of `ops`, or what prevents it: by the model's shortcut, or else by a search.
-pub(super) fn search<M: Model>(
-    model: &M,
-    ops: &[TimedOp<M::Op>],
-    budget: &Budget,
-) -> Result<Found<M::State>, Spent> {
-    match model.shortcut(ops, budget)? {
-        None => match by_dive(model, ops, budget)? {
-            Some(order) => Ok(Found::Linearizable(order)),
-            None => by_search(model, ops, budget, true),
-        },
-        Some(Shortcut::Linearizable(order)) => Ok(Found::Linearizable(order)),
-        Some(Shortcut::NotLinearizable(evidence)) => Ok(Found::Refuted(evidence)),
-    }
 }
 
 /// The ops in the bounds of time that algorithms take for granted.
@@ -202,60 +187,4 @@ fn sane<O: Clone>(ops: &[TimedOp<O>]) -> Cow<'_, [TimedOp<O>]> {
         }
     });
     ops.collect()
-}
-
-/// How long a linearization is looked for before all configurations are.
-const DIVE_STEPS: usize = 10_000;
-const DIVE_STEPS_PER_OP: usize = 20;
-
-/// A linearization, if one is found soon.
-fn by_dive<M: Model>(model: &M, ops: &[TimedOp<M::Op>], budget: &Budget) -> Result<Option<Vec<u32>>, Spent> {
-    let (interned, numbers) = Interned::new(model, ops.iter().map(|op| &op.op));
-    let machine = interned.machine();
-    let timed = timed(&machine, ops, numbers);
-    let steps = DIVE_STEPS + DIVE_STEPS_PER_OP * timed.len();
-    frontier::dive(&machine, &timed, steps, budget)
-}
-
-/// The ops by their numbers, as the frontier wants them: in the order of their starts.
-fn timed<O>(machine: &Machine<'_>, ops: &[TimedOp<O>], numbers: Vec<u32>) -> Vec<frontier::TimedOp<u32>> {
-    let mut timed: Vec<frontier::TimedOp<u32>> = (0..)
-        .zip(ops.iter().zip(numbers))
-        .map(|(tag, (op, number))| frontier::TimedOp {
-            op: number,
-            start: op.start_ns.min(NEVER - 1),
-            end: op.end_ns.map_or(NEVER, |end| end.clamp(op.start_ns, NEVER - 1)),
-            tag,
-        })
-        // A pure op that need not have happened demands nothing.
-        .filter(|op| op.end != NEVER || !frontier::Model::is_pure(machine, op.op))
-        .collect();
-    timed.sort_by_key(|op| op.start);
-    timed
-}
-
-/// Searches for a linearization. With `trace` it tells orders.
-pub(super) fn by_search<M: Model>(
-    model: &M,
-    ops: &[TimedOp<M::Op>],
-    budget: &Budget,
-    trace: bool,
-) -> Result<Found<M::State>, Spent> {
-    let (interned, numbers) = Interned::new(model, ops.iter().map(|op| &op.op));
-    let machine = interned.machine();
-    let with_states = |orders: Vec<(u32, Vec<u32>)>| {
-        let orders = orders.into_iter();
-        orders
-            .map(|(state, order)| (interned.state(state), order))
-            .collect()
-    };
-    let found = frontier::search(&machine, &timed(&machine, ops, numbers), budget, trace)?;
-    Ok(match found {
-        frontier::Answer::Linearizable(order) => Found::Linearizable(order),
-        frontier::Answer::Stuck(stuck) => Found::Stuck {
-            culprit: stuck.culprit,
-            dead: with_states(stuck.dead),
-            longest: with_states(stuck.longest),
-        },
-    })
 }

@@ -26,6 +26,7 @@ use rustc_hash::FxHashMap;
 use super::Shortcut;
 use crate::budget::{Budget, Spent};
 use crate::lower::NEVER;
+use crate::sort::SortByInts;
 
 /// What a call did.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -221,7 +222,7 @@ impl Calls {
             stays.push((*value, stay));
         }
         // In an order that no hash decides.
-        stays.sort_unstable_by_key(|(_, stay)| stay.insert.op);
+        stays.sort_by_ints(|(_, stay)| stay.insert.op);
         let (values, mut stays): (Vec<u32>, Vec<Stay>) = stays.into_iter().unzip();
         let own = |at: usize| self.may_remove.get(&values[at]).copied();
         if is_queue && self.empties.is_empty() {
@@ -277,7 +278,7 @@ fn remove_in_time(
     }
     owed.sort_unstable();
     let mut unknown = unknown.to_vec();
-    unknown.sort_unstable_by_key(|span| (span.start, span.op));
+    unknown.sort_by_ints(|span| (span.start, span.op));
     let mut unknown = unknown.into_iter();
     for (place, (deadline, at, _)) in owed.iter().enumerate() {
         match unknown.next().filter(|span| span.start <= *deadline) {
@@ -308,9 +309,9 @@ fn remove_freely(stays: &mut [Stay], own: impl Fn(usize) -> Option<Span>, is_que
 /// Lets the removals of unknown values take what was left behind, what was inserted first by the one that began first.
 fn remove_in_order(stays: &mut [Stay], unknown: &[Span]) {
     let mut left: Vec<&mut Stay> = stays.iter_mut().filter(|stay| !stay.is_removed()).collect();
-    left.sort_unstable_by_key(|stay| (stay.insert.end, stay.insert.op));
+    left.sort_by_ints(|stay| (stay.insert.end, stay.insert.op));
     let mut unknown = unknown.to_vec();
-    unknown.sort_unstable_by_key(|span| (span.start, span.op));
+    unknown.sort_by_ints(|span| (span.start, span.op));
     for (stay, span) in left.into_iter().zip(unknown) {
         stay.remove = may(span);
     }
@@ -349,7 +350,7 @@ fn empty_moments(stays: &[Stay], empties: &[Span], budget: &Budget) -> Result<Ve
 /// Why an answer "empty" cannot have been given: a few values of which at any moment of the call one is within.
 fn never_empty(stays: &[Stay], empty: Span) -> Vec<u32> {
     let mut by_insert: Vec<&Stay> = stays.iter().collect();
-    by_insert.sort_unstable_by_key(|stay| (stay.insert.end, stay.insert.op));
+    by_insert.sort_by_ints(|stay| (stay.insert.end, stay.insert.op));
     let mut by_insert = by_insert.into_iter().peekable();
     let (mut evidence, mut covered, mut last) = (vec![empty.op], empty.start, None);
     while covered <= empty.end {

@@ -1,4 +1,4 @@
-//! Finds the op at whose return there is no linearization any more, where a [`Shortcut`] has found that there is none of
+//! Finds the op at whose return there is no linearization any more, where a [`Shortcut`](super::Shortcut) has found that there is none of
 //! all ops: a search would have told.
 //!
 //! A history that is linearizable is so at every moment before its end (Herlihy and Wing 1990, section 3), so bisection
@@ -7,10 +7,8 @@
 
 use rustc_hash::FxHashSet;
 
-use super::check::holds;
-use super::shrink::Part;
-use super::{Model, Shortcut, TimedOp};
-use crate::budget::{Budget, Spent};
+use super::subject::Subject;
+use crate::budget::Budget;
 
 /// Who is to blame that there is no linearization. Ops are given by their positions.
 pub(super) struct Blame {
@@ -27,44 +25,31 @@ const SMALLER: usize = 8;
 
 /// Finds who is to blame, where `ops` have no linearization, and the reason is `evidence`. When `budget` is spent the best
 /// is told that was found by then.
-pub(super) fn find<M: Model>(model: &M, ops: &[TimedOp<M::Op>], evidence: &[u32], budget: &Budget) -> Blame {
-    let mut returns: Vec<(u64, u32)> = (0..)
-        .zip(ops)
-        .filter_map(|(at, op)| Some((op.end_ns?, at)))
+pub(super) fn find(ops: &dyn Subject, evidence: &[u32], budget: &Budget) -> Blame {
+    let mut returns: Vec<(u64, u32)> = (0..ops.count())
+        .filter_map(|at| Some((ops.end_ns(at)?, at)))
         .collect();
     returns.sort_unstable();
-    let hunt = Hunt {
-        model,
-        ops,
-        returns,
-        budget,
-    };
+    let hunt = Hunt { ops, returns, budget };
     hunt.run(evidence.to_vec())
 }
 
 /// Who is to blame for `part` alone, which was left of `ops` when there was no time to find who is first of all. The ops
 /// that had not returned when the culprit of `blame` did count as of unknown outcome.
-pub(super) fn of_part<M: Model>(
-    model: &M,
-    ops: &[TimedOp<M::Op>],
-    part: &[u32],
-    blame: &Blame,
-    budget: &Budget,
-) -> u32 {
-    let end = ops[blame.culprit as usize].end_ns.unwrap_or(u64::MAX);
-    let cut = Part::of(model, ops, part, (end, blame.culprit));
-    part[find(cut.model(model), &cut.ops, &[], budget).culprit as usize]
+pub(super) fn of_part(ops: &dyn Subject, part: &[u32], blame: &Blame, budget: &Budget) -> u32 {
+    let end = ops.end_ns(blame.culprit).unwrap_or(u64::MAX);
+    let cut = ops.part(part, (end, blame.culprit));
+    part[find(&*cut, &[], budget).culprit as usize]
 }
 
-struct Hunt<'a, M: Model> {
-    model: &'a M,
-    ops: &'a [TimedOp<M::Op>],
+struct Hunt<'a> {
+    ops: &'a dyn Subject,
     /// The ends of all ops that returned, with their positions, in order.
     returns: Vec<(u64, u32)>,
     budget: &'a Budget,
 }
 
-impl<M: Model> Hunt<'_, M> {
+impl Hunt<'_> {
     fn run(&self, mut evidence: Vec<u32>) -> Blame {
         // All of the first `low` returns can be explained, and not all of the first `high`.
         let (mut low, mut high) = (0, self.returns.len());
@@ -86,8 +71,8 @@ impl<M: Model> Hunt<'_, M> {
                 low + (high - low) / 2
             };
             halves = !halves;
-            let (part, positions) = self.until(0..self.ops.len() as u32, tried);
-            match refute(self.model, &part, self.budget) {
+            let (part, positions) = self.until(0..self.ops.count(), tried);
+            match part.refute(self.budget) {
                 Ok(None) => low = tried,
                 Ok(Some(found)) => {
                     high = tried;
@@ -111,7 +96,7 @@ impl<M: Model> Hunt<'_, M> {
             return None;
         }
         let part = self.with_groups(evidence);
-        if part.len() * SMALLER > self.ops.len() {
+        if part.len() * SMALLER > self.ops.count() as usize {
             return None;
         }
         let of_part: FxHashSet<u32> = part.iter().copied().collect();
@@ -119,7 +104,7 @@ impl<M: Model> Hunt<'_, M> {
         let ranks: Vec<usize> = ranks.collect();
         let explained = |rank: usize| {
             let (ops, _) = self.until(part.iter().copied(), rank);
-            holds(self.model, &ops, self.budget).ok()
+            Some(ops.refute(self.budget).ok()?.is_none())
         };
         if explained(*ranks.last()?)? {
             return None;
@@ -138,37 +123,23 @@ impl<M: Model> Hunt<'_, M> {
     /// These ops, and what may not be left out while they stay.
     fn with_groups(&self, evidence: &[u32]) -> Vec<u32> {
         let kept: FxHashSet<u32> = evidence.iter().copied().collect();
-        let group = |at: &u32| self.model.group(&self.ops[*at as usize].op);
+        let group = |at: &u32| self.ops.group(*at);
         let groups: FxHashSet<u32> = evidence.iter().filter_map(group).collect();
-        let stays = |(at, op): &(u32, &TimedOp<M::Op>)| {
-            let stays_with_others = || match self.model.group(&op.op) {
+        let stays = |at: &u32| {
+            let stays_with_others = || match self.ops.group(*at) {
                 Some(group) => groups.contains(&group),
-                None => !self.model.is_pure(&op.op),
+                None => !self.ops.is_pure(*at),
             };
             kept.contains(at) || stays_with_others()
         };
-        (0..).zip(self.ops).filter(stays).map(|(at, _)| at).collect()
+        (0..self.ops.count()).filter(stays).collect()
     }
 
     /// Of these ops those that had begun by the return of that rank, from 1 on, with their positions. Of those that
     /// returned at one moment the later ones count as not yet returned: so the one is found that matters.
-    fn until(&self, ops: impl Iterator<Item = u32>, rank: usize) -> (Vec<TimedOp<M::Op>>, Vec<u32>) {
+    fn until(&self, ops: impl Iterator<Item = u32>, rank: usize) -> (Box<dyn Subject + '_>, Vec<u32>) {
         let last = self.returns[rank - 1];
-        let begun = ops.filter(|at| self.ops[*at as usize].start_ns <= last.0);
-        let cut = |at: u32| {
-            let op = &self.ops[at as usize];
-            let end_ns = op.end_ns.filter(|end| (*end, at) <= last);
-            (TimedOp { end_ns, ..op.clone() }, at)
-        };
-        begun.map(cut).unzip()
-    }
-}
-
-/// Why `ops` have no linearization; `None` where they have one.
-fn refute<M: Model>(model: &M, ops: &[TimedOp<M::Op>], budget: &Budget) -> Result<Option<Vec<u32>>, Spent> {
-    match model.shortcut(ops, budget)? {
-        Some(Shortcut::Linearizable(_)) => Ok(None),
-        Some(Shortcut::NotLinearizable(evidence)) => Ok(Some(evidence)),
-        None => Ok((!holds(model, ops, budget)?).then(Vec::new)),
+        let begun: Vec<u32> = ops.filter(|at| self.ops.start_ns(*at) <= last.0).collect();
+        (self.ops.until(&begun, last), begun)
     }
 }

@@ -12,6 +12,7 @@ use rustc_hash::FxHashMap;
 use super::set::{Op, doubled};
 use super::{Shortcut, TimedOp};
 use crate::budget::{Budget, Spent};
+use crate::sort::SortByInts;
 
 /// The stage of elements that no read of all has.
 const UNREAD: usize = usize::MAX;
@@ -87,7 +88,7 @@ struct Plan<'a> {
 
 impl Plan<'_> {
     fn linearization(mut self, mut reads: Vec<(&[u32], u32)>) -> Result<Vec<u32>, Stop> {
-        reads.sort_by_key(|(all, at)| (all.len(), *at));
+        reads.sort_by_ints(|(all, at)| (all.len(), *at));
         let stages: Vec<&[(&[u32], u32)]> = reads.chunk_by(|a, b| a.0.len() == b.0.len()).collect();
         let mut before: &[u32] = &[];
         for (stage, same) in stages.iter().enumerate() {
@@ -107,7 +108,7 @@ impl Plan<'_> {
         let mut placed: Vec<(u64, usize, u8, u32)> = Vec::new();
         let not_before = self.ask(&mut placed).ok_or(Stop::Refuted)?;
         let mut adds: Vec<(&u32, &Added)> = self.added.iter().filter(|(_, add)| add.is_seen).collect();
-        adds.sort_unstable_by_key(|(_, add)| (add.stage, add.op));
+        adds.sort_by_ints(|(_, add)| (add.stage, add.op));
         let mut adds = adds.into_iter().peekable();
         let mut moments: FxHashMap<u32, u64> = FxHashMap::default();
         let mut opened = 0;

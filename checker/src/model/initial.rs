@@ -7,7 +7,8 @@ use std::time::Duration;
 use rustc_hash::FxHashMap;
 
 use super::TimedOp;
-use super::lower::{BadCall, Named, Names};
+use super::any_part::Lower;
+use super::lower::{BadCall, Names};
 use super::parts::decide_parts;
 use crate::call::{Call, Calls, Datum};
 use crate::history::Outcome;
@@ -17,9 +18,9 @@ use crate::linearizable::Options;
 const TIME_MAX: Duration = Duration::from_secs(5);
 
 /// The value with which all objects of `calls` are linearizable if they began with it, where the ops suggest one alone.
-pub(super) fn find<M: Named>(calls: &Calls, options: &Options) -> Result<Option<Datum>, BadCall> {
-    let parts = M::parts(calls)?;
-    let suggested = parts.iter().flat_map(|part| part.model.beginnings(&part.ops));
+pub(super) fn find(lower: Lower, calls: &Calls, options: &Options) -> Result<Option<Datum>, BadCall> {
+    let parts = lower(calls)?;
+    let suggested = parts.iter().flat_map(|part| part.beginnings());
     let suggested: BTreeSet<Datum> = suggested.collect();
     let (Some(initial), 1) = (suggested.first(), suggested.len()) else {
         return Ok(None);
@@ -38,7 +39,7 @@ pub(super) fn find<M: Named>(calls: &Calls, options: &Options) -> Result<Option<
         time_limit: Some(options.time_limit.map_or(TIME_MAX, |limit| limit.min(TIME_MAX))),
         ..options.clone()
     };
-    let holds = decide_parts::<M>(&calls, &options)? == Ok(true);
+    let holds = decide_parts(lower, &calls, &options)? == Ok(true);
     Ok(holds.then(|| initial.clone()))
 }
 

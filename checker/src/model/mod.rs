@@ -51,6 +51,7 @@
 //! assert_eq!(verdict.stuck().expect("5 is less than 7").culprit, 2);
 //! ```
 
+mod any_part;
 mod append_order;
 mod built_in;
 mod certify;
@@ -73,9 +74,11 @@ mod queue;
 mod register;
 mod report;
 mod rules;
+mod search;
 mod sequence;
 mod set;
 mod shrink;
+mod subject;
 mod suggest;
 mod tied;
 mod validate;

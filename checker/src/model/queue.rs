@@ -324,9 +324,11 @@ fn op<D: Discipline>(call: &Call, symbols: &mut Symbols) -> Result<Option<Op>, S
 mod tests {
     use std::marker::PhantomData;
 
-    use super::super::check::{Found, by_search, check_model, holds};
+    use super::super::check::check_model;
     use super::super::culprit;
     use super::super::lower::Symbols;
+    use super::super::search::{Found, by_search};
+    use super::super::subject::{Subject, Typed};
     use super::super::{Model, Shortcut, TimedOp, validate};
     use super::{Any, Discipline, First, Op, Queue};
     use crate::budget::Budget;
@@ -424,7 +426,7 @@ mod tests {
                     valid += 1;
                 }
                 (Shortcut::NotLinearizable(evidence), Found::Stuck { culprit, .. }) => {
-                    let blame = culprit::find(&queue, &ops, &evidence, &endless);
+                    let blame = culprit::find(&Typed::new(&queue, &ops), &evidence, &endless);
                     assert_eq!(
                         (blame.culprit, blame.is_first),
                         (culprit, true),
@@ -470,7 +472,7 @@ mod tests {
         }
         let budget = Budget::new(None, 1 << 20);
         assert!(by_search(&queue, &ops, &budget, false).is_err());
-        assert_eq!(holds(&queue, &ops, &budget), Ok(true));
+        assert_eq!(Typed::new(&queue, &ops).refute(&budget), Ok(None));
     }
 
     /// What a counterexample leaves out could not have helped: with all removals of unknown elements back in, still no order

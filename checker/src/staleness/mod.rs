@@ -18,6 +18,7 @@ use crate::history::{Action, History, NodeName, OpIndex, Outcome, ReadModeId};
 use crate::ledger::{Ledger, Unwritten, by_key, observed, written};
 use crate::linearizable::{Decision, decide};
 use crate::lower::{KeyOps, split};
+use crate::sort::SortByInts;
 
 /// What was found about one ok read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -82,7 +83,7 @@ pub fn staleness(history: &History) -> Staleness {
             found.unjudged += key.reads().count() as u64;
         }
     }
-    found.reads.sort_unstable_by_key(|read| read.op);
+    found.reads.sort_by_ints(|read| read.op.0);
     found
 }
 

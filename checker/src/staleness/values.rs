@@ -5,6 +5,7 @@ use rustc_hash::FxHashMap;
 use super::{KeyReads, Staleness};
 use crate::history::{Action, Outcome, Value};
 use crate::ledger::{observed, written};
+use crate::sort::SortByInts;
 
 /// When a value came, and when it was certainly there.
 #[derive(Clone, Copy)]
@@ -23,7 +24,7 @@ pub(super) fn measure(key: &KeyReads<'_>, found: &mut Staleness) {
         .copied()
         .filter(|s| s.first_end != u64::MAX)
         .collect();
-    by_start.sort_unstable_by_key(|s| (s.start, s.first_end));
+    by_start.sort_by_ints(|s| (s.start, s.first_end));
     let mut first_ends: Vec<u64> = by_start.iter().map(|s| s.first_end).collect();
     for at in (1..first_ends.len()).rev() {
         first_ends[at - 1] = first_ends[at - 1].min(first_ends[at]);
@@ -95,8 +96,8 @@ struct Question {
 /// the order of their first ends.
 fn count(by_start: &[Span], mut questions: Vec<Question>) -> Vec<(Question, u64)> {
     let mut by_end: Vec<usize> = (0..by_start.len()).collect();
-    by_end.sort_unstable_by_key(|i| by_start[*i].first_end);
-    questions.sort_unstable_by_key(|q| (q.before, q.position));
+    by_end.sort_by_ints(|i| by_start[*i].first_end);
+    questions.sort_by_ints(|q| (q.before, q.position));
     let mut tree = vec![0_u64; by_start.len() + 1];
     let mut entered = 0;
     let mut answers = Vec::with_capacity(questions.len());

@@ -2,6 +2,7 @@
 
 use super::{KeyReads, Staleness};
 use crate::ledger::observed;
+use crate::sort::SortByInts;
 
 /// A version that was certainly there at a moment.
 struct Sighting {
@@ -75,7 +76,7 @@ fn first_ends(sightings: &[Sighting], versions: &[u64]) -> Vec<u64> {
 
 /// By end, each with the greatest version until then.
 fn greatest_by_end(mut sightings: Vec<Sighting>) -> Vec<Sighting> {
-    sightings.sort_unstable_by_key(|s| (s.end, s.version));
+    sightings.sort_by_ints(|s| (s.end, s.version));
     let mut greatest = 0;
     for sighting in &mut sightings {
         greatest = sighting.version.max(greatest);

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use splitbrain_checker::call::Datum;
 use splitbrain_checker::history::Outcome;
 use splitbrain_checker::model::{Model, ModelVerdict, TimedOp, check_model};
+use splitbrain_checker::sort::SortByInts;
 
 use super::Counted;
 use crate::anomaly::{Anomaly, AnomalyKind};
@@ -106,7 +107,7 @@ impl<'a> Store<'a> {
         let mut objects = BTreeMap::new();
         // A key is what it is written as; if nobody writes it, what it is read as.
         let mut ops: Vec<&MicroOp<'a>> = counted.ops.iter().flatten().collect();
-        ops.sort_by_key(|op| (op.deed == Deed::Read, *op.value == Datum::Nil));
+        ops.sort_by_ints(|op| (op.deed == Deed::Read, *op.value == Datum::Nil));
         for op in ops {
             objects.entry(op.key).or_insert_with(|| {
                 match (counted.counters.get(op.key), op.deed, op.value) {

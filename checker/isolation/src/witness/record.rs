@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use splitbrain_checker::call::{Calls, Datum};
 use splitbrain_checker::history::Outcome;
+use splitbrain_checker::sort::SortByInts;
 
 use super::Refusal;
 use super::accesses::{Access, Accesses, Flaw, Read, by_object, counts, misused};
@@ -311,7 +312,7 @@ impl Record {
         let is_open =
             |write: &usize| object.is_last(*write) && took_effect(txn(write)) && !placed.contains(write);
         let mut rest: Vec<usize> = (0..object.writes.len()).filter(is_open).collect();
-        rest.sort_by_key(version);
+        rest.sort_by_ints(version);
         let mut highest = None;
         for write in ordered
             .iter()

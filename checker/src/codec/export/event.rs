@@ -3,6 +3,7 @@
 use crate::call::{Call, Calls, Datum};
 use crate::codec::keys;
 use crate::history::Outcome;
+use crate::sort::SortByInts;
 
 /// An event of an op, by the op's position.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -55,7 +56,7 @@ pub(super) fn all_events(calls: &Calls) -> Vec<AnyEvent> {
     let nemesis = calls.nemesis.iter().enumerate();
     all.extend(nemesis.map(|(at, event)| (event.time_ns, event.event, AnyEvent::Nemesis(at))));
     // A stable order: events of one time stay as they were recorded.
-    all.sort_by_key(|(time, number, _)| (*time, *number));
+    all.sort_by_ints(|(time, number, _)| (*time, *number));
     all.into_iter().map(|(.., event)| event).collect()
 }
 

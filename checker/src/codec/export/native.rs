@@ -6,6 +6,7 @@ use rustc_hash::FxHashMap;
 
 use super::{ExportError, events};
 use crate::history::{Answer, Event, EventKind, Header, NativeWriter, Op, Outcome, ProcessId};
+use crate::sort::SortByInts;
 
 /// Writes ops under `header`.
 pub(super) fn write(ops: &[Op], header: &Header, sink: impl Write) -> Result<(), ExportError> {
@@ -33,7 +34,7 @@ fn processes(ops: &[Op]) -> Vec<ProcessId> {
     let mut next = ops.iter().map(|op| op.process.0).max().unwrap_or(0);
     let mut names: FxHashMap<ProcessId, (ProcessId, bool)> = FxHashMap::default();
     let mut order: Vec<usize> = (0..ops.len()).collect();
-    order.sort_by_key(|at| ops[*at].invoked_ns);
+    order.sort_by_ints(|at| ops[*at].invoked_ns);
     let mut processes = vec![ProcessId(0); ops.len()];
     for at in order {
         let (name, is_retired) = names.entry(ops[at].process).or_insert((ops[at].process, false));

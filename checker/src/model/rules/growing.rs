@@ -2,6 +2,7 @@
 
 use crate::budget::{Budget, Spent};
 use crate::call::Call;
+use crate::sort::SortByInts;
 
 /// The number that a call was given.
 pub(super) struct Given {
@@ -29,8 +30,8 @@ pub(super) fn went_back(given: &[Given], budget: &Budget) -> Result<Vec<(u32, u3
     budget.spend(given.len() * 2 * size_of::<&Given>())?;
     let (mut by_start, mut by_end): (Vec<&Given>, Vec<&Given>) =
         (given.iter().collect(), given.iter().collect());
-    by_start.sort_by_key(|call| call.start_ns);
-    by_end.sort_by_key(|call| call.end_ns);
+    by_start.sort_by_ints(|call| call.start_ns);
+    by_end.sort_by_ints(|call| call.end_ns);
     let (mut ended, mut greatest) = (by_end.into_iter().peekable(), None::<&Given>);
     let mut found = Vec::new();
     for call in by_start {

@@ -6,6 +6,7 @@ use crate::budget::Budget;
 use crate::model::counter::{Counter, Op};
 use crate::model::lower::{Named, Part};
 use crate::model::rules::{Example, Findings, RuleReport, Stop, Whole};
+use crate::sort::SortByInts;
 
 pub(in crate::model) fn check(whole: &Whole<'_>) -> Result<RuleReport, Stop> {
     let mut findings = Findings::new(&["acknowledged", "reads"], &["wrong-total", "impossible"]);
@@ -64,7 +65,7 @@ fn judge(whole: &Whole<'_>, part: &Part<Counter>, findings: &mut Findings) -> Re
     let mut added = Added::of(part);
     // Who returned later may have seen more.
     let mut reads = finals.reads;
-    reads.sort_by_key(|read| part.ops[*read].end_ns);
+    reads.sort_by_ints(|read| part.ops[*read].end_ns);
     for read in reads {
         let (Op::Read(seen), Some(end_ns)) = (&part.ops[read].op, part.ops[read].end_ns) else {
             continue;

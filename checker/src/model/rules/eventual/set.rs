@@ -7,6 +7,7 @@ use crate::model::lower::{BadCall, Named, Part};
 use crate::model::rules::{Example, Findings, RuleReport, Stop, Whole};
 use crate::model::set::{Op, Set, doubled};
 use crate::model::why::{deed, value};
+use crate::sort::SortByInts;
 
 pub(in crate::model) fn check(whole: &Whole<'_>) -> Result<RuleReport, Stop> {
     let figures = ["added", "acknowledged", "recovered"];
@@ -107,7 +108,7 @@ fn judge(whole: &Whole<'_>, part: &Part<Set>, findings: &mut Findings) -> Result
             lacking.push((element, add, acknowledged));
         }
     }
-    lacking.sort_unstable_by_key(|(_, _, acknowledged)| *acknowledged);
+    lacking.sort_by_ints(|(_, _, acknowledged)| *acknowledged);
     for (element, add, acknowledged) in lacking {
         whole.budget.spend(0)?;
         let lacks = |read: &&usize| {

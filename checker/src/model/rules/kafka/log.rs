@@ -7,6 +7,7 @@ use crate::call::{Call, Datum};
 use crate::history::Outcome;
 use crate::model::rules::{Example, Findings, Stop};
 use crate::model::why::value;
+use crate::sort::SortByInts;
 
 /// A message of a log.
 pub(super) struct Message<'a> {
@@ -131,7 +132,7 @@ impl<'a> Logs<'a> {
         let calls = &whole.calls.calls;
         let end = |span: &Span| calls[span.call as usize].end_ns();
         let mut by_end: Vec<&Span> = spans.iter().collect();
-        by_end.sort_by_key(|span| (end(span), span.call));
+        by_end.sort_by_ints(|span| (end(span), span.call));
         let mut by_end = by_end.into_iter().peekable();
         // Per log the send that stands last of all that had returned.
         let mut last: Vec<Option<&Span>> = vec![None; self.names.len()];
@@ -259,7 +260,7 @@ impl<'a> Logs<'a> {
             if let [one, other, ..] = same {
                 findings.found("inconsistent-offset", || {
                     let mut both = [one, other];
-                    both.sort_by_key(|place| calls[place.call as usize].end_ns());
+                    both.sort_by_ints(|place| calls[place.call as usize].end_ns());
                     let told = both.map(|place| {
                         let text = value(self.messages[place.message as usize].text);
                         format!("{text} by {}", who(&calls[place.call as usize]))
@@ -274,7 +275,7 @@ impl<'a> Logs<'a> {
             }
         }
         let mut by_message: Vec<&Place> = self.places.iter().collect();
-        by_message.sort_unstable_by_key(|place| (place.message, place.offset));
+        by_message.sort_by_ints(|place| (place.message, place.offset));
         for same in by_message.chunk_by(|a, b| a.message == b.message) {
             let message = &mut self.messages[same[0].message as usize];
             message.offset = Some(same[0].offset);
@@ -283,7 +284,7 @@ impl<'a> Logs<'a> {
                 let message = &self.messages[same[0].message as usize];
                 findings.found("duplicated", || {
                     let mut both = [same[0], same[1]];
-                    both.sort_by_key(|place| calls[place.call as usize].end_ns());
+                    both.sort_by_ints(|place| calls[place.call as usize].end_ns());
                     let told =
                         both.map(|place| format!("{} by {}", place.offset, who(&calls[place.call as usize])));
                     let (described, places) = (self.describe(message), same.len());

@@ -1,0 +1,109 @@
+//! Runs the frontier search on a history of a model.
+
+use super::interned::{Interned, Machine};
+use super::{Model, Shortcut, TimedOp};
+use crate::budget::{Budget, Spent};
+use crate::frontier;
+use crate::lower::NEVER;
+use crate::sort::SortByInts;
+
+/// What a search found; ops by their positions.
+pub(super) enum Found<S> {
+    Linearizable(Vec<u32>),
+    Stuck {
+        culprit: u32,
+        dead: Vec<(S, Vec<u32>)>,
+        longest: Vec<(S, Vec<u32>)>,
+    },
+    /// A shortcut found that there is no linearization, because of these.
+    Refuted(Vec<u32>),
+}
+
+/// Whether `ops` have a linearization, without the model's shortcut.
+pub(super) fn holds_by_search<M: Model>(
+    model: &M,
+    ops: &[TimedOp<M::Op>],
+    budget: &Budget,
+) -> Result<bool, Spent> {
+    Ok(by_dive(model, ops, budget)?.is_some()
+        || matches!(by_search(model, ops, budget, false)?, Found::Linearizable(_)))
+}
+
+/// Finds a linearization of `ops`, or what prevents it: by the model's shortcut, or else by a search.
+pub(super) fn search<M: Model>(
+    model: &M,
+    ops: &[TimedOp<M::Op>],
+    budget: &Budget,
+) -> Result<Found<M::State>, Spent> {
+    match model.shortcut(ops, budget)? {
+        None => match by_dive(model, ops, budget)? {
+            Some(order) => Ok(Found::Linearizable(order)),
+            None => by_search(model, ops, budget, true),
+        },
+        Some(Shortcut::Linearizable(order)) => Ok(Found::Linearizable(order)),
+        Some(Shortcut::NotLinearizable(evidence)) => Ok(Found::Refuted(evidence)),
+    }
+}
+
+/// How long a linearization is looked for before all configurations are.
+const DIVE_STEPS: usize = 10_000;
+const DIVE_STEPS_PER_OP: usize = 20;
+
+/// A linearization, if one is found soon.
+#[inline(never)]
+fn by_dive<M: Model>(model: &M, ops: &[TimedOp<M::Op>], budget: &Budget) -> Result<Option<Vec<u32>>, Spent> {
+    let (interned, numbers) = Interned::new(model, ops.iter().map(|op| &op.op));
+    let machine = interned.machine();
+    let timed = timed(&machine, ops, numbers);
+    let steps = DIVE_STEPS + DIVE_STEPS_PER_OP * timed.len();
+    frontier::dive(&machine, &timed, steps, budget)
+}
+
+/// The ops by their numbers, as the frontier wants them: in the order of their starts.
+fn timed<O>(machine: &Machine<'_>, ops: &[TimedOp<O>], numbers: Vec<u32>) -> Vec<frontier::TimedOp<u32>> {
+    let timed = (0..)
+        .zip(ops.iter().zip(numbers))
+        .map(|(tag, (op, number))| frontier::TimedOp {
+            op: number,
+            start: op.start_ns.min(NEVER - 1),
+            end: op.end_ns.map_or(NEVER, |end| end.clamp(op.start_ns, NEVER - 1)),
+            tag,
+        })
+        .collect();
+    by_start(machine, timed)
+}
+
+#[inline(never)]
+fn by_start(machine: &Machine<'_>, mut timed: Vec<frontier::TimedOp<u32>>) -> Vec<frontier::TimedOp<u32>> {
+    // A pure op that need not have happened demands nothing.
+    timed.retain(|op| op.end != NEVER || !frontier::Model::is_pure(machine, op.op));
+    timed.sort_by_ints(|op| op.start);
+    timed
+}
+
+/// Searches for a linearization. With `trace` it tells orders.
+#[inline(never)]
+pub(super) fn by_search<M: Model>(
+    model: &M,
+    ops: &[TimedOp<M::Op>],
+    budget: &Budget,
+    trace: bool,
+) -> Result<Found<M::State>, Spent> {
+    let (interned, numbers) = Interned::new(model, ops.iter().map(|op| &op.op));
+    let machine = interned.machine();
+    let with_states = |orders: Vec<(u32, Vec<u32>)>| {
+        let orders = orders.into_iter();
+        orders
+            .map(|(state, order)| (interned.state(state), order))
+            .collect()
+    };
+    let found = frontier::search(&machine, &timed(&machine, ops, numbers), budget, trace)?;
+    Ok(match found {
+        frontier::Answer::Linearizable(order) => Found::Linearizable(order),
+        frontier::Answer::Stuck(stuck) => Found::Stuck {
+            culprit: stuck.culprit,
+            dead: with_states(stuck.dead),
+            longest: with_states(stuck.longest),
+        },
+    })
+}
