@@ -1,11 +1,10 @@
 //! The settings of a node.
 
-use splitbrain_paxos::{OptionError as OfCell, Options as CellOptions};
+use splitbrain_consensus::options::{self, OptionError, Setting};
+use splitbrain_paxos::Options as CellOptions;
 
 use crate::mutants::Mutant;
 
-/// The greatest time that can be set. It keeps arithmetic on times from overflowing.
-const HOUR_MS: u64 = 3_600_000;
 const MILLION: u64 = 1_000_000;
 
 /// Leases, delays, the settings of the cell, and the planted bug. Times are in microseconds of the node's own clock. The paper's are
@@ -70,62 +69,22 @@ impl Options {
     /// Sets the option `name`, as `--option name=value` gives it. Those that are not Chubby's own are its cell's.
     ///
     /// # Errors
-    /// If there is no such option, or it cannot take the value.
+    /// If there is no such option, or it does not accept the value.
     pub fn set(&mut self, name: &str, value: &str) -> Result<(), OptionError> {
-        let (field, unit, most) = match name {
-            "master-lease-ms" => (&mut self.master_lease_us, 1_000, HOUR_MS),
-            "session-lease-ms" => (&mut self.session_lease_us, 1_000, HOUR_MS),
-            "grace-period-ms" => (&mut self.grace_period_us, 1_000, HOUR_MS),
-            "lock-delay-ms" => (&mut self.lock_delay_us, 1_000, HOUR_MS),
-            "clock-drift-bound-ppm" => (&mut self.clock_drift_bound_ppm, 1, MILLION - 1),
-            // Without a leader of the cell there is no master.
-            "leader" => return Err(OptionError::Unknown(name.into())),
-            _ => return self.cell.set(name, value).map_err(OptionError::from),
-        };
-        let number: u64 = value
-            .parse()
-            .map_err(|_| OptionError::NotANumber(name.into(), value.into()))?;
-        if number > most {
-            return Err(OptionError::TooLarge(name.into(), most));
-        }
-        if number == 0 && !matches!(name, "lock-delay-ms" | "clock-drift-bound-ppm") {
-            return Err(OptionError::Zero(name.into()));
-        }
-        *field = number * unit;
-        Ok(())
-    }
-}
-
-/// Why an option was refused.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum OptionError {
-    /// There is none of that name.
-    #[error(
-        "unknown chubby option `{0}`; known: master-lease-ms, session-lease-ms, grace-period-ms, \
-         lock-delay-ms, clock-drift-bound-ppm, patience-ms, heartbeat-interval-ms, \
-         leader-quorum-timeout-ms, window-slots, message-slots-max, snapshot-threshold-slots, \
-         snapshot-trailing-slots, snapshot-piece-bytes"
-    )]
-    Unknown(String),
-    /// The value is no number.
-    #[error("chubby option `{0}` takes a non-negative integer, not `{1}`")]
-    NotANumber(String, String),
-    /// The value is too large.
-    #[error("chubby option `{0}` must be at most {1}")]
-    TooLarge(String, u64),
-    /// The value makes no sense.
-    #[error("chubby option `{0}` must be at least 1")]
-    Zero(String),
-}
-
-impl From<OfCell> for OptionError {
-    fn from(error: OfCell) -> Self {
-        match error {
-            OfCell::Unknown(name) | OfCell::NotALeader(name) => Self::Unknown(name),
-            OfCell::NotANumber(name, value) => Self::NotANumber(name, value),
-            OfCell::TooLarge(name, most) => Self::TooLarge(name, most),
-            OfCell::Zero(name) => Self::Zero(name),
-        }
+        let mut settings = vec![
+            Setting::millis("master-lease-ms", &mut self.master_lease_us),
+            Setting::millis("session-lease-ms", &mut self.session_lease_us),
+            Setting::millis("grace-period-ms", &mut self.grace_period_us),
+            Setting::millis_from("lock-delay-ms", &mut self.lock_delay_us, 0),
+            Setting::integer(
+                "clock-drift-bound-ppm",
+                &mut self.clock_drift_bound_ppm,
+                0..=999_999,
+            ),
+        ];
+        // `leader` is not offered: without a leader of the cell there is no master.
+        settings.extend(self.cell.numeric_settings());
+        options::set("chubby", settings, name, value)
     }
 }
 

@@ -1,7 +1,5 @@
 //! The ways to read, and the reads that the master answers.
 
-use std::str::FromStr;
-
 use serde::{Deserialize, Serialize};
 use splitbrain_consensus::{Effect, NodeId, Protocol, RequestId, Version};
 
@@ -20,30 +18,7 @@ pub enum ReadMode {
     Log,
 }
 
-impl ReadMode {
-    /// All modes with their names.
-    pub const ALL: [(Self, &'static str); 3] = [
-        (Self::Cached, "cached"),
-        (Self::Master, "master"),
-        (Self::Log, "log"),
-    ];
-}
-
-impl FromStr for ReadMode {
-    type Err = UnknownReadMode;
-
-    fn from_str(name: &str) -> Result<Self, UnknownReadMode> {
-        let known = Self::ALL.iter().find(|(_, known)| *known == name);
-        known
-            .map(|(mode, _)| *mode)
-            .ok_or_else(|| UnknownReadMode(name.into()))
-    }
-}
-
-/// There is no read mode of that name.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("unknown chubby read mode `{0}`; known: cached, master, log")]
-pub struct UnknownReadMode(pub String);
+splitbrain_consensus::read_modes!(ReadMode: Cached = "cached", Master = "master", Log = "log");
 
 /// A read that the master is to answer.
 #[derive(Debug)]

@@ -47,9 +47,11 @@ mod termination;
 
 pub use commit::AtomicCommit;
 pub use mutants::{MUTANTS, Mutant};
-pub use options::{OptionError, Options};
+pub use options::Options;
 pub use part::Part;
-pub use reads::{ReadMode, UnknownReadMode};
+pub use reads::ReadMode;
+pub use splitbrain_consensus::UnknownReadMode;
+pub use splitbrain_consensus::options::OptionError;
 
 /// Two-phase commit.
 pub type TwoPhase = AtomicCommit<2>;

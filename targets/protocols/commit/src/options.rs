@@ -1,5 +1,7 @@
 //! The settings of a node.
 
+use splitbrain_consensus::options::{self, OptionError, Setting};
+
 use crate::mutants::Mutant;
 
 /// Times, limits, and the planted bug. Times are in microseconds of the node's own clock.
@@ -40,51 +42,20 @@ impl Options {
     /// Sets the option `name`, as `--option name=value` gives it.
     ///
     /// # Errors
-    /// If there is no such option, or the value is not a number that it can take.
+    /// If there is no such option, or it does not accept the value.
     pub fn set(&mut self, name: &str, value: &str) -> Result<(), OptionError> {
-        /// An hour, or as many records as nobody waits for: it keeps arithmetic on times from overflowing.
-        const MOST: u64 = 3_600_000;
-        let number: u64 = value
-            .parse()
-            .map_err(|_| OptionError::NotANumber(name.into(), value.into()))?;
-        let field = match name {
-            "patience-ms" => &mut self.patience_us,
-            "silence-ms" => &mut self.silence_us,
-            "repeat-after-ms" => &mut self.repeat_after_us,
-            "retry-after-ms" => &mut self.retry_after_us,
-            "clock-drift-bound-ppm" => &mut self.clock_drift_bound_ppm,
-            "checkpoint-records" => &mut self.checkpoint_records,
-            _ => return Err(OptionError::Unknown(name.into())),
-        };
-        match number {
-            0 if name != "clock-drift-bound-ppm" => return Err(OptionError::Zero(name.into())),
-            0..=MOST => {}
-            _ => return Err(OptionError::TooLarge(name.into(), MOST)),
-        }
-        *field = match name.ends_with("-ms") {
-            true => number * 1000,
-            false => number,
-        };
-        Ok(())
+        let settings = vec![
+            Setting::millis("patience-ms", &mut self.patience_us),
+            Setting::millis("silence-ms", &mut self.silence_us),
+            Setting::millis("repeat-after-ms", &mut self.repeat_after_us),
+            Setting::millis("retry-after-ms", &mut self.retry_after_us),
+            Setting::integer(
+                "clock-drift-bound-ppm",
+                &mut self.clock_drift_bound_ppm,
+                0..=3_600_000,
+            ),
+            Setting::integer("checkpoint-records", &mut self.checkpoint_records, 1..=3_600_000),
+        ];
+        options::set("2pc and 3pc", settings, name, value)
     }
-}
-
-/// Why an option was refused.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum OptionError {
-    /// There is none of that name.
-    #[error(
-        "unknown option `{0}`; known for 2pc and 3pc: patience-ms, silence-ms, repeat-after-ms, \
-         retry-after-ms, clock-drift-bound-ppm, checkpoint-records"
-    )]
-    Unknown(String),
-    /// The value is no number.
-    #[error("the option `{0}` takes a non-negative integer, not `{1}`")]
-    NotANumber(String, String),
-    /// The value is too large.
-    #[error("the option `{0}` must be at most {1}")]
-    TooLarge(String, u64),
-    /// The value makes no sense.
-    #[error("the option `{0}` must be at least 1")]
-    Zero(String),
 }

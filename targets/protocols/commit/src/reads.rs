@@ -1,7 +1,5 @@
 //! The two ways to read, by name.
 
-use std::str::FromStr;
-
 use serde::{Deserialize, Serialize};
 
 /// How a read is served.
@@ -13,23 +11,4 @@ pub enum ReadMode {
     Committed,
 }
 
-impl ReadMode {
-    /// All modes with their names.
-    pub const ALL: [(Self, &'static str); 2] = [(Self::Locked, "locked"), (Self::Committed, "committed")];
-}
-
-impl FromStr for ReadMode {
-    type Err = UnknownReadMode;
-
-    fn from_str(name: &str) -> Result<Self, UnknownReadMode> {
-        let known = Self::ALL.iter().find(|(_, known)| *known == name);
-        known
-            .map(|(mode, _)| *mode)
-            .ok_or_else(|| UnknownReadMode(name.into()))
-    }
-}
-
-/// There is no read mode of that name.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("unknown read mode `{0}`; known: locked, committed")]
-pub struct UnknownReadMode(pub String);
+splitbrain_consensus::read_modes!(ReadMode: Locked = "locked", Committed = "committed");

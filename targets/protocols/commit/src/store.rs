@@ -150,6 +150,8 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(splitbrain_stage::simulation::seeded(256))]
+
         #[test]
         fn a_command_answers_what_was_foretold_and_changes_nothing_before(commands in prop::collection::vec(command(), 1..40)) {
             let mut store = Store::default();

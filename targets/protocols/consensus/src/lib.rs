@@ -6,9 +6,11 @@
 
 mod contract;
 mod inspect;
+pub mod options;
 mod output;
 mod planted;
 pub mod quorum;
+mod read_modes;
 pub mod sim;
 mod taken_requests;
 mod traitor;
@@ -18,6 +20,7 @@ pub use contract::{Effect, Outgoing, Protocol, Ready, Setup, StateMachine};
 pub use inspect::{EntryView, Inspect, Promise, Words};
 pub use output::Output;
 pub use planted::{Planted, UnknownMutant};
+pub use read_modes::UnknownReadMode;
 pub use taken_requests::TakenRequests;
 pub use traitor::{Lie, Traitor};
 pub use types::{CatchUp, Incarnation, Members, NodeId, Refusal, RequestId, Role, Status, Time, Version};

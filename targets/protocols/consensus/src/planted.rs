@@ -30,3 +30,41 @@ impl<M: Copy> Planted<M> {
             .ok_or_else(|| UnknownMutant(name.to_owned()))
     }
 }
+
+/// Defines `info`, `Display` and `FromStr` for an enum of mutants, from its table of [`Planted`]. The table must list
+/// the variants in order, with distinct names.
+#[macro_export]
+macro_rules! describe_mutants {
+    ($mutant:ty, $table:expr) => {
+        impl $mutant {
+            /// The rule that it breaks, and the anomaly that it causes.
+            #[must_use]
+            pub const fn info(self) -> &'static $crate::Planted<Self> {
+                &$table[self as usize]
+            }
+        }
+
+        impl ::std::fmt::Display for $mutant {
+            fn fmt(&self, f: &mut ::std::fmt::Formatter<'_>) -> ::std::fmt::Result {
+                f.write_str(self.info().name)
+            }
+        }
+
+        impl ::std::str::FromStr for $mutant {
+            type Err = $crate::UnknownMutant;
+
+            fn from_str(name: &str) -> Result<Self, Self::Err> {
+                $crate::Planted::named($table, name)
+            }
+        }
+
+        #[test]
+        fn every_mutant_is_listed_in_order_and_found_by_name() {
+            for (place, info) in $table.iter().enumerate() {
+                assert_eq!(info.mutant as usize, place);
+                assert_eq!(info.mutant.to_string().parse(), Ok(info.mutant));
+            }
+            assert!("no-such-bug".parse::<$mutant>().is_err());
+        }
+    };
+}

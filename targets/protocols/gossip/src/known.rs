@@ -154,6 +154,8 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(splitbrain_stage::simulation::seeded(256))]
+
         /// The second opinion is a plain set.
         #[test]
         fn ranges_say_what_a_set_of_names_says(a in dots(), b in dots(), order in any::<u64>(), at in (1..4u16, 1..30u64)) {

@@ -49,6 +49,7 @@ mod spread;
 
 pub use gossip::Gossip;
 pub use mutants::{MUTANTS, Mutant};
-pub use options::{OptionError, Options};
+pub use options::Options;
 pub use protocol::ReadMode;
 pub use replica::Replica;
+pub use splitbrain_consensus::options::OptionError;

@@ -1,9 +1,6 @@
 //! The planted bugs. Each breaks one rule that makes replicas agree in the end, or keeps what a client was told.
 
-use std::fmt;
-use std::str::FromStr;
-
-use splitbrain_consensus::{Planted, UnknownMutant};
+use splitbrain_consensus::{Planted, describe_mutants};
 
 /// A planted bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -80,42 +77,11 @@ pub const MUTANTS: &[Planted<Mutant>] = &[
     },
 ];
 
-impl Mutant {
-    /// What it breaks and how it shows.
-    #[must_use]
-    pub const fn info(self) -> &'static Planted<Mutant> {
-        // The table is in the order of the variants, which a test sees to.
-        &MUTANTS[self as usize]
-    }
-}
+describe_mutants!(Mutant, MUTANTS);
 
-impl fmt::Display for Mutant {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.info().name)
-    }
-}
-
-impl FromStr for Mutant {
-    type Err = UnknownMutant;
-
-    fn from_str(name: &str) -> Result<Self, UnknownMutant> {
-        Planted::named(MUTANTS, name)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn every_mutant_is_listed_in_its_place_and_found_by_its_name() {
-        for (place, info) in MUTANTS.iter().enumerate() {
-            assert_eq!(info.mutant as usize, place);
-            assert_eq!(info.name.parse(), Ok(info.mutant));
-        }
-        assert!("no-such-bug".parse::<Mutant>().is_err());
-        // A node is given either kind by its name alone.
-        let of_objects = splitbrain_service::MUTANTS.iter().map(|info| info.name);
-        assert!(of_objects.into_iter().all(|name| name.parse::<Mutant>().is_err()));
-    }
+/// A node is given a mutant of either kind by its name alone.
+#[test]
+fn no_mutant_shares_its_name_with_one_of_the_service() {
+    let mut names = splitbrain_service::MUTANTS.iter().map(|info| info.name);
+    assert!(names.all(|name| name.parse::<Mutant>().is_err()));
 }

@@ -1,5 +1,7 @@
 //! The settings of a node.
 
+use splitbrain_consensus::options::{self, OptionError, Setting};
+
 use crate::mutants::Mutant;
 
 /// Intervals, limits, and the planted bug.
@@ -33,81 +35,22 @@ impl Options {
     /// Sets the option `name`, as `--option name=value` gives it.
     ///
     /// # Errors
-    /// If there is no such option, or the value is not a number that it can take.
+    /// If there is no such option, or it does not accept the value.
     pub fn set(&mut self, name: &str, value: &str) -> Result<(), OptionError> {
-        const HOUR_MS: u32 = 3_600_000;
-        let (least, most) = match name {
-            "anti-entropy-ms" => (1, HOUR_MS),
-            "rumour-fanout" => (0, u32::from(u16::MAX)),
-            "message-max-updates" | "rewrite-after-records" => (1, 1_000_000_000),
-            _ => return Err(OptionError::Unknown(name.to_owned())),
-        };
-        let number = value
-            .parse()
-            .ok()
-            .filter(|number| (least..=most).contains(number));
-        let Some(number) = number else {
-            return Err(OptionError::NotInRange(
-                name.to_owned(),
-                value.to_owned(),
-                least,
-                most,
-            ));
-        };
-        let count = usize::try_from(number).expect("no more than 32 bits");
-        match name {
-            "anti-entropy-ms" => self.anti_entropy_us = u64::from(number) * 1_000,
-            "rumour-fanout" => self.rumour_fanout = count,
-            "message-max-updates" => self.message_max_updates = count,
-            _ => self.rewrite_after_records = count,
-        }
-        Ok(())
-    }
-}
-
-/// Why an option was refused.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum OptionError {
-    /// There is none of that name.
-    #[error(
-        "unknown gossip option `{0}`; known: anti-entropy-ms, rumour-fanout, message-max-updates, \
-         rewrite-after-records"
-    )]
-    Unknown(String),
-    /// The value is no number, or none that makes sense.
-    #[error("gossip option `{0}` takes an integer from {2} to {3}, not `{1}`")]
-    NotInRange(String, String, u32, u32),
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn options_are_set_by_name_within_their_limits() {
-        let mut options = Options::default();
-        for (name, value) in [
-            ("anti-entropy-ms", "20"),
-            ("rumour-fanout", "0"),
-            ("message-max-updates", "3"),
-            ("rewrite-after-records", "50"),
-        ] {
-            assert_eq!(options.set(name, value), Ok(()));
-        }
-        let expected = Options {
-            anti_entropy_us: 20_000,
-            rumour_fanout: 0,
-            message_max_updates: 3,
-            rewrite_after_records: 50,
-            mutant: None,
-        };
-        assert_eq!(options, expected);
-        let refused = |name, value| Options::default().set(name, value).unwrap_err().to_string();
-        assert!(refused("fanout", "2").contains("known: anti-entropy-ms"));
-        for value in ["0", "x", "-1", "5000000000"] {
-            assert!(
-                refused("anti-entropy-ms", value).ends_with(&format!("from 1 to 3600000, not `{value}`"))
-            );
-        }
+        let settings = vec![
+            Setting::millis("anti-entropy-ms", &mut self.anti_entropy_us),
+            Setting::integer("rumour-fanout", &mut self.rumour_fanout, 0..=65_535),
+            Setting::integer(
+                "message-max-updates",
+                &mut self.message_max_updates,
+                1..=1_000_000_000,
+            ),
+            Setting::integer(
+                "rewrite-after-records",
+                &mut self.rewrite_after_records,
+                1..=1_000_000_000,
+            ),
+        ];
+        options::set("gossip", settings, name, value)
     }
 }

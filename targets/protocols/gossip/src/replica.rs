@@ -254,6 +254,8 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(splitbrain_stage::simulation::seeded(256))]
+
         #[test]
         fn neither_order_nor_repetition_matters(updates in updates(), order in any::<u64>()) {
             let expected = by_definition(&updates);

@@ -1,5 +1,7 @@
 //! The settings of a ParallelRaft node.
 
+use splitbrain_consensus::options::{self, COUNT_MAX, OptionError, Setting};
+
 use crate::mutants::Mutant;
 
 /// Tells what an encoded command or query concerns, each key as a number.
@@ -57,81 +59,27 @@ impl Default for Options {
 }
 
 impl Options {
-    /// The greatest value that makes sense, and keeps arithmetic on times from overflowing.
-    fn limit(name: &str) -> u64 {
-        const HOUR_MS: u64 = 3_600_000;
-        /// Every message carries the buffer.
-        const LOOK_BEHIND: u64 = 4_096;
-        match name {
-            "look-behind-entries" => LOOK_BEHIND,
-            _ if name.ends_with("-ms") => HOUR_MS,
-            _ => u64::from(u32::MAX),
-        }
-    }
-
     /// Sets the option `name`, as `--option name=value` gives it.
     ///
     /// # Errors
-    /// If there is no such option, or it cannot take the value.
+    /// If there is no such option, or it does not accept the value.
     pub fn set(&mut self, name: &str, value: &str) -> Result<(), OptionError> {
-        let field = match name {
-            "election-timeout-ms" => &mut self.election_timeout_us,
-            "heartbeat-interval-ms" => &mut self.heartbeat_interval_us,
-            "leader-quorum-timeout-ms" => &mut self.leader_quorum_timeout_us,
-            "look-behind-entries" => &mut self.look_behind_entries,
-            "missing-entry-timeout-ms" => &mut self.missing_entry_timeout_us,
-            "snapshot-threshold-entries" => &mut self.snapshot_threshold_entries,
-            "snapshot-trailing-entries" => &mut self.snapshot_trailing_entries,
-            "message-entries-max" => return Self::set_size(&mut self.message_entries_max, name, value),
-            "snapshot-piece-bytes" => return Self::set_size(&mut self.snapshot_piece_bytes, name, value),
-            _ => return Err(OptionError::Unknown(name.into())),
-        };
-        let number = Self::number(name, value)?;
-        *field = if name.ends_with("-ms") {
-            number * 1000
-        } else {
-            number
-        };
-        Ok(())
+        let settings = vec![
+            Setting::millis("election-timeout-ms", &mut self.election_timeout_us),
+            Setting::millis("heartbeat-interval-ms", &mut self.heartbeat_interval_us),
+            Setting::millis("leader-quorum-timeout-ms", &mut self.leader_quorum_timeout_us),
+            // Every message carries the buffer.
+            Setting::integer("look-behind-entries", &mut self.look_behind_entries, 1..=4_096),
+            Setting::millis("missing-entry-timeout-ms", &mut self.missing_entry_timeout_us),
+            Setting::count("message-entries-max", &mut self.message_entries_max),
+            Setting::count("snapshot-threshold-entries", &mut self.snapshot_threshold_entries),
+            Setting::integer(
+                "snapshot-trailing-entries",
+                &mut self.snapshot_trailing_entries,
+                0..=COUNT_MAX,
+            ),
+            Setting::count("snapshot-piece-bytes", &mut self.snapshot_piece_bytes),
+        ];
+        options::set("parallel-raft", settings, name, value)
     }
-
-    fn set_size(field: &mut usize, name: &str, value: &str) -> Result<(), OptionError> {
-        *field = usize::try_from(Self::number(name, value)?).expect("32 bits");
-        Ok(())
-    }
-
-    fn number(name: &str, value: &str) -> Result<u64, OptionError> {
-        let number: u64 = value
-            .parse()
-            .map_err(|_| OptionError::NotANumber(name.into(), value.into()))?;
-        let limit = Self::limit(name);
-        if number > limit {
-            return Err(OptionError::TooLarge(name.into(), limit));
-        }
-        if number == 0 && name != "snapshot-trailing-entries" {
-            return Err(OptionError::Zero(name.into()));
-        }
-        Ok(number)
-    }
-}
-
-/// Why an option was refused.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum OptionError {
-    /// There is none of that name.
-    #[error(
-        "unknown parallel-raft option `{0}`; known: election-timeout-ms, heartbeat-interval-ms, \
-         leader-quorum-timeout-ms, look-behind-entries, missing-entry-timeout-ms, message-entries-max, \
-         snapshot-threshold-entries, snapshot-trailing-entries, snapshot-piece-bytes"
-    )]
-    Unknown(String),
-    /// The value is no number.
-    #[error("parallel-raft option `{0}` takes a non-negative integer, not `{1}`")]
-    NotANumber(String, String),
-    /// The value is too large.
-    #[error("parallel-raft option `{0}` must be at most {1}")]
-    TooLarge(String, u64),
-    /// The value makes no sense.
-    #[error("parallel-raft option `{0}` must be at least 1")]
-    Zero(String),
 }

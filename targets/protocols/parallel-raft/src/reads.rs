@@ -6,7 +6,6 @@
 //! two nodes in states of which neither came before the other; so a read of several takes its place in the log.
 
 use std::collections::BTreeMap;
-use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 use splitbrain_consensus::{Effect, Refusal, RequestId, Time};
@@ -27,30 +26,7 @@ pub enum ReadMode {
     Local,
 }
 
-impl ReadMode {
-    /// All modes with their names.
-    pub const ALL: [(Self, &'static str); 3] = [
-        (Self::Log, "log"),
-        (Self::ReadIndex, "read-index"),
-        (Self::Local, "local"),
-    ];
-}
-
-impl FromStr for ReadMode {
-    type Err = UnknownReadMode;
-
-    fn from_str(name: &str) -> Result<Self, UnknownReadMode> {
-        let known = Self::ALL.iter().find(|(_, known)| *known == name);
-        known
-            .map(|(mode, _)| *mode)
-            .ok_or_else(|| UnknownReadMode(name.into()))
-    }
-}
-
-/// There is no read mode of that name.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("unknown parallel-raft read mode `{0}`; known: log, read-index, local")]
-pub struct UnknownReadMode(pub String);
+splitbrain_consensus::read_modes!(ReadMode: Log = "log", ReadIndex = "read-index", Local = "local");
 
 /// The reads that wait at the node of their client.
 #[derive(Debug, Default)]

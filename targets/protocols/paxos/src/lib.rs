@@ -47,6 +47,8 @@ mod suspicion;
 
 pub use ballot::Ballot;
 pub use mutants::{MUTANTS, Mutant};
-pub use options::{Leadership, OptionError, Options};
+pub use options::{Leadership, Options};
 pub use paxos::Paxos;
-pub use reads::{ReadMode, UnknownReadMode};
+pub use reads::ReadMode;
+pub use splitbrain_consensus::UnknownReadMode;
+pub use splitbrain_consensus::options::OptionError;

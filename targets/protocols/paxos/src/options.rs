@@ -1,5 +1,7 @@
 //! The settings of a Paxos node.
 
+use splitbrain_consensus::options::{self, COUNT_MAX, OptionError, Setting};
+
 use crate::mutants::Mutant;
 
 /// Who proposes.
@@ -55,88 +57,41 @@ impl Default for Options {
 }
 
 impl Options {
-    /// The greatest value that makes sense, and keeps arithmetic on times from overflowing.
-    fn limit(name: &str) -> u64 {
-        const HOUR_MS: u64 = 3_600_000;
-        match name {
-            "patience-ms" | "heartbeat-interval-ms" | "leader-quorum-timeout-ms" => HOUR_MS,
-            _ => u64::from(u32::MAX),
-        }
-    }
-
     /// Sets the option `name`, as `--option name=value` gives it.
     ///
     /// # Errors
-    /// If there is no such option, or it cannot take the value.
+    /// If there is no such option, or it does not accept the value.
     pub fn set(&mut self, name: &str, value: &str) -> Result<(), OptionError> {
-        if name == "leader" {
-            self.leader = match value {
+        let mut leader = self.leader;
+        let mut settings = vec![Setting::new("leader", |value| {
+            leader = match value {
                 "one" => Leadership::One,
                 "none" => Leadership::None,
-                _ => return Err(OptionError::NotALeader(value.into())),
+                _ => return Err(format!("is one or none, not `{value}`")),
             };
-            return Ok(());
-        }
-        let field = match name {
-            "patience-ms" => &mut self.patience_us,
-            "heartbeat-interval-ms" => &mut self.heartbeat_interval_us,
-            "leader-quorum-timeout-ms" => &mut self.leader_quorum_timeout_us,
-            "window-slots" => &mut self.window_slots,
-            "snapshot-threshold-slots" => &mut self.snapshot_threshold_slots,
-            "snapshot-trailing-slots" => &mut self.snapshot_trailing_slots,
-            "message-slots-max" => return Self::set_size(&mut self.message_slots_max, name, value),
-            "snapshot-piece-bytes" => return Self::set_size(&mut self.snapshot_piece_bytes, name, value),
-            _ => return Err(OptionError::Unknown(name.into())),
-        };
-        let number = Self::number(name, value)?;
-        *field = if name.ends_with("-ms") {
-            number * 1000
-        } else {
-            number
-        };
+            Ok(())
+        })];
+        settings.extend(self.numeric_settings());
+        options::set("paxos", settings, name, value)?;
+        self.leader = leader;
         Ok(())
     }
 
-    fn set_size(field: &mut usize, name: &str, value: &str) -> Result<(), OptionError> {
-        *field = usize::try_from(Self::number(name, value)?).expect("32 bits");
-        Ok(())
+    /// All options except `leader`, for protocols that embed Paxos.
+    pub fn numeric_settings(&mut self) -> Vec<Setting<'_>> {
+        vec![
+            Setting::millis("patience-ms", &mut self.patience_us),
+            Setting::millis("heartbeat-interval-ms", &mut self.heartbeat_interval_us),
+            Setting::millis("leader-quorum-timeout-ms", &mut self.leader_quorum_timeout_us),
+            Setting::count("window-slots", &mut self.window_slots),
+            Setting::count("message-slots-max", &mut self.message_slots_max),
+            Setting::count("snapshot-threshold-slots", &mut self.snapshot_threshold_slots),
+            Setting::integer(
+                "snapshot-trailing-slots",
+                &mut self.snapshot_trailing_slots,
+                0..=COUNT_MAX,
+            ),
+            Setting::count("snapshot-piece-bytes", &mut self.snapshot_piece_bytes),
+        ]
     }
-
-    fn number(name: &str, value: &str) -> Result<u64, OptionError> {
-        let number: u64 = value
-            .parse()
-            .map_err(|_| OptionError::NotANumber(name.into(), value.into()))?;
-        let limit = Self::limit(name);
-        if number > limit {
-            return Err(OptionError::TooLarge(name.into(), limit));
-        }
-        if number == 0 && name != "snapshot-trailing-slots" {
-            return Err(OptionError::Zero(name.into()));
-        }
-        Ok(number)
-    }
-}
-
-/// Why an option was refused.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum OptionError {
-    /// There is none of that name.
-    #[error(
-        "unknown paxos option `{0}`; known: leader, patience-ms, heartbeat-interval-ms, \
-         leader-quorum-timeout-ms, window-slots, message-slots-max, snapshot-threshold-slots, \
-         snapshot-trailing-slots, snapshot-piece-bytes"
-    )]
-    Unknown(String),
-    /// It is neither of the two.
-    #[error("paxos option `leader` is one or none, not `{0}`")]
-    NotALeader(String),
-    /// The value is no number.
-    #[error("paxos option `{0}` takes a non-negative integer, not `{1}`")]
-    NotANumber(String, String),
-    /// The value is too large.
-    #[error("paxos option `{0}` must be at most {1}")]
-    TooLarge(String, u64),
-    /// The value makes no sense.
-    #[error("paxos option `{0}` must be at least 1")]
-    Zero(String),
 }

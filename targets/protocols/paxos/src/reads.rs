@@ -1,7 +1,5 @@
 //! The two ways to read.
 
-use std::str::FromStr;
-
 use serde::{Deserialize, Serialize};
 use splitbrain_consensus::{Effect, Refusal, RequestId};
 
@@ -17,26 +15,7 @@ pub enum ReadMode {
     Local,
 }
 
-impl ReadMode {
-    /// All modes with their names.
-    pub const ALL: [(Self, &'static str); 2] = [(Self::Log, "log"), (Self::Local, "local")];
-}
-
-impl FromStr for ReadMode {
-    type Err = UnknownReadMode;
-
-    fn from_str(name: &str) -> Result<Self, UnknownReadMode> {
-        let known = Self::ALL.iter().find(|(_, known)| *known == name);
-        known
-            .map(|(mode, _)| *mode)
-            .ok_or_else(|| UnknownReadMode(name.into()))
-    }
-}
-
-/// There is no read mode of that name.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("unknown paxos read mode `{0}`; known: log, local")]
-pub struct UnknownReadMode(pub String);
+splitbrain_consensus::read_modes!(ReadMode: Log = "log", Local = "local");
 
 impl Paxos {
     pub(crate) fn start_read(&mut self, id: RequestId, mode: ReadMode, query: Vec<u8>) {

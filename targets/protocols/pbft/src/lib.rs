@@ -68,7 +68,9 @@ mod view_change;
 
 pub use digest::Digest;
 pub use mutants::{MUTANTS, Mutant};
-pub use options::{OptionError, Options};
+pub use options::Options;
 pub use pbft::Pbft;
-pub use reads::{ReadMode, UnknownReadMode};
+pub use reads::ReadMode;
 pub use size::Size;
+pub use splitbrain_consensus::UnknownReadMode;
+pub use splitbrain_consensus::options::OptionError;

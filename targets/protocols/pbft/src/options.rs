@@ -1,5 +1,7 @@
 //! The settings of a node.
 
+use splitbrain_consensus::options::{self, OptionError, Setting};
+
 use crate::mutants::Mutant;
 
 /// Timeouts, limits, and the planted bug. Times are in microseconds of the node's own clock.
@@ -40,69 +42,16 @@ impl Options {
     /// Sets the option `name`, as `--option name=value` gives it.
     ///
     /// # Errors
-    /// If there is no such option, or it cannot take the value.
+    /// If there is no such option, or it does not accept the value.
     pub fn set(&mut self, name: &str, value: &str) -> Result<(), OptionError> {
-        /// Keeps arithmetic on times from overflowing.
-        const HOUR_MS: u64 = 3_600_000;
-        let limit = match name {
-            "patience-ms" | "heartbeat-interval-ms" | "repeat-after-ms" => HOUR_MS,
-            "checkpoint-interval" | "message-values-max" | "state-piece-bytes" => u64::from(u32::MAX),
-            _ => return Err(OptionError::Unknown(name.into())),
-        };
-        let number: u64 = value
-            .parse()
-            .map_err(|_| OptionError::NotANumber(name.into(), value.into()))?;
-        match number {
-            0 => return Err(OptionError::Zero(name.into())),
-            _ if number > limit => return Err(OptionError::TooLarge(name.into(), limit)),
-            _ => {}
-        }
-        let size = || usize::try_from(number).expect("32 bits");
-        match name {
-            "patience-ms" => self.patience_us = number * 1_000,
-            "heartbeat-interval-ms" => self.heartbeat_interval_us = number * 1_000,
-            "repeat-after-ms" => self.repeat_after_us = number * 1_000,
-            "checkpoint-interval" => self.checkpoint_interval = number,
-            "message-values-max" => self.message_values_max = size(),
-            _ => self.state_piece_bytes = size(),
-        }
-        Ok(())
-    }
-}
-
-/// Why an option was refused.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum OptionError {
-    /// There is none of that name.
-    #[error(
-        "unknown pbft option `{0}`; known: patience-ms, heartbeat-interval-ms, repeat-after-ms, \
-         checkpoint-interval, message-values-max, state-piece-bytes"
-    )]
-    Unknown(String),
-    /// The value is no number.
-    #[error("pbft option `{0}` takes a non-negative integer, not `{1}`")]
-    NotANumber(String, String),
-    /// The value is too large.
-    #[error("pbft option `{0}` must be at most {1}")]
-    TooLarge(String, u64),
-    /// The value makes no sense.
-    #[error("pbft option `{0}` must be at least 1")]
-    Zero(String),
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn settings_are_taken_or_refused_with_the_reason() {
-        let mut options = Options::default();
-        assert_eq!(options.set("patience-ms", "90"), Ok(()));
-        assert_eq!(options.patience_us, 90_000);
-        let refused = |name, value| Options::default().set(name, value).unwrap_err().to_string();
-        assert!(refused("patience", "1").contains("known: patience-ms"));
-        assert!(refused("patience-ms", "soon").ends_with("not `soon`"));
-        assert!(refused("checkpoint-interval", "0").ends_with("at least 1"));
-        assert!(refused("patience-ms", "9999999999").ends_with("at most 3600000"));
+        let settings = vec![
+            Setting::millis("patience-ms", &mut self.patience_us),
+            Setting::millis("heartbeat-interval-ms", &mut self.heartbeat_interval_us),
+            Setting::millis("repeat-after-ms", &mut self.repeat_after_us),
+            Setting::count("checkpoint-interval", &mut self.checkpoint_interval),
+            Setting::count("message-values-max", &mut self.message_values_max),
+            Setting::count("state-piece-bytes", &mut self.state_piece_bytes),
+        ];
+        options::set("pbft", settings, name, value)
     }
 }

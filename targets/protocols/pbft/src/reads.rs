@@ -1,7 +1,5 @@
 //! The ways to read.
 
-use std::str::FromStr;
-
 use serde::{Deserialize, Serialize};
 
 /// How a read is served.
@@ -16,27 +14,4 @@ pub enum ReadMode {
     Local,
 }
 
-impl ReadMode {
-    /// All modes with their names.
-    pub const ALL: [(Self, &'static str); 3] = [
-        (Self::Log, "log"),
-        (Self::ReadOnly, "read-only"),
-        (Self::Local, "local"),
-    ];
-}
-
-impl FromStr for ReadMode {
-    type Err = UnknownReadMode;
-
-    fn from_str(name: &str) -> Result<Self, UnknownReadMode> {
-        let known = Self::ALL.iter().find(|(_, known)| *known == name);
-        known
-            .map(|(mode, _)| *mode)
-            .ok_or_else(|| UnknownReadMode(name.into()))
-    }
-}
-
-/// There is no read mode of that name.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("unknown pbft read mode `{0}`; known: log, read-only, local")]
-pub struct UnknownReadMode(pub String);
+splitbrain_consensus::read_modes!(ReadMode: Log = "log", ReadOnly = "read-only", Local = "local");

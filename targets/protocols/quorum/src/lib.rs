@@ -52,8 +52,9 @@ mod waro;
 
 pub use mutants::{MUTANTS, Mutant};
 pub use options::{Kind, OptionError, Options};
-pub use reads::{ReadMode, UnknownReadMode};
+pub use reads::ReadMode;
 pub use ring::{Misfit, Quorums};
+pub use splitbrain_consensus::UnknownReadMode;
 pub use stamp::Stamp;
 pub use store::Quorum;
 pub use waro::Waro;

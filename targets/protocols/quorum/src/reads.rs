@@ -1,7 +1,5 @@
 //! The ways to read, by name.
 
-use std::str::FromStr;
-
 use serde::{Deserialize, Serialize};
 
 /// How a read is served.
@@ -15,27 +13,4 @@ pub enum ReadMode {
     One,
 }
 
-impl ReadMode {
-    /// All modes with their names.
-    pub const ALL: [(Self, &'static str); 3] = [
-        (Self::Atomic, "atomic"),
-        (Self::Quorum, "quorum"),
-        (Self::One, "one"),
-    ];
-}
-
-impl FromStr for ReadMode {
-    type Err = UnknownReadMode;
-
-    fn from_str(name: &str) -> Result<Self, UnknownReadMode> {
-        let known = Self::ALL.iter().find(|(_, known)| *known == name);
-        known
-            .map(|(mode, _)| *mode)
-            .ok_or_else(|| UnknownReadMode(name.into()))
-    }
-}
-
-/// There is no read mode of that name.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("unknown quorum read mode `{0}`")]
-pub struct UnknownReadMode(pub String);
+splitbrain_consensus::read_modes!(ReadMode: Atomic = "atomic", Quorum = "quorum", One = "one");

@@ -61,6 +61,8 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(splitbrain_stage::simulation::seeded(256))]
+
         #[test]
         fn versions_are_ordered_as_stamps_are(a in stamps(), b in stamps(), counter: bool, node: bool) {
             // Mostly everything differs: so here and there something does not.

@@ -52,6 +52,8 @@ mod transfer;
 
 pub use membership::Membership;
 pub use mutants::{MUTANTS, Mutant};
-pub use options::{OptionError, Options};
+pub use options::Options;
 pub use raft::Raft;
-pub use reads::{ReadMode, UnknownReadMode};
+pub use reads::ReadMode;
+pub use splitbrain_consensus::UnknownReadMode;
+pub use splitbrain_consensus::options::OptionError;

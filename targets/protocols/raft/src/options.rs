@@ -1,5 +1,7 @@
 //! The settings of a Raft node.
 
+use splitbrain_consensus::options::{self, COUNT_MAX, OptionError, Setting};
+
 use crate::mutants::Mutant;
 
 /// Timeouts, limits, and the planted bug. Times are in microseconds of the node's own clock.
@@ -65,67 +67,31 @@ impl Options {
         self.election_timeout_us * (MILLION - drift) / (MILLION + drift)
     }
 
-    /// The greatest value that makes sense, and keeps arithmetic on times from overflowing.
-    fn limit(name: &str) -> u64 {
-        const HOUR_MS: u64 = 3_600_000;
-        match name {
-            "election-timeout-ms" | "heartbeat-interval-ms" | "leader-quorum-timeout-ms" => HOUR_MS,
-            "clock-drift-bound-ppm" => 999_999,
-            _ => u64::from(u32::MAX),
-        }
-    }
-
     /// Sets the option `name`, as `--option name=value` gives it.
     ///
     /// # Errors
-    /// If there is no such option, or the value is not a number that it can take.
+    /// If there is no such option, or it does not accept the value.
     pub fn set(&mut self, name: &str, value: &str) -> Result<(), OptionError> {
-        let number: u64 = value
-            .parse()
-            .map_err(|_| OptionError::NotANumber(name.into(), value.into()))?;
-        let size = usize::try_from(number).map_err(|_| OptionError::NotANumber(name.into(), value.into()))?;
-        let limit = Self::limit(name);
-        if number > limit {
-            return Err(OptionError::TooLarge(name.into(), limit));
-        }
-        if number == 0 && !matches!(name, "clock-drift-bound-ppm" | "snapshot-trailing-entries") {
-            return Err(OptionError::Zero(name.into()));
-        }
-        match name {
-            "election-timeout-ms" => self.election_timeout_us = number.saturating_mul(1000),
-            "heartbeat-interval-ms" => self.heartbeat_interval_us = number.saturating_mul(1000),
-            "leader-quorum-timeout-ms" => self.leader_quorum_timeout_us = number.saturating_mul(1000),
-            "clock-drift-bound-ppm" => self.clock_drift_bound_ppm = number,
-            "snapshot-threshold-entries" => self.snapshot_threshold_entries = number,
-            "snapshot-trailing-entries" => self.snapshot_trailing_entries = number,
-            "snapshot-piece-bytes" => self.snapshot_piece_bytes = size,
-            "append-entries-max" => self.append_entries_max = size,
-            "append-bytes-max" => self.append_bytes_max = size,
-            "append-window" => self.append_window = size,
-            _ => return Err(OptionError::Unknown(name.into())),
-        }
-        Ok(())
+        let settings = vec![
+            Setting::millis("election-timeout-ms", &mut self.election_timeout_us),
+            Setting::millis("heartbeat-interval-ms", &mut self.heartbeat_interval_us),
+            Setting::millis("leader-quorum-timeout-ms", &mut self.leader_quorum_timeout_us),
+            Setting::integer(
+                "clock-drift-bound-ppm",
+                &mut self.clock_drift_bound_ppm,
+                0..=999_999,
+            ),
+            Setting::count("snapshot-threshold-entries", &mut self.snapshot_threshold_entries),
+            Setting::integer(
+                "snapshot-trailing-entries",
+                &mut self.snapshot_trailing_entries,
+                0..=COUNT_MAX,
+            ),
+            Setting::count("snapshot-piece-bytes", &mut self.snapshot_piece_bytes),
+            Setting::count("append-entries-max", &mut self.append_entries_max),
+            Setting::count("append-bytes-max", &mut self.append_bytes_max),
+            Setting::count("append-window", &mut self.append_window),
+        ];
+        options::set("raft", settings, name, value)
     }
-}
-
-/// Why an option was refused.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum OptionError {
-    /// There is none of that name.
-    #[error(
-        "unknown raft option `{0}`; known: election-timeout-ms, heartbeat-interval-ms, \
-         leader-quorum-timeout-ms, clock-drift-bound-ppm, snapshot-threshold-entries, \
-         snapshot-trailing-entries, snapshot-piece-bytes, append-entries-max, append-bytes-max, \
-         append-window"
-    )]
-    Unknown(String),
-    /// The value is no number.
-    #[error("raft option `{0}` takes a non-negative integer, not `{1}`")]
-    NotANumber(String, String),
-    /// The value is too large.
-    #[error("raft option `{0}` must be at most {1}")]
-    TooLarge(String, u64),
-    /// The value makes no sense.
-    #[error("raft option `{0}` must be at least 1")]
-    Zero(String),
 }

@@ -1,7 +1,6 @@
 //! The six ways to read (§8, thesis §6.4).
 
 use std::collections::BTreeMap;
-use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 use splitbrain_consensus::{Effect, NodeId, Refusal, RequestId, Time};
@@ -29,33 +28,14 @@ pub enum ReadMode {
     FollowerLocal,
 }
 
-impl ReadMode {
-    /// All modes with their names.
-    pub const ALL: [(Self, &'static str); 6] = [
-        (Self::Log, "log"),
-        (Self::ReadIndex, "read-index"),
-        (Self::FollowerReadIndex, "follower-read-index"),
-        (Self::Lease, "lease"),
-        (Self::LeaderLocal, "leader-local"),
-        (Self::FollowerLocal, "follower-local"),
-    ];
+splitbrain_consensus::read_modes! { ReadMode:
+    Log = "log",
+    ReadIndex = "read-index",
+    FollowerReadIndex = "follower-read-index",
+    Lease = "lease",
+    LeaderLocal = "leader-local",
+    FollowerLocal = "follower-local",
 }
-
-impl FromStr for ReadMode {
-    type Err = UnknownReadMode;
-
-    fn from_str(name: &str) -> Result<Self, UnknownReadMode> {
-        let known = Self::ALL.iter().find(|(_, known)| *known == name);
-        known
-            .map(|(mode, _)| *mode)
-            .ok_or_else(|| UnknownReadMode(name.into()))
-    }
-}
-
-/// There is no read mode of that name.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("unknown raft read mode `{0}`")]
-pub struct UnknownReadMode(pub String);
 
 /// A read that waits at the leader.
 #[derive(Debug)]

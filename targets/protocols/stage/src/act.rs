@@ -3,9 +3,9 @@
 use std::error::Error;
 
 use goldenscript::Command;
-use splitbrain_consensus::{Protocol, Refusal, Role, StateMachine, Status, Version};
+use splitbrain_consensus::{NodeId, Protocol, Refusal, Role, StateMachine, Status, Version};
 
-use crate::{Stage, text};
+use crate::{Envelope, Stage, text};
 
 /// How a protocol is staged: what its clients ask for, and how its story is told.
 pub trait Act: Sized {
@@ -15,6 +15,12 @@ pub trait Act: Sized {
     type Machine: StateMachine + Default;
     /// What its scripts may say beyond what all can; [`NoOrder`] if nothing.
     type Order: for<'a> TryFrom<&'a Command, Error = Box<dyn Error>>;
+
+    /// Whether a cut link drops a message when it is sent, so that earlier ones still arrive. Otherwise it drops it on
+    /// delivery.
+    const DROPS_WHEN_SENT: bool = false;
+    /// Whether a core never responds to a request from before a restart, nor to one that it reported as unknown.
+    const IS_STRICT: bool = false;
 
     /// The settings of a cluster.
     ///
@@ -66,10 +72,34 @@ pub trait Act: Sized {
         }
     }
 
+    /// The seed of a core's random timeouts.
+    fn seed(id: NodeId, _incarnation: u64) -> u64 {
+        id.0.into()
+    }
+
+    /// Checks or reports more about an event at node `id` than the stage does.
+    fn observe(_stage: &mut Stage<Self>, _id: NodeId, _event: Event<'_, Self::Core>) {}
+
     /// Does what only its own scripts can say.
     fn carry_out(stage: &mut Stage<Self>, order: &Self::Order) {
         let _ = (stage, order);
     }
+}
+
+/// What [`Act::observe`] is called for.
+pub enum Event<'a, P: Protocol> {
+    /// The node sends a message.
+    Sends(&'a Envelope<P::Message>),
+    /// A message for the node is lost, by a script's command or because the node is down.
+    Misses(&'a Envelope<P::Message>),
+    /// The node writes records; with `true`, they replace its log.
+    Writes(&'a [P::Record], bool),
+    /// The node's disk has synced.
+    Synced,
+    /// The core has produced output. This is its earlier status.
+    Stepped(Status),
+    /// The core has no more output.
+    Settled,
 }
 
 /// Nothing that scripts could say beyond what all can.

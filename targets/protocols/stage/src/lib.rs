@@ -7,22 +7,26 @@
 
 mod act;
 mod names;
+mod options;
 mod orders;
 mod post;
+pub mod simulation;
 mod stage;
 mod storm;
 
-pub use act::{Act, NoOrder, refusal};
+pub use act::{Act, Event, NoOrder, refusal};
 pub use names::{Names, NoMachine, text};
-pub use orders::{Node, Storyboard};
+pub use options::assert_options;
+pub use orders::{Node, Storyboard, which};
 pub use post::{Envelope, Which};
-pub use stage::{Answer, Stage};
+pub use stage::{Answer, Stage, n};
 pub use storm::{Calm, Weather, weather};
 
 /// A test for each golden script, and one that none is forgotten: `scripts! { MyAct: first_script second_script }`.
+/// `scripts! { fn play: ... }` runs each script with a function of its path instead.
 #[macro_export]
 macro_rules! scripts {
-    ($act:ty: $($name:ident)*) => {
+    (fn $play:path: $($name:ident)*) => {
         fn folder() -> std::path::PathBuf {
             std::path::PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/scripts")
         }
@@ -30,7 +34,7 @@ macro_rules! scripts {
         $(
             #[test]
             fn $name() {
-                $crate::Storyboard::<$act>::play(&folder().join(stringify!($name)));
+                $play(&folder().join(stringify!($name)));
             }
         )*
 
@@ -44,5 +48,8 @@ macro_rules! scripts {
             run.sort_unstable();
             assert_eq!(found, run);
         }
+    };
+    ($act:ty: $($name:ident)*) => {
+        $crate::scripts! { fn $crate::Storyboard<$act>::play: $($name)* }
     };
 }

@@ -27,11 +27,13 @@ impl FromStr for Node {
 /// What every script can say.
 #[derive(goldenscript::Command)]
 enum Order {
-    /// Starts a new cluster of so many voters. Any option of the protocol may follow.
+    /// Starts a new cluster of so many voters. `joiners` are no members yet. Any option of the protocol may follow.
     Cluster {
         voters: u16,
         #[arg(key)]
         observers: Option<u16>,
+        #[arg(key)]
+        joiners: Option<u16>,
         #[arg(key)]
         mutant: Option<String>,
         #[arg(key, many, optional)]
@@ -71,6 +73,10 @@ enum Order {
     },
     /// Lets messages arrive twice.
     Duplicate {
+        #[arg(key)]
+        from: Option<Node>,
+        #[arg(key)]
+        to: Option<Node>,
         #[arg(key)]
         kind: Option<String>,
     },
@@ -165,12 +171,16 @@ impl<A: Act> Runner for Storyboard<A> {
         if let Order::Cluster {
             voters,
             observers,
+            joiners,
             mutant,
             options,
         } = &order
         {
             let options = A::options(mutant.as_deref(), options)?;
-            self.stage = Some(Stage::new(*voters, observers.unwrap_or(0), options));
+            let mut stage = Stage::new(*voters, observers.unwrap_or(0), options);
+            let members = voters + observers.unwrap_or(0);
+            (1..=joiners.unwrap_or(0)).for_each(|joiner| stage.add(NodeId(members + joiner)));
+            self.stage = Some(stage);
         }
         let stage = self.stage.as_mut().ok_or("there is no cluster yet")?;
         carry_out(stage, &order)?;
@@ -178,7 +188,9 @@ impl<A: Act> Runner for Storyboard<A> {
     }
 }
 
-fn which(from: Option<Node>, to: Option<Node>, kind: Option<&String>, count: Option<usize>) -> Which {
+/// The messages that the arguments of a command select.
+#[must_use]
+pub fn which(from: Option<Node>, to: Option<Node>, kind: Option<&String>, count: Option<usize>) -> Which {
     Which {
         from: from.map(|node| node.0),
         to: to.map(|node| node.0),
@@ -210,7 +222,7 @@ fn carry_out<A: Act>(stage: &mut Stage<A>, order: &Order) -> Result<(), Box<dyn 
             count,
         } => stage.deliver(&which(*from, *to, kind.as_ref(), *count)),
         Order::Lose { from, to, kind } => stage.lose(&which(*from, *to, kind.as_ref(), None)),
-        Order::Duplicate { kind } => stage.duplicate(&which(None, None, kind.as_ref(), None)),
+        Order::Duplicate { from, to, kind } => stage.duplicate(&which(*from, *to, kind.as_ref(), None)),
         Order::Partition(side) => stage.partition(&ids(side)),
         Order::Cut { from, to } => stage.cut(from.0, to.0),
         Order::Heal => stage.heal(),

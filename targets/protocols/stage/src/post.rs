@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use splitbrain_consensus::{NodeId, Outgoing};
+use splitbrain_consensus::NodeId;
 
 /// A message on its way.
 #[derive(Clone, Debug)]
@@ -54,6 +54,9 @@ impl Which {
 pub(crate) struct Post<M> {
     pub(crate) on_their_way: VecDeque<Envelope<M>>,
     cut: BTreeSet<(NodeId, NodeId)>,
+    /// Which messages are held back until they are released, and those messages.
+    holds: Vec<Which>,
+    held: Vec<Envelope<M>>,
     /// The kind of a message.
     kind: fn(&M) -> String,
 }
@@ -63,6 +66,8 @@ impl<M: Clone> Post<M> {
         Self {
             on_their_way: VecDeque::new(),
             cut: BTreeSet::new(),
+            holds: Vec::new(),
+            held: Vec::new(),
             kind,
         }
     }
@@ -76,11 +81,22 @@ impl<M: Clone> Post<M> {
                 .is_none_or(|kind| *kind == (self.kind)(&envelope.message))
     }
 
-    pub(crate) fn send(&mut self, from: NodeId, messages: Vec<Outgoing<M>>) {
-        let envelopes = messages
-            .into_iter()
-            .map(|(to, message)| Envelope { from, to, message });
-        self.on_their_way.extend(envelopes);
+    pub(crate) fn send(&mut self, envelope: Envelope<M>) {
+        match self.holds.iter().any(|which| self.is_meant(which, &envelope)) {
+            true => self.held.push(envelope),
+            false => self.on_their_way.push_back(envelope),
+        }
+    }
+
+    pub(crate) fn hold(&mut self, which: Which) {
+        let meant = self.take_all(&which);
+        self.held.extend(meant);
+        self.holds.push(which);
+    }
+
+    pub(crate) fn release(&mut self) {
+        self.holds.clear();
+        self.on_their_way.extend(self.held.drain(..));
     }
 
     /// Takes out the first message that is meant.
@@ -90,12 +106,9 @@ impl<M: Clone> Post<M> {
         self.on_their_way.remove(at)
     }
 
-    pub(crate) fn lose(&mut self, which: &Which) {
-        let all = std::mem::take(&mut self.on_their_way);
-        self.on_their_way = all
-            .into_iter()
-            .filter(|envelope| !self.is_meant(which, envelope))
-            .collect();
+    pub(crate) fn take_all(&mut self, which: &Which) -> Vec<Envelope<M>> {
+        let meant = std::iter::from_fn(|| self.take(which));
+        meant.take(which.count.unwrap_or(usize::MAX)).collect()
     }
 
     pub(crate) fn duplicate(&mut self, which: &Which) {
@@ -104,6 +117,7 @@ impl<M: Clone> Post<M> {
             .iter()
             .filter(|envelope| self.is_meant(which, envelope));
         let copies: Vec<_> = meant.cloned().collect();
+        assert!(!copies.is_empty(), "there is no such message to duplicate");
         self.on_their_way.extend(copies);
     }
 

@@ -9,7 +9,7 @@ use splitbrain_consensus::{
     Status, Time, Version,
 };
 
-use crate::act::{Act, refusal};
+use crate::act::{Act, Event, refusal};
 use crate::post::{Envelope, Post, Which};
 
 /// More deliveries than this in one go, and the nodes talk in circles.
@@ -50,10 +50,17 @@ struct Life<A: Act> {
     last_told: Status,
 }
 
+/// The node of that number.
+#[must_use]
+pub fn n(number: u16) -> NodeId {
+    NodeId(number)
+}
+
 /// The voters `n1`, `n2` and so on, then the observers.
 pub struct Stage<A: Act> {
     options: Options<A>,
     voters: Vec<NodeId>,
+    observers: Vec<NodeId>,
     nodes: BTreeMap<NodeId, Node<A>>,
     post: Post<Message<A>>,
     /// Whether records wait for [`sync`](Self::sync).
@@ -77,20 +84,11 @@ impl<A: Act> Stage<A> {
     /// A cluster whose nodes have just started for the first time.
     #[must_use]
     pub fn new(voters: u16, observers: u16, options: Options<A>) -> Self {
-        let node = |id| {
-            let node = Node {
-                now: Time(0),
-                synced: Vec::new(),
-                unsynced: VecDeque::new(),
-                incarnation: 0,
-                life: None,
-            };
-            (NodeId(id), node)
-        };
         let mut stage = Self {
             options,
             voters: (1..=voters).map(NodeId).collect(),
-            nodes: (1..=voters + observers).map(node).collect(),
+            observers: (voters + 1..=voters + observers).map(NodeId).collect(),
+            nodes: BTreeMap::new(),
             post: Post::new(kind::<A>),
             sync_by_hand: false,
             tells_messages: true,
@@ -100,10 +98,21 @@ impl<A: Act> Stage<A> {
             leaders: BTreeMap::new(),
             applied: BTreeMap::new(),
         };
-        for id in stage.ids() {
-            stage.start(id);
-        }
+        (1..=voters + observers).for_each(|id| stage.add(NodeId(id)));
         stage
+    }
+
+    /// Adds a running node. One that is neither a voter nor an observer knows no members, and waits to be added.
+    pub fn add(&mut self, id: NodeId) {
+        let node = Node {
+            now: Time(0),
+            synced: Vec::new(),
+            unsynced: VecDeque::new(),
+            incarnation: 0,
+            life: None,
+        };
+        self.nodes.insert(id, node);
+        self.start(id);
     }
 
     /// The settings of all nodes.
@@ -169,6 +178,25 @@ impl<A: Act> Stage<A> {
             .flat_map(|(_, records, _)| records)
     }
 
+    /// The records that the node would have on its disk after a sync.
+    #[must_use]
+    pub fn written(&self, id: NodeId) -> Vec<Record<A>> {
+        let mut all = self.synced(id).to_vec();
+        for (_, records, replace) in &self.nodes[&id].unsynced {
+            if *replace {
+                all.clear();
+            }
+            all.extend_from_slice(records);
+        }
+        all
+    }
+
+    /// The time on the node's clock.
+    #[must_use]
+    pub fn now(&self, id: NodeId) -> Time {
+        self.nodes[&id].now
+    }
+
     /// What became of a request, if anything has yet.
     #[must_use]
     pub fn answer(&self, request: u64) -> Option<&Answer> {
@@ -209,8 +237,13 @@ impl<A: Act> Stage<A> {
 
     /// Time passes for these nodes, and each wakes once.
     pub fn advance_ms(&mut self, ms: u64, ids: &[NodeId]) {
+        self.advance_us(ms * 1_000, ids);
+    }
+
+    /// The same in microseconds.
+    pub fn advance_us(&mut self, us: u64, ids: &[NodeId]) {
         for id in ids {
-            self.pass_ms(ms, *id);
+            self.node(*id).now = self.now(*id).plus_micros(us);
             self.input(*id, |_| ());
         }
     }
@@ -256,8 +289,11 @@ impl<A: Act> Stage<A> {
 
     /// Delivers a message, unless the link is cut.
     pub fn hand_over(&mut self, envelope: Envelope<Message<A>>) {
+        if self.core(envelope.to).is_none() {
+            return A::observe(self, envelope.to, Event::Misses(&envelope));
+        }
         let Envelope { from, to, message } = envelope;
-        if self.post.is_cut(from, to) || self.core(to).is_none() {
+        if !A::DROPS_WHEN_SENT && self.is_cut(from, to) {
             return;
         }
         if let Some(told) = A::message(&message).filter(|_| self.tells_messages) {
@@ -266,9 +302,51 @@ impl<A: Act> Stage<A> {
         self.input(to, |core| core.receive(from, message));
     }
 
+    /// Delivers the messages that are in flight now, but not the responses to them.
+    pub fn step(&mut self, which: &Which) {
+        for envelope in self.post.take_all(which) {
+            self.hand_over(envelope);
+        }
+    }
+
     /// Loses messages.
     pub fn lose(&mut self, which: &Which) {
-        self.post.lose(which);
+        for envelope in self.post.take_all(which) {
+            A::observe(self, envelope.to, Event::Misses(&envelope));
+        }
+    }
+
+    /// Reverses the order of these messages, and moves them behind the others.
+    pub fn reverse(&mut self, which: &Which) {
+        let meant = self.post.take_all(which);
+        assert!(!meant.is_empty(), "there is no such message to reorder");
+        self.post.on_their_way.extend(meant.into_iter().rev());
+    }
+
+    /// Holds back these messages, including later ones, until [`release`](Self::release).
+    pub fn hold(&mut self, which: Which) {
+        self.post.hold(which);
+    }
+
+    /// Releases all messages that were held back.
+    pub fn release(&mut self) {
+        self.post.release();
+    }
+
+    /// Whether the link from one node to another is cut.
+    #[must_use]
+    pub fn is_cut(&self, from: NodeId, to: NodeId) -> bool {
+        self.post.is_cut(from, to)
+    }
+
+    fn send(&mut self, from: NodeId, messages: Vec<Outgoing<Message<A>>>) {
+        for (to, message) in messages {
+            let envelope = Envelope { from, to, message };
+            A::observe(self, from, Event::Sends(&envelope));
+            if !(A::DROPS_WHEN_SENT && self.is_cut(from, to)) {
+                self.post.send(envelope);
+            }
+        }
     }
 
     /// The network makes a copy of these messages, which comes last.
@@ -303,9 +381,11 @@ impl<A: Act> Stage<A> {
     /// # Panics
     /// If it is running.
     pub fn start(&mut self, id: NodeId) {
-        let (members, options) = (self.voters.clone(), self.options.clone());
-        let observers = self.ids().into_iter().filter(|id| !members.contains(id));
-        let observers = observers.collect();
+        let (members, observers) = match self.voters.contains(&id) || self.observers.contains(&id) {
+            true => (self.voters.clone(), self.observers.clone()),
+            false => (Vec::new(), Vec::new()),
+        };
+        let options = self.options.clone();
         let node = self.node(id);
         assert!(node.life.is_none(), "{id} is running");
         node.incarnation += 1;
@@ -314,7 +394,7 @@ impl<A: Act> Stage<A> {
             members,
             observers,
             incarnation: Incarnation(node.incarnation),
-            seed: u64::from(id.0),
+            seed: A::seed(id, node.incarnation),
             options,
         };
         let core = A::Core::start(setup, node.synced.clone(), node.now);
@@ -382,7 +462,8 @@ impl<A: Act> Stage<A> {
             released.extend(messages);
         }
         life.core.persisted(position);
-        self.post.send(id, released);
+        A::observe(self, id, Event::Synced);
+        self.send(id, released);
         self.settle(id);
     }
 
@@ -402,25 +483,25 @@ impl<A: Act> Stage<A> {
             let ready = life.core.ready();
             self.tell_changes(id);
             if ready.is_empty() {
-                return;
+                return A::observe(self, id, Event::Settled);
             }
             self.carry_out(id, ready);
         }
     }
 
     fn carry_out(&mut self, id: NodeId, ready: Ready<Message<A>, Record<A>>) {
-        self.post.send(id, ready.messages);
-        let node = self.node(id);
+        self.send(id, ready.messages);
         let wrote = ready.replace_log || !ready.records.is_empty();
         if wrote {
+            A::observe(self, id, Event::Writes(&ready.records, ready.replace_log));
             let write = (ready.position, ready.records, ready.replace_log);
-            node.unsynced.push_back(write);
+            self.node(id).unsynced.push_back(write);
         }
-        if let Some(life) = &mut node.life {
+        if let Some(life) = &mut self.node(id).life {
             if ready.position > life.persisted {
                 life.held.push_back((ready.position, ready.messages_after));
             } else {
-                self.post.send(id, ready.messages_after);
+                self.send(id, ready.messages_after);
             }
         }
         for effect in ready.effects {
@@ -503,8 +584,12 @@ impl<A: Act> Stage<A> {
     fn note_answer(&mut self, id: NodeId, request: RequestId, answer: Answer) {
         assert_eq!(request.node, id, "answers are for clients of this node");
         let seq = request.seq;
+        assert!(
+            request.incarnation.0 == self.nodes[&id].incarnation || !A::IS_STRICT,
+            "#{seq} predates a restart"
+        );
         // A write of unknown outcome may still take effect; its client is gone by then.
-        if self.answers.get(&seq) == Some(&Answer::Refused(Refusal::Unknown)) {
+        if !A::IS_STRICT && self.answers.get(&seq) == Some(&Answer::Refused(Refusal::Unknown)) {
             return;
         }
         self.tell(match &answer {
@@ -533,6 +618,7 @@ impl<A: Act> Stage<A> {
         if stance(&before) != stance(&after) {
             self.tell(format!("  {id} is {}", A::stance(&after)));
         }
+        A::observe(self, id, Event::Stepped(before));
     }
 
     // Clients.
@@ -544,6 +630,20 @@ impl<A: Act> Stage<A> {
             incarnation: Incarnation(self.nodes[&id].incarnation),
             seq: self.requests,
         }
+    }
+
+    /// An administrator asks the node to change the voters. Returns whether it accepts.
+    pub fn change_members(&mut self, id: NodeId, members: &[NodeId]) -> bool {
+        let mut accepted = false;
+        self.input(id, |core| accepted = core.change_members(members.to_vec()));
+        accepted
+    }
+
+    /// An administrator asks the node to transfer leadership. Returns whether it accepts.
+    pub fn transfer(&mut self, id: NodeId, to: NodeId) -> bool {
+        let mut accepted = false;
+        self.input(id, |core| accepted = core.transfer_leadership(to));
+        accepted
     }
 
     /// Clients of the node ask for these commands at once. Returns the last request's number.

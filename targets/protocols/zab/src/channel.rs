@@ -324,6 +324,8 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(splitbrain_stage::simulation::seeded(256))]
+
         #[test]
         fn packets_arrive_once_and_in_order(fates in fates(), counts in (1_u64..700, 0_u64..700)) {
             let (mut learner, mut leader) = ends();

@@ -58,6 +58,8 @@ mod synchronization;
 mod zab;
 
 pub use mutants::{MUTANTS, Mutant};
-pub use options::{OptionError, Options};
-pub use reads::{ReadMode, UnknownReadMode};
+pub use options::Options;
+pub use reads::ReadMode;
+pub use splitbrain_consensus::UnknownReadMode;
+pub use splitbrain_consensus::options::OptionError;
 pub use zab::Zab;

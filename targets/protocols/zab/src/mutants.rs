@@ -1,10 +1,7 @@
 //! The planted bugs. Each breaks one rule that ZAB's promises rest on, and is chosen at run time. A harness that
 //! misses one of them would miss the same mistake in a real system.
 
-use std::fmt;
-use std::str::FromStr;
-
-use splitbrain_consensus::{Planted, UnknownMutant};
+use splitbrain_consensus::{Planted, describe_mutants};
 
 /// A planted bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -129,40 +126,4 @@ pub const MUTANTS: &[Planted<Mutant>] = &[
     },
 ];
 
-impl Mutant {
-    /// What it breaks and how it shows.
-    #[must_use]
-    pub const fn info(self) -> &'static Planted<Mutant> {
-        // The table is in the order of the variants, which a test sees to.
-        &MUTANTS[self as usize]
-    }
-}
-
-impl fmt::Display for Mutant {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.info().name)
-    }
-}
-
-impl FromStr for Mutant {
-    type Err = UnknownMutant;
-
-    fn from_str(name: &str) -> Result<Self, UnknownMutant> {
-        Planted::named(MUTANTS, name)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn every_mutant_is_listed_in_its_place_and_found_by_its_name() {
-        for (place, info) in MUTANTS.iter().enumerate() {
-            assert_eq!(info.mutant as usize, place);
-            assert_eq!(info.mutant.info().name, info.name);
-            assert_eq!(info.name.parse(), Ok(info.mutant));
-        }
-        assert!("no-such-bug".parse::<Mutant>().is_err());
-    }
-}
+describe_mutants!(Mutant, MUTANTS);

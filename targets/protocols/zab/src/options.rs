@@ -1,5 +1,7 @@
 //! The settings of a ZAB server.
 
+use splitbrain_consensus::options::{self, COUNT_MAX, OptionError, Setting};
+
 use crate::mutants::Mutant;
 
 /// Timeouts, limits, and the planted bug. Times are in microseconds of the server's own clock.
@@ -70,66 +72,28 @@ impl Options {
         self.tick_us.saturating_mul(self.learner_limit_ticks)
     }
 
-    /// The greatest value that makes sense, and keeps arithmetic on times from overflowing.
-    fn limit(name: &str) -> u64 {
-        const HOUR_MS: u64 = 3_600_000;
-        match name {
-            "tick-ms" | "election-wait-ms" | "notification-ms" | "repeat-after-ms" => HOUR_MS,
-            "init-limit" | "sync-limit" | "learner-limit" => 1_000_000,
-            _ => u64::from(u32::MAX),
-        }
-    }
-
     /// Sets the option `name`, as `--option name=value` gives it.
     ///
     /// # Errors
-    /// If there is no such option, or the value is not a number that it can take.
+    /// If there is no such option, or it does not accept the value.
     pub fn set(&mut self, name: &str, value: &str) -> Result<(), OptionError> {
-        let number: u64 = value
-            .parse()
-            .map_err(|_| OptionError::NotANumber(name.into(), value.into()))?;
-        let limit = Self::limit(name);
-        if number > limit {
-            return Err(OptionError::TooLarge(name.into(), limit));
-        }
-        if number == 0 && !matches!(name, "election-wait-ms" | "snapshot-trailing-txns") {
-            return Err(OptionError::Zero(name.into()));
-        }
-        match name {
-            "tick-ms" => self.tick_us = number * 1000,
-            "init-limit" => self.init_limit_ticks = number,
-            "sync-limit" => self.sync_limit_ticks = number,
-            "learner-limit" => self.learner_limit_ticks = number,
-            "election-wait-ms" => self.election_wait_us = number * 1000,
-            "notification-ms" => self.notification_us = number * 1000,
-            "repeat-after-ms" => self.repeat_after_us = number * 1000,
-            "snapshot-threshold-txns" => self.snapshot_threshold_txns = number,
-            "snapshot-trailing-txns" => self.snapshot_trailing_txns = number,
-            "snapshot-piece-bytes" => self.snapshot_piece_bytes = usize::try_from(number).expect("32 bits"),
-            "counter-max" => self.counter_max = u32::try_from(number).expect("32 bits"),
-            _ => return Err(OptionError::Unknown(name.into())),
-        }
-        Ok(())
+        let settings = vec![
+            Setting::millis("tick-ms", &mut self.tick_us),
+            Setting::integer("init-limit", &mut self.init_limit_ticks, 1..=1_000_000),
+            Setting::integer("sync-limit", &mut self.sync_limit_ticks, 1..=1_000_000),
+            Setting::integer("learner-limit", &mut self.learner_limit_ticks, 1..=1_000_000),
+            Setting::millis_from("election-wait-ms", &mut self.election_wait_us, 0),
+            Setting::millis("notification-ms", &mut self.notification_us),
+            Setting::millis("repeat-after-ms", &mut self.repeat_after_us),
+            Setting::count("snapshot-threshold-txns", &mut self.snapshot_threshold_txns),
+            Setting::integer(
+                "snapshot-trailing-txns",
+                &mut self.snapshot_trailing_txns,
+                0..=COUNT_MAX,
+            ),
+            Setting::count("snapshot-piece-bytes", &mut self.snapshot_piece_bytes),
+            Setting::count("counter-max", &mut self.counter_max),
+        ];
+        options::set("zab", settings, name, value)
     }
-}
-
-/// Why an option was refused.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum OptionError {
-    /// There is none of that name.
-    #[error(
-        "unknown zab option `{0}`; known: tick-ms, init-limit, sync-limit, learner-limit, election-wait-ms, \
-         notification-ms, repeat-after-ms, snapshot-threshold-txns, snapshot-trailing-txns, \
-         snapshot-piece-bytes, counter-max"
-    )]
-    Unknown(String),
-    /// The value is no number.
-    #[error("zab option `{0}` takes a non-negative integer, not `{1}`")]
-    NotANumber(String, String),
-    /// The value is too large.
-    #[error("zab option `{0}` must be at most {1}")]
-    TooLarge(String, u64),
-    /// The value makes no sense.
-    #[error("zab option `{0}` must be at least 1")]
-    Zero(String),
 }

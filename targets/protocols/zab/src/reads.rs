@@ -1,7 +1,5 @@
 //! The three ways to read, by name.
 
-use std::str::FromStr;
-
 use serde::{Deserialize, Serialize};
 
 /// How a read is served.
@@ -19,28 +17,9 @@ pub enum ReadMode {
     ObserverLocal,
 }
 
-impl ReadMode {
-    /// All modes with their names.
-    pub const ALL: [(Self, &'static str); 4] = [
-        (Self::Quorum, "quorum"),
-        (Self::SyncLocal, "sync-local"),
-        (Self::Local, "local"),
-        (Self::ObserverLocal, "observer-local"),
-    ];
+splitbrain_consensus::read_modes! { ReadMode:
+    Quorum = "quorum",
+    SyncLocal = "sync-local",
+    Local = "local",
+    ObserverLocal = "observer-local",
 }
-
-impl FromStr for ReadMode {
-    type Err = UnknownReadMode;
-
-    fn from_str(name: &str) -> Result<Self, UnknownReadMode> {
-        let known = Self::ALL.iter().find(|(_, known)| *known == name);
-        known
-            .map(|(mode, _)| *mode)
-            .ok_or_else(|| UnknownReadMode(name.into()))
-    }
-}
-
-/// There is no read mode of that name.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("unknown zab read mode `{0}`")]
-pub struct UnknownReadMode(pub String);

@@ -1,8 +1,6 @@
 //! Bugs planted into the store, each of a kind that only such a service can have.
 
-use std::str::FromStr;
-
-use splitbrain_consensus::{Planted, UnknownMutant};
+use splitbrain_consensus::{Planted, describe_mutants};
 
 /// A planted bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -53,32 +51,4 @@ pub const MUTANTS: &[Planted<Mutant>] = &[
     },
 ];
 
-impl Mutant {
-    /// Its description.
-    #[must_use]
-    pub const fn info(self) -> &'static Planted<Self> {
-        &MUTANTS[self as usize]
-    }
-}
-
-impl FromStr for Mutant {
-    type Err = UnknownMutant;
-
-    fn from_str(name: &str) -> Result<Self, UnknownMutant> {
-        Planted::named(MUTANTS, name)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn every_bug_has_its_description_and_name() {
-        for (at, info) in MUTANTS.iter().enumerate() {
-            assert_eq!(info.mutant as usize, at);
-            assert_eq!(info.name.parse::<Mutant>().unwrap(), info.mutant);
-        }
-        assert!("clean".parse::<Mutant>().is_err());
-    }
-}
+describe_mutants!(Mutant, MUTANTS);

@@ -5,3 +5,4 @@ mod act;
 mod golden;
 mod locks;
 mod names;
+mod simulation;

@@ -2,29 +2,13 @@
 //! core changes, run them with `UPDATE_GOLDENFILES=1` and read the difference.
 
 use std::error::Error;
-use std::path::PathBuf;
-use std::str::FromStr;
+use std::path::Path;
 
 use goldenscript::{Context, Runner};
 use splitbrain_commit::{Mutant, Options, ReadMode};
-use splitbrain_consensus::NodeId;
+use splitbrain_stage::{Node, scripts};
 
 use crate::cluster::{Cluster, Stage};
-
-/// A node as scripts write it: `n1`.
-#[derive(Clone, Copy, Debug)]
-struct Name(NodeId);
-
-impl FromStr for Name {
-    type Err = String;
-
-    fn from_str(name: &str) -> Result<Self, String> {
-        let number = name.strip_prefix('n').and_then(|number| number.parse().ok());
-        number
-            .map(|number| Self(NodeId(number)))
-            .ok_or_else(|| format!("`{name}` is no node"))
-    }
-}
 
 /// Something that a script lets happen.
 #[derive(goldenscript::Command)]
@@ -37,13 +21,13 @@ enum Command {
     },
     /// A client of the node asks for these writes in one transaction.
     Write {
-        node: Name,
+        node: Node,
         #[arg(key, many)]
         writes: Vec<(String, String)>,
     },
     /// A client of the node asks for what these keys hold.
     Read {
-        node: Name,
+        node: Node,
         keys: Vec<String>,
         #[arg(key)]
         mode: Option<String>,
@@ -55,13 +39,13 @@ enum Command {
     /// No more messages are.
     LoseNone,
     /// Cuts these nodes off from the others.
-    Partition(Vec<Name>),
+    Partition(Vec<Node>),
     /// Heals all links.
     Heal,
     /// The node loses its memory.
-    Crash(Name),
+    Crash(Node),
     /// Starts a node that crashed.
-    Start(Name),
+    Start(Node),
 }
 
 /// The cluster of one script.
@@ -115,37 +99,13 @@ impl Runner for Storyboard {
     }
 }
 
-fn folder() -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/scripts")
+fn play(script: &Path) {
+    if let Err(error) = goldenscript::run(&mut Storyboard::default(), script) {
+        panic!("{error}");
+    }
 }
 
-/// A test for each script, and one that no script is forgotten.
-macro_rules! scripts {
-    ($($name:ident)*) => {
-        $(
-            #[test]
-            fn $name() {
-                let path = folder().join(stringify!($name));
-                if let Err(error) = goldenscript::run(&mut Storyboard::default(), path) {
-                    panic!("{error}");
-                }
-            }
-        )*
-
-        #[test]
-        fn every_script_is_run() {
-            let files = std::fs::read_dir(folder()).expect("the folder of the scripts");
-            let name = |file: std::fs::DirEntry| file.file_name().to_string_lossy().into_owned();
-            let mut found: Vec<_> = files.map(|file| name(file.expect("a readable folder"))).collect();
-            found.sort_unstable();
-            let mut run: Vec<&str> = vec![$(stringify!($name)),*];
-            run.sort_unstable();
-            assert_eq!(found, run);
-        }
-    };
-}
-
-scripts! {
+scripts! { fn play:
     three_phases_commit
     three_phases_coordinator_dies_and_the_others_commit
     three_phases_coordinator_dies_and_the_others_abort

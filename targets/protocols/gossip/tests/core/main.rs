@@ -2,3 +2,5 @@
 
 mod cluster;
 mod golden;
+mod names;
+mod simulation;

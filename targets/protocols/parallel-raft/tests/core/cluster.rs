@@ -6,6 +6,7 @@ use std::error::Error;
 use splitbrain_consensus::{NodeId, Version};
 use splitbrain_parallel_raft::message::{Entry, Index, Message, Record};
 use splitbrain_parallel_raft::{Mutant, Options, ParallelRaft};
+pub(crate) use splitbrain_stage::n;
 use splitbrain_stage::{Act, Node, Stage, Which};
 
 use crate::cells::{Cells, concerns};
@@ -72,11 +73,6 @@ pub(crate) fn options(mutant: Option<Mutant>) -> Options {
         mutant,
         ..Options::default()
     }
-}
-
-/// The node of that number.
-pub(crate) fn n(number: u16) -> NodeId {
-    NodeId(number)
 }
 
 /// Three members led by `n1`.

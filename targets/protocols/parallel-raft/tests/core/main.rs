@@ -5,7 +5,9 @@
 mod cells;
 mod cluster;
 mod golden;
+mod latency;
 mod mutants;
 mod names;
 mod properties;
+mod simulation;
 mod story;

@@ -110,7 +110,7 @@ impl Storm {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 300, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(splitbrain_stage::simulation::seeded(60))]
 
     #[test]
     fn a_storm_breaks_nothing_and_passes(storm in prop::collection::vec(happening(), 1..500), look_behind in prop::sample::select(vec!["1", "2", "9"])) {

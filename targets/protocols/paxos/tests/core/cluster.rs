@@ -7,6 +7,7 @@ use std::str::FromStr;
 use splitbrain_consensus::{Incarnation, NodeId, RequestId, Status, Version};
 use splitbrain_paxos::message::{Message, Record, Slot, Value, Vote};
 use splitbrain_paxos::{Ballot, Mutant, Options, Paxos};
+pub(crate) use splitbrain_stage::n;
 use splitbrain_stage::{Act, Names, Node, Stage, Which};
 
 use crate::story;
@@ -105,11 +106,6 @@ impl Act for PaxosAct {
             }
         }
     }
-}
-
-/// The node of that number.
-pub(crate) fn n(number: u16) -> NodeId {
-    NodeId(number)
 }
 
 /// Three members led by `n1`, with a bug or without.

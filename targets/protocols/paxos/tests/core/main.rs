@@ -8,4 +8,5 @@ mod mutants;
 mod names;
 mod properties;
 mod repair;
+mod simulation;
 mod story;

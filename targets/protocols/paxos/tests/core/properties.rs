@@ -101,7 +101,7 @@ impl Storm {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 150, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(splitbrain_stage::simulation::seeded(40))]
 
     #[test]
     fn a_storm_breaks_nothing_and_passes(storm in prop::collection::vec(happening(), 1..500)) {

@@ -5,6 +5,7 @@ use std::error::Error;
 use splitbrain_consensus::{NodeId, Status};
 use splitbrain_pbft::message::{Message, Op, Request, Value};
 use splitbrain_pbft::{Mutant, Options, Pbft};
+pub(crate) use splitbrain_stage::n;
 use splitbrain_stage::{Act, Names, Node, Stage, Which};
 
 use crate::story;
@@ -76,11 +77,6 @@ pub(crate) fn forge(cluster: &mut Cluster, from: NodeId, to: NodeId, instead: &s
             };
         }
     }
-}
-
-/// The node of that number.
-pub(crate) fn n(number: u16) -> NodeId {
-    NodeId(number)
 }
 
 /// Four nodes, of which one may lie, with a bug or without.

@@ -7,5 +7,7 @@ mod golden;
 mod late_state;
 mod lost_view;
 mod mutants;
+mod names;
 mod properties;
+mod simulation;
 mod story;

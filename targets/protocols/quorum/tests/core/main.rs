@@ -3,3 +3,4 @@
 
 mod cluster;
 mod golden;
+mod simulation;

@@ -2,7 +2,7 @@
 
 use splitbrain_consensus::{Members, NodeId, Protocol};
 
-use crate::cluster::{Cluster, n};
+use crate::cluster::{Cluster, RaftCluster, n};
 
 /// Three voters with `n1` leading, a log that a newcomer needs a while for, and `n4`, which is not heard of.
 fn without_the_newcomer() -> Cluster {
@@ -10,9 +10,9 @@ fn without_the_newcomer() -> Cluster {
     cluster.add(n(4));
     cluster.elect(n(1));
     let writes: Vec<String> = (0..100).map(|value| format!("x={value}")).collect();
-    cluster.write_all(n(1), &writes);
-    cluster.deliver();
-    cluster.isolate(n(4));
+    cluster.write_all(n(1), &writes.iter().map(String::as_str).collect::<Vec<_>>());
+    cluster.deliver_all();
+    cluster.partition(&[n(4)]);
     cluster
 }
 
@@ -29,7 +29,7 @@ fn ids(ids: &[u16]) -> Vec<NodeId> {
 fn a_newcomer_that_never_comes_holds_up_no_other_change() {
     let mut cluster = without_the_newcomer();
     assert!(cluster.change_members(n(1), &ids(&[1, 2, 3, 4])));
-    cluster.deliver();
+    cluster.deliver_all();
     let waiting = members(&cluster);
     assert_eq!((waiting.voters, waiting.observers), (ids(&[1, 2, 3]), ids(&[4])));
     assert!(
@@ -38,7 +38,7 @@ fn a_newcomer_that_never_comes_holds_up_no_other_change() {
     );
     assert_eq!(members(&cluster).since, waiting.since, "once");
     assert!(cluster.change_members(n(1), &ids(&[1, 2])));
-    cluster.deliver();
+    cluster.deliver_all();
     let now = members(&cluster);
     assert_eq!((now.voters, now.observers), (ids(&[1, 2]), Vec::new()));
     assert!(now.committed && now.outgoing.is_empty());
@@ -49,7 +49,7 @@ fn members_that_are_so_already_are_not_changed() {
     let mut cluster = without_the_newcomer();
     let before = members(&cluster);
     assert!(cluster.change_members(n(1), &ids(&[3, 2, 1])));
-    cluster.deliver();
+    cluster.deliver_all();
     assert_eq!(members(&cluster), before);
     assert!(!cluster.change_members(n(2), &ids(&[3, 2, 1])), "n2 follows");
 }
@@ -59,7 +59,7 @@ fn members_that_are_so_already_are_not_changed() {
 fn a_node_that_left_knows_no_leader_after_a_while() {
     let mut cluster = without_the_newcomer();
     assert!(cluster.change_members(n(1), &ids(&[1, 2])));
-    cluster.deliver();
+    cluster.deliver_all();
     assert_eq!(cluster.status(n(3)).leader, Some(n(1)));
     cluster.time_out(n(3));
     assert_eq!(cluster.status(n(3)).leader, None);

@@ -9,3 +9,4 @@ mod mutants;
 mod names;
 mod paper;
 mod properties;
+mod simulation;

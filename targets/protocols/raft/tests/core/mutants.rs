@@ -1,10 +1,11 @@
 //! Every planted bug is one: for each there is a scenario that ends in the anomaly that it is known for, and in
 //! which the clean core behaves.
 
-use splitbrain_consensus::Protocol;
+use splitbrain_consensus::{NodeId, Protocol};
 use splitbrain_raft::{MUTANTS, Mutant, Options, ReadMode};
+use splitbrain_stage::{Answer, Which};
 
-use crate::cluster::{Answer, Cluster, Which, n};
+use crate::cluster::{Cluster, RaftCluster, n};
 
 /// Plays the scenario with the planted bug, or with none, and tells whether the anomaly was seen.
 type Scenario = fn(Option<Mutant>) -> bool;
@@ -48,15 +49,18 @@ fn every_planted_bug_shows_where_the_clean_core_behaves() {
 /// Where the cluster knows the votes of a campaign, but nothing after that is delivered.
 fn campaign(cluster: &mut Cluster) {
     for kind in ["PreVote", "PreVoteReply", "RequestVote", "RequestVoteReply"] {
-        cluster.deliver_which(&Which::kind(kind));
+        cluster.deliver(&Which::of_kind(kind));
     }
 }
 
 fn between(from: u16, to: u16) -> Which {
-    Which {
-        from: Some(n(from)),
-        ..Which::to(n(to))
-    }
+    Which::between(n(from), n(to))
+}
+
+/// How long the node will wait before it acts on its own.
+fn patience_us(cluster: &Cluster, id: NodeId) -> u64 {
+    let deadline = cluster.core(id).expect("a running node").deadline();
+    deadline.micros_since(cluster.now(id))
 }
 
 /// The planted bug does not wait before it votes again.
@@ -71,11 +75,11 @@ fn two_leaders_when_a_restarted_voter_has_waited(mutant: Option<Mutant>) -> bool
 /// `n1` and `n3` campaign in the same term. `n2` elects the one, restarts, and after `wait_ms` is asked by the other.
 fn two_leaders_after_a_voter_restarts(mutant: Option<Mutant>, wait_ms: u64) -> bool {
     let mut cluster = Cluster::with_mutant(3, mutant);
-    cluster.advance_all_ms(200);
+    cluster.advance_ms(200, &cluster.ids());
     cluster.time_out(n(1));
     cluster.time_out(n(3));
-    cluster.deliver_which(&Which::kind("PreVote"));
-    cluster.deliver_which(&Which::kind("PreVoteReply"));
+    cluster.deliver(&Which::of_kind("PreVote"));
+    cluster.deliver(&Which::of_kind("PreVoteReply"));
     cluster.step(&between(1, 2));
     cluster.step(&between(2, 1));
     assert!(cluster.leads(n(1)));
@@ -90,12 +94,12 @@ fn two_leaders_after_a_voter_restarts(mutant: Option<Mutant>, wait_ms: u64) -> b
 fn write_lost_to_a_leader_that_lacks_it(mutant: Option<Mutant>) -> bool {
     let mut cluster = Cluster::with_mutant(3, mutant);
     cluster.elect(n(1));
-    cluster.isolate(n(3));
+    cluster.partition(&[n(3)]);
     let write = cluster.write(n(1), "x=1");
-    cluster.deliver();
+    cluster.deliver_all();
     assert_eq!(cluster.result(write), "ok");
-    cluster.crash(n(1));
-    cluster.network.heal();
+    cluster.crash(n(1), 0);
+    cluster.heal();
     cluster.elect(n(3));
     cluster.leads(n(3)) && cluster.state(n(3)).is_empty()
 }
@@ -104,14 +108,14 @@ fn write_lost_to_a_leader_that_lacks_it(mutant: Option<Mutant>) -> bool {
 fn follower_that_never_catches_up(mutant: Option<Mutant>) -> bool {
     let mut cluster = Cluster::with_mutant(3, mutant);
     cluster.elect(n(1));
-    cluster.isolate(n(3));
+    cluster.partition(&[n(3)]);
     let write = cluster.write(n(1), "x=1");
-    cluster.deliver();
+    cluster.deliver_all();
     assert_eq!(cluster.result(write), "ok");
-    cluster.network.heal();
+    cluster.heal();
     for _ in 0..10 {
-        cluster.advance_all_ms(50);
-        cluster.deliver();
+        cluster.advance_ms(50, &cluster.ids());
+        cluster.deliver_all();
     }
     assert!(cluster.leads(n(1)));
     cluster.state(n(3)).is_empty()
@@ -124,7 +128,7 @@ fn committed_entry_overwritten_as_in_figure_8(mutant: Option<Mutant>) -> bool {
         mutant,
         ..Options::default()
     };
-    let mut cluster = Cluster::with_options(5, options);
+    let mut cluster = Cluster::new(5, 0, options);
     for (id, term, terms) in [
         (1, 2, [1, 2].as_slice()),
         (2, 2, &[1, 2]),
@@ -134,7 +138,7 @@ fn committed_entry_overwritten_as_in_figure_8(mutant: Option<Mutant>) -> bool {
         cluster.start_with_log(n(id), term, None, terms);
     }
     cluster.start_with_log(n(5), 3, Some(n(5)), &[1, 3]);
-    cluster.crash(n(5));
+    cluster.crash(n(5), 0);
     // It asks for term 3, hears that this is over, and campaigns in term 4.
     cluster.elect(n(1));
     cluster.time_out(n(1));
@@ -149,15 +153,15 @@ fn committed_entry_overwritten_as_in_figure_8(mutant: Option<Mutant>) -> bool {
     assert_eq!(cluster.terms(n(3)), [1, 2], "2@2 is on a majority");
     let committed = cluster.status(n(1)).committed.0 == 2;
 
-    cluster.crash(n(1));
-    cluster.network.take(&Which::default());
+    cluster.crash(n(1), 0);
+    cluster.lose(&Which::default());
     cluster.start(n(5));
     cluster.elect(n(5));
     cluster.time_out(n(5));
-    cluster.deliver();
+    cluster.deliver_all();
     assert!(cluster.leads(n(5)));
     cluster.write(n(5), "w=1");
-    cluster.deliver();
+    cluster.deliver_all();
     committed && cluster.terms(n(3))[1] == 3
 }
 
@@ -165,14 +169,14 @@ fn committed_entry_overwritten_as_in_figure_8(mutant: Option<Mutant>) -> bool {
 fn deposed_leader_applies_what_never_was(mutant: Option<Mutant>) -> bool {
     let mut cluster = Cluster::with_mutant(3, mutant);
     cluster.elect(n(1));
-    cluster.isolate(n(1));
+    cluster.partition(&[n(1)]);
     cluster.write(n(1), "a=lost");
     cluster.elect(n(2));
     cluster.write(n(2), "b=kept");
-    cluster.deliver();
-    cluster.network.heal();
+    cluster.deliver_all();
+    cluster.heal();
     cluster.time_out(n(2));
-    cluster.deliver();
+    cluster.deliver_all();
     assert_eq!(cluster.state(n(2)), "b=kept");
     cluster.state(n(1)) != "b=kept"
 }
@@ -184,7 +188,7 @@ fn two_halves_that_both_commit(mutant: Option<Mutant>) -> bool {
     cluster.partition(&[n(1), n(2)]);
     cluster.elect(n(3));
     let writes = [cluster.write(n(1), "x=1"), cluster.write(n(3), "x=3")];
-    cluster.deliver();
+    cluster.deliver_all();
     let ok = Answer::Result("ok".into());
     writes.iter().all(|write| cluster.answer(*write) == Some(&ok))
 }
@@ -192,7 +196,7 @@ fn two_halves_that_both_commit(mutant: Option<Mutant>) -> bool {
 fn write_answered_by_a_leader_alone(mutant: Option<Mutant>) -> bool {
     let mut cluster = Cluster::with_mutant(3, mutant);
     cluster.elect(n(1));
-    cluster.isolate(n(1));
+    cluster.partition(&[n(1)]);
     let write = cluster.write(n(1), "x=1");
     cluster.answer(write).is_some()
 }
@@ -203,7 +207,7 @@ fn follower_shows_an_uncommitted_write(mutant: Option<Mutant>) -> bool {
     cluster.elect(n(1));
     cluster.partition(&[n(1), n(2)]);
     cluster.write(n(1), "x=1");
-    cluster.deliver();
+    cluster.deliver_all();
     let read = cluster.read(n(2), ReadMode::FollowerLocal, "x");
     cluster.result(read) == "x=1"
 }
@@ -212,11 +216,11 @@ fn stale_read_index_of_a_deposed_leader(mutant: Option<Mutant>) -> bool {
     let mut cluster = Cluster::with_mutant(3, mutant);
     cluster.elect(n(1));
     cluster.write(n(1), "x=old");
-    cluster.deliver();
-    cluster.isolate(n(1));
+    cluster.deliver_all();
+    cluster.partition(&[n(1)]);
     cluster.elect(n(2));
     let write = cluster.write(n(2), "x=new");
-    cluster.deliver();
+    cluster.deliver_all();
     assert_eq!(cluster.result(write), "ok");
     let read = cluster.read(n(1), ReadMode::ReadIndex, "x");
     cluster.write(n(1), "y=1");
@@ -228,37 +232,37 @@ fn stale_read_index_of_a_deposed_leader(mutant: Option<Mutant>) -> bool {
 fn stale_read_index_of_a_new_leader(mutant: Option<Mutant>) -> bool {
     let mut cluster = Cluster::with_mutant(3, mutant);
     cluster.elect(n(1));
-    cluster.isolate(n(3));
+    cluster.partition(&[n(3)]);
     let write = cluster.write(n(1), "x=1");
     cluster.step(&Which::default());
     cluster.step(&Which::default());
     assert_eq!(cluster.result(write), "ok");
-    cluster.network.take(&Which::default());
-    cluster.network.heal();
-    cluster.isolate(n(1));
-    cluster.advance_all_ms(200);
+    cluster.lose(&Which::default());
+    cluster.heal();
+    cluster.partition(&[n(1)]);
+    cluster.advance_ms(200, &cluster.ids());
     cluster.time_out(n(2));
     campaign(&mut cluster);
     assert!(cluster.leads(n(2)));
     let read = cluster.read(n(2), ReadMode::ReadIndex, "x");
-    cluster.deliver();
+    cluster.deliver_all();
     cluster.result(read) == "x=none"
 }
 
 fn stale_read_of_a_follower_that_is_behind(mutant: Option<Mutant>) -> bool {
     let mut cluster = Cluster::with_mutant(3, mutant);
     cluster.elect(n(1));
-    cluster.network.hold(Which {
-        kind: Some("AppendEntries".into()),
-        ..Which::to(n(3))
+    cluster.hold(Which {
+        to: Some(n(3)),
+        ..Which::of_kind("AppendEntries")
     });
     let write = cluster.write(n(1), "x=1");
-    cluster.deliver();
+    cluster.deliver_all();
     assert_eq!(cluster.result(write), "ok");
     let read = cluster.read(n(3), ReadMode::FollowerReadIndex, "x");
-    cluster.deliver();
-    cluster.network.release();
-    cluster.deliver();
+    cluster.deliver_all();
+    cluster.release();
+    cluster.deliver_all();
     cluster.result(read) == "x=none"
 }
 
@@ -269,12 +273,12 @@ fn write_lost_between_snapshot_and_log(mutant: Option<Mutant>) -> bool {
         mutant,
         ..Options::default()
     };
-    let mut cluster = Cluster::with_options(1, options);
+    let mut cluster = Cluster::new(1, 0, options);
     cluster.elect(n(1));
     cluster.write(n(1), "a=1");
     cluster.write(n(1), "b=2");
     assert_eq!(cluster.state(n(1)), "a=1 b=2");
-    assert_eq!(cluster.written(n(1)).snapshot_index(), 3);
+    assert_eq!(cluster.replayed(n(1)).snapshot_index(), 3);
     cluster.restart(n(1));
     cluster.elect(n(1));
     cluster.state(n(1)) != "a=1 b=2"
@@ -288,23 +292,23 @@ fn follower_that_kept_its_old_state(mutant: Option<Mutant>) -> bool {
         mutant,
         ..Options::default()
     };
-    let mut cluster = Cluster::with_options(3, options);
+    let mut cluster = Cluster::new(3, 0, options);
     cluster.elect(n(1));
     cluster.write(n(1), "a=1");
-    cluster.deliver();
-    cluster.isolate(n(3));
+    cluster.deliver_all();
+    cluster.partition(&[n(3)]);
     for value in 2..6 {
         cluster.write(n(1), &format!("a={value}"));
-        cluster.deliver();
+        cluster.deliver_all();
     }
-    cluster.network.heal();
+    cluster.heal();
     for _ in 0..3 {
         cluster.time_out(n(1));
-        cluster.deliver();
+        cluster.deliver_all();
     }
     assert_eq!(cluster.status(n(3)).applied, cluster.status(n(1)).applied);
     let read = cluster.read(n(3), ReadMode::FollowerReadIndex, "a");
-    cluster.deliver();
+    cluster.deliver_all();
     cluster.result(read) != "a=5"
 }
 
@@ -313,9 +317,9 @@ fn node_that_went_backward(mutant: Option<Mutant>) -> bool {
     let mut cluster = Cluster::with_mutant(3, mutant);
     cluster.elect(n(1));
     cluster.write(n(1), "a=1");
-    cluster.deliver();
+    cluster.deliver_all();
     cluster.time_out(n(1));
-    cluster.deliver();
+    cluster.deliver_all();
     let before = cluster.read(n(3), ReadMode::FollowerLocal, "a");
     assert_eq!(cluster.result(before), "a=1");
     cluster.restart(n(3));
@@ -334,20 +338,20 @@ fn stale_lease_read_on_drifting_clocks(mutant: Option<Mutant>) -> bool {
     let mut impatient = false;
     for _ in 0..HEARTBEATS_MAX {
         cluster.time_out(n(1));
-        cluster.deliver();
-        impatient = cluster.patience_us(n(2)) < 210_000 && cluster.patience_us(n(3)) > 210_000;
+        cluster.deliver_all();
+        impatient = patience_us(&cluster, n(2)) < 210_000 && patience_us(&cluster, n(3)) > 210_000;
         if impatient {
             break;
         }
     }
     assert!(impatient, "no election timeout was short");
-    let fast_us = cluster.patience_us(n(2));
-    cluster.isolate(n(1));
+    let fast_us = patience_us(&cluster, n(2));
+    cluster.partition(&[n(1)]);
     cluster.advance_us(fast_us, &[n(2), n(3)]);
-    cluster.deliver();
+    cluster.deliver_all();
     assert!(cluster.leads(n(2)));
     let write = cluster.write(n(2), "x=new");
-    cluster.deliver();
+    cluster.deliver_all();
     assert_eq!(cluster.result(write), "ok");
     cluster.advance_us(fast_us * 9 / 11, &[n(1)]);
     let read = cluster.read(n(1), ReadMode::Lease, "x");
@@ -358,10 +362,10 @@ fn stale_lease_read_on_drifting_clocks(mutant: Option<Mutant>) -> bool {
 fn answered_write_lost_by_power_failure(mutant: Option<Mutant>) -> bool {
     let mut cluster = Cluster::with_mutant(3, mutant);
     cluster.elect(n(1));
-    cluster.isolate(n(3));
+    cluster.partition(&[n(3)]);
     cluster.sync_by_hand = true;
     let write = cluster.write(n(1), "x=1");
-    cluster.deliver();
+    cluster.deliver_all();
     let answered = cluster.answer(write).is_some();
     for id in [n(1), n(2)] {
         cluster.restart(id);
@@ -383,7 +387,7 @@ fn old_and_new_voters_that_both_commit(mutant: Option<Mutant>) -> bool {
     assert!(cluster.change_members(n(1), &[n(1), n(2), n(4)]));
     cluster.elect(n(2));
     let writes = [cluster.write(n(1), "x=1"), cluster.write(n(2), "x=2")];
-    cluster.deliver();
+    cluster.deliver_all();
     let ok = Answer::Result("ok".into());
     writes.iter().all(|write| cluster.answer(*write) == Some(&ok))
 }

@@ -10,8 +10,9 @@ use proptest::sample::Index;
 use splitbrain_consensus::{Incarnation, NodeId, Protocol, Setup, Time, Version};
 use splitbrain_raft::message::{self, LogPosition, Message, Record, Term};
 use splitbrain_raft::{Options, Raft, ReadMode};
+use splitbrain_stage::{Answer, Envelope};
 
-use crate::cluster::{Answer, Cluster, Envelope, Replayed, n};
+use crate::cluster::{Cluster, RaftCluster, Replayed, n};
 
 const VOTERS: u16 = 3;
 const NODES: u16 = 4;
@@ -65,7 +66,7 @@ fn happening() -> impl Strategy<Value = Happening> {
 /// The cluster, and what the storm remembers.
 struct Storm {
     cluster: Cluster,
-    delivered: Vec<Envelope>,
+    delivered: Vec<Envelope<Message>>,
     /// How far the state had come that each node last showed to a local reader.
     shown: BTreeMap<NodeId, Version>,
     writes: u64,
@@ -83,7 +84,7 @@ impl Storm {
         ] {
             options.set(name, value).expect("a known option");
         }
-        let mut cluster = Cluster::with_options(VOTERS, options);
+        let mut cluster = Cluster::new(VOTERS, 0, options);
         for joiner in VOTERS + 1..=NODES {
             cluster.add(n(joiner));
         }
@@ -101,18 +102,18 @@ impl Storm {
         let cluster = &mut self.cluster;
         match happening {
             Happening::Deliver(place) => {
-                if let Some(envelope) = cluster.network.take_nth(place.index(usize::MAX)) {
+                if let Some(envelope) = cluster.take(place) {
                     self.delivered.push(envelope.clone());
                     cluster.hand_over(envelope);
                 }
             }
             Happening::DeliverCopy(place) => {
-                if let Some(envelope) = cluster.network.take_nth(place.index(usize::MAX)) {
-                    cluster.network.send(envelope.clone());
+                if let Some(envelope) = cluster.take(place) {
+                    cluster.on_their_way().push_back(envelope.clone());
                     cluster.hand_over(envelope);
                 }
             }
-            Happening::Lose(place) => drop(cluster.network.take_nth(place.index(usize::MAX))),
+            Happening::Lose(place) => drop(cluster.take(place)),
             Happening::Echo(places) => {
                 for place in places.iter().filter(|_| !self.delivered.is_empty()) {
                     cluster.hand_over(place.get(&self.delivered).clone());
@@ -121,8 +122,8 @@ impl Storm {
             Happening::Time(id, ms) => cluster.advance_ms(ms, &[id]),
             Happening::Sync(id) => cluster.sync(id),
             Happening::Crash(id, torn) => {
-                cluster.crash_torn(id, torn);
-                assert_vote_is_remembered(id, cluster.synced_records(id));
+                cluster.crash(id, torn);
+                assert_vote_is_remembered(id, cluster.synced(id));
             }
             Happening::Start(id) if cluster.core(id).is_none() => cluster.start(id),
             Happening::Start(_) => {}
@@ -163,16 +164,16 @@ impl Storm {
         }
         self.cluster.sync_by_hand = false;
         for _ in 0..CALM_INTERVALS_MAX {
-            self.cluster.deliver();
+            self.cluster.deliver_all();
             let leader = self.cluster.ids().into_iter().find(|id| self.cluster.leads(*id));
             if let Some(leader) = leader {
                 let write = self.cluster.write(leader, "calm=1");
-                self.cluster.deliver();
+                self.cluster.deliver_all();
                 if self.cluster.answer(write) == Some(&Answer::Result("ok".into())) {
                     return true;
                 }
             }
-            self.cluster.advance_all_ms(40);
+            self.cluster.advance_ms(40, &self.cluster.ids());
             self.cluster.take_story();
         }
         false
@@ -216,7 +217,7 @@ fn assert_vote_is_remembered(id: NodeId, records: &[Record]) {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 64, max_shrink_iters: 4_000, ..ProptestConfig::default() })]
+    #![proptest_config(splitbrain_stage::simulation::seeded(12))]
 
     #[test]
     fn a_storm_breaks_nothing_and_the_cluster_recovers(

@@ -4,6 +4,7 @@ use std::error::Error;
 use std::str::FromStr;
 
 use splitbrain_consensus::{Incarnation, NodeId, Protocol as _, RequestId, Status, Version};
+pub(crate) use splitbrain_stage::n;
 use splitbrain_stage::{Act, Names, Node, Stage};
 use splitbrain_zab::message::{Epoch, Message, Payload, Record, Txn, Zxid};
 use splitbrain_zab::{Mutant, Options, Zab};
@@ -111,11 +112,6 @@ impl Act for ZabAct {
             }
         }
     }
-}
-
-/// The node of that number.
-pub(crate) fn n(number: u16) -> NodeId {
-    NodeId(number)
 }
 
 /// A cluster with a bug, or without, that has run until it has a leader.

@@ -8,4 +8,5 @@ mod membership;
 mod mutants;
 mod names;
 mod paper;
+mod simulation;
 mod story;

@@ -3,11 +3,10 @@
 
 use std::fmt::Display;
 
-use splitbrain_consensus::{NodeId, Refusal, Role, Status};
+use splitbrain_consensus::{NodeId, Role, Status};
 use splitbrain_raft::message::{AppendOutcome, Entry, LogPosition, Message, Payload, Record};
 use splitbrain_raft::{Membership, ReadMode};
-
-use super::machine::text;
+use splitbrain_stage::text;
 
 /// The name of a message.
 pub(crate) fn kind(message: &Message) -> &'static str {
@@ -158,14 +157,6 @@ pub(crate) fn role(status: &Status) -> String {
         (Role::Candidate, _) => format!("candidate, t{term}"),
         (role, Some(leader)) => format!("{} of {leader} in t{term}", role.name()),
         (role, None) => format!("{} without a leader in t{term}", role.name()),
-    }
-}
-
-pub(crate) fn refusal(refusal: Refusal) -> &'static str {
-    match refusal {
-        Refusal::Unavailable => "unavailable",
-        Refusal::Unknown => "unknown",
-        Refusal::NotSupported => "not supported",
     }
 }
 

@@ -2,7 +2,6 @@
 //! (§6.4.1), pre-vote (§9.6) and pipelining (§10.2).
 
 use splitbrain_consensus::{Incarnation, RequestId, Role};
-use splitbrain_raft::OptionError;
 
 use super::*;
 
@@ -95,10 +94,7 @@ fn thesis_s6_4_1_a_lease_ends_in_time_whatever_the_clocks_do_within_the_bound() 
     }
     for senseless in [1_000_000, u64::MAX] {
         let set = Options::default().set("clock-drift-bound-ppm", &senseless.to_string());
-        assert_eq!(
-            set,
-            Err(OptionError::TooLarge("clock-drift-bound-ppm".into(), 999_999))
-        );
+        assert!(set.unwrap_err().to_string().ends_with("must be at most 999999"));
     }
 }
 

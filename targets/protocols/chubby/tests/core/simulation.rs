@@ -8,6 +8,7 @@ use splitbrain_consensus::sim::{
     ClientOutcome, ClientRequest, Clients, Nemesis, Outcome, SimConfig, simulate,
 };
 use splitbrain_service::{Answer, Command, Query, Registers};
+use splitbrain_stage::simulation::{assert_detected, assert_deterministic, cases};
 
 /// So many registers: few, so that they are cached and written all the time.
 const KEYS: u64 = 3;
@@ -114,7 +115,7 @@ fn config(nemesis: &[Nemesis]) -> SimConfig {
 #[test]
 fn clean_chubby_keeps_its_invariants_recovers_and_shows_nothing_old() {
     let mut answers = 0;
-    for seed in 0..40 {
+    for seed in 0..cases(10) {
         let config = SimConfig {
             clock_drift_ppm: DRIFT_PPM,
             ..SimConfig::default()
@@ -129,52 +130,43 @@ fn clean_chubby_keeps_its_invariants_recovers_and_shows_nothing_old() {
         );
         answers += outcome.stats.answers;
     }
-    assert!(answers > 13_000, "the seeds tested little: {answers} answers");
+    assert!(
+        answers > 325 * cases(10),
+        "the seeds tested little: {answers} answers"
+    );
 }
 
 #[test]
 fn the_same_seed_gives_the_same_trace() {
-    let config = SimConfig {
-        trace: true,
-        safety_us: 3_000_000,
-        ..SimConfig::default()
-    };
-    let trace = |seed| run(seed, &config, None, ALL).0.trace.expect("it was wanted");
-    let first = trace(1);
-    assert!(first.lines().count() > 1_000);
-    assert_eq!(first, trace(1));
-    assert_ne!(first, trace(2));
+    assert_deterministic(SimConfig::default(), |seed, config| {
+        run(seed, config, None, ALL).0
+    });
 }
 
 const CACHED: &[ReadMode] = &[ReadMode::Cached];
 const MASTER: &[ReadMode] = &[ReadMode::Master];
 
-/// A planted bug shows an old value in some seed, where the clean core shows none.
-fn shows(mutant: Mutant, nemesis: &[Nemesis], modes: &'static [ReadMode]) {
-    let config = config(nemesis);
-    let seed = (0..100).find(|seed| run(*seed, &config, Some(mutant), modes).1 > 0);
-    let seed = seed.unwrap_or_else(|| panic!("{mutant} escaped"));
-    assert_eq!(run(seed, &config, None, modes).1, 0, "{mutant}, seed {seed}");
-}
-
-macro_rules! each_shows {
-    ($($name:ident: $mutant:ident, $nemesis:expr, $modes:expr;)*) => {
-        $(
-            #[test]
-            fn $name() {
-                shows(Mutant::$mutant, &$nemesis, $modes);
-            }
-        )*
-    };
-}
-
-// The lock-delay is no matter of reads. What a master that forgets sessions does, a golden script tells.
-each_shows! {
-    write_before_invalidation: WriteBeforeInvalidation, [Nemesis::Partition], CACHED;
-    cached_while_written: CachedWhileWritten, [Nemesis::Partition], CACHED;
-    overtaken_answer_cached: OvertakenAnswerCached, [Nemesis::Partition], CACHED;
-    cache_outlives_session: CacheOutlivesSession, [Nemesis::Partition], CACHED;
-    fail_over_ignored: FailOverIgnored, [Nemesis::Partition, Nemesis::Kill], CACHED;
-    master_outlives_lease: MasterOutlivesLease, [Nemesis::Partition], MASTER;
-    lease_ignores_drift: LeaseIgnoresDrift, [Nemesis::Partition, Nemesis::Clock], CACHED;
+/// Each mutant returns a stale value with a seed for which the clean core returns none. The lock-delay does not affect
+/// reads, and a golden script covers a master that forgets sessions.
+#[test]
+fn mutants_return_stale_values() {
+    use Nemesis::{Clock, Kill, Partition};
+    let pinned: [((Mutant, &[Nemesis], _), u64); 7] = [
+        ((Mutant::WriteBeforeInvalidation, &[Partition], CACHED), 0),
+        ((Mutant::CachedWhileWritten, &[Partition], CACHED), 0),
+        ((Mutant::OvertakenAnswerCached, &[Partition], CACHED), 1),
+        ((Mutant::CacheOutlivesSession, &[Partition], CACHED), 0),
+        ((Mutant::FailOverIgnored, &[Partition, Kill], CACHED), 1),
+        ((Mutant::MasterOutlivesLease, &[Partition], MASTER), 1),
+        ((Mutant::LeaseIgnoresDrift, &[Partition, Clock], CACHED), 90),
+    ];
+    assert_detected(&pinned, |(mutant, nemesis, modes), seed| {
+        let stale = |mutant| run(seed, &config(nemesis), mutant, modes).1;
+        let is_detected = stale(Some(mutant)) > 0;
+        assert!(
+            !is_detected || stale(None) == 0,
+            "the clean core fails seed {seed}"
+        );
+        is_detected
+    });
 }

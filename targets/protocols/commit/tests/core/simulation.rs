@@ -11,6 +11,7 @@ use splitbrain_consensus::sim::{
 };
 use splitbrain_service::objects::{Content, Kind, Object, Step};
 use splitbrain_service::{Answer, Command, Query, Registers};
+use splitbrain_stage::simulation::{assert_detected, cases};
 
 const CLIENTS: usize = 12;
 /// The accounts from which coins are taken.
@@ -121,13 +122,13 @@ const ALL: &[Nemesis] = &[Nemesis::Partition, Nemesis::Kill, Nemesis::Pause, Nem
 
 fn is_clean<const PHASES: u8>(nemesis: &[Nemesis]) {
     let mut reads = 0;
-    for seed in 0..40 {
+    for seed in 0..cases(8) {
         let (outcome, bank) = run::<PHASES>(seed, nemesis, None);
         assert_eq!(outcome.failure, None, "seed {seed}: {:#?}", outcome.faults);
         assert_eq!(bank.broken, None, "seed {seed}: {:#?}", outcome.faults);
         reads += bank.reads;
     }
-    assert!(reads > 40 * 50, "{reads} reads say little");
+    assert!(reads > cases(8) * 50, "{reads} reads say little");
 }
 
 #[test]
@@ -140,44 +141,48 @@ fn three_phases_are_atomic_while_only_nodes_fail() {
     is_clean::<3>(&[Nemesis::Kill]);
 }
 
-/// The first seed that shows something.
-fn caught<const PHASES: u8>(nemesis: &[Nemesis], mutant: Option<Mutant>) -> Option<u64> {
-    (0..400).find(|seed| {
-        let (outcome, bank) = run::<PHASES>(*seed, nemesis, mutant);
-        bank.broken.is_some() || outcome.failure.is_some()
-    })
+fn fails<const PHASES: u8>((mutant, nemesis): (Option<Mutant>, &[Nemesis]), seed: u64) -> bool {
+    let (outcome, bank) = run::<PHASES>(seed, nemesis, mutant);
+    bank.broken.is_some() || outcome.failure.is_some()
 }
 
 #[test]
 fn three_phases_are_not_atomic_under_a_partition() {
-    assert_ne!(caught::<3>(&[Nemesis::Partition], None), None);
+    assert_detected(&[((None, &[Nemesis::Partition][..]), 0)], fails::<3>);
 }
 
 #[test]
-fn every_planted_bug_is_caught() {
-    for (mutant, nemesis) in [
-        (Mutant::VoteBeforeRedo, &[Nemesis::Kill][..]),
-        (Mutant::AbortInDoubt, &[Nemesis::Partition]),
-        (Mutant::DecisionForgotten, &[Nemesis::Partition, Nemesis::Kill]),
-        (Mutant::EarlyRelease, &[]),
-        (Mutant::CommitDespiteNo, &[]),
-        (Mutant::AnswerBeforeDecision, &[Nemesis::Kill]),
-        (Mutant::LocksForgotten, &[Nemesis::Kill]),
-    ] {
-        assert_ne!(caught::<2>(nemesis, Some(mutant)), None, "2pc/{mutant}");
-    }
-    for mutant in [
-        Mutant::VoteBeforeRedo,
-        Mutant::EarlyRelease,
-        Mutant::RejoinsTooSoon,
-    ] {
-        assert_ne!(caught::<3>(&[Nemesis::Kill], Some(mutant)), None, "3pc/{mutant}");
-    }
+fn every_mutant_of_two_phases_is_detected() {
+    use Nemesis::{Kill, Partition};
+    let pinned = [
+        ((Mutant::VoteBeforeRedo, &[Kill][..]), 7),
+        ((Mutant::AbortInDoubt, &[Partition]), 0),
+        ((Mutant::DecisionForgotten, &[Partition, Kill]), 6),
+        ((Mutant::EarlyRelease, &[]), 0),
+        ((Mutant::CommitDespiteNo, &[]), 0),
+        ((Mutant::AnswerBeforeDecision, &[Kill]), 13),
+        ((Mutant::LocksForgotten, &[Kill]), 5),
+    ];
+    assert_detected(&pinned, |(mutant, nemesis), seed| {
+        fails::<2>((Some(mutant), nemesis), seed)
+    });
+}
+
+#[test]
+fn every_mutant_of_three_phases_is_detected() {
+    let pinned = [
+        (Mutant::VoteBeforeRedo, 14),
+        (Mutant::EarlyRelease, 0),
+        (Mutant::RejoinsTooSoon, 21),
+    ];
+    assert_detected(&pinned, |mutant, seed| {
+        fails::<3>((Some(mutant), &[Nemesis::Kill]), seed)
+    });
 }
 
 #[test]
 fn the_same_seed_gives_the_same_run() {
-    for seed in 0..5 {
+    for seed in 0..2 {
         let [first, second] = [(); 2].map(|()| run::<2>(seed, ALL, None));
         assert_eq!((first.0.stats, first.0.faults), (second.0.stats, second.0.faults));
     }

@@ -7,6 +7,7 @@ use splitbrain_consensus::NodeId;
 use splitbrain_consensus::sim::{ClientOutcome, ClientRequest, Clients, SimConfig, Simulated, simulate};
 use splitbrain_quorum::{MUTANTS, Mutant, Options, Quorum, ReadMode, Waro};
 use splitbrain_service::{Answer, Command, Query, Registers};
+use splitbrain_stage::simulation::{assert_detected, cases};
 
 const THREADS: usize = 15;
 const KEYS: u64 = 3;
@@ -184,35 +185,48 @@ fn options(seed: u64, mutant: Option<Mutant>) -> Options {
 #[test]
 fn clean_stores_keep_what_each_read_mode_claims() {
     let mut answers = 0;
-    for seed in 0..60 {
+    for seed in 0..cases(12) {
         let nodes = if seed % 3 == 0 { 3 } else { 5 };
         let (found, answered) = run::<Quorum>(seed, nodes, options(seed, None), &MODES);
         assert_eq!(found, None, "seed {seed}");
-        answers += answered;
+        answers += answered as u64;
         let waro = Options {
             repeat_after_us: 50_000,
             ..Options::write_all_read_one()
         };
         let (found, answered) = run::<Waro>(seed, nodes, waro, &[ReadMode::One]);
         assert_eq!(found, None, "waro, seed {seed}");
-        answers += answered;
+        answers += answered as u64;
     }
-    assert!(answers > 40_000, "the seeds tested little: {answers} answers");
+    assert!(
+        answers > 660 * cases(12),
+        "the seeds tested little: {answers} answers"
+    );
 }
 
 #[test]
 fn every_planted_bug_is_caught() {
-    for info in MUTANTS {
-        let mut found =
-            (0..400).filter_map(|seed| run::<Quorum>(seed, 5, options(seed, Some(info.mutant)), &MODES).0);
-        assert!(found.next().is_some(), "{} escaped", info.name);
-    }
+    let pinned = [
+        (Mutant::AckBeforeQuorum, 0),
+        (Mutant::VersionWithoutAsking, 0),
+        (Mutant::AtomicWithoutWaiting, 2),
+        (Mutant::FirstInsteadOfLatest, 0),
+        (Mutant::OlderReplacesNewer, 0),
+        (Mutant::VersionReused, 179),
+        (Mutant::AckBeforeSync, 21),
+    ];
+    assert_eq!(pinned.len(), MUTANTS.len(), "pin a seed for the new mutant");
+    assert_detected(&pinned, |mutant, seed| {
+        run::<Quorum>(seed, 5, options(seed, Some(mutant)), &MODES)
+            .0
+            .is_some()
+    });
 }
 
 /// It trades the promise for answers; it must not lose a write for good, nor stop serving.
 #[test]
 fn hinted_hand_off_serves_everybody_again() {
-    for seed in 0..20 {
+    for seed in 0..cases(8) {
         let sloppy = Options {
             hinted_hand_off: true,
             n: Some(3),

@@ -1,5 +1,5 @@
 //! The latency of the same requests beside plain Raft, on the same network, in virtual time. To print the figures:
-//! `cargo test -p splitbrain-parallel-raft --test gain -- --nocapture`.
+//! `cargo test -p splitbrain-parallel-raft --test core latency -- --nocapture`.
 
 use splitbrain_consensus::sim::{
     Chance, ClientOutcome, ClientRequest, Clients, ClockStart, NetworkConditions, Script, SimConfig,
@@ -10,7 +10,7 @@ use splitbrain_service::{Command, Query, Registers, command_concerns, query_conc
 const NODES: u16 = 3;
 const CLIENTS: usize = 30;
 /// For so long the network has late messages.
-const LASTS_US: u64 = 20_000_000;
+const LASTS_US: u64 = 4_000_000;
 
 /// Clients that write and read a hundred keys, and take the time.
 struct Timed<M> {

@@ -1,42 +1,10 @@
-//! Golden scripts: storyboards of a cluster, in `tests/scripts`. Each is named `subject_condition_outcome`. To
-//! see what a change of the core changes, run them with `UPDATE_GOLDENFILES=1` and read the difference.
+//! Golden scripts, each named `subject_condition_outcome`.
 
-mod command;
-mod runner;
+use splitbrain_stage::scripts;
 
-use std::path::PathBuf;
+use crate::cluster::RaftAct;
 
-fn folder() -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/scripts")
-}
-
-/// A test for each script, and one that no script is forgotten.
-macro_rules! scripts {
-    ($($name:ident)*) => {
-        $(
-            #[test]
-            fn $name() {
-                let path = folder().join(stringify!($name));
-                if let Err(error) = goldenscript::run(&mut runner::Storyboard::default(), path) {
-                    panic!("{error}");
-                }
-            }
-        )*
-
-        #[test]
-        fn every_script_is_run() {
-            let files = std::fs::read_dir(folder()).expect("the folder of the scripts");
-            let name = |file: std::fs::DirEntry| file.file_name().to_string_lossy().into_owned();
-            let mut found: Vec<_> = files.map(|file| name(file.expect("a readable folder"))).collect();
-            found.sort_unstable();
-            let mut run: Vec<&str> = vec![$(stringify!($name)),*];
-            run.sort_unstable();
-            assert_eq!(found, run);
-        }
-    };
-}
-
-scripts! {
+scripts! { RaftAct:
     append_batch_travels_in_one_message
     append_conflict_backtracks_whole_term
     append_deposed_leader_steps_down

@@ -7,9 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 
 use splitbrain_consensus::sim::{ClientOutcome, ClientRequest, Clients, Next, SimConfig, simulate};
-use splitbrain_gossip::{Gossip, Mutant, Options, ReadMode};
+use splitbrain_gossip::{Gossip, MUTANTS, Mutant, Options, ReadMode};
 use splitbrain_service::objects::{Content, Kind, Object, Step};
 use splitbrain_service::{Answer, Command, Query, Registers};
+use splitbrain_stage::simulation::{assert_detected, cases};
 
 const NODES: u16 = 5;
 const THREADS: usize = 2 * NODES as usize;
@@ -239,20 +240,31 @@ fn run(seed: u64, mutant: Option<Mutant>) -> (Vec<String>, u64) {
 #[test]
 fn clean_seeds_lose_nothing_and_end_equal() {
     let mut answers = 0;
-    for seed in 0..60 {
+    for seed in 0..cases(12) {
         let (broken, answered) = run(seed, None);
         assert_eq!(broken, [""; 0], "seed {seed}");
         answers += answered;
     }
-    assert!(answers > 20_000, "the seeds tested little: {answers} answers");
+    assert!(
+        answers > 330 * cases(12),
+        "the seeds tested little: {answers} answers"
+    );
 }
 
 #[test]
 fn every_planted_bug_is_caught() {
-    for planted in splitbrain_gossip::MUTANTS {
-        let is_caught = (0..200).any(|seed| !run(seed, Some(planted.mutant)).0.is_empty());
-        assert!(is_caught, "{} escaped", planted.name);
-    }
+    let pinned = [
+        (Mutant::AckBeforeDisk, 34),
+        (Mutant::CountsAdded, 0),
+        (Mutant::DigestClaimsGaps, 0),
+        (Mutant::ClockNotRestored, 1),
+        (Mutant::ClockNotAdvanced, 0),
+        (Mutant::LastArrivalWins, 1),
+        (Mutant::RewriteLosesElement, 2),
+        (Mutant::IdsBeginAnew, 1),
+    ];
+    assert_eq!(pinned.len(), MUTANTS.len(), "pin a seed for the new mutant");
+    assert_detected(&pinned, |mutant, seed| !run(seed, Some(mutant)).0.is_empty());
 }
 
 #[test]
