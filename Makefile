@@ -11,7 +11,7 @@ help:
 	@echo 'make bench        run the benchmarks'
 	@echo 'make bench-table  print checker timings (OPS_MAX=1000000 sets the longest history)'
 	@echo 'make fuzz         fuzz each history parser (MINUTES=10)'
-	@echo 'make agree        compare the checkers with brute force (FACTOR=12)'
+	@echo 'make agree        compare the checkers with brute force (FACTOR=120)'
 
 # Build tools, plus everything that `make test-systems` needs.
 setup: tools
@@ -47,13 +47,13 @@ bench-table: tools
 	cargo run --release --locked -p splitbrain-checker --example table -- $(or $(OPS_MAX),1000000)
 
 agree: tools
-	SPLITBRAIN_TEST_FACTOR=$(or $(FACTOR),12) cargo test --locked -p splitbrain-checker --lib -- --nocapture all_algorithms_agree all_models_agree
-	SPLITBRAIN_TEST_FACTOR=$(or $(FACTOR),12) cargo test --locked -p splitbrain-isolation --lib -- agreement
+	SPLITBRAIN_TEST_FACTOR=$(or $(FACTOR),120) cargo test --locked -p splitbrain-checker --lib -- --nocapture all_algorithms_agree all_models_agree
+	SPLITBRAIN_TEST_FACTOR=$(or $(FACTOR),120) cargo test --locked -p splitbrain-isolation --lib -- agreement
 
 # Run the targets sequentially, so that each gets its full time.
 MINUTES ?= 10
 fuzz: tools
 	for target in native jepsen_edn elle_json knossos_log porcupine_kv detected; do \
-		BOLERO_RANDOM_TEST_TIME_MS=$$(($(MINUTES) * 60000)) \
-			cargo test -p splitbrain-checker --test fuzz --locked -- --exact $$target --nocapture || exit 1; \
+		SPLITBRAIN_FUZZ_SECONDS=$$(($(MINUTES) * 60)) SPLITBRAIN_FUZZ_SEED=$$(date +%s)000000 \
+			cargo test -p splitbrain-checker --test integration --locked -- --exact fuzz::$$target || exit 1; \
 	done

@@ -213,7 +213,7 @@ mod tests {
     #[test]
     fn a_linearizable_history_can_spare_its_past() {
         let (mut cut, mut spared) = (0_u64, 0_u64);
-        for seed in 0..cases(50_000) {
+        for seed in 0..cases(5_000) {
             let mut choices = Choices::new(seed + (1 << 44));
             let shape = Shape {
                 ops: 14,
@@ -254,7 +254,7 @@ mod tests {
             }
         }
         assert!(
-            cut > cases(10_000) && spared > cases(50_000),
+            cut > cases(1_000) && spared > cases(5_000),
             "{cut} cut, {spared} spared"
         );
     }

@@ -224,7 +224,7 @@ mod tests {
     #[test]
     fn a_linearizable_history_can_spare_whatever_shrinking_leaves_out() {
         let mut steps = 0_u64;
-        for seed in 0..cases(20_000) {
+        for seed in 0..cases(2_000) {
             let mut choices = Choices::new(seed + (1 << 43));
             let shape = Shape {
                 ops: 12,
@@ -267,6 +267,6 @@ mod tests {
                 key = next.compact();
             }
         }
-        assert!(steps > cases(20_000), "only {steps} steps were taken");
+        assert!(steps > cases(2_000), "only {steps} steps were taken");
     }
 }

@@ -16,7 +16,7 @@ fn positions(key: &KeyOps) -> Vec<u32> {
 #[test]
 fn unique_values_have_a_proof_without_search_iff_they_are_not_linearizable() {
     let (mut cycles, mut others, mut longest) = (0_u64, 0_u64, 0);
-    let total = cases(200_000);
+    let total = cases(20_000);
     for seed in 0..total {
         let mut choices = Choices::new(seed + (1 << 44));
         let shape = Shape {

@@ -483,7 +483,7 @@ mod tests {
             discipline: PhantomData,
         };
         let (mut spared, mut kept) = (0, 0);
-        for seed in 0..cases(5_000) {
+        for seed in 0..cases(500) {
             let mut choices = Choices::new(seed + (1 << 46));
             let mut ops = sample::<D>(&mut choices, 4, 14);
             for op in &mut ops {

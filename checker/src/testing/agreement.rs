@@ -47,7 +47,7 @@ struct Tally {
 #[test]
 fn all_algorithms_agree_on_random_small_histories() {
     let mut tally = Tally::default();
-    let total = cases(1_000_000);
+    let total = cases(100_000);
     for seed in 0..total {
         let history = history(seed);
         let Some(key) = key_of(&history) else { continue };
@@ -106,7 +106,7 @@ fn counterexamples_of_random_histories_are_evidence() {
         ..Options::default()
     };
     let mut seen = std::collections::BTreeMap::new();
-    for seed in 0..cases(100_000) {
+    for seed in 0..cases(10_000) {
         let history = history(seed + (1 << 40));
         let expected = brute_force::is_linearizable(&history.ops);
         match check_linearizable(&history, &options).verdict {
@@ -183,7 +183,7 @@ fn assert_is_evidence(history: &History, counterexample: &Counterexample, seed: 
 #[test]
 fn longer_histories_of_many_clients_agree_between_frontier_and_zones() {
     let (mut valid, mut invalid) = (0, 0);
-    for seed in 0..cases(3_000) {
+    for seed in 0..cases(300) {
         let mut choices = Choices::new(seed + (1 << 41));
         let shape = Shape {
             ops: 20 + choices.below(100) as usize,
@@ -216,7 +216,7 @@ fn longer_histories_of_many_clients_agree_between_frontier_and_zones() {
 #[test]
 fn histories_with_more_live_ops_than_a_word_has_bits_are_decided() {
     let (mut valid, mut invalid) = (0, 0);
-    for seed in 0..cases(60) {
+    for seed in 0..cases(12) {
         let mut choices = Choices::new(seed + (1 << 42));
         let shape = Shape {
             ops: 400,

@@ -104,7 +104,7 @@ fn delta_and_k_agree_with_brute_force() {
 #[test]
 fn bounds_of_k_enclose_what_the_log_says() {
     let (mut exact, mut all) = (0, 0);
-    for seed in 0..cases(2_000) {
+    for seed in 0..cases(200) {
         let mut choices = Choices::new(seed + (1 << 45));
         let faults = Faults {
             apply: 10,

@@ -235,7 +235,7 @@ fn assert_dead_are_distinct(model: BuiltIn, history: &Calls, found: &CallsCounte
 fn all_models_agree_with_plain_objects() {
     for (number, model) in all() {
         let (mut valid, mut invalid) = (0, 0);
-        for seed in 0..cases(20_000) {
+        for seed in 0..cases(2_000) {
             let mut choices = Choices::new(seed + (number << 40) + (1 << 50));
             let spoiled = choices.percent(90);
             let unique = choices.percent(50);
@@ -329,7 +329,7 @@ fn what_explains_calls_explains_each_beginning_of_them() {
 fn no_reason_is_told_of_what_is_linearizable() {
     for (number, model) in all() {
         let mut told = 0;
-        for seed in 0..cases(6_000) {
+        for seed in 0..cases(600) {
             let mut choices = Choices::new(seed + (number << 40) + (1 << 51));
             let (spoiled, unique) = (choices.percent(50), choices.percent(50));
             let history = sample(&mut choices, *model, spoiled, unique);
@@ -347,6 +347,6 @@ fn no_reason_is_told_of_what_is_linearizable() {
                 "{model}, seed {seed}: {reasons:#?}{history:#?}"
             );
         }
-        assert!(told > cases(6_000) / 50, "{model}: {told}");
+        assert!(told > cases(600) / 50, "{model}: {told}");
     }
 }

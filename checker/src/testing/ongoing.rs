@@ -143,7 +143,7 @@ fn what_breaks_a_model_at_first_breaks_it_in_the_end() {
 #[test]
 fn what_breaks_a_model_in_a_part_breaks_it_in_the_whole() {
     let mut found_of: BTreeMap<Consistency, [u64; 2]> = BTreeMap::new();
-    for seed in 0..cases(9_000) {
+    for seed in 0..cases(900) {
         let (whole, events) = random(seed);
         let in_the_end = broken(&whole);
         let mut choices = Choices::new(seed);

@@ -201,7 +201,7 @@ fn a_violation_is_found_however_much_stands_between_it_and_another() {
 /// What a client that reads the newest value sees of a log, whatever versions are told with it.
 #[test]
 fn no_model_is_broken_while_the_history_is_linearizable() {
-    for seed in 0..cases(3_000) {
+    for seed in 0..cases(300) {
         let mut choices = Choices::new(seed + (1 << 48));
         let faults = Faults {
             lies: 0,

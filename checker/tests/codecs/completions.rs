@@ -8,7 +8,7 @@ use splitbrain_checker::history::Outcome;
 use splitbrain_checker::linearizable::Options;
 use splitbrain_checker::model::{BuiltIn, CallVerdict, check_calls};
 
-use crate::{calls, read};
+use super::{calls, read};
 
 /// Ops one after the other on one process: the function, and the values of its invocation and of its completion.
 fn ops(ops: &[(&str, &str, &str)]) -> String {

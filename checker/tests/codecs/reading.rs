@@ -10,7 +10,7 @@ use splitbrain_checker::history::Outcome;
 use splitbrain_checker::linearizable::{Options, check_linearizable};
 use splitbrain_checker::model::{BuiltIn, CallVerdict, check_calls};
 
-use crate::{JEPSEN, calls, exported, read};
+use super::{JEPSEN, calls, exported, read};
 
 #[test]
 fn a_jepsen_history_is_understood() {

@@ -5,7 +5,7 @@ use splitbrain_checker::codec::{Content, Format};
 use splitbrain_checker::linearizable::Options;
 use splitbrain_checker::model::{BuiltIn, CallVerdict, check_calls};
 
-use crate::{calls, exported, read};
+use super::{calls, exported, read};
 
 #[test]
 fn values_that_clojure_calls_equal_are_one_value_and_keep_their_form() {

@@ -5,7 +5,7 @@ use splitbrain_checker::codec::{Content, Format, Imported, export_calls, read_by
 use splitbrain_checker::linearizable::Options;
 use splitbrain_checker::model::{BuiltIn, check_calls};
 
-use crate::{JEPSEN, calls, exported};
+use super::{JEPSEN, calls, exported};
 
 /// Where it was in the file does not matter.
 fn without_places(mut calls: Calls) -> Calls {

@@ -4,7 +4,7 @@ use splitbrain_checker::certificate::{certify, verify_registers};
 use splitbrain_checker::history::{Op, OpIndex, Value};
 use splitbrain_checker::linearizable::{Options, Verdict};
 
-use crate::ops::{cas, found, history, info, read, read_nil, write};
+use super::ops::{cas, found, history, info, read, read_nil, write};
 
 /// The cycle on one line, and its steps; certificates of this and the ops alone are accepted.
 fn cycle(ops: Vec<Op>) -> (String, Vec<String>) {

@@ -1,6 +1,6 @@
 //! Shapes: the same for what differs by chance alone.
 
-use crate::ops::{cas, compare_failed, found, read, read_nil, write};
+use super::ops::{cas, compare_failed, found, read, read_nil, write};
 use splitbrain_checker::history::{Op, Value};
 
 fn shape(ops: Vec<Op>) -> String {

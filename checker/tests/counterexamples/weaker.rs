@@ -6,7 +6,7 @@ use splitbrain_checker::history::{Key, Op, OpIndex, VersionScope};
 use splitbrain_checker::linearizable::{Options, UnknownReason, Verdict};
 use splitbrain_checker::staleness::staleness;
 
-use crate::ops::{at, history, read, write};
+use super::ops::{at, history, read, write};
 
 #[test]
 fn a_prefix_that_lags_is_sequential_but_not_linearizable() {

@@ -6,7 +6,7 @@ use std::io::{self, Read};
 use splitbrain_checker::codec::{Format, read_from};
 use splitbrain_checker::history::Problem;
 
-use crate::memory::most_held;
+use super::memory::most_held;
 
 /// Gives `first`, and then `again` for ever, and counts.
 struct Endless {

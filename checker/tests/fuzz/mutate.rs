@@ -1,7 +1,8 @@
 //! Damage to histories. What a fuzzer draws is not a file but a list of edits to one that is right: random bytes never
 //! get beyond the first line of a parser, whereas these reach the rules of histories, and the checkers behind them.
 
-use bolero::TypeGenerator;
+use rand_chacha::ChaCha8Rng;
+use rand_chacha::rand_core::Rng;
 
 /// A mutant is no longer than this, so that one that is doubled again and again stays fast.
 const MAX_BYTES: usize = 64 << 10;
@@ -87,7 +88,7 @@ const TOKENS: &[&str] = &[
 ];
 
 /// One edit. Places are taken modulo the length of the text.
-#[derive(Clone, Debug, TypeGenerator)]
+#[derive(Clone, Debug)]
 pub(crate) enum Edit {
     /// Puts a token in.
     Insert { at: u16, token: u8 },
@@ -110,6 +111,38 @@ pub(crate) enum Edit {
     },
     /// Ends the file.
     Cut { at: u16 },
+}
+
+impl Edit {
+    /// A random edit.
+    pub(crate) fn draw(random: &mut ChaCha8Rng) -> Self {
+        let [at, from, length] = [(); 3].map(|()| random.next_u32() as u16);
+        let [kind, first, second, shift] = random.next_u32().to_le_bytes();
+        // Small numbers, which collide with others in the history, are as likely as large ones.
+        let by = random.next_u64().cast_signed() >> (shift % 128).min(61);
+        match kind % 8 {
+            0 => Self::Insert { at, token: first },
+            1 => Self::Byte { at, byte: first },
+            2 => Self::Delete { at, length: first },
+            3 => Self::Repeat {
+                at,
+                length: first,
+                times: second,
+            },
+            4 => Self::Line {
+                at: first,
+                how: second,
+            },
+            5 => Self::Number { at, by },
+            6 => Self::Splice {
+                at,
+                seed: first,
+                from,
+                length,
+            },
+            _ => Self::Cut { at },
+        }
+    }
 }
 
 /// `seed` after `edits`.

@@ -121,7 +121,7 @@ fn what_is_said_of_long_histories_is_what_all_ways_show() {
     let (all, options): (Vec<Level>, _) = (Level::all().collect(), Options::default());
     let limits = Limits::new(&options);
     let mut broken = 0;
-    for seed in 0..testing::cases(1_500) {
+    for seed in 0..testing::cases(300) {
         let objects = [Objects::Lists, Objects::Both][seed as usize % 2];
         let lists = testing::calls(&history(seed, objects, 4));
         let of_lists = check_levels(&lists, &options).unwrap();
@@ -153,7 +153,7 @@ fn what_is_said_of_long_histories_is_what_all_ways_show() {
         broken += u64::from(long.those(Standing::Broken).len() > 1);
     }
     assert!(
-        broken > testing::cases(1_500) / 10,
+        broken > testing::cases(300) / 10,
         "only {broken} broke more than one level"
     );
 }

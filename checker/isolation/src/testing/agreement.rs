@@ -60,23 +60,23 @@ fn compare_all(objects: Objects, usual: u64) {
 
 #[test]
 fn four_algorithms_agree_on_the_levels_of_lists() {
-    compare_all(Objects::Lists, 3_000);
+    compare_all(Objects::Lists, 400);
 }
 
 #[test]
 fn four_algorithms_agree_on_the_levels_of_registers() {
-    compare_all(Objects::Registers, 3_000);
+    compare_all(Objects::Registers, 400);
 }
 
 #[test]
 fn four_algorithms_agree_on_the_levels_of_mixed_objects() {
-    compare_all(Objects::Both, 2_000);
+    compare_all(Objects::Both, 300);
 }
 
 #[test]
 fn strict_serializability_is_that_of_the_search() {
     let mut held = 0;
-    for seed in 0..cases(3_000) {
+    for seed in 0..cases(600) {
         for (objects, model) in [
             (Objects::Lists, BuiltIn::ListAppend),
             (Objects::Registers, BuiltIn::MultiRegister),
@@ -105,5 +105,5 @@ fn strict_serializability_is_that_of_the_search() {
         }
     }
     // Else the test would say little.
-    assert!(held > cases(3_000) / 10, "only {held} histories held");
+    assert!(held > cases(600) / 10, "only {held} histories held");
 }

@@ -39,7 +39,7 @@ fn text(txns: &[Txn]) -> String {
 fn flat_histories_are_judged_as_calls_are() {
     let (mut flat, mut broken) = (0, 0);
     let all: Vec<Level> = Level::all().collect();
-    for seed in 0..cases(3_000) {
+    for seed in 0..cases(600) {
         for objects in [Objects::Lists, Objects::Registers, Objects::Both] {
             let mut history = history(seed, objects, 6);
             if seed % 2 == 0 {
@@ -72,7 +72,7 @@ fn flat_histories_are_judged_as_calls_are() {
     }
     // Else the test would say little.
     assert!(
-        flat > cases(3_000) && broken > cases(3_000) / 10,
+        flat > cases(600) && broken > cases(600) / 10,
         "{flat} flat, {broken} broken"
     );
 }

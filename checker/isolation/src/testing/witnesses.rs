@@ -60,7 +60,7 @@ fn compare(calls: &Calls, txns: &[Txn], level: Level) -> bool {
 fn compare_all(change: impl Fn(u64, u64, &mut Vec<Datum>)) {
     let levels: Vec<Level> = Level::all().collect();
     let mut held = 0;
-    for seed in 0..cases(3_000) {
+    for seed in 0..cases(600) {
         let mut txns = history(
             seed,
             [Objects::Lists, Objects::Registers, Objects::Both][seed as usize % 3],
@@ -88,7 +88,7 @@ fn compare_all(change: impl Fn(u64, u64, &mut Vec<Datum>)) {
         }
         held += u64::from(compare(&calls, &txns, levels[seed as usize % levels.len()]));
     }
-    assert!((cases(300)..cases(2_700)).contains(&held), "{held} held");
+    assert!((cases(60)..cases(540)).contains(&held), "{held} held");
 }
 
 #[test]

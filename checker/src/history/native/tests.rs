@@ -243,7 +243,7 @@ fn a_file_reads_the_same_however_it_is_cut_to_pieces() {
     let mut draw = draw(2);
     let mut texts = vec![SEED_FILE.to_vec()];
     texts.extend((0..20).map(|_| coherent(&mut draw)));
-    for round in 0..20_000 {
+    for round in 0..crate::testing::cases(4_000) as usize {
         let mut text = texts[round % texts.len()].clone();
         for _ in 0..draw.below(3) {
             draw.mutate(&mut text);

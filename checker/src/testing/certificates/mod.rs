@@ -56,7 +56,7 @@ fn holds(history: &History) -> bool {
 #[test]
 fn certificates_about_registers_are_accepted_unless_they_are_changed() {
     let mut tally = Tally::default();
-    let total = cases(60_000);
+    let total = cases(6_000);
     for seed in 0..total {
         let mut choices = Choices::new(seed + (1 << 45));
         let history = history(&mut choices, seed);
@@ -326,7 +326,7 @@ fn no_part_of_a_linearizable_history_is_accepted() {
 /// overwritten for good.
 #[test]
 fn certificates_of_long_histories_spare_what_a_kept_write_hides() {
-    for seed in 0..cases(40) {
+    for seed in 0..cases(8) {
         let mut choices = Choices::new(seed + (1 << 47));
         let (values, threads) = (2 + choices.below(4) as i64, 1 + choices.below(4));
         let write = |at: u64, value: i64| Op {

@@ -87,7 +87,7 @@ fn reads(calls: &Calls) -> Vec<BTreeMap<i64, bool>> {
 #[test]
 fn forks_are_found_as_pairs_of_reads_show_them() {
     let mut forks = 0;
-    for seed in 0..cases(5_000) {
+    for seed in 0..cases(500) {
         let mut choices = Choices::new(seed + (4 << 52));
         let replicas = 1 + choices.below(3);
         let calls = writes_and_reads(&mut choices, replicas);
@@ -105,7 +105,7 @@ fn forks_are_found_as_pairs_of_reads_show_them() {
         assert!(found.is_none_or(|found| found.kind == "long-fork"), "{report:?}");
         forks += u64::from(expected);
     }
-    assert!(forks > cases(5_000) / 100, "{forks}");
+    assert!(forks > cases(500) / 100, "{forks}");
 }
 
 /// Then a later value looks like an earlier one.

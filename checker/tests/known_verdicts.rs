@@ -1,20 +1,62 @@
-//! The Jepsen logs of etcd from Porcupine's suite, with their known verdicts.
-//!
-//! They are no part of the project; where they are absent the tests say so and check nothing.
-
-mod histories;
+//! Histories with known verdicts: those in `tests/histories`, and those of Porcupine's suite, which are not part of the
+//! project. Each directory lists file, model and verdict in `expected.tsv`.
 
 use std::collections::HashMap;
-use std::time::{Duration, Instant};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use splitbrain_checker::certificate::{Certificate, Counted, Proof, certify, verify_registers};
-use splitbrain_checker::codec::{Content, read_file, to_registers};
+use splitbrain_checker::codec::{Content, Format, read_file, to_registers};
 use splitbrain_checker::counterexample::EvidenceOp;
 use splitbrain_checker::history::{
     Action, Answer, Event, EventKind, Header, History, HistoryBuilder, Key, Outcome, ProcessId, Value,
 };
 use splitbrain_checker::linearizable::{Options, Verdict, check_linearizable};
-use splitbrain_checker::model::{BuiltIn, check_calls};
+use splitbrain_checker::model::{BuiltIn, CallVerdict, check_calls};
+
+#[test]
+fn the_projects_own_histories() {
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/histories");
+    assert_eq!(check_all(&directory), [6, 3, 8, 8]);
+}
+
+#[test]
+#[ignore = "needs Porcupine's histories in ../shared; run make test-systems"]
+fn porcupines_histories() {
+    let shared = || Path::new(env!("CARGO_MANIFEST_DIR")).join("../../shared/histories");
+    let directory = std::env::var_os("SPLITBRAIN_HISTORIES").map_or_else(shared, PathBuf::from);
+    let counts = check_all(&directory);
+    assert!(
+        counts.iter().all(|count| *count > 40),
+        "too few histories: {counts:?}"
+    );
+}
+
+/// Runs every check on a directory. Returns how many histories each one covered.
+fn check_all(directory: &Path) -> [usize; 4] {
+    [
+        registers_have_their_verdicts(directory),
+        counterexamples_are_minimal(directory),
+        certificates_are_accepted(directory),
+        formats_are_detected_and_models_agree(directory),
+    ]
+}
+
+/// The file, model and verdict of each history.
+fn listed(directory: &Path) -> Vec<[String; 3]> {
+    let path = directory.join("expected.tsv");
+    let text = std::fs::read_to_string(&path).unwrap_or_else(|error| {
+        panic!(
+            "cannot read {}: {error}; set SPLITBRAIN_HISTORIES to its directory",
+            path.display()
+        )
+    });
+    let row = |line: &str| {
+        let mut fields = line.split('\t').map(str::to_owned);
+        [(); 3].map(|()| fields.next().expect("three columns"))
+    };
+    text.lines().skip(1).map(row).collect()
+}
 
 /// `INFO  jepsen.util - 0<tab>:invoke<tab>:read<tab>nil`, one event a line, without times: the line stands in.
 fn parse(text: &str) -> History {
@@ -76,26 +118,19 @@ fn parse(text: &str) -> History {
     builder.finish()
 }
 
-#[test]
-fn known_verdicts_of_etcd_histories() {
-    let Some(folder) = histories::folder() else { return };
-    let expected = std::fs::read_to_string(folder.join("expected.tsv")).expect("was found");
+fn registers_have_their_verdicts(directory: &Path) -> usize {
     let options = Options {
         shrink_time_limit: Duration::ZERO,
         ..Options::default()
     };
-    let (mut checked, mut porcupine, mut own) = (0, Duration::ZERO, Duration::ZERO);
-    for line in expected.lines().skip(1) {
-        let fields: Vec<&str> = line.split('\t').collect();
-        let [file, "cas-register", verdict, porcupine_ns] = fields[..] else {
+    let mut checked = 0;
+    for row in listed(directory) {
+        let [file, "cas-register", verdict] = row.each_ref().map(String::as_str) else {
             continue;
         };
-        let text = std::fs::read_to_string(folder.join(file)).expect("is listed");
+        let text = std::fs::read_to_string(directory.join(file)).expect("is listed");
         let history = parse(&text);
-        let started = Instant::now();
         let report = check_linearizable(&history, &options);
-        own += started.elapsed();
-        porcupine += Duration::from_nanos(porcupine_ns.parse().expect("is a number"));
         match (verdict, &report.verdict) {
             ("valid", Verdict::Valid) => {}
             ("invalid", Verdict::Invalid(counterexample)) => {
@@ -108,23 +143,18 @@ fn known_verdicts_of_etcd_histories() {
         }
         checked += 1;
     }
-    eprintln!("{checked} histories in {own:?}; Porcupine took {porcupine:?}");
-    assert!(checked > 40, "only {checked} histories were listed");
+    checked
 }
 
 /// The counterexamples are found again when they are looked at alone, and without any one of their ops they show nothing,
 /// but for the only write of a value that is seen.
-#[test]
-fn counterexamples_of_etcd_histories_are_minimal() {
-    let Some(folder) = histories::folder() else { return };
-    let expected = std::fs::read_to_string(folder.join("expected.tsv")).expect("was found");
-    let (mut files, mut ops) = (0, 0);
-    for line in expected.lines().skip(1) {
-        let fields: Vec<&str> = line.split('\t').collect();
-        let [file, "cas-register", "invalid", _] = fields[..] else {
+fn counterexamples_are_minimal(directory: &Path) -> usize {
+    let mut files = 0;
+    for row in listed(directory) {
+        let [file, "cas-register", "invalid"] = row.each_ref().map(String::as_str) else {
             continue;
         };
-        let history = parse(&std::fs::read_to_string(folder.join(file)).expect("is listed"));
+        let history = parse(&std::fs::read_to_string(directory.join(file)).expect("is listed"));
         let report = check_linearizable(&history, &Options::default());
         let found = report.verdict.counterexample().expect("it is not linearizable");
         assert!(found.minimal, "{file}");
@@ -145,13 +175,9 @@ fn counterexamples_of_etcd_histories_are_minimal() {
             let verified = verify_registers(&history, &fewer);
             assert!(verified.is_err(), "{file}: {:?} could be left out", gone.index);
         }
-        (files, ops) = (files + 1, ops + found.ops.len());
+        files += 1;
     }
-    eprintln!(
-        "{files} counterexamples, of {:.1} ops in the mean",
-        ops as f64 / f64::from(files)
-    );
-    assert!(files > 30, "only {files} histories were listed");
+    files
 }
 
 /// Whether one of the ops writes a value that another sees and no other writes.
@@ -172,19 +198,13 @@ fn is_only_write(op: &EvidenceOp, all: &[EvidenceOp]) -> bool {
 }
 
 /// Every certificate about the given histories, registers and key-value stores, is accepted, and says what is known.
-#[test]
-fn certificates_about_given_histories_are_accepted() {
-    let Some(folder) = histories::folder() else { return };
-    let expected = std::fs::read_to_string(folder.join("expected.tsv")).expect("was found");
+fn certificates_are_accepted(directory: &Path) -> usize {
     let options = Options::default();
     let mut accepted = 0;
-    for line in expected.lines().skip(1) {
-        let fields: Vec<&str> = line.split('\t').collect();
-        let [file, model, verdict, _] = fields[..] else {
-            continue;
-        };
+    for row in listed(directory) {
+        let [file, model, verdict] = row.each_ref().map(String::as_str);
         let model: BuiltIn = model.parse().expect("is a model");
-        let read = read_file(&folder.join(file), None).expect("is listed");
+        let read = read_file(&directory.join(file), None).expect("is listed");
         let Content::Calls(calls) = read.content else {
             panic!("{file} is of this harness");
         };
@@ -213,5 +233,33 @@ fn certificates_about_given_histories_are_accepted() {
         assert_eq!(is_valid, verdict == "valid", "{file}");
         accepted += 1;
     }
-    assert!(accepted > 40, "only {accepted} histories were listed");
+    accepted
+}
+
+fn formats_are_detected_and_models_agree(directory: &Path) -> usize {
+    let mut checked = 0;
+    for row in listed(directory) {
+        let [file, model, verdict] = row.each_ref().map(String::as_str);
+        let read = read_file(&directory.join(file), None).expect("is a history");
+        let wanted = if model == "kv" {
+            Format::PorcupineKv
+        } else {
+            Format::KnossosLog
+        };
+        assert_eq!(read.format, wanted, "{file}");
+        let Content::Calls(calls) = read.content else {
+            panic!("{file} holds calls");
+        };
+        let model: BuiltIn = model.parse().expect("is built in");
+        let report = check_calls(&calls, model, &Options::default()).expect("fits the model");
+        match (verdict, report.verdict) {
+            ("valid", CallVerdict::Valid(orders)) => {
+                assert_eq!(model.verify_orders(&calls, &orders), Ok(Ok(())), "{file}");
+            }
+            ("invalid", CallVerdict::Invalid(found)) => assert!(!found.calls.is_empty()),
+            (_, found) => panic!("{file} is {verdict}, but was found {found:?}"),
+        }
+        checked += 1;
+    }
+    checked
 }

@@ -1,5 +1,5 @@
-//! Fuzzing of everything that reads a history. Each target is a plain test, which `cargo test` runs for a second on
-//! random edits of the seeds; docs/internals/checker.md says how to run them for longer, and what was found.
+//! Fuzzing of everything that reads a history. Each target applies a fixed series of random edits to valid histories.
+//! `make fuzz` sets `SPLITBRAIN_FUZZ_SECONDS` and `SPLITBRAIN_FUZZ_SEED` to try others for longer.
 //!
 //! Whatever the bytes: nothing panics; memory stays within what the length of the file allows; an error names the file
 //! and, unless that could not be read, a line; and of what is read, algorithms agree, linearizations hold, and what is
@@ -9,9 +9,10 @@ mod endless;
 mod memory;
 mod mutate;
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use bolero::TypeGenerator;
+use rand_chacha::ChaCha8Rng;
+use rand_chacha::rand_core::{Rng, SeedableRng};
 use splitbrain_checker::call::Calls;
 use splitbrain_checker::codec::{
     Content, ExportError, Format, Imported, export, read_bytes, read_from, to_registers,
@@ -27,12 +28,8 @@ use self::mutate::{Edit, apply};
 #[global_allocator]
 static ALLOCATOR: memory::Counting = memory::Counting;
 
-/// What a fuzzer draws.
-#[derive(Clone, Debug, TypeGenerator)]
-struct Input {
-    seed: u8,
-    edits: Vec<Edit>,
-}
+/// How many inputs each target tries, unless a duration is given.
+const CASES: u64 = 2_000;
 
 const NATIVE: &[&[u8]] = &[include_bytes!("seeds/native.jsonl")];
 const EDN: &[&[u8]] = &[
@@ -89,10 +86,25 @@ fn fuzz(seeds: &'static [&'static [u8]], format: Option<Format>) {
             "a seed must be a history"
         );
     }
-    bolero::check!().with_type::<Input>().for_each(|input| {
-        let bytes = apply(seeds, input.seed, &input.edits);
-        import(&bytes, format);
-    });
+    let variable = |name| {
+        std::env::var(name)
+            .ok()
+            .map(|value| value.parse::<u64>().expect(name))
+    };
+    let first = variable("SPLITBRAIN_FUZZ_SEED").unwrap_or(0);
+    let end =
+        variable("SPLITBRAIN_FUZZ_SECONDS").map(|seconds| Instant::now() + Duration::from_secs(seconds));
+    for seed in (first..).take_while(|seed| end.map_or(seed - first < CASES, |end| Instant::now() < end)) {
+        let mut random = ChaCha8Rng::seed_from_u64(seed);
+        // Mostly a few edits, which may leave a valid history; sometimes up to 64.
+        let edits_max = 1 << (random.next_u32() % 7);
+        let edits: Vec<Edit> = (0..=random.next_u32() % edits_max)
+            .map(|_| Edit::draw(&mut random))
+            .collect();
+        let bytes = apply(seeds, random.next_u32() as u8, &edits);
+        let passed = std::panic::catch_unwind(|| import(&bytes, format)).is_ok();
+        assert!(passed, "reproduce with SPLITBRAIN_FUZZ_SEED={seed}: {edits:?}");
+    }
 }
 
 fn import(bytes: &[u8], format: Option<Format>) {
@@ -125,12 +137,11 @@ fn import(bytes: &[u8], format: Option<Format>) {
     }
 }
 
-/// A check that ends soon, with or without a verdict.
+/// A check that ends soon, with or without a verdict. Unlike a time limit, a memory limit is deterministic.
 fn options() -> Options {
     Options {
-        time_limit: Some(Duration::from_millis(100)),
-        memory_limit_bytes: 32 << 20,
-        shrink_time_limit: Duration::from_millis(100),
+        time_limit: None,
+        memory_limit_bytes: 4 << 20,
         ..Options::default()
     }
 }

@@ -1,9 +1,6 @@
 //! Histories of other tools: found out, read, refused by line, written and read back.
 
 mod completions;
-#[path = "../histories/mod.rs"]
-mod histories;
-mod known;
 mod logs;
 mod reading;
 mod values;
