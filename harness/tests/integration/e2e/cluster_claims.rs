@@ -29,21 +29,28 @@ fn replicas_with_different_data_are_a_violation() {
     assert_contains(&claim.unwrap().reason, &["held different data"]);
 }
 
-/// n5 misses writes and an election, and the next leader never sends it what it lacks.
-#[test]
-fn a_node_that_never_catches_up_is_a_violation() {
-    // The verdict is `unknown` if syncs are slow or nodes wait for a CPU, so this uses a tmpfs and a very low rate.
-    let workspace = Workspace(tempfile::tempdir_in("/dev/shm").unwrap());
-    workspace.write(
-        "faults.toml",
-        &schedule(&["terminate named 1s 4s n5", "kill primaries 2s 4s"]),
-    );
-    let options = "--mutant conflict-not-probed --option snapshot-threshold-entries=4000000000 --nodes 5 \
+/// `scripts/test` runs these one at a time.
+mod exclusive {
+    use super::*;
+
+    /// n5 misses writes and an election, and the next leader never sends it what it lacks.
+    #[test]
+    #[ignore = "needs an idle machine; run make test-systems"]
+    fn a_node_that_never_catches_up_is_a_violation() {
+        // The verdict is `unknown` if syncs are slow or nodes wait for a CPU, so this uses a tmpfs and runs alone.
+        let workspace = Workspace(tempfile::tempdir_in("/dev/shm").unwrap());
+        workspace.write(
+            "faults.toml",
+            &schedule(&["terminate named 1s 4s n5", "kill primaries 2s 4s"]),
+        );
+        let options = "--mutant conflict-not-probed --option snapshot-threshold-entries=4000000000 --nodes 5 \
                    --read-mode log --rate 50";
-    let (results, output) = workspace.run(&format!("{options} --schedule faults.toml --time-limit 5s"), 1);
-    assert_eq!(violated(&results), ["recovery"], "{output}");
-    assert_contains(
-        &results.reason,
-        &["did not recover", "30 s after all faults were healed"],
-    );
+        let (results, output) =
+            workspace.run(&format!("{options} --schedule faults.toml --time-limit 5s"), 1);
+        assert_eq!(violated(&results), ["recovery"], "{output}");
+        assert_contains(
+            &results.reason,
+            &["did not recover", "30 s after all faults were healed"],
+        );
+    }
 }
