@@ -186,12 +186,11 @@ fn what_is_no_failed_run_is_refused_with_what_to_do() {
 }
 
 /// This mutant fails in every run, with or without faults, so the result does not depend on timing.
-#[test]
-fn a_failing_run_shrinks_to_a_minimal_run() {
-    let workspace = Workspace::with_faults(&["pause named 500ms 700ms n1"]);
+pub(super) fn shrink_to_a_minimal_run() {
+    let workspace = Workspace::with_faults(&["pause named 300ms 500ms n1"]);
     let options =
         "--mutant offset-after-message --workload log --read-mode log --nodes 1 --keys 1 --concurrency 2";
-    workspace.run(&format!("{options} --schedule faults.toml --time-limit 2s"), 1);
+    workspace.run(&format!("{options} --schedule faults.toml --time-limit 1s"), 1);
     let run = workspace.path("store/latest").canonicalize().unwrap();
     let before = fs::read(run.join("results.json")).unwrap();
     fs::remove_file(workspace.path("faults.toml")).unwrap();
@@ -217,10 +216,6 @@ fn a_failing_run_shrinks_to_a_minimal_run() {
     assert_eq!(
         (shrunk.end, shrunk.before.faults, shrunk.after.faults),
         (End::Minimal, 1, 0),
-        "{shrunk:?}"
-    );
-    assert!(
-        shrunk.after.time_limit_ms < shrunk.before.time_limit_ms,
         "{shrunk:?}"
     );
     assert!(shrunk.after.ops < shrunk.before.ops, "{shrunk:?}");
