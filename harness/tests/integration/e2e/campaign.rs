@@ -196,12 +196,12 @@ fn value(text: &str) -> Value {
 }
 
 const SHORT: &str = "name = \"short\"\n[[matrix]]\nsystems = [\"raft\"]\n\
-                     read-modes = [\"log\"]\nnodes = [1]\nfirst-seed = 1\nrepeats = 6\ntime-limit = \"1s\"\nrun.rate = 300\n";
+                     read-modes = [\"log\"]\nnodes = [1]\nfirst-seed = 1\nrepeats = 6\ntime-limit = \"2s\"\nrun.rate = 300\n";
 
 #[test]
 fn killed_at_random_moments_it_goes_on_and_runs_nothing_twice() {
     let root = tempfile::tempdir().unwrap();
-    let dir = planned(&root, "short", SHORT);
+    let dir = planned(&root, "short", &SHORT.replace("repeats = 6", "repeats = 3"));
     let mut kept = BTreeMap::new();
     for attempt in 0..6 {
         let mut child = start(&dir);

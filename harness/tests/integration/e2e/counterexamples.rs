@@ -19,11 +19,11 @@ fn changed_soon_after(nemesis: &str, node: &str, at_ns: u64) -> bool {
 
 #[test]
 fn a_stale_read_names_the_node_that_answered_its_role_its_term_and_the_fault() {
-    // The isolated node remains leader and keeps responding to reads.
-    let workspace = Workspace::with_faults(&["partition isolated-leader 1s 4s"]);
+    // The isolated leader responds to reads long after the election, but steps down before the partition heals.
+    let workspace = Workspace::with_faults(&["partition isolated-leader 1s 6s"]);
     let options =
-        "--read-mode leader-local --claim linearizable --option leader-quorum-timeout-ms=600000 --keys 5";
-    let (results, said) = workspace.run(&format!("{options} --schedule faults.toml --time-limit 5s"), 1);
+        "--read-mode leader-local --claim linearizable --option leader-quorum-timeout-ms=3000 --keys 5";
+    let (results, said) = workspace.run(&format!("{options} --schedule faults.toml --time-limit 7s"), 1);
     assert_eq!(results.verdict, RunVerdict::Violation, "{said}");
     assert_eq!(results.claims[0].anomaly.as_deref(), Some("stale-read"), "{said}");
     let run = workspace.path("store/latest");

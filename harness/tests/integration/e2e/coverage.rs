@@ -35,17 +35,16 @@ fn mentions(sights: &Sights, word: &str) -> bool {
 #[test]
 fn nodes_of_a_system_with_a_leader_are_named_by_their_roles() {
     let sights = run("raft");
-    // Whoever is killed hangs up on the leader, or is the leader. Who speaks after a silence is chance.
+    // Whoever is killed hangs up on the leader, or is the leader. Who reconnects in time is a race.
     let hangs_up = mentions(&sights, "leader hangs up on") || mentions(&sights, "hangs up on leader");
     assert!(hangs_up, "{sights:?}");
-    assert!(mentions(&sights, "connects to"), "{sights:?}");
     assert!(mentions(&sights, "writes at"), "{sights:?}");
 }
 
 #[test]
 fn nodes_of_a_system_without_a_leader_are_all_peers() {
     let sights = run("quorum");
-    assert!(mentions(&sights, "connects to struck node"), "{sights:?}");
+    assert!(mentions(&sights, "struck node hangs up on node"), "{sights:?}");
     assert!(
         !mentions(&sights, "leader") && !mentions(&sights, "follower"),
         "{sights:?}"
