@@ -72,8 +72,9 @@ impl Report {
     }
 }
 
-/// Decides about one level of transactions that were read into flat arrays, as [`check_level`] does of their calls. `None` where a
-/// read is wrong by itself, or does not tell whose write it saw: then the calls have to be looked at.
+/// Decides about one level of transactions that were read into flat arrays, as [`check_level`](crate::check_level) does of
+/// their calls. `None` where a read is wrong by itself, or does not tell whose write it saw: then the calls have to be
+/// looked at.
 #[must_use]
 pub fn check_transactions(txns: &Transactions, level: Level, options: &Options) -> Option<Report> {
     let limits = Limits::new(options);
