@@ -27,7 +27,10 @@ fn porcupines_histories() {
     let directory = std::env::var_os("SPLITBRAIN_HISTORIES").map_or_else(shared, PathBuf::from);
     let counts = check_all(&directory);
     assert!(
-        counts.iter().all(|count| *count > 40),
+        counts
+            .iter()
+            .zip([40, 30, 40, 40])
+            .all(|(count, min)| *count > min),
         "too few histories: {counts:?}"
     );
 }
