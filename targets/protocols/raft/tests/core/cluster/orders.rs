@@ -84,7 +84,7 @@ pub(super) fn carry_out(cluster: &mut Cluster, order: &Order) {
         Order::Release => cluster.release(),
         Order::Network => lines.extend(cluster.on_their_way().iter().map(describe)),
         Order::Members { node, voters } => {
-            lines.extend(rejected(cluster.change_members(node.0, &ids(voters))))
+            lines.extend(rejected(cluster.change_members(node.0, &ids(voters))));
         }
         Order::Transfer { node, to } => lines.extend(rejected(cluster.transfer(node.0, to.0))),
         Order::Log(nodes) => {
