@@ -250,7 +250,10 @@ impl Test {
         let layout = self.layout();
         let mut places = self.mix.place(&layout, self.concurrency);
         // The observers of a database are standbys, which take no writes.
-        if self.system().is_ok_and(|system| system.dialect().has_levels()) {
+        if self
+            .system()
+            .is_ok_and(|system| system.driver().has_isolation_levels())
+        {
             for place in &mut places {
                 place.reader |= layout.on_observers[place.read_mode];
             }

@@ -2,9 +2,9 @@
 
 use std::process::Command;
 
+use splitbrain_drivers::{Driver, etcd};
 use splitbrain_kv::Mutant;
 
-use crate::connection::Dialect;
 use crate::etcd::Etcd;
 use crate::system::{ComingAndGoing, MutantInfo, NodeSpec, ReadModeInfo, System, bundled_command};
 
@@ -59,8 +59,8 @@ impl System for Kv {
         Etcd.workloads()
     }
 
-    fn dialect(&self) -> Dialect {
-        Dialect::Etcd
+    fn driver(&self) -> &'static dyn Driver {
+        &etcd::Etcd
     }
 
     fn coming_and_going(&self) -> ComingAndGoing {

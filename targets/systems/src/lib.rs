@@ -2,7 +2,7 @@
 //! its read modes claims.
 //!
 //! A [`System`] is a description and nothing more: it starts no process and holds no connection. The harness
-//! starts what [`System::node_command`] returns, wherever it likes, and talks to it over a [`Connection`].
+//! starts what [`System::node_command`] returns, wherever it likes, and talks to it through its driver.
 //!
 //! Some systems are a part of the program, as [`Raft`], [`QUORUM`] and [`Gossip`]; others are programs that somebody else has installed:
 //! [`Etcd`], [`ZooKeeper`], [`Nats`], [`PostgreSql`], [`MariaDb`] and [`Galera`]. Any other is described by a file ([`OwnSystem`]).
@@ -13,20 +13,16 @@
 mod after_start;
 mod chubby;
 mod chubby_mutants;
-mod client;
 mod commit;
 mod commit_mutants;
-mod connection;
 mod etcd;
 mod foreign;
 mod gossip;
 mod gossip_mutants;
-mod http;
 pub mod input_file;
 mod kv;
 mod nats;
 mod object_mutants;
-mod optimistic;
 mod own;
 mod parallel_raft;
 mod parallel_raft_mutants;
@@ -34,7 +30,6 @@ mod paxos;
 mod paxos_mutants;
 mod pbft;
 mod pbft_mutants;
-mod presence;
 mod quorum;
 mod quorum_mutants;
 mod raft;
@@ -49,28 +44,25 @@ mod znodes;
 mod zookeeper;
 
 pub use chubby::Chubby;
-pub use client::{Call, ClientConn, Completion, NodeStatus, StatusError, change_members, members};
 pub use commit::{AtomicCommit, THREE_PHASE, TWO_PHASE};
-pub use connection::{Connection, Dialect, prepare, status};
-pub use etcd::{Etcd, EtcdConn};
+pub use etcd::Etcd;
 pub use foreign::{Missing, PROGRAM, is_in_path};
 pub use gossip::Gossip;
 pub use kv::Kv;
-pub use nats::{Nats, NatsConn};
+pub use nats::Nats;
 pub use own::{OwnReadMode, OwnSystem, OwnSystemError, PLACEHOLDERS, Protocol, register};
 pub use parallel_raft::ParallelRaft;
 pub use paxos::Paxos;
 pub use pbft::Pbft;
-pub use presence::presence;
 pub use quorum::{Leaderless, QUORUM, WARO};
 pub use raft::Raft;
 pub use registry::systems;
 pub use released::{Release, Released, Source, newest_carried, released, version_numbers};
-pub use sql::{Galera, MariaDb, MariaDbConn, PostgreSql, PostgreSqlConn};
+pub use sql::{Galera, MariaDb, PostgreSql};
 pub use system::{
     Asked, CLIENT_PORT, Clocks, ComingAndGoing, Enough, MutantInfo, NodeAddrs, NodeSpec, PEER_PORT, REGISTER,
     ReadModeInfo, SERVICES_PORT, System, UsualSize, Venue,
 };
 pub use zab::Zab;
 pub use znodes::Znodes;
-pub use zookeeper::{ZooKeeper, ZooKeeperConn};
+pub use zookeeper::ZooKeeper;

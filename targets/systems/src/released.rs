@@ -8,7 +8,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::{PoisonError, RwLock};
 
-use crate::connection::Dialect;
+use splitbrain_drivers::Driver;
+
 use crate::foreign::{Missing, PROGRAM};
 use crate::registry::systems;
 use crate::system::{Clocks, ComingAndGoing, MutantInfo, NodeSpec, ReadModeInfo, System, UsualSize};
@@ -259,8 +260,8 @@ impl System for Released {
         self.of.has_sessions()
     }
 
-    fn dialect(&self) -> Dialect {
-        self.of.dialect()
+    fn driver(&self) -> &'static dyn Driver {
+        self.of.driver()
     }
 
     fn tells_roles(&self) -> bool {

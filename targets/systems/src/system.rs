@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use std::process::Command;
+use std::time::Duration;
 
 use splitbrain_consensus::{NodeId, Planted};
+use splitbrain_drivers::{Driver, Endpoint, json_lines};
 
-use crate::connection::Dialect;
 use crate::foreign::Missing;
 use crate::own::OwnSystem;
 use crate::released::{Release, Released};
@@ -87,8 +88,8 @@ pub trait System: Send + Sync {
     fn has_sessions(&self) -> bool;
 
     /// What its clients speak.
-    fn dialect(&self) -> Dialect {
-        Dialect::Lines
+    fn driver(&self) -> &'static dyn Driver {
+        &json_lines::JsonLines
     }
 
     /// Whether its nodes tell who leads. Else nobody is taken to, and a fault that aims at the leader strikes another node.
@@ -342,6 +343,16 @@ impl NodeAddrs {
             id,
             client: SocketAddr::new(ip, CLIENT_PORT),
             peer: SocketAddr::new(ip, PEER_PORT),
+        }
+    }
+
+    /// Where a driver reaches the node.
+    #[must_use]
+    pub fn endpoint(&self, timeout: Duration) -> Endpoint {
+        Endpoint {
+            node: self.id,
+            addr: self.client,
+            timeout,
         }
     }
 }

@@ -2,9 +2,9 @@
 
 use std::process::Command;
 
+use splitbrain_drivers::{Driver, zookeeper};
 use splitbrain_znodes::Mutant;
 
-use crate::connection::Dialect;
 use crate::system::{ComingAndGoing, MutantInfo, NodeSpec, ReadModeInfo, System, bundled_command};
 use crate::zookeeper::ZooKeeper;
 
@@ -60,8 +60,8 @@ impl System for Znodes {
         ZooKeeper.workloads()
     }
 
-    fn dialect(&self) -> Dialect {
-        Dialect::ZooKeeper
+    fn driver(&self) -> &'static dyn Driver {
+        &zookeeper::ZooKeeper
     }
 
     fn coming_and_going(&self) -> ComingAndGoing {

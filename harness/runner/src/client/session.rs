@@ -7,8 +7,8 @@ use std::time::Duration;
 use serde_json::{Map, Value as Json};
 use splitbrain_checker::history::{Action, Answer, NodeName, Outcome, Value, Version};
 use splitbrain_consensus::{NodeId, Version as WireVersion};
+use splitbrain_drivers::{Call, Completion, Connection, Driver, Endpoint};
 use splitbrain_service::wire::{self, Era, ErrorCode, ReplyBody, RequestBody};
-use splitbrain_systems::{Call, Completion, Connection, Dialect};
 use tokio::time::Instant;
 
 use super::{Called, Caller};
@@ -48,7 +48,7 @@ pub struct SessionSetup {
     /// After how long each op is given up.
     pub timeout: Duration,
     /// What the nodes speak.
-    pub dialect: Dialect,
+    pub driver: &'static dyn Driver,
     /// Whether the system knows of sessions: then a new connection goes on with the old one's.
     pub has_sessions: bool,
     /// Whether the versions in its answers mean anything.
@@ -76,12 +76,11 @@ pub struct Exchanged {
 }
 
 /// A session with one node at a time: it connects when it must.
-#[derive(Debug)]
 pub struct NodeSession {
     setup: SessionSetup,
     at: usize,
     arrived: Instant,
-    conn: Option<Connection>,
+    conn: Option<Box<dyn Connection>>,
     /// The highest version that the client has seen.
     last_seen: WireVersion,
 }
@@ -132,7 +131,7 @@ impl NodeSession {
             body: match asked {
                 Asked::Register(request) => body(request, &self.setup.read_mode),
                 Asked::Other(request, is_read) => {
-                    let names_mode = is_read || self.setup.dialect.has_levels();
+                    let names_mode = is_read || self.setup.driver.has_isolation_levels();
                     other(
                         request,
                         is_read,
@@ -146,9 +145,13 @@ impl NodeSession {
     }
 
     /// A connection on which requests may be sent; or how the op ends that waited for it, of which nothing has left.
-    async fn connect(&self) -> Result<Connection, Completion> {
+    async fn connect(&mut self) -> Result<Box<dyn Connection>, Completion> {
         let ((node, addr), timeout) = (self.setup.nodes[self.at], self.setup.timeout);
-        let conn = Connection::connect(self.setup.dialect, addr, node, &self.setup.client, timeout).await;
+        let conn = self
+            .setup
+            .driver
+            .connect(Endpoint { node, addr, timeout }, &self.setup.client)
+            .await;
         let mut conn = conn.map_err(|error| Completion::unreachable(&error))?;
         if self.setup.has_sessions {
             let last_seen = self.last_seen;
@@ -404,7 +407,7 @@ mod tests {
             movement: every.map(|every| Movement { every, among }),
             read_mode: "log".into(),
             timeout,
-            dialect: Dialect::Lines,
+            driver: &splitbrain_drivers::json_lines::JsonLines,
             has_sessions,
             has_versions: true,
             greeting: None,

@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use splitbrain_nemesis::process::last_lines;
-use splitbrain_systems::{NodeAddrs, System, prepare};
+use splitbrain_systems::{NodeAddrs, System};
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
@@ -60,7 +60,7 @@ impl Stage<'_> {
 async fn furnish(system: &dyn System, nodes: &[NodeAddrs], limit: Duration) -> Result<()> {
     let began = Instant::now();
     for node in nodes.iter().cycle() {
-        let Err(error) = prepare(system.dialect(), node.client, node.id, PREPARE_PATIENCE).await else {
+        let Err(error) = system.driver().prepare(node.endpoint(PREPARE_PATIENCE)).await else {
             return Ok(());
         };
         if began.elapsed() >= limit {

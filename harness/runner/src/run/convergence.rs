@@ -90,7 +90,7 @@ mod tests {
     use std::sync::Arc;
 
     use splitbrain_consensus::CatchUp;
-    use splitbrain_systems::NodeStatus;
+    use splitbrain_drivers::NodeStatus;
 
     use super::*;
 

@@ -6,9 +6,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use splitbrain_consensus::{Members, NodeId};
+use splitbrain_drivers::json_lines::{change_members, members};
 use splitbrain_nemesis::membership::{MembersInForce, Membership};
 use splitbrain_nemesis::node::Node;
-use splitbrain_systems::{ComingAndGoing, NodeAddrs, change_members, members};
+use splitbrain_systems::{ComingAndGoing, NodeAddrs};
 use tokio::time;
 
 use super::cluster::{Cluster, node_of};

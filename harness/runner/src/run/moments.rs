@@ -5,8 +5,8 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use splitbrain_consensus::{CatchUp, Role};
+use splitbrain_drivers::NodeStatus;
 use splitbrain_nemesis::schedule::{Moment, Moments};
-use splitbrain_systems::NodeStatus;
 
 use super::watch::{LAG_MIN, View};
 

@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use splitbrain_checker::history::VersionScope;
 use splitbrain_consensus::Version;
+use splitbrain_drivers::{Call, Driver};
 use splitbrain_service::wire::{ErrorCode, ReplyBody, RequestBody, encode_reply};
-use splitbrain_systems::{Call, Connection, Dialect, NodeAddrs, System};
+use splitbrain_systems::{NodeAddrs, System};
 use tokio::time::{self, Instant};
 
 use super::conduct::Stage;
@@ -27,7 +28,7 @@ const RETRY: Duration = Duration::from_millis(100);
 #[derive(Clone, Copy)]
 struct Rehearsal {
     /// What the system speaks.
-    dialect: Dialect,
+    driver: &'static dyn Driver,
     /// The node that leads; any, where none does.
     at: NodeAddrs,
     /// How long an answer may take.
@@ -59,7 +60,7 @@ impl Stage<'_> {
             return Ok(());
         };
         let rehearsal = Rehearsal {
-            dialect: system.dialect(),
+            driver: system.driver(),
             at: *at,
             timeout: self.test.op_timeout.0,
             has_versions: self.test.versions()? != Some(VersionScope::None),
@@ -169,8 +170,7 @@ impl Rehearsal {
                 body: body.clone(),
                 timeout: self.timeout,
             };
-            let connected =
-                Connection::connect(self.dialect, at.client, at.id, "rehearsal", self.timeout).await;
+            let connected = self.driver.connect(at.endpoint(self.timeout), "rehearsal").await;
             if let Ok(mut connection) = connected {
                 let completion = connection.call(&call).await;
                 match completion.reply {

@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 
 use splitbrain_checker::history::{Key, Value};
 use splitbrain_consensus::Version;
+use splitbrain_drivers::NodeStatus;
 use splitbrain_service::wire::Digest;
-use splitbrain_systems::NodeStatus;
 use tokio::time;
 
 use super::watch::View;

@@ -5,10 +5,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use splitbrain_consensus::{CatchUp, Role};
+use splitbrain_drivers::{NodeStatus, StatusError};
 use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::process::{NodeState, Nodes as _};
 use splitbrain_reports::results::NemesisEvent;
-use splitbrain_systems::{NodeAddrs, NodeStatus, StatusError, System, presence, status};
+use splitbrain_systems::{NodeAddrs, System};
 use tokio::sync::Notify;
 use tokio::task::spawn_blocking;
 use tokio::time;
@@ -372,8 +373,8 @@ pub(super) async fn ask(
     within: Duration,
 ) -> Result<NodeStatus, StatusError> {
     match system.tells_roles() {
-        true => status(system.dialect(), at.client, at.id, within).await,
-        false => presence(system.dialect(), at.client, at.id, within).await,
+        true => system.driver().status(at.endpoint(within)).await,
+        false => system.driver().leaderless_status(at.endpoint(within)).await,
     }
 }
 

@@ -230,7 +230,7 @@ impl Field {
         observers: u16,
         random: &mut Random,
     ) -> Option<&'static str> {
-        let has_levels = self.system.dialect().has_levels();
+        let has_levels = self.system.driver().has_isolation_levels();
         let bends_clocks = kinds.iter().any(|kind| kind.strikes_clocks());
         let lies = kinds.contains(&FaultKind::Traitor);
         let modes = self.system.read_modes().iter().filter(|mode| {

@@ -1,23 +1,15 @@
 //! ZooKeeper, as installed on this machine.
 
-mod client;
 mod install;
-mod jute;
-mod lock;
-mod objects;
-mod recipes;
-mod status;
 
 use std::fmt::Write as _;
 use std::path::Path;
 use std::process::Command;
 
-use client::SESSION_TIMEOUT_MS;
-pub use client::ZooKeeperConn;
 use splitbrain_consensus::NodeId;
-pub(crate) use status::status;
+use splitbrain_drivers::Driver;
+use splitbrain_drivers::zookeeper::{self, QUORUM, SESSION_TIMEOUT_MS, SYNC_LOCAL};
 
-use crate::connection::Dialect;
 use crate::foreign::{ForeignOption, Missing, check_option, find_program, option, settings};
 use crate::released::{Release, Source};
 use crate::system::{
@@ -28,10 +20,6 @@ use crate::system::{
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ZooKeeper;
 
-/// The read mode that writes first.
-const QUORUM: &str = "quorum";
-/// The read mode that lets the server catch up with the leader first.
-const SYNC_LOCAL: &str = "sync-local";
 /// Java decodes file names by the locale, and cannot open a non-ASCII path in the default one.
 const LOCALE: &str = "C.UTF-8";
 /// Where servers elect their leader.
@@ -176,8 +164,8 @@ impl System for ZooKeeper {
         Some(WORKLOADS.to_vec())
     }
 
-    fn dialect(&self) -> Dialect {
-        Dialect::ZooKeeper
+    fn driver(&self) -> &'static dyn Driver {
+        &zookeeper::ZooKeeper
     }
 
     fn is_bundled(&self) -> bool {

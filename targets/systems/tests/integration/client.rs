@@ -7,8 +7,9 @@ use std::thread::{JoinHandle, spawn};
 use std::time::Duration;
 
 use splitbrain_consensus::{NodeId, Version};
+use splitbrain_drivers::json_lines::{ClientConn, JsonLines};
+use splitbrain_drivers::{Call, Completion, Connection as _, Driver as _, Endpoint};
 use splitbrain_service::wire::{ErrorCode, Outcome, ReplyBody, RequestBody};
-use splitbrain_systems::{Call, ClientConn, Completion, Dialect, status};
 
 const READ: RequestBody<'static> = RequestBody::Read {
     key: 1,
@@ -179,7 +180,14 @@ async fn a_status_is_read() {
                 .as_str(),
         );
     });
-    let status = status(Dialect::Lines, addr, NodeId(1), LONG).await.unwrap();
+    let status = JsonLines
+        .status(Endpoint {
+            node: NodeId(1),
+            addr,
+            timeout: LONG,
+        })
+        .await
+        .unwrap();
     assert_eq!(
         (status.term, status.leader, status.last),
         (4, Some(NodeId(1)), Version(5))

@@ -8,11 +8,12 @@ use std::time::Duration;
 use clap::Parser as _;
 use serde_json::{Map, Value, json};
 use splitbrain_consensus::{NodeId, Role, Version};
+use splitbrain_drivers::{Call, Completion, Connection};
 use splitbrain_node::{NodeArgs, run_named};
 use splitbrain_service::forms::{Asked, asked};
 use splitbrain_service::wire::{ErrorCode, Outcome, ReplyBody, RequestBody};
 use splitbrain_service::{Answer, Command, Registers};
-use splitbrain_systems::{Call, Completion, Connection, NodeAddrs, NodeSpec, System, status, systems};
+use splitbrain_systems::{NodeAddrs, NodeSpec, System, systems};
 use tempfile::TempDir;
 
 /// Longer than any answer takes.
@@ -100,13 +101,15 @@ impl Node {
     }
 
     async fn status(&self) -> Option<Role> {
-        let status = status(self.system.dialect(), self.at.client, self.at.id, LONG).await;
+        let status = self.system.driver().status(self.at.endpoint(LONG)).await;
         status.ok().map(|status| status.role)
     }
 
     async fn connect(&self) -> Client {
-        let dialect = self.system.dialect();
-        let mut conn = Connection::connect(dialect, self.at.client, self.at.id, "c1", LONG)
+        let mut conn = self
+            .system
+            .driver()
+            .connect(self.at.endpoint(LONG), "c1")
             .await
             .unwrap();
         if self.system.has_sessions() {
@@ -120,7 +123,7 @@ impl Node {
     }
 }
 
-struct Client(Connection);
+struct Client(Box<dyn Connection>);
 
 impl Client {
     async fn call(&mut self, body: &Value) -> Completion {

@@ -6,8 +6,9 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::Command;
 
+use splitbrain_drivers::{Driver, sql::mysql};
+
 use super::{CLIENTS, WORKLOADS, mariadb};
-use crate::connection::Dialect;
 use crate::foreign::{Missing, check_option};
 use crate::system::{Asked, Clocks, ComingAndGoing, MutantInfo, NodeSpec, ReadModeInfo, System, UsualSize};
 
@@ -59,7 +60,7 @@ const READ_MODES: &[ReadModeInfo] = &[
         trusts_clocks: false,
     },
     ReadModeInfo {
-        name: mariadb::PREPARED,
+        name: mysql::PREPARED,
         how: "like repeatable-read-synced, but each statement is prepared within its transaction, as some drivers do",
         ..SYNCED
     },
@@ -120,8 +121,8 @@ impl System for Galera {
         RATE_MAX
     }
 
-    fn dialect(&self) -> Dialect {
-        Dialect::MariaDb
+    fn driver(&self) -> &'static dyn Driver {
+        &mysql::MySql
     }
 
     fn is_bundled(&self) -> bool {

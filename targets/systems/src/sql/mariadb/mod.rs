@@ -1,16 +1,12 @@
 //! MariaDB: one server.
 
-mod client;
-
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-pub use client::MariaDbConn;
-pub(crate) use client::status;
+use splitbrain_drivers::{Driver, sql::mysql};
 
 use super::{CLIENTS, KEEPS_TOTALS, RATE_MAX, WORKLOADS, programs};
-use crate::connection::Dialect;
 use crate::foreign::{ForeignOption, Missing, PROGRAM, check_option, find_program, option};
 use crate::system::{Asked, Clocks, ComingAndGoing, MutantInfo, NodeSpec, ReadModeInfo, System, UsualSize};
 
@@ -53,23 +49,6 @@ const READ_MODES: &[ReadModeInfo] = &[
     },
 ];
 
-/// The end of the name of a read mode in which a server of a cluster first catches up with the others.
-pub(super) const SYNCED: &str = "-synced";
-/// The read mode in which each statement is prepared for one use, within its transaction.
-pub(super) const PREPARED: &str = "prepared-synced";
-
-/// Its name of the level that a read mode stands for.
-fn level(read_mode: &str) -> &'static str {
-    match read_mode {
-        "serializable" => "SERIALIZABLE",
-        "read-committed" => "READ COMMITTED",
-        "read-uncommitted" => "READ UNCOMMITTED",
-        _ => "REPEATABLE READ",
-    }
-}
-
-/// The database that the clients use.
-const DATABASE: &str = "splitbrain";
 /// A statement a line, as the server wants them before it serves anybody. A thousand accounts are there from the start: at SERIALIZABLE,
 /// who reads a row that is missing locks the gap, and so many would read that nobody could ever fill it.
 pub(super) const SCHEMA: &str = "CREATE DATABASE splitbrain;
@@ -211,8 +190,8 @@ impl System for MariaDb {
         (mode.name == "serializable").then_some(KEEPS_TOTALS)
     }
 
-    fn dialect(&self) -> Dialect {
-        Dialect::MariaDb
+    fn driver(&self) -> &'static dyn Driver {
+        &mysql::MySql
     }
 
     fn is_bundled(&self) -> bool {

@@ -1,17 +1,14 @@
 //! PostgreSQL: a primary, and standbys that it streams its log to.
 
-mod client;
-
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-pub use client::PostgreSqlConn;
-pub(crate) use client::status;
+use splitbrain_drivers::Driver;
+use splitbrain_drivers::sql::postgresql::{self, DATABASE, USER};
 
 use super::{CLIENTS, KEEPS_TOTALS, RATE_MAX, WORKLOADS, programs};
-use crate::connection::Dialect;
 use crate::foreign::{ForeignOption, Missing, check_option, option, or_fetch, settings};
 use crate::released::{Release, Source};
 use crate::system::{
@@ -22,10 +19,6 @@ use crate::system::{
 #[derive(Clone, Copy, Debug, Default)]
 pub struct PostgreSql;
 
-/// The account that its cluster is made with.
-const USER: &str = "splitbrain";
-/// The database that every cluster has.
-const DATABASE: &str = "postgres";
 /// Where distributions put it that keep it out of the `PATH`, each version in a folder of its own.
 const FOLDERS: [&str; 2] = ["/usr/lib/postgresql", "/usr"];
 
@@ -64,15 +57,6 @@ const READ_MODES: &[ReadModeInfo] = &[
         trusts_clocks: false,
     },
 ];
-
-/// Its name of the level that a read mode stands for.
-fn level(read_mode: &str) -> &'static str {
-    match read_mode {
-        "serializable" => "SERIALIZABLE",
-        "read-committed" => "READ COMMITTED",
-        _ => "REPEATABLE READ",
-    }
-}
 
 /// Whether a commit waits until it is on disk: with 0 a power failure loses some, or all.
 const OPTIONS: &[ForeignOption] = &[option("fsync", 1, 0..=1)];
@@ -197,8 +181,8 @@ impl System for PostgreSql {
         (mode.name != "read-committed").then_some(KEEPS_TOTALS)
     }
 
-    fn dialect(&self) -> Dialect {
-        Dialect::PostgreSql
+    fn driver(&self) -> &'static dyn Driver {
+        &postgresql::Postgres
     }
 
     fn is_bundled(&self) -> bool {

@@ -1,30 +1,18 @@
 //! etcd, as installed on this machine.
 
-mod client;
-mod gateway;
-mod lock;
-mod log;
-mod objects;
-mod watch;
-
 use std::net::SocketAddr;
 use std::path::Path;
 use std::process::Command;
 
-pub use client::EtcdConn;
-pub(crate) use client::status;
-
-use crate::connection::Dialect;
 use crate::foreign::{ForeignOption, Missing, check_option, find_program, option, or_fetch, settings};
 use crate::released::{Release, Source};
 use crate::system::{Asked, Clocks, ComingAndGoing, MutantInfo, NodeSpec, REGISTER, ReadModeInfo, System};
+use splitbrain_drivers::Driver;
+use splitbrain_drivers::etcd::{self, SERIALIZABLE};
 
 /// The real etcd: a program of its own, started from the `PATH`.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Etcd;
-
-/// The read mode that asks no quorum.
-const SERIALIZABLE: &str = "serializable";
 
 const READ_MODES: &[ReadModeInfo] = &[
     ReadModeInfo {
@@ -154,8 +142,8 @@ impl System for Etcd {
         Some(WORKLOADS.to_vec())
     }
 
-    fn dialect(&self) -> Dialect {
-        Dialect::Etcd
+    fn driver(&self) -> &'static dyn Driver {
+        &etcd::Etcd
     }
 
     fn is_bundled(&self) -> bool {

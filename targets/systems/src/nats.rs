@@ -1,23 +1,14 @@
 //! NATS with JetStream: servers that keep streams of messages, replicated by a Raft of their own.
 
-mod client;
-mod status;
-mod stream;
-mod wire;
-
 use std::fmt::Write as _;
 use std::path::Path;
 use std::process::Command;
 
-pub use client::NatsConn;
-use status::MONITOR_PORT;
-pub(crate) use status::status;
-pub(crate) use stream::prepare;
-
-use crate::connection::Dialect;
 use crate::foreign::{ForeignOption, Missing, check_option, find_program, option, or_fetch, settings};
 use crate::released::{Release, Source};
 use crate::system::{Asked, Clocks, ComingAndGoing, MutantInfo, NodeSpec, ReadModeInfo, System};
+use splitbrain_drivers::Driver;
+use splitbrain_drivers::nats::{self, CLUSTER, MONITOR_PORT};
 
 /// The real NATS server: a program of its own, started from the `PATH`.
 #[derive(Clone, Copy, Debug, Default)]
@@ -34,9 +25,6 @@ const READ_MODES: &[ReadModeInfo] = &[ReadModeInfo {
 
 /// A stream has at most so many replicas.
 const REPLICAS_MAX: usize = 5;
-/// How the clusters of runs are called. The number of replicas follows, which every server thus tells its clients.
-const CLUSTER: &str = "splitbrain-r";
-
 /// How long what was acknowledged may wait for the disk, in milliseconds; 0 is what NATS calls `always`.
 const OPTIONS: &[ForeignOption] = &[option("sync_interval", 120_000, 0..=86_400_000)];
 
@@ -112,8 +100,8 @@ impl System for Nats {
         150.0
     }
 
-    fn dialect(&self) -> Dialect {
-        Dialect::Nats
+    fn driver(&self) -> &'static dyn Driver {
+        &nats::Nats
     }
 
     fn is_bundled(&self) -> bool {

@@ -1,21 +1,23 @@
-//! A client's connection to a node, and what each way in which a call can end says about its op.
-//!
-//! The rule: an op is `fail` only if it certainly had no effect. Once a byte of the request may have left, nothing
-//! but an answer of the node is certain, so a broken connection or a time-out is then `info`. A read that brings
-//! no value is always `fail`.
+//! The driver for the client protocol itself: one JSON message per line, over TCP.
 
 use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use splitbrain_consensus::{CatchUp, Incarnation, Members, NodeId, Role, Version};
+use async_trait::async_trait;
+use serde_json::{Value, json};
+use splitbrain_consensus::{Members, NodeId, Role, Version};
 use splitbrain_service::wire::{
-    Digest, ErrorCode, LineBuffer, Outcome, Reply, ReplyBody, Request, RequestBody, decode_other_reply,
-    decode_reply, encode_request, outcome_of,
+    ErrorCode, LineBuffer, Outcome, Reply, ReplyBody, Request, RequestBody, decode_other_reply, decode_reply,
+    encode_request,
 };
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout, timeout_at};
+
+use crate::call::{Call, Completion};
+use crate::driver::{Connection, Driver, Endpoint};
+use crate::status::{NodeStatus, StatusError};
 
 /// The longest answer that is read. That of a register takes some hundred bytes, that of a set may be long.
 const ANSWER_BYTES_MAX: usize = 16 << 20;
@@ -23,54 +25,28 @@ const ANSWER_BYTES_MAX: usize = 16 << 20;
 /// How much of a malformed response an error quotes.
 const SHOWN_BYTES_MAX: usize = 200;
 
-/// How a call ended.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Completion {
-    /// What it says about the op.
-    pub outcome: Outcome,
-    /// The node's answer, an `error` too; `None` where none came.
-    pub reply: Option<Reply>,
-    /// The error code: of the answer, or of what went wrong without one. `None` where the op is ok.
-    pub error: Option<ErrorCode>,
-    /// What went wrong, in words; empty where the op is ok.
-    pub text: String,
-    /// Whether the node answered something that is no answer.
-    pub is_unreadable: bool,
-}
+/// The driver of the bundled systems, and the default for system files.
+#[derive(Clone, Copy, Debug)]
+pub struct JsonLines;
 
-impl Completion {
-    /// The end of an op whose node could not even be reached: certainly without effect.
-    #[must_use]
-    pub fn unreachable(error: &io::Error) -> Self {
-        Self::without_reply(
-            ErrorCode::NODE_NOT_FOUND,
-            true,
-            format!("cannot connect: {error}"),
-        )
+#[async_trait]
+impl Driver for JsonLines {
+    fn name(&self) -> &'static str {
+        "json-lines"
     }
 
-    pub(crate) fn without_reply(code: ErrorCode, is_read: bool, text: String) -> Self {
-        Self {
-            outcome: outcome_of(code, is_read),
-            reply: None,
-            error: Some(code),
-            text,
-            is_unreadable: false,
-        }
+    async fn connect(&self, to: Endpoint, client: &str) -> io::Result<Box<dyn Connection>> {
+        Ok(Box::new(
+            ClientConn::connect(to.addr, to.node, client, to.timeout).await?,
+        ))
     }
 
-    pub(crate) fn of(reply: Reply, is_read: bool) -> Self {
-        let (outcome, error, text) = match &reply.body {
-            ReplyBody::Error { code, text, .. } => (outcome_of(*code, is_read), Some(*code), text.clone()),
-            _ => (Outcome::Ok, None, String::new()),
-        };
-        Self {
-            outcome,
-            reply: Some(reply),
-            error,
-            text,
-            is_unreadable: false,
-        }
+    async fn status(&self, of: Endpoint) -> Result<NodeStatus, StatusError> {
+        status(of.addr, of.node, of.timeout).await
+    }
+
+    async fn leaderless_status(&self, of: Endpoint) -> Result<NodeStatus, StatusError> {
+        leaderless_status(of.addr, of.node, of.timeout).await
     }
 }
 
@@ -92,15 +68,6 @@ fn answers(request: &RequestBody<'_>, reply: &ReplyBody) -> bool {
             )
             | (RequestBody::Other { .. }, ReplyBody::Other(_))
     )
-}
-
-/// One request with the longest time that its answer may take.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Call<'a> {
-    /// What is asked.
-    pub body: RequestBody<'a>,
-    /// From the start of the call.
-    pub timeout: Duration,
 }
 
 /// A connection to one node. It has one call open at a time; the answer of a call that timed out is recognised by
@@ -139,60 +106,6 @@ impl ClientConn {
             received: LineBuffer::new(ANSWER_BYTES_MAX),
             usable: true,
         })
-    }
-
-    /// Whether another call may be made. A connection that broke, or on which a request was cut short, is no more
-    /// of use: connect anew.
-    #[must_use]
-    pub fn is_usable(&self) -> bool {
-        self.usable
-    }
-
-    /// Sends one request and awaits its answer. Dropping the future leaves the connection unusable: whether the
-    /// request left is then unknown.
-    pub async fn call(&mut self, call: &Call<'_>) -> Completion {
-        let is_read = call.body.is_read();
-        if !self.usable || self.is_closed() {
-            self.usable = false;
-            let text = "the connection was lost before the request was sent".to_owned();
-            return Completion::without_reply(ErrorCode::NODE_NOT_FOUND, is_read, text);
-        }
-        let deadline = Instant::now() + call.timeout;
-        self.usable = false;
-        let mut is_unreadable = false;
-        let completion = match timeout_at(deadline, self.send(&call.body)).await {
-            Err(_) => Err((
-                ErrorCode::TIMEOUT,
-                "the request could not be sent in time".to_owned(),
-            )),
-            Ok(Err(error)) => Err((ErrorCode::CRASH, format!("the connection was lost: {error}"))),
-            Ok(Ok(())) => match timeout_at(deadline, self.receive(&call.body)).await {
-                // The whole request has left: a late answer will be told by its number.
-                Err(_) => {
-                    self.usable = true;
-                    Err((ErrorCode::TIMEOUT, "no response before the timeout".to_owned()))
-                }
-                Ok(Err(error)) => {
-                    is_unreadable = error.kind() == io::ErrorKind::InvalidData;
-                    let text = match is_unreadable {
-                        true => error.to_string(),
-                        false => format!("the connection was lost: {error}"),
-                    };
-                    Err((ErrorCode::CRASH, text))
-                }
-                Ok(Ok(reply)) => {
-                    self.usable = true;
-                    Ok(reply)
-                }
-            },
-        };
-        match completion {
-            Ok(reply) => Completion::of(reply, is_read),
-            Err((code, text)) => Completion {
-                is_unreadable,
-                ..Completion::without_reply(code, is_read, text)
-            },
-        }
     }
 
     /// Whether the node is known to have closed the connection, as when it was killed between two calls. What is
@@ -263,55 +176,67 @@ impl ClientConn {
     }
 }
 
+#[async_trait]
+impl Connection for ClientConn {
+    async fn call(&mut self, call: &Call<'_>) -> Completion {
+        let is_read = call.body.is_read();
+        if !self.usable || self.is_closed() {
+            self.usable = false;
+            let text = "the connection was lost before the request was sent".to_owned();
+            return Completion::without_reply(ErrorCode::NODE_NOT_FOUND, is_read, text);
+        }
+        let deadline = Instant::now() + call.timeout;
+        self.usable = false;
+        let mut is_unreadable = false;
+        let completion = match timeout_at(deadline, self.send(&call.body)).await {
+            Err(_) => Err((
+                ErrorCode::TIMEOUT,
+                "the request could not be sent in time".to_owned(),
+            )),
+            Ok(Err(error)) => Err((ErrorCode::CRASH, format!("the connection was lost: {error}"))),
+            Ok(Ok(())) => match timeout_at(deadline, self.receive(&call.body)).await {
+                // The whole request has left: a late answer will be told by its number.
+                Err(_) => {
+                    self.usable = true;
+                    Err((ErrorCode::TIMEOUT, "no response before the timeout".to_owned()))
+                }
+                Ok(Err(error)) => {
+                    is_unreadable = error.kind() == io::ErrorKind::InvalidData;
+                    let text = match is_unreadable {
+                        true => error.to_string(),
+                        false => format!("the connection was lost: {error}"),
+                    };
+                    Err((ErrorCode::CRASH, text))
+                }
+                Ok(Ok(reply)) => {
+                    self.usable = true;
+                    Ok(reply)
+                }
+            },
+        };
+        match completion {
+            Ok(reply) => Completion::of(reply, is_read),
+            Err((code, text)) => Completion {
+                is_unreadable,
+                ..Completion::without_reply(code, is_read, text)
+            },
+        }
+    }
+
+    fn is_usable(&self) -> bool {
+        self.usable
+    }
+}
+
 fn invalid(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, error)
-}
-
-/// Where a node stands, by its own account.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct NodeStatus {
-    /// What it believes to be.
-    pub role: Role,
-    /// The term or epoch that it is in.
-    pub term: u64,
-    /// Whom it follows; itself where it leads.
-    pub leader: Option<NodeId>,
-    /// The highest version that it knows to be committed.
-    pub committed: Version,
-    /// The highest version applied to its state machine.
-    pub applied: Version,
-    /// The highest version in its log.
-    pub last: Version,
-    /// What its leader is bringing it.
-    pub catch_up: CatchUp,
-    /// Which life of the node answers, where it says so.
-    pub incarnation: Option<Incarnation>,
-    /// A digest of all that it has applied, where it tells one.
-    pub digest: Option<Digest>,
-    /// For how long the oldest transaction that is in doubt there has kept its locks, milliseconds, where it locks anything.
-    pub in_doubt_ms: Option<u64>,
-}
-
-/// Why a node did not say where it stands.
-#[derive(Debug, thiserror::Error)]
-pub enum StatusError {
-    /// There is no connection.
-    #[error("cannot connect: {0}")]
-    Unreachable(#[from] io::Error),
-    /// There is no status in the answer, or no answer.
-    #[error("{0}")]
-    NoAnswer(String),
 }
 
 /// Asks the node `node` at its clients' address `addr` where it stands, on a connection made for it.
 ///
 /// # Errors
 /// If there is no answer within twice the time given: once to connect, once to answer.
-pub(crate) async fn status(
-    addr: SocketAddr,
-    node: NodeId,
-    within: Duration,
-) -> Result<NodeStatus, StatusError> {
+async fn status(addr: SocketAddr, node: NodeId, within: Duration) -> Result<NodeStatus, StatusError> {
     let mut conn = ClientConn::connect(addr, node, "status", within).await?;
     let completion = conn
         .call(&Call {
@@ -354,7 +279,42 @@ pub(crate) async fn status(
     }
 }
 
-/// Asks a node who belongs to its cluster, as [`status`](crate::status) asks where it stands.
+/// A node of a system without a leader may respond with error 10: it has no status.
+async fn leaderless_status(
+    addr: SocketAddr,
+    node: NodeId,
+    within: Duration,
+) -> Result<NodeStatus, StatusError> {
+    let mut conn = ClientConn::connect(addr, node, "status", within).await?;
+    let body = json!({"type": "status"});
+    let call = Call {
+        body: RequestBody::Other {
+            body: body.as_object().expect("it is one").clone(),
+            is_read: true,
+        },
+        timeout: within,
+    };
+    let completion = conn.call(&call).await;
+    let told = match completion.reply.map(|reply| reply.body) {
+        Some(ReplyBody::Other(told)) => told,
+        Some(ReplyBody::Error { code, .. }) if code == ErrorCode::NOT_SUPPORTED => serde_json::Map::new(),
+        _ => return Err(StatusError::NoAnswer(completion.text)),
+    };
+    let version = |name: &str| told.get(name).and_then(Value::as_u64).map(Version);
+    let applied = version("applied");
+    // A digest says something of a version only.
+    let digest = told.get("digest").filter(|_| applied.is_some());
+    Ok(NodeStatus {
+        committed: version("committed").unwrap_or_default(),
+        applied: applied.unwrap_or_default(),
+        last: version("last").unwrap_or_default(),
+        digest: digest.and_then(|digest| serde_json::from_value(digest.clone()).ok()),
+        in_doubt_ms: told.get("in_doubt_ms").and_then(Value::as_u64),
+        ..NodeStatus::new(Role::Follower, 1)
+    })
+}
+
+/// Asks a node who belongs to its cluster.
 ///
 /// # Errors
 /// If there is no answer within twice the time given.
@@ -401,9 +361,37 @@ async fn ask(
 
 #[cfg(test)]
 mod tests {
+    use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
     use tokio::net::TcpListener;
 
     use super::*;
+
+    /// What is told of a node that answers by this body.
+    async fn told(body: &str) -> Result<NodeStatus, StatusError> {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let addr = listener.local_addr().unwrap();
+        let line = format!("{{\"src\":\"n1\",\"dest\":\"status\",\"body\":{body}}}\n");
+        let served = async {
+            let (mut stream, _) = listener.accept().await.unwrap();
+            let mut request = String::new();
+            BufReader::new(&mut stream).read_line(&mut request).await.unwrap();
+            stream.write_all(line.as_bytes()).await.unwrap();
+        };
+        let asked = leaderless_status(addr, NodeId(1), Duration::from_secs(60));
+        tokio::join!(asked, served).0
+    }
+
+    #[tokio::test]
+    async fn a_node_need_say_no_more_than_that_it_is_there() {
+        let nothing = told(r#"{"type":"error","in_reply_to":1,"code":10,"text":"no status"}"#).await;
+        assert_eq!(nothing.unwrap().digest, None);
+        let all = told(r#"{"type":"status_ok","in_reply_to":1,"role":"leader","applied":7,"digest":"a"}"#);
+        let all = all.await.unwrap();
+        assert_eq!((all.role, all.applied), (Role::Follower, Version(7)));
+        assert!(all.digest.is_some());
+        let other = told(r#"{"type":"error","in_reply_to":1,"code":11,"text":"not yet"}"#).await;
+        assert_eq!(other.unwrap_err().to_string(), "not yet");
+    }
 
     #[tokio::test]
     async fn a_connection_closed_before_the_request_is_fail() {

@@ -4,6 +4,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use serde::Deserialize;
 use splitbrain_consensus::NodeId;
 use splitbrain_service::wire::{ErrorCode, Reply, RequestBody, Served};
@@ -13,7 +14,8 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use super::CLUSTER;
 use super::wire::{Said, next};
-use crate::client::{Call, Completion};
+use crate::call::{Call, Completion};
+use crate::driver::Connection;
 use crate::optimistic::Lost;
 
 /// Whoever connects subscribes to all that is below it, and to no more.
@@ -32,7 +34,7 @@ struct Info {
 
 /// A connection to one server.
 #[derive(Debug)]
-pub struct NatsConn {
+pub(super) struct NatsConn {
     stream: TcpStream,
     received: Vec<u8>,
     /// No other client of the cluster has it.
@@ -86,37 +88,6 @@ impl NatsConn {
                 Said::Trouble(text) => return Err(io::Error::other(text)),
                 _ => {}
             }
-        }
-    }
-
-    pub(crate) fn is_usable(&self) -> bool {
-        self.usable
-    }
-
-    pub(crate) async fn call(&mut self, call: &Call<'_>) -> Completion {
-        self.deadline = Instant::now() + call.timeout;
-        let is_read = call.body.is_read();
-        let answered = match &call.body {
-            RequestBody::Other { body, .. } => self.serve(body).await,
-            _ => {
-                let text = "NATS has no registers; choose the workload log".to_owned();
-                Err((ErrorCode::NOT_SUPPORTED, text))
-            }
-        };
-        match answered {
-            Ok(body) => {
-                let served = Served {
-                    node: Some(self.dest),
-                    ..Served::default()
-                };
-                let reply = Reply {
-                    in_reply_to: None,
-                    served,
-                    body,
-                };
-                Completion::of(reply, is_read)
-            }
-            Err((code, text)) => Completion::without_reply(code, is_read, text),
         }
     }
 
@@ -216,5 +187,39 @@ impl NatsConn {
                 }
             }
         }
+    }
+}
+
+#[async_trait]
+impl Connection for NatsConn {
+    async fn call(&mut self, call: &Call<'_>) -> Completion {
+        self.deadline = Instant::now() + call.timeout;
+        let is_read = call.body.is_read();
+        let answered = match &call.body {
+            RequestBody::Other { body, .. } => self.serve(body).await,
+            _ => {
+                let text = "NATS has no registers; choose the workload log".to_owned();
+                Err((ErrorCode::NOT_SUPPORTED, text))
+            }
+        };
+        match answered {
+            Ok(body) => {
+                let served = Served {
+                    node: Some(self.dest),
+                    ..Served::default()
+                };
+                let reply = Reply {
+                    in_reply_to: None,
+                    served,
+                    body,
+                };
+                Completion::of(reply, is_read)
+            }
+            Err((code, text)) => Completion::without_reply(code, is_read, text),
+        }
+    }
+
+    fn is_usable(&self) -> bool {
+        self.usable
     }
 }

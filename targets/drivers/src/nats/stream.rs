@@ -15,8 +15,8 @@ use splitbrain_service::wire::{ErrorCode, ReplyBody};
 use tokio::time::Instant;
 
 use super::client::NatsConn;
-use crate::client::StatusError;
 use crate::optimistic::{Lost, without_effect};
+use crate::status::StatusError;
 
 /// The stream that has all logs.
 const STREAM: &str = "LOGS";

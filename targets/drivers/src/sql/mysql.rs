@@ -1,17 +1,19 @@
-//! A client's connection to a MariaDB server.
+//! The driver for MySQL and MariaDB.
 
 use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use mysql_async::prelude::Queryable as _;
 use mysql_async::{Conn, Error, OptsBuilder, Params};
-use splitbrain_consensus::{CatchUp, NodeId, Role, Version};
+use splitbrain_consensus::{NodeId, Role};
 use tokio::time::timeout;
 
-use super::{DATABASE, PREPARED, SYNCED, level};
-use crate::client::{Call, Completion, NodeStatus, StatusError};
-use crate::sql::{Session, Trouble, complete};
+use super::transaction::{Session, Trouble, complete};
+use crate::call::{Call, Completion};
+use crate::driver::{Connection, Driver, Endpoint};
+use crate::status::{NodeStatus, StatusError};
 
 const READ: &str = "SELECT held FROM objects WHERE name = ?";
 const WRITE: &str = "INSERT INTO objects VALUES (?, ?) ON DUPLICATE KEY UPDATE held = VALUES(held)";
@@ -26,9 +28,51 @@ const EVERYTHING: u8 = 7;
 /// Errors of transactions that met another: the row was changed since it was read, a lock was not to be had, or there was a deadlock.
 const CONFLICTS: [u16; 3] = [1020, 1205, 1213];
 
+/// The database that the clients use.
+pub const DATABASE: &str = "splitbrain";
+/// The end of the name of a read mode in which a server of a cluster first catches up with the others.
+pub const SYNCED: &str = "-synced";
+/// The read mode in which each statement is prepared for one use, within its transaction.
+pub const PREPARED: &str = "prepared-synced";
+
+/// Its name of the level that a read mode stands for.
+fn level(read_mode: &str) -> &'static str {
+    match read_mode {
+        "serializable" => "SERIALIZABLE",
+        "read-committed" => "READ COMMITTED",
+        "read-uncommitted" => "READ UNCOMMITTED",
+        _ => "REPEATABLE READ",
+    }
+}
+
+/// The driver for MySQL and MariaDB.
+#[derive(Clone, Copy, Debug)]
+pub struct MySql;
+
+#[async_trait]
+impl Driver for MySql {
+    fn name(&self) -> &'static str {
+        "mysql"
+    }
+
+    async fn connect(&self, to: Endpoint, _client: &str) -> io::Result<Box<dyn Connection>> {
+        Ok(Box::new(
+            MariaDbConn::connect(to.addr, to.node, to.timeout).await?,
+        ))
+    }
+
+    async fn status(&self, of: Endpoint) -> Result<NodeStatus, StatusError> {
+        status(of.addr, of.node, of.timeout).await
+    }
+
+    fn has_isolation_levels(&self) -> bool {
+        true
+    }
+}
+
 /// A connection to one server.
 #[derive(Debug)]
-pub struct MariaDbConn {
+pub(super) struct MariaDbConn {
     conn: Conn,
     /// The level that the session has, by the server's name of it.
     level: Option<&'static str>,
@@ -75,18 +119,6 @@ impl MariaDbConn {
         })
     }
 
-    pub(crate) fn is_usable(&self) -> bool {
-        self.usable
-    }
-
-    pub(crate) async fn call(&mut self, call: &Call<'_>) -> Completion {
-        self.usable = false;
-        let node = self.dest;
-        let (completion, usable) = complete(self, call, node).await;
-        self.usable = usable;
-        completion
-    }
-
     async fn order(&mut self, statement: &str) -> Result<(), Trouble> {
         let done = self.conn.query_drop(statement).await;
         done.map_err(|error| trouble(&error))
@@ -128,6 +160,21 @@ impl MariaDbConn {
             Ok(row)
         };
         done.await.map_err(|error| trouble(&error))
+    }
+}
+
+#[async_trait]
+impl Connection for MariaDbConn {
+    async fn call(&mut self, call: &Call<'_>) -> Completion {
+        self.usable = false;
+        let node = self.dest;
+        let (completion, usable) = complete(self, call, node).await;
+        self.usable = usable;
+        completion
+    }
+
+    fn is_usable(&self) -> bool {
+        self.usable
     }
 }
 
@@ -173,26 +220,14 @@ impl Session for MariaDbConn {
 }
 
 /// Asks a server whether it serves its clients. As there is no other, it leads.
-pub(crate) async fn status(
-    addr: SocketAddr,
-    node: NodeId,
-    within: Duration,
-) -> Result<NodeStatus, StatusError> {
+async fn status(addr: SocketAddr, node: NodeId, within: Duration) -> Result<NodeStatus, StatusError> {
     let mut conn = timeout(within, open(addr)).await.map_err(io::Error::from)??;
     let answer = timeout(within, conn.query_drop(IS_THERE)).await;
     let answer = answer.map_err(|_| StatusError::NoAnswer("the request timed out".to_owned()))?;
     answer.map_err(|error| StatusError::NoAnswer(error.to_string()))?;
     Ok(NodeStatus {
-        role: Role::Leader,
-        term: 1,
         leader: Some(node),
-        committed: Version(0),
-        applied: Version(0),
-        last: Version(0),
-        catch_up: CatchUp::None,
-        incarnation: None,
-        digest: None,
-        in_doubt_ms: None,
+        ..NodeStatus::new(Role::Leader, 1)
     })
 }
 

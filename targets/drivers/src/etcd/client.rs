@@ -4,6 +4,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::body::Bytes;
 use hyper::client::conn::http1::SendRequest;
@@ -14,16 +15,18 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use super::gateway::{self, Answer, Post};
 use super::watch::Watch;
-use crate::client::{Call, Completion, NodeStatus, StatusError};
+use crate::call::{Call, Completion};
+use crate::driver::Connection;
 use crate::http::open;
 use crate::optimistic::Lost;
+use crate::status::{NodeStatus, StatusError};
 
 /// The longest answer that is read. That of a register takes some hundred bytes, that of a set may be long.
 pub(super) const ANSWER_BYTES_MAX: usize = 16 << 20;
 
 /// A connection to one member.
 #[derive(Debug)]
-pub struct EtcdConn {
+pub(super) struct EtcdConn {
     sender: SendRequest<Full<Bytes>>,
     pub(super) addr: SocketAddr,
     dest: NodeId,
@@ -55,36 +58,6 @@ impl EtcdConn {
             term: 0,
             watch: None,
         })
-    }
-
-    pub(crate) fn is_usable(&self) -> bool {
-        self.usable && !self.sender.is_closed()
-    }
-
-    pub(crate) async fn call(&mut self, call: &Call<'_>) -> Completion {
-        self.deadline = Instant::now() + call.timeout;
-        let is_read = call.body.is_read();
-        let answered = match &call.body {
-            RequestBody::Other { body, .. } => self.serve(body).await,
-            body => self.register(body).await,
-        };
-        match answered {
-            Ok(body) => {
-                let served = Served {
-                    node: Some(self.dest),
-                    incarnation: None,
-                    role: None,
-                    era: Some(Era::Term(self.term)),
-                };
-                let reply = Reply {
-                    in_reply_to: None,
-                    served,
-                    body,
-                };
-                Completion::of(reply, is_read)
-            }
-            Err((code, text)) => Completion::without_reply(code, is_read, text),
-        }
     }
 
     async fn register(&mut self, body: &RequestBody<'_>) -> Result<ReplyBody, Lost> {
@@ -127,6 +100,39 @@ impl EtcdConn {
             .map_err(|error| (ErrorCode::CRASH, format!("malformed response: {error}")))?;
         self.term = answer.header.raft_term;
         Ok(answer)
+    }
+}
+
+#[async_trait]
+impl Connection for EtcdConn {
+    async fn call(&mut self, call: &Call<'_>) -> Completion {
+        self.deadline = Instant::now() + call.timeout;
+        let is_read = call.body.is_read();
+        let answered = match &call.body {
+            RequestBody::Other { body, .. } => self.serve(body).await,
+            body => self.register(body).await,
+        };
+        match answered {
+            Ok(body) => {
+                let served = Served {
+                    node: Some(self.dest),
+                    incarnation: None,
+                    role: None,
+                    era: Some(Era::Term(self.term)),
+                };
+                let reply = Reply {
+                    in_reply_to: None,
+                    served,
+                    body,
+                };
+                Completion::of(reply, is_read)
+            }
+            Err((code, text)) => Completion::without_reply(code, is_read, text),
+        }
+    }
+
+    fn is_usable(&self) -> bool {
+        self.usable && !self.sender.is_closed()
     }
 }
 

@@ -9,6 +9,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use splitbrain_consensus::{NodeId, Version};
 use splitbrain_service::wire::{Era, ErrorCode, Reply, ReplyBody, RequestBody, Served};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -20,13 +21,11 @@ use super::jute::{
     Reader, SET_DATA, SYNC, Stat,
 };
 use super::status::epoch;
-use super::{QUORUM, SYNC_LOCAL};
-use crate::client::{Call, Completion};
+use super::{QUORUM, SESSION_TIMEOUT_MS, SYNC_LOCAL};
+use crate::call::{Call, Completion};
+use crate::driver::Connection;
 use crate::optimistic::{Lost, without_effect};
 
-/// For how long a server keeps a session of which it hears nothing. Clients ask, and do nothing else to keep theirs, so this is
-/// more than lies between two requests.
-pub(super) const SESSION_TIMEOUT_MS: i32 = 60_000;
 /// The longest answer that is read. That of a register takes some hundred bytes, that of a set may be long.
 const ANSWER_BYTES_MAX: i32 = 16 << 20;
 /// How often a write is tried that meets another client's first write of the same register.
@@ -34,7 +33,7 @@ const CREATE_TRIES: usize = 3;
 
 /// A connection to one server.
 #[derive(Debug)]
-pub struct ZooKeeperConn {
+pub(super) struct ZooKeeperConn {
     stream: TcpStream,
     pub(super) addr: SocketAddr,
     pub(super) dest: NodeId,
@@ -100,40 +99,6 @@ impl ZooKeeperConn {
             usable: true,
             deadline: Instant::now(),
         })
-    }
-
-    pub(crate) fn is_usable(&self) -> bool {
-        self.usable
-    }
-
-    pub(crate) async fn call(&mut self, call: &Call<'_>) -> Completion {
-        let is_read = call.body.is_read();
-        if !self.usable || self.is_closed() {
-            self.usable = false;
-            let text = "the connection was lost before the request".to_owned();
-            return Completion::without_reply(ErrorCode::NODE_NOT_FOUND, is_read, text);
-        }
-        // A call that is given up half way leaves answers behind that nobody awaits.
-        self.usable = false;
-        self.deadline = Instant::now() + call.timeout;
-        match self.carry_out(&call.body).await {
-            Ok(body) => {
-                self.usable = true;
-                let served = Served {
-                    node: Some(self.dest),
-                    incarnation: None,
-                    role: None,
-                    era: (self.zxid > 0).then_some(Era::Epoch(epoch(self.zxid))),
-                };
-                let reply = Reply {
-                    in_reply_to: None,
-                    served,
-                    body,
-                };
-                Completion::of(reply, is_read)
-            }
-            Err((code, text)) => Completion::without_reply(code, is_read, text),
-        }
     }
 
     /// Whether the server is known to have closed the connection, or says something that nobody asked for.
@@ -320,5 +285,42 @@ impl ZooKeeperConn {
             Ok(received) => received.map_err(|error| broke(format!("the connection failed: {error}"))),
             Err(_) => Err(late()),
         }
+    }
+}
+
+#[async_trait]
+impl Connection for ZooKeeperConn {
+    async fn call(&mut self, call: &Call<'_>) -> Completion {
+        let is_read = call.body.is_read();
+        if !self.usable || self.is_closed() {
+            self.usable = false;
+            let text = "the connection was lost before the request".to_owned();
+            return Completion::without_reply(ErrorCode::NODE_NOT_FOUND, is_read, text);
+        }
+        // A call that is given up half way leaves answers behind that nobody awaits.
+        self.usable = false;
+        self.deadline = Instant::now() + call.timeout;
+        match self.carry_out(&call.body).await {
+            Ok(body) => {
+                self.usable = true;
+                let served = Served {
+                    node: Some(self.dest),
+                    incarnation: None,
+                    role: None,
+                    era: (self.zxid > 0).then_some(Era::Epoch(epoch(self.zxid))),
+                };
+                let reply = Reply {
+                    in_reply_to: None,
+                    served,
+                    body,
+                };
+                Completion::of(reply, is_read)
+            }
+            Err((code, text)) => Completion::without_reply(code, is_read, text),
+        }
+    }
+
+    fn is_usable(&self) -> bool {
+        self.usable
     }
 }

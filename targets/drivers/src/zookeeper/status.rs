@@ -9,7 +9,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use crate::client::{NodeStatus, StatusError};
+use crate::status::{NodeStatus, StatusError};
 
 /// The upper half of a zxid.
 pub(super) fn epoch(zxid: i64) -> u64 {

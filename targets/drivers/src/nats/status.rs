@@ -13,13 +13,11 @@ use serde::Deserialize;
 use splitbrain_consensus::{CatchUp, NodeId, Role, Version};
 use tokio::time::{Instant, timeout};
 
+use super::MONITOR_PORT;
 use super::client::NatsConn;
-use crate::client::{NodeStatus, StatusError};
 use crate::http::open;
-use crate::system::PEER_PORT;
+use crate::status::{NodeStatus, StatusError};
 
-/// Where servers tell about their groups.
-pub(super) const MONITOR_PORT: u16 = PEER_PORT + 1;
 /// The groups of streams that belong to users who say no account.
 const GROUPS: &str = "/raftz?acc=$G";
 /// How the names of such groups begin; others keep consumers.

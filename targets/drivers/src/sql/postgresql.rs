@@ -1,10 +1,11 @@
-//! A client's connection to a PostgreSQL server.
+//! The driver for PostgreSQL.
 
 use std::fmt;
 use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use splitbrain_consensus::{CatchUp, NodeId, Role, Version};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
@@ -12,9 +13,10 @@ use tokio::time::timeout;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::{Client, Config, Error, NoTls, SimpleQueryMessage, Statement};
 
-use super::{DATABASE, USER, level};
-use crate::client::{Call, Completion, NodeStatus, StatusError};
-use crate::sql::{Session, Trouble, complete};
+use super::transaction::{Session, Trouble, complete};
+use crate::call::{Call, Completion};
+use crate::driver::{Connection, Driver, Endpoint};
+use crate::status::{NodeStatus, StatusError};
 
 /// How the codes begin of transactions that were undone for another's sake.
 const ROLLED_BACK: &str = "40";
@@ -22,8 +24,47 @@ const ROLLED_BACK: &str = "40";
 const STATUS: &str = "SELECT pg_is_in_recovery(), (SELECT timeline_id FROM pg_control_checkpoint()), \
     CASE WHEN pg_is_in_recovery() THEN coalesce(pg_last_wal_replay_lsn(), '0/0') ELSE pg_current_wal_flush_lsn() END - '0/0'";
 
+/// The account that its cluster is made with.
+pub const USER: &str = "splitbrain";
+/// The database that every cluster has.
+pub const DATABASE: &str = "postgres";
+
+/// Its name of the level that a read mode stands for.
+fn level(read_mode: &str) -> &'static str {
+    match read_mode {
+        "serializable" => "SERIALIZABLE",
+        "read-committed" => "READ COMMITTED",
+        _ => "REPEATABLE READ",
+    }
+}
+
+/// The driver for PostgreSQL.
+#[derive(Clone, Copy, Debug)]
+pub struct Postgres;
+
+#[async_trait]
+impl Driver for Postgres {
+    fn name(&self) -> &'static str {
+        "postgres"
+    }
+
+    async fn connect(&self, to: Endpoint, _client: &str) -> io::Result<Box<dyn Connection>> {
+        Ok(Box::new(
+            PostgreSqlConn::connect(to.addr, to.node, to.timeout).await?,
+        ))
+    }
+
+    async fn status(&self, of: Endpoint) -> Result<NodeStatus, StatusError> {
+        status(of.addr, of.node, of.timeout).await
+    }
+
+    fn has_isolation_levels(&self) -> bool {
+        true
+    }
+}
+
 /// A connection to one server.
-pub struct PostgreSqlConn {
+pub(super) struct PostgreSqlConn {
     client: Client,
     read: Statement,
     write: Statement,
@@ -106,18 +147,6 @@ impl PostgreSqlConn {
         timeout(within, connected).await?
     }
 
-    pub(crate) fn is_usable(&self) -> bool {
-        self.usable && !self.client.is_closed()
-    }
-
-    pub(crate) async fn call(&mut self, call: &Call<'_>) -> Completion {
-        self.usable = false;
-        let node = self.dest;
-        let (completion, usable) = complete(self, call, node).await;
-        self.usable = usable;
-        completion
-    }
-
     async fn order(&self, statement: &str) -> Result<(), Trouble> {
         let done = self.client.batch_execute(statement).await;
         done.map_err(|error| trouble(&error))
@@ -126,6 +155,21 @@ impl PostgreSqlConn {
     async fn change(&self, statement: &Statement, name: &str, text: &str) -> Result<(), Trouble> {
         let done = self.client.execute(statement, &[&name, &text]).await;
         done.map(drop).map_err(|error| trouble(&error))
+    }
+}
+
+#[async_trait]
+impl Connection for PostgreSqlConn {
+    async fn call(&mut self, call: &Call<'_>) -> Completion {
+        self.usable = false;
+        let node = self.dest;
+        let (completion, usable) = complete(self, call, node).await;
+        self.usable = usable;
+        completion
+    }
+
+    fn is_usable(&self) -> bool {
+        self.usable && !self.client.is_closed()
     }
 }
 
@@ -159,11 +203,7 @@ impl Session for PostgreSqlConn {
 }
 
 /// Asks a server where it stands. The one that takes writes leads.
-pub(crate) async fn status(
-    addr: SocketAddr,
-    node: NodeId,
-    within: Duration,
-) -> Result<NodeStatus, StatusError> {
+async fn status(addr: SocketAddr, node: NodeId, within: Duration) -> Result<NodeStatus, StatusError> {
     let (client, _carrier) = timeout(within, open(addr)).await.map_err(io::Error::from)??;
     let answer = timeout(within, client.simple_query(STATUS)).await;
     let answer = answer.map_err(|_| StatusError::NoAnswer("the request timed out".to_owned()))?;

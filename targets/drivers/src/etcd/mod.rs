@@ -1,0 +1,38 @@
+//! The driver for etcd's v3 API, through its JSON gateway.
+
+mod client;
+mod gateway;
+mod lock;
+mod log;
+mod objects;
+mod watch;
+
+use std::io;
+
+use async_trait::async_trait;
+
+use crate::driver::{Connection, Driver, Endpoint};
+use crate::status::{NodeStatus, StatusError};
+use client::EtcdConn;
+
+/// The read mode that asks no quorum.
+pub const SERIALIZABLE: &str = "serializable";
+
+/// The driver for etcd's v3 API, through its JSON gateway.
+#[derive(Clone, Copy, Debug)]
+pub struct Etcd;
+
+#[async_trait]
+impl Driver for Etcd {
+    fn name(&self) -> &'static str {
+        "etcd"
+    }
+
+    async fn connect(&self, to: Endpoint, _client: &str) -> io::Result<Box<dyn Connection>> {
+        Ok(Box::new(EtcdConn::connect(to.addr, to.node, to.timeout).await?))
+    }
+
+    async fn status(&self, of: Endpoint) -> Result<NodeStatus, StatusError> {
+        client::status(of.addr, of.node, of.timeout).await
+    }
+}

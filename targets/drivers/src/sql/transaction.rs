@@ -1,0 +1,223 @@
+//! SQL databases. Their transactions go from statement to statement, as those of an application do, and each of them has the
+//! isolation level that its read mode names.
+//!
+//! Every object is a row of one table: its name, and what it holds as a text. A number that is added to is read first and written
+//! then, so that an update gets lost where the level allows that.
+
+use serde_json::{Map, Value};
+use splitbrain_consensus::NodeId;
+use splitbrain_service::forms;
+use splitbrain_service::objects::{Content, Step};
+use splitbrain_service::wire::{ErrorCode, Reply, ReplyBody, RequestBody, Served};
+use tokio::time::{Instant, timeout_at};
+
+use crate::call::{Call, Completion};
+use crate::optimistic::{decode, encode, name};
+
+/// The workloads that are made of transactions.
+pub const WORKLOADS: &[&str] = &["list-append", "rw-register", "bank"];
+/// Why a statement brought nothing.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Trouble {
+    /// The transaction met another, and was undone for that.
+    Conflict(String),
+    /// The database refuses the statement.
+    Refused(String),
+    /// There is no answer.
+    Lost(String),
+}
+
+/// A session with a database, which has one transaction at a time.
+pub(super) trait Session {
+    /// Begins a transaction of the level that this read mode names.
+    async fn begin(&mut self, read_mode: &str) -> Result<(), Trouble>;
+
+    /// What the row of this name holds, if there is one.
+    async fn read(&mut self, name: &str) -> Result<Option<String>, Trouble>;
+
+    /// Lets the row hold this text.
+    async fn write(&mut self, name: &str, text: &str) -> Result<(), Trouble>;
+
+    /// Puts this text behind what the row holds.
+    async fn append(&mut self, name: &str, text: &str) -> Result<(), Trouble>;
+
+    /// Commits the transaction.
+    async fn commit(&mut self) -> Result<(), Trouble>;
+
+    /// Undoes it.
+    async fn roll_back(&mut self) -> Result<(), Trouble>;
+}
+
+/// Why a request has no answer.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Unserved {
+    code: ErrorCode,
+    text: String,
+    /// Whether a transaction may still be open: then the session cannot be used again.
+    is_open: bool,
+    /// Whether the database answered something that nobody had written.
+    is_unreadable: bool,
+}
+
+impl Unserved {
+    fn new(code: ErrorCode, text: impl Into<String>) -> Self {
+        Self {
+            code,
+            text: text.into(),
+            is_open: false,
+            is_unreadable: false,
+        }
+    }
+
+    /// Before its end was asked for, nothing of a transaction can last.
+    fn before_commit(trouble: Trouble) -> Self {
+        match trouble {
+            Trouble::Conflict(text) => Self::new(ErrorCode::TXN_CONFLICT, text),
+            Trouble::Refused(text) => Self::new(ErrorCode::ABORT, text),
+            Trouble::Lost(text) => Self::new(ErrorCode::TEMPORARILY_UNAVAILABLE, text),
+        }
+    }
+
+    /// A commit that failed for a conflict did not happen. Of any other end nobody knows.
+    fn at_commit(trouble: Trouble) -> Self {
+        match trouble {
+            Trouble::Conflict(text) => Self::new(ErrorCode::TXN_CONFLICT, text),
+            Trouble::Refused(text) | Trouble::Lost(text) => Self {
+                is_open: true,
+                ..Self::new(ErrorCode::CRASH, text)
+            },
+        }
+    }
+}
+
+/// Carries a call out. Returns how it ended, and whether the session can be used again.
+pub(super) async fn complete(
+    session: &mut impl Session,
+    call: &Call<'_>,
+    node: NodeId,
+) -> (Completion, bool) {
+    let is_read = call.body.is_read();
+    let served = match &call.body {
+        RequestBody::Other { body, .. } => serve(session, body, Instant::now() + call.timeout).await,
+        _ => {
+            let text = format!(
+                "the SQL client supports only transactional workloads: {}",
+                WORKLOADS.join(", ")
+            );
+            Err(Unserved::new(ErrorCode::NOT_SUPPORTED, text))
+        }
+    };
+    match served {
+        Ok(answer) => {
+            let served = Served {
+                node: Some(node),
+                ..Served::default()
+            };
+            let reply = Reply {
+                in_reply_to: None,
+                served,
+                body: ReplyBody::Other(answer),
+            };
+            (Completion::of(reply, is_read), true)
+        }
+        Err(Unserved {
+            code,
+            text,
+            is_open,
+            is_unreadable,
+        }) => {
+            let completion = Completion {
+                is_unreadable,
+                ..Completion::without_reply(code, is_read, text)
+            };
+            (completion, !is_open)
+        }
+    }
+}
+
+async fn serve(
+    session: &mut impl Session,
+    body: &Map<String, Value>,
+    deadline: Instant,
+) -> Result<Map<String, Value>, Unserved> {
+    let asked = forms::asked(body).map_err(|(code, text)| Unserved::new(code, text))?;
+    let read_mode = body.get("read_mode").and_then(Value::as_str).unwrap_or_default();
+    let open = |code, text: &str| Unserved {
+        is_open: true,
+        ..Unserved::new(code, text)
+    };
+    let brought = match timeout_at(deadline, carry_out(session, read_mode, &asked.steps)).await {
+        Ok(Ok(brought)) => brought,
+        Ok(Err(mut unserved)) => {
+            let undone = timeout_at(deadline, session.roll_back()).await;
+            unserved.is_open = !matches!(undone, Ok(Ok(())));
+            return Err(unserved);
+        }
+        Err(_) => {
+            let text = "timed out before COMMIT, so nothing was committed";
+            return Err(open(ErrorCode::TEMPORARILY_UNAVAILABLE, text));
+        }
+    };
+    match timeout_at(deadline, session.commit()).await {
+        Ok(Ok(())) => Ok(asked.form.answer(brought)),
+        Ok(Err(trouble)) => Err(Unserved::at_commit(trouble)),
+        Err(_) => Err(open(ErrorCode::TIMEOUT, "COMMIT timed out")),
+    }
+}
+
+/// All steps but the last one, which is to commit them.
+async fn carry_out(
+    session: &mut impl Session,
+    read_mode: &str,
+    steps: &[Step],
+) -> Result<Vec<Content>, Unserved> {
+    session.begin(read_mode).await.map_err(Unserved::before_commit)?;
+    let mut brought = Vec::with_capacity(steps.len());
+    for step in steps {
+        brought.push(take(session, step).await?);
+    }
+    Ok(brought)
+}
+
+async fn take(session: &mut impl Session, step: &Step) -> Result<Content, Unserved> {
+    let failed = Unserved::before_commit;
+    match step {
+        Step::Read(object) => held(session, &name(object)).await,
+        Step::Write(object, value) => {
+            let text = encode(&Content::Number(*value));
+            session.write(&name(object), &text).await.map_err(failed)?;
+            Ok(Content::Nothing)
+        }
+        Step::Append(object, value) => {
+            let text = encode(&Content::List(vec![*value]));
+            session.append(&name(object), &text).await.map_err(failed)?;
+            Ok(Content::Nothing)
+        }
+        Step::Add(object, delta) => {
+            let name = name(object);
+            let before = match held(session, &name).await? {
+                Content::Number(number) => number,
+                _ => 0,
+            };
+            let after = Content::Number(before.wrapping_add(*delta));
+            session.write(&name, &encode(&after)).await.map_err(failed)?;
+            Ok(after)
+        }
+        _ => Err(Unserved::new(
+            ErrorCode::NOT_SUPPORTED,
+            "the SQL client does not support this request",
+        )),
+    }
+}
+
+/// What a row holds. What is nothing that was written is told as it came.
+async fn held(session: &mut impl Session, name: &str) -> Result<Content, Unserved> {
+    let text = session.read(name).await.map_err(Unserved::before_commit)?;
+    decode(text.unwrap_or_default().as_bytes()).map_err(|(code, text)| Unserved {
+        is_unreadable: true,
+        ..Unserved::new(code, text)
+    })
+}
+
+#[cfg(test)]
+mod tests;
