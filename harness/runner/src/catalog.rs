@@ -7,7 +7,7 @@ use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::VersionScope;
 use splitbrain_nemesis::schedule::{FaultKind, FaultVariant};
 use splitbrain_systems::{
-    MutantInfo, OwnSystem, REGISTER, ReadModeInfo, System, register, released, systems,
+    MutantInfo, REGISTER, ReadModeInfo, System, SystemFile, register, released, systems,
 };
 
 use crate::failure::{Failure, Result};
@@ -48,7 +48,7 @@ pub fn system(name: &str) -> Result<&'static dyn System> {
 
 /// The argument that [`system`] resolves to this system: its file if it has one, else its name.
 pub fn reference(system: &dyn System) -> String {
-    match system.own() {
+    match system.properties().file {
         Some(own) => own.file.display().to_string(),
         None => system.name().to_owned(),
     }
@@ -56,7 +56,8 @@ pub fn reference(system: &dyn System) -> String {
 
 /// `label`, with a suffix if it stands for a system file that has the name of a built-in system.
 pub fn distinct(system: &dyn System, label: &str) -> String {
-    let is_namesake = system.own().is_some() && systems().iter().any(|other| other.name() == system.name());
+    let is_namesake =
+        system.properties().file.is_some() && systems().iter().any(|other| other.name() == system.name());
     match is_namesake {
         true => format!("{label}{FILE_SUFFIX}"),
         false => label.to_owned(),
@@ -105,7 +106,7 @@ fn own_system(file: &Path) -> Result<&'static dyn System> {
             file.display()
         )));
     }
-    let own = OwnSystem::read(file).map_err(|error| fail(&error))?;
+    let own = SystemFile::read(file).map_err(|error| fail(&error))?;
     let mut served = Vec::new();
     for name in &own.workloads {
         served.push(workload(name).map_err(|error| fail(&error))?);
@@ -162,7 +163,7 @@ pub fn versions(system: &dyn System) -> Option<VersionScope> {
         name.parse()
             .expect("a system's file was checked, and what the program says of others is known")
     };
-    system.versions().map(known)
+    system.properties().versions.map(known)
 }
 
 /// The consistency model of this name.
@@ -232,9 +233,9 @@ pub fn workload(name: &str) -> Result<&'static Workload> {
 
 /// The workloads that a system serves, the usual one first.
 pub fn served(system: &dyn System) -> Vec<&'static Workload> {
-    match system.workloads() {
+    match system.properties().workloads {
         None => WORKLOADS.iter().collect(),
-        Some(names) => names.into_iter().filter_map(Workload::named).collect(),
+        Some(names) => names.iter().copied().filter_map(Workload::named).collect(),
     }
 }
 
@@ -252,7 +253,7 @@ pub fn workload_of(system: &dyn System, name: Option<&str>) -> Result<&'static W
         return Ok(workload);
     }
     let names: Vec<&str> = served.iter().map(|workload| workload.name).collect();
-    let mend = match system.own() {
+    let mend = match system.properties().file {
         Some(own) => format!("; if it does, add it to `workloads` in {}", own.file.display()),
         None => String::new(),
     };

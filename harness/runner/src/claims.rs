@@ -87,13 +87,14 @@ pub fn can_judge(system: &dyn System, workload: &Workload) -> bool {
 /// What a read mode is held to with these ops. Where the file of a user's own system does not say, that is what Maelstrom asks.
 fn of_ops(system: &dyn System, mode: &ReadModeInfo, ops: &Ops) -> Option<&'static str> {
     let own = system
-        .own()
+        .properties()
+        .file
         .and_then(|own| own.read_modes.iter().find(|own| own.name == mode.name));
     match own {
         Some(own) if own.claim.is_none() => Some(ops.claim),
-        None if system.is_eventual() => Some(ops.claim),
-        _ if system.is_for_registers(mode) => None,
-        _ => (ops.held_to(mode.claim)).or_else(|| ops.held_to(system.isolation(mode)?)),
+        None if system.properties().is_eventual => Some(ops.claim),
+        _ if system.properties().register_only_modes.contains(&mode.name) => None,
+        _ => (ops.held_to(mode.claim)).or_else(|| ops.held_to((system.properties().fallback_claim)(mode)?)),
     }
 }
 

@@ -12,7 +12,7 @@ use std::path;
 use splitbrain_nemesis::network::NODES_MAX;
 use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::schedule::{DRIFT_PPM, FaultKind, Schedule};
-use splitbrain_systems::{Asked, Clocks, ComingAndGoing, PROGRAM, ReadModeInfo, System};
+use splitbrain_systems::{Asked, Clocks, MembershipChanges, PROGRAM, ReadModeInfo, System};
 
 use disks::disks_can_fail;
 use faults::faults;
@@ -63,7 +63,7 @@ pub fn resolve(options: RunOptions) -> Result<Test> {
     let observers = options.observers.unwrap_or(0);
     let voters = node_count(
         system,
-        options.nodes.unwrap_or(system.usual_size().voters),
+        options.nodes.unwrap_or(system.properties().default_size.voters),
         observers,
     )?;
     let time_limit = positive("time limit", options.time_limit.unwrap_or(TIME_LIMIT_DEFAULT))?;
@@ -110,7 +110,7 @@ pub fn resolve(options: RunOptions) -> Result<Test> {
         observers: observers.into(),
         on_observers: read_modes.iter().map(|mode| mode.on_observers).collect(),
     };
-    let usual = system.usual_size().clients * layout.pairs();
+    let usual = system.properties().default_size.clients * layout.pairs();
     let concurrency = concurrency(options.concurrency, voters + observers, usual)?;
     let move_every = options
         .move_every
@@ -136,7 +136,7 @@ pub fn resolve(options: RunOptions) -> Result<Test> {
         command: String::new(),
         seed,
         system: system.name().to_owned(),
-        own_system: system.own().cloned(),
+        own_system: system.properties().file.cloned(),
         mutant: mutant.map(|mutant| mutant.name.to_owned()),
         options: system_options,
         threads: Test::name_threads(&placements, &nodes, &read_modes),
@@ -204,7 +204,7 @@ fn read_modes(system: &dyn System, wanted: &[String], observers: u16) -> Result<
 /// Refuses faults that bend clocks where those of the system cannot be bent.
 fn clocks_can_be_bent(system: &dyn System, nemesis: &[FaultKind]) -> Result<()> {
     let bends = nemesis.iter().find(|kind| kind.strikes_clocks());
-    match (system.clocks(), bends) {
+    match (system.properties().clocks, bends) {
         (Clocks::Fixed(reason), Some(kind)) => Err(contradiction(format!(
             "the fault {kind} is impossible with {}: {reason}; omit the fault",
             system.name()
@@ -259,7 +259,8 @@ fn system_options(system: &dyn System, wanted: &[String]) -> Result<BTreeMap<Str
         };
         system.check_option(name, value).map_err(Failure::Usage)?;
         // Nodes run in folders of their own, and a bare name is looked for in the `PATH`.
-        let program = (name == PROGRAM && system.own().is_none()).then(|| path::absolute(value).ok());
+        let program =
+            (name == PROGRAM && system.properties().file.is_none()).then(|| path::absolute(value).ok());
         let value = match program.flatten() {
             Some(program) => program.display().to_string(),
             None => value.to_owned(),
@@ -304,9 +305,9 @@ fn members_can_change(system: &dyn System, schedule: &Schedule, voters: u16, obs
         )));
     }
     match system.coming_and_going() {
-        ComingAndGoing::Voters => return Ok(()),
-        ComingAndGoing::Observers => {}
-        ComingAndGoing::Nobody(reason) => {
+        MembershipChanges::Voters => return Ok(()),
+        MembershipChanges::Observers => {}
+        MembershipChanges::Nobody(reason) => {
             return Err(contradiction(format!(
                 "the fault membership is impossible with {}: {reason}; omit the fault",
                 system.name()
@@ -343,7 +344,7 @@ fn positive(what: &str, span: Span) -> Result<Span> {
 
 fn mix(options: &RunOptions, system: &dyn System, workload: &Workload) -> Result<Mix> {
     let mut default = (workload.mix)();
-    if !system.has_cas() {
+    if !system.properties().has_cas {
         default.weights.cas = 0;
         if options.mix.is_some_and(|weights| weights.cas > 0) {
             return Err(contradiction(format!(
@@ -395,7 +396,7 @@ fn mix(options: &RunOptions, system: &dyn System, workload: &Workload) -> Result
 
 /// How many ops a system is asked for in a second where nobody says; `None` where that is as many as it can answer.
 pub fn usual_rate(system: &dyn System, workload: &Workload) -> Option<f64> {
-    workload.ops.map(|ops| ops.rate.min(system.rate_max()))
+    workload.ops.map(|ops| ops.rate.min(system.properties().rate_max))
 }
 
 /// The number of client threads. Where nobody asks for one there are some for each node and read mode, since a mode that is stale on one

@@ -27,7 +27,7 @@ pub fn resolved(name: &str) -> Result<Option<String>> {
         return Ok(None);
     };
     let known = systems().iter().find(|known| known.name() == system);
-    let releases = known.map_or(&[][..], |known| known.releases());
+    let releases = known.map_or(&[][..], |known| known.properties().program.releases());
     if releases.is_empty() {
         return Ok(None);
     }

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
-use splitbrain_systems::OwnSystem;
+use splitbrain_systems::SystemFile;
 
 use crate::failure::Result;
 use crate::store::RunFolder;
@@ -22,7 +22,7 @@ const COUNT_MAX: usize = 32;
 
 /// A file that a system uses.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SystemFile {
+pub struct StoredFile {
     /// Its path, relative to the system's directory.
     pub path: PathBuf,
     /// Its size in bytes.
@@ -42,19 +42,19 @@ pub(crate) fn store(test: &Test, run: &RunFolder) -> Result<()> {
 
 /// The files as they were at the start of a run. Earlier versions did not store them.
 #[must_use]
-pub fn stored(run: &RunFolder) -> Option<Vec<SystemFile>> {
+pub fn stored(run: &RunFolder) -> Option<Vec<StoredFile>> {
     serde_json::from_slice(&fs::read(run.path().join(STORED)).ok()?).ok()
 }
 
 /// The files as they are now: those that the commands name relative to the system's directory, and the neighbors that
 /// these mention in turn. Files named by an absolute path, and hidden neighbors such as `.env`, are left out.
 #[must_use]
-pub fn collect(test: &Test) -> Vec<SystemFile> {
+pub fn collect(test: &Test) -> Vec<StoredFile> {
     let Some(own) = &test.own_system else {
         return Vec::new();
     };
     let options: Vec<_> = test.options.clone().into_iter().collect();
-    let mut files: Vec<SystemFile> = Vec::new();
+    let mut files: Vec<StoredFile> = Vec::new();
     let mut pending = own.named_paths(&options);
     let mut room = TOTAL_MAX;
     while !pending.is_empty() && files.len() < COUNT_MAX {
@@ -73,13 +73,13 @@ pub fn collect(test: &Test) -> Vec<SystemFile> {
             room -= bytes;
             pending.extend(mentioned(own, &path, text));
         }
-        files.push(SystemFile { path, bytes, text });
+        files.push(StoredFile { path, bytes, text });
     }
     files
 }
 
 /// The files next to `path` that its text names, or imports as Python modules.
-fn mentioned(own: &OwnSystem, path: &Path, text: &str) -> Vec<PathBuf> {
+fn mentioned(own: &SystemFile, path: &Path, text: &str) -> Vec<PathBuf> {
     let mut names = Vec::new();
     for line in text.lines().map(str::trim_start) {
         let is_import = line.starts_with("import ") || line.starts_with("from ");

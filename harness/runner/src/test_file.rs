@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use splitbrain_checker::history::VersionScope;
 use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::schedule::{FaultKind, FaultVariant, Schedule};
-use splitbrain_systems::{OwnSystem, PROGRAM, System, register};
+use splitbrain_systems::{PROGRAM, System, SystemFile, register};
 
 use crate::catalog;
 use crate::failure::{Failure, Result};
@@ -35,7 +35,7 @@ pub struct Test {
     pub system: String,
     /// What its file said, where it is described by one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub own_system: Option<OwnSystem>,
+    pub own_system: Option<SystemFile>,
     /// Its planted bug, without the system's name.
     pub mutant: Option<String>,
     /// The system's settings that differ from its own defaults.
@@ -252,7 +252,7 @@ impl Test {
         // The observers of a database are standbys, which take no writes.
         if self
             .system()
-            .is_ok_and(|system| system.driver().has_isolation_levels())
+            .is_ok_and(|system| system.properties().driver.has_isolation_levels())
         {
             for place in &mut places {
                 place.reader |= layout.on_observers[place.read_mode];

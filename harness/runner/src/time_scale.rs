@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use splitbrain_nemesis::schedule::Schedule;
-use splitbrain_systems::{Enough, System};
+use splitbrain_systems::System;
 use splitbrain_workloads::ops::Ops;
 
 use crate::failure::{Failure, Result};
@@ -54,7 +54,7 @@ impl TimeScale {
     /// [`Failure::Usage`] if the system is unknown, or its file states an invalid time.
     pub fn of(test: &Test) -> Result<Self> {
         let system = test.system()?;
-        let own = system.own();
+        let own = system.properties().file;
         let time = |key: &str, text: Option<&String>| {
             let parsed = text.map(|text| match text.parse::<Span>() {
                 Ok(span) if span.0.is_zero() => Err("it must be more than 0".to_owned()),
@@ -68,7 +68,7 @@ impl TimeScale {
         let in_file = time("failover-time", own.and_then(|own| own.failover_time.as_ref()))?;
         let stated = test.failover_time.map(|span| span.0).or(in_file);
         let failover = match own.map(|own| own.failover) {
-            _ if !system.tells_roles() || test.nodes.len() < 2 => Failover::Never,
+            _ if !system.properties().has_leader || test.nodes.len() < 2 => Failover::Never,
             Some(Some(false)) => Failover::Never,
             // A user's system may promote a standby without a majority.
             Some(Some(true)) => Failover::Expected,
@@ -155,12 +155,12 @@ pub fn stretch(schedule: &mut Schedule, factor: f64) {
 fn others_are_a_quorum(system: &dyn System, test: &Test) -> bool {
     let voters = test.layout().voters;
     let spans_objects = test.ops().is_some_and(Ops::span_objects);
-    let enough = system.enough(
+    let quorum = (system.properties().write_quorum)(
         u16::try_from(voters).unwrap_or(u16::MAX),
         spans_objects,
         &test.options,
     );
-    enough.map_or(voters / 2 + 1, |Enough { writes, .. }| writes) < voters
+    quorum.unwrap_or(voters / 2 + 1) < voters
 }
 
 #[cfg(test)]

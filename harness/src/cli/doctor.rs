@@ -114,7 +114,7 @@ fn checks(probe: &Probe) -> Vec<Check> {
 fn foreign_systems() -> Vec<Check> {
     let foreign = systems().iter().filter(|system| !system.is_bundled());
     let check = |system: &&dyn System| {
-        let missing = system.missing(None);
+        let missing = system.properties().program.missing(None);
         Check {
             name: system.name(),
             possible: missing.is_none(),

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_reports::results::{Claim, ClaimVerdict, Counterexample, Fault, Results, RunVerdict};
-use splitbrain_systems::OwnSystem;
+use splitbrain_systems::SystemFile;
 
 use crate::failure::{Failure, Result};
 use crate::output::{self, markdown_block, markdown_code, markdown_text};
@@ -18,7 +18,7 @@ use crate::rerun;
 use crate::run::redraw::results;
 use crate::schedule_file;
 use crate::store::RunFolder;
-use crate::system_files::{self, SystemFile};
+use crate::system_files::{self, StoredFile};
 use crate::test_file::Test;
 use crate::workload::Ops;
 use crate::workload::ops::OWN_RULE;
@@ -38,7 +38,7 @@ struct Extras {
     attempts: Vec<Attempt>,
     /// How many of `shrink`'s confirmation runs failed, and their number.
     confirmed: Option<(u64, u64)>,
-    files: Vec<SystemFile>,
+    files: Vec<StoredFile>,
     /// Whether `files` were copied when the run started.
     are_original: bool,
 }
@@ -228,7 +228,9 @@ fn setting(test: &Test, results: &Results) -> String {
     if test.own_system.is_some() {
         settings.extend(chosen.iter().cloned());
     }
-    let built_in = system.iter().flat_map(|system| system.settings(&chosen));
+    let built_in = system
+        .iter()
+        .flat_map(|system| system.properties().program.settings(&chosen));
     for (name, value) in built_in
         .map(|(name, value)| (name.to_owned(), value))
         .chain(settings)
@@ -329,13 +331,13 @@ fn without_directory(value: &str, files: &mut Vec<String>) -> String {
 
 /// The files that the command needs: the system file, the files that it names, and the schedule.
 fn files(test: &Test, extras: &Extras) -> String {
-    let toml = |name: &str, text: String| SystemFile {
+    let toml = |name: &str, text: String| StoredFile {
         path: name.into(),
         bytes: text.len() as u64,
         text: Some(text).filter(|text| text.len() <= TOML_MAX),
     };
     let system = test.own_system.clone().map(|own| {
-        let relocatable = OwnSystem {
+        let relocatable = SystemFile {
             folder: PathBuf::new(),
             file: PathBuf::new(),
             ..own

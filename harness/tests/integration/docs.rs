@@ -11,7 +11,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use splitbrain::cli::Cli;
 use splitbrain_studies::campaign::file::CampaignFile;
-use splitbrain_systems::OwnSystem;
+use splitbrain_systems::SystemFile;
 
 /// The project's own folder.
 fn root() -> PathBuf {
@@ -274,7 +274,7 @@ fn accepted_schedule_keys(schedule: &str) -> BTreeSet<String> {
 
 #[test]
 fn the_configuration_reference_lists_exactly_the_accepted_keys() {
-    let system = accepted_keys::<OwnSystem>;
+    let system = accepted_keys::<SystemFile>;
     let campaign = accepted_keys::<CampaignFile>;
     for (heading, accepted) in [
         ("System file", system(json!({"unknown": 0}))),

@@ -8,11 +8,9 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::{PoisonError, RwLock};
 
-use splitbrain_drivers::Driver;
-
-use crate::foreign::{Missing, PROGRAM};
-use crate::registry::systems;
-use crate::system::{Clocks, ComingAndGoing, MutantInfo, NodeSpec, ReadModeInfo, System, UsualSize};
+use crate::installation::{Missing, PROGRAM};
+use crate::system::{NodeSpec, Program, Properties, ReadModeInfo, System};
+use crate::systems;
 
 /// A released version, and where to get it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -165,10 +163,10 @@ pub fn released(name: &str, cache: &Path) -> Result<Option<&'static dyn System>,
     }
     drop(known);
     let of = systems().iter().find(|known| known.name() == system);
-    let releases = of.map_or(&[][..], |of| of.releases());
+    let releases = of.map_or(&[][..], |of| of.properties().program.releases());
     let (Some(of), false) = (of, releases.is_empty()) else {
         let with: Vec<&str> = (systems().iter())
-            .filter(|system| !system.releases().is_empty())
+            .filter(|system| !system.properties().program.releases().is_empty())
             .map(|system| system.name())
             .collect();
         return Err(format!(
@@ -232,84 +230,16 @@ impl System for Released {
         self.of.read_modes()
     }
 
-    fn mutants(&self) -> &'static [MutantInfo] {
-        &[]
-    }
-
-    fn versions(&self) -> Option<&str> {
-        self.of.versions()
-    }
-
-    fn era(&self) -> &'static str {
-        self.of.era()
-    }
-
-    fn has_observers(&self) -> bool {
-        self.of.has_observers()
-    }
-
-    fn usual_size(&self) -> UsualSize {
-        self.of.usual_size()
-    }
-
-    fn coming_and_going(&self) -> ComingAndGoing {
-        self.of.coming_and_going()
-    }
-
-    fn has_sessions(&self) -> bool {
-        self.of.has_sessions()
-    }
-
-    fn driver(&self) -> &'static dyn Driver {
-        self.of.driver()
-    }
-
-    fn tells_roles(&self) -> bool {
-        self.of.tells_roles()
-    }
-
-    fn needs_real_disks(&self) -> Option<&'static str> {
-        self.of.needs_real_disks()
-    }
-
-    fn is_bundled(&self) -> bool {
-        false
-    }
-
-    fn workloads(&self) -> Option<Vec<&str>> {
-        self.of.workloads()
-    }
-
-    fn isolation(&self, mode: &ReadModeInfo) -> Option<&'static str> {
-        self.of.isolation(mode)
+    fn properties(&self) -> Properties<'_> {
+        Properties {
+            release: Some(self),
+            program: self,
+            ..self.of.properties()
+        }
     }
 
     fn check_cluster(&self, voters: u16, options: &BTreeMap<String, String>) -> Result<Vec<String>, String> {
         self.of.check_cluster(voters, options)
-    }
-
-    fn has_cas(&self) -> bool {
-        self.of.has_cas()
-    }
-
-    fn rate_max(&self) -> f64 {
-        self.of.rate_max()
-    }
-
-    fn released(&self) -> Option<&Released> {
-        Some(self)
-    }
-
-    fn missing(&self, _program: Option<&Path>) -> Option<Missing> {
-        self.of.missing(self.program())
-    }
-
-    fn clocks(&self) -> Clocks {
-        self.of.clocks()
-    }
-
-    fn settings(&self, chosen: &[(String, String)]) -> Vec<(&'static str, String)> {
-        self.of.settings(chosen)
     }
 
     fn check_option(&self, name: &str, value: &str) -> Result<(), String> {
@@ -322,15 +252,25 @@ impl System for Released {
         self.of.check_option(name, value)
     }
 
-    fn version_command(&self, _program: Option<&Path>) -> Option<Command> {
-        self.of.version_command(self.program())
-    }
-
     fn node_command(&self, spec: &NodeSpec<'_>) -> Command {
         self.of.node_command(&NodeSpec {
             program: self.program(),
             ..*spec
         })
+    }
+}
+
+impl Program for Released {
+    fn missing(&self, _program: Option<&Path>) -> Option<Missing> {
+        self.of.properties().program.missing(self.program())
+    }
+
+    fn version_command(&self, _program: Option<&Path>) -> Option<Command> {
+        self.of.properties().program.version_command(self.program())
+    }
+
+    fn settings(&self, chosen: &[(String, String)]) -> Vec<(&'static str, String)> {
+        self.of.properties().program.settings(chosen)
     }
 }
 
@@ -345,7 +285,7 @@ mod tests {
         let system = released("etcd@3.4.16", cache).unwrap().unwrap();
         let same = released("etcd@3.4.16", cache).unwrap().unwrap();
         assert_eq!((system.name(), same.name()), ("etcd@3.4.16", "etcd@3.4.16"));
-        let found = system.released().unwrap();
+        let found = system.properties().release.unwrap();
         assert_eq!(found.folder, cache.join("etcd-3.4.16"));
         assert!(!found.is_there());
         assert!(system.check_option(PROGRAM, "/").is_err(), "it would not be run");
@@ -392,7 +332,13 @@ mod tests {
     #[test]
     fn no_version_is_listed_twice() {
         for system in systems() {
-            let mut versions: Vec<&str> = system.releases().iter().map(|release| release.version).collect();
+            let mut versions: Vec<&str> = system
+                .properties()
+                .program
+                .releases()
+                .iter()
+                .map(|release| release.version)
+                .collect();
             let count = versions.len();
             versions.sort_unstable();
             versions.dedup();

@@ -7,10 +7,11 @@ use std::process::Command;
 use std::time::Duration;
 
 use splitbrain_consensus::{NodeId, Planted};
-use splitbrain_drivers::{Driver, Endpoint, json_lines};
+use splitbrain_drivers::json_lines::JsonLines;
+use splitbrain_drivers::{Driver, Endpoint};
 
-use crate::foreign::Missing;
-use crate::own::OwnSystem;
+use crate::file::SystemFile;
+use crate::installation::Missing;
 use crate::released::{Release, Released};
 
 /// The port for clients, on every node.
@@ -23,7 +24,9 @@ pub const SERVICES_PORT: u16 = 7002;
 /// The workload that every system is taken to serve that says nothing else.
 pub const REGISTER: &str = "register";
 
-/// A system under test.
+/// A system under test: a description, which starts no process and holds no connection.
+///
+/// The first four methods are required. Whatever else differs from the defaults goes into [`properties`](Self::properties).
 pub trait System: Send + Sync {
     /// Its name on the command line and in reports.
     fn name(&self) -> &'static str;
@@ -34,195 +37,223 @@ pub trait System: Send + Sync {
     /// The ways in which it serves reads, the strongest claim first.
     fn read_modes(&self) -> &'static [ReadModeInfo];
 
-    /// The planted bugs that it can be run with.
-    fn mutants(&self) -> &'static [MutantInfo];
+    /// The command that runs one node in the foreground until SIGTERM.
+    fn node_command(&self, spec: &NodeSpec<'_>) -> Command;
 
-    /// How it counts the versions that it reports, by the checker's name of it; `None` where nobody says so. The bundled
-    /// systems count all writes together, as etcd and ZooKeeper do.
-    fn versions(&self) -> Option<&str> {
-        Some("all-keys")
+    /// Its driver, workloads and abilities.
+    fn properties(&self) -> Properties<'_> {
+        Properties::DEFAULT
     }
 
-    /// Its word for the number by which it counts its leaders: `term`, `epoch` or `ballot`.
-    fn era(&self) -> &'static str;
+    /// Checks one `--option`.
+    ///
+    /// # Errors
+    /// What is wrong, and which options exist.
+    fn check_option(&self, _name: &str, _value: &str) -> Result<(), String> {
+        Err(format!("{} has no options; omit --option", self.name()))
+    }
 
-    /// Whether nodes without a vote can take part.
-    fn has_observers(&self) -> bool;
+    /// Checks that the options fit each other and the number of voters. Returns notes for the user.
+    ///
+    /// # Errors
+    /// The contradiction, and what to change.
+    fn check_cluster(
+        &self,
+        _voters: u16,
+        _options: &BTreeMap<String, String>,
+    ) -> Result<Vec<String>, String> {
+        Ok(Vec::new())
+    }
 
-    /// How large a cluster and its load are where nobody says.
-    fn usual_size(&self) -> UsualSize {
-        UsualSize {
+    // Systems that were written before `properties` override the following methods, so the harness must read these properties
+    // through them.
+
+    /// Returns [`Properties::mutants`].
+    fn mutants(&self) -> &'static [MutantInfo] {
+        self.properties().mutants
+    }
+
+    /// Returns [`Properties::era`].
+    fn era(&self) -> &'static str {
+        self.properties().era
+    }
+
+    /// Returns [`Properties::has_observers`].
+    fn has_observers(&self) -> bool {
+        self.properties().has_observers
+    }
+
+    /// Returns [`Properties::membership`].
+    fn coming_and_going(&self) -> MembershipChanges {
+        self.properties().membership
+    }
+
+    /// Returns [`Properties::has_sessions`].
+    fn has_sessions(&self) -> bool {
+        self.properties().has_sessions
+    }
+
+    /// Whether [`Properties::bundled`] is set.
+    fn is_bundled(&self) -> bool {
+        self.properties().bundled.is_some()
+    }
+}
+
+/// What a system can do. Start from [`Properties::DEFAULT`] with `..`, because new fields may be added.
+#[derive(Clone, Copy)]
+pub struct Properties<'a> {
+    /// The protocol that its clients use.
+    pub driver: &'static dyn Driver,
+    /// The names of the workloads that it serves, the default first; `None` for all built-in workloads.
+    pub workloads: Option<&'a [&'a str]>,
+    /// The scope of the versions in its responses: `all-keys`, `per-key` or `none`; `None` if that is unknown.
+    pub versions: Option<&'a str>,
+    /// What it calls the number of a leader's reign: `term`, `epoch` or `ballot`.
+    pub era: &'static str,
+    /// Whether its nodes report a leader. If not, a fault that targets the leader selects any node.
+    pub has_leader: bool,
+    /// Whether its registers support compare-and-set.
+    pub has_cas: bool,
+    /// Whether a client keeps its session when it reconnects: it sends the highest version that it has seen, and a node that is
+    /// behind rejects it.
+    pub has_sessions: bool,
+    /// Whether it supports nodes without a vote.
+    pub has_observers: bool,
+    /// Whether it is only eventually consistent. Workloads other than registers are then checked for what Maelstrom requires.
+    pub is_eventual: bool,
+    /// The default size of a cluster and its load.
+    pub default_size: ClusterSize,
+    /// The highest default rate of a workload, in operations per second.
+    pub rate_max: f64,
+    /// Which nodes can join and leave a running cluster.
+    pub membership: MembershipChanges,
+    /// How its clocks can be skewed.
+    pub clocks: Clocks,
+    /// Why its data cannot be on a fault-injecting disk, if that is so.
+    pub needs_real_disks: Option<&'static str>,
+    /// How many voters a write needs.
+    pub write_quorum: WriteQuorum,
+    /// How many of so many voters may be Byzantine.
+    pub byzantine_nodes_max: fn(usize) -> usize,
+    /// The claim of a read mode in workloads that cannot check its own claim: an isolation level, or the workload's own rule.
+    pub fallback_claim: fn(&ReadModeInfo) -> Option<&'static str>,
+    /// Read modes whose claims hold only while no node is Byzantine.
+    pub modes_that_trust_nodes: &'a [&'a str],
+    /// Read modes whose claims hold only for registers with unique values.
+    pub register_only_modes: &'a [&'a str],
+    /// Read modes that exist to demonstrate a known bug. `hunt` does not select them.
+    pub unsafe_modes: &'a [&'a str],
+    /// Options, as `NAME=VALUE`, with which it detects a failed leader as quickly as the bundled Raft. `compare` uses them, so that
+    /// it compares protocols and not timeouts.
+    pub comparison_options: &'static [&'static str],
+    /// Its installed program.
+    pub program: &'a dyn Program,
+    /// The file that describes it, if there is one.
+    pub file: Option<&'a SystemFile>,
+    /// Its release, if it was selected by version.
+    pub release: Option<&'a Released>,
+    /// What it replicates, if it is part of Splitbrain. Only such a system can be simulated.
+    pub bundled: Option<Service>,
+    /// The numbers of voters from which a simulation draws.
+    pub simulated_voters: &'static [u16],
+    /// The deliberate bugs that it can be run with.
+    pub mutants: &'static [MutantInfo],
+}
+
+impl Properties<'_> {
+    /// A system of five nodes with a leader, which serves registers over the JSON client protocol.
+    pub const DEFAULT: Self = Self {
+        driver: &JsonLines,
+        workloads: Some(&[REGISTER]),
+        versions: None,
+        era: "term",
+        has_leader: true,
+        has_cas: true,
+        has_sessions: false,
+        has_observers: false,
+        is_eventual: false,
+        default_size: ClusterSize {
             voters: 5,
             clients: 2,
-        }
-    }
+        },
+        rate_max: f64::INFINITY,
+        membership: MembershipChanges::Nobody("its membership is fixed"),
+        clocks: Clocks::Fixed("its description does not say how to skew its clocks"),
+        needs_real_disks: None,
+        write_quorum: |_, _, _| None,
+        byzantine_nodes_max: |_| 0,
+        fallback_claim: |_| None,
+        modes_that_trust_nodes: &[],
+        register_only_modes: &[],
+        unsafe_modes: &[],
+        comparison_options: &[],
+        program: &NoProgram,
+        file: None,
+        release: None,
+        bundled: None,
+        simulated_voters: &[3, 5],
+        mutants: &[],
+    };
 
-    /// Which of its nodes can come and go while it runs.
-    fn coming_and_going(&self) -> ComingAndGoing;
+    /// The defaults of the bundled systems.
+    pub(crate) const BUNDLED: Self = Self {
+        workloads: None,
+        versions: Some("all-keys"),
+        clocks: Clocks::Orders,
+        bundled: Some(Service::Objects),
+        ..Self::DEFAULT
+    };
+}
 
-    /// How many of so many voters may lie without breaking what it claims: none, unless it says otherwise.
-    fn traitors_borne(&self, voters: usize) -> usize {
-        let _ = voters;
-        0
-    }
+/// How many voters a write needs, given their number, whether an operation may span several objects, and the options. `None` means
+/// a majority.
+pub type WriteQuorum = fn(u16, bool, &BTreeMap<String, String>) -> Option<usize>;
 
-    /// Whether what a read mode claims holds only while no node lies, though the system bears some that do.
-    fn trusts_nodes(&self, mode: &ReadModeInfo) -> bool {
-        let _ = mode;
-        false
-    }
+/// The state machine of a bundled system.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Service {
+    /// Registers and the objects of the other workloads.
+    Objects,
+    /// etcd's data model, on Raft.
+    Kv,
+    /// ZooKeeper's data model, on ZAB.
+    Znodes,
+}
 
-    /// Whether what a read mode claims holds of registers alone, each value of which is written once. Other workloads then leave it out.
-    fn is_for_registers(&self, mode: &ReadModeInfo) -> bool {
-        let _ = mode;
-        false
-    }
-
-    /// How many voters simulated clusters of it have, one choice as likely as another.
-    fn simulated_voters(&self) -> &'static [u16] {
-        &[3, 5]
-    }
-
-    /// Whether a client has a session, which it takes along when it connects anew, to the same node or to another: it
-    /// tells the highest version that it has seen, and a node that is behind refuses it.
-    fn has_sessions(&self) -> bool;
-
-    /// What its clients speak.
-    fn driver(&self) -> &'static dyn Driver {
-        &json_lines::JsonLines
-    }
-
-    /// Whether its nodes tell who leads. Else nobody is taken to, and a fault that aims at the leader strikes another node.
-    fn tells_roles(&self) -> bool {
-        true
-    }
-
-    /// Whether it is a part of this program, and so can be simulated, and compared with the others at once.
-    fn is_bundled(&self) -> bool {
-        true
-    }
-
-    /// The workloads that it serves, by their names, the usual one first; `None` where it serves all.
-    fn workloads(&self) -> Option<Vec<&str>> {
-        Some(vec![REGISTER])
-    }
-
-    /// What ops with reads of this mode are held to, by the checker's name of it, where the workload shows nothing of the mode's own claim:
-    /// an isolation level of transactions, or the workload's own rule.
-    fn isolation(&self, mode: &ReadModeInfo) -> Option<&'static str> {
-        let _ = mode;
+/// The server program of a system. In each method, `program` is a path that replaces the installed one.
+pub trait Program {
+    /// What this machine lacks to run it.
+    fn missing(&self, _program: Option<&Path>) -> Option<Missing> {
         None
     }
 
-    /// Whether its registers can be compared and set in one step.
-    fn has_cas(&self) -> bool {
-        true
-    }
-
-    /// Whether its nodes agree only in the end. What it claims of registers then says nothing of other workloads: each is held to what
-    /// Maelstrom asks, that a set or a counter has everything in the end, or that no id comes twice.
-    fn is_eventual(&self) -> bool {
-        false
-    }
-
-    /// How many ops of a workload that has a rate it is asked for in a second at most, where nobody says more.
-    fn rate_max(&self) -> f64 {
-        f64::INFINITY
-    }
-
-    /// What its file says, where it is described by one.
-    fn own(&self) -> Option<&OwnSystem> {
+    /// A command that prints its version.
+    fn version_command(&self, _program: Option<&Path>) -> Option<Command> {
         None
     }
 
-    /// What this machine lacks to run it, or to run the `program` that lies elsewhere.
-    fn missing(&self, program: Option<&Path>) -> Option<Missing> {
-        let _ = program;
-        None
-    }
-
-    /// The released versions of it that can be fetched.
+    /// The versions that can be downloaded.
     fn releases(&self) -> &'static [Release] {
         &[]
     }
 
-    /// Which of them it is, where its name tells one.
-    fn released(&self) -> Option<&Released> {
-        None
-    }
-
-    /// A command that prints its version, or that of the `program` that lies elsewhere.
-    fn version_command(&self, program: Option<&Path>) -> Option<Command> {
-        let _ = program;
-        None
-    }
-
-    /// How its clocks can be bent.
-    fn clocks(&self) -> Clocks {
-        Clocks::Orders
-    }
-
-    /// Why its data must lie on a file system of the machine, and not on one of the run's own, which faults of disks need.
-    fn needs_real_disks(&self) -> Option<&'static str> {
-        None
-    }
-
-    /// The settings that its nodes are started with, and their values where these are chosen; of a system that others have written.
-    fn settings(&self, chosen: &[(String, String)]) -> Vec<(&'static str, String)> {
-        let _ = chosen;
+    /// The settings that its nodes start with, given these options. Bug reports list them.
+    fn settings(&self, _chosen: &[(String, String)]) -> Vec<(&'static str, String)> {
         Vec::new()
     }
-
-    /// Settings, as `NAME=VALUE`, under which it detects a failed leader as quickly as the bundled Raft. A comparison uses them, so
-    /// that it shows differences between protocols and not between timeouts.
-    fn comparison_options(&self) -> &'static [&'static str] {
-        &[]
-    }
-
-    /// Whether it knows this setting and can take this value.
-    ///
-    /// # Errors
-    /// What is wrong, with the settings that it knows.
-    fn check_option(&self, name: &str, value: &str) -> Result<(), String>;
-
-    /// Whether its settings fit each other, and a cluster of so many voters. Returns what a user should know of them, a
-    /// sentence each.
-    ///
-    /// # Errors
-    /// What contradicts what, with what to change.
-    fn check_cluster(&self, voters: u16, options: &BTreeMap<String, String>) -> Result<Vec<String>, String> {
-        let _ = (voters, options);
-        Ok(Vec::new())
-    }
-
-    /// How many of so many voters it needs with these settings to serve its clients; `None` where it is a majority of those
-    /// who vote. An op may be on several objects at once if `spans_objects`.
-    fn enough(&self, voters: u16, spans_objects: bool, options: &BTreeMap<String, String>) -> Option<Enough> {
-        let _ = (voters, spans_objects, options);
-        None
-    }
-
-    /// The command that runs one node in the foreground until SIGTERM. It prints a line that begins with
-    /// `listening` to standard output when clients can connect.
-    fn node_command(&self, spec: &NodeSpec<'_>) -> Command;
 }
+
+struct NoProgram;
+
+impl Program for NoProgram {}
 
 /// How large a cluster and its load are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct UsualSize {
+pub struct ClusterSize {
     /// The nodes with a vote.
     pub voters: u16,
     /// The clients of each node and read mode.
     pub clients: usize,
-}
-
-/// How many nodes must be there, and reach each other, for clients to be served.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Enough {
-    /// For every read.
-    pub reads: usize,
-    /// For every write.
-    pub writes: usize,
 }
 
 /// How the clocks of a system's nodes can be bent.
@@ -238,7 +269,7 @@ pub enum Clocks {
 
 /// Which nodes of a system can come and go while it runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ComingAndGoing {
+pub enum MembershipChanges {
     /// The voting members.
     Voters,
     /// The observers. Who votes never changes.
@@ -401,87 +432,5 @@ impl NodeSpec<'_> {
             .iter()
             .find(|node| node.id == self.id)
             .expect("the node to start is among the nodes")
-    }
-}
-
-/// The command of a bundled system: the hidden subcommand of the harness's own program.
-pub(crate) fn bundled_command(protocol: &str, spec: &NodeSpec<'_>) -> Command {
-    let mut command = Command::new(spec.binary);
-    let list = |nodes: &[NodeId]| {
-        let numbers: Vec<_> = nodes.iter().map(|NodeId(id)| id.to_string()).collect();
-        numbers.join(",")
-    };
-    command
-        .args(["node", "--protocol", protocol])
-        .arg(format!("--id={}", spec.id.0))
-        .arg(format!("--members={}", list(spec.members)))
-        .arg(format!("--client-addr={}", spec.addrs().client))
-        .arg(format!("--seed={}", spec.seed))
-        .arg(format!("--log={}", spec.log))
-        .arg("--data")
-        .arg(spec.data);
-    if !spec.observers.is_empty() {
-        command.arg(format!("--observers={}", list(spec.observers)));
-    }
-    if let Some(path) = spec.clock_control {
-        command.arg("--clock-control").arg(path);
-    }
-    for node in spec.nodes {
-        command.arg(format!("--peer={}={}", node.id.0, node.peer));
-    }
-    if let Some(mutant) = spec.mutant {
-        command.arg(format!("--mutant={mutant}"));
-    }
-    for (key, value) in spec.options {
-        command.arg(format!("--option={key}={value}"));
-    }
-    command
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::Raft;
-
-    #[test]
-    fn a_node_command_says_all_that_the_node_needs() {
-        let ip = |last| IpAddr::from([10, 77, 0, last]);
-        let nodes = [NodeAddrs::at(NodeId(1), ip(1)), NodeAddrs::at(NodeId(2), ip(2))];
-        let command = Raft.node_command(&NodeSpec {
-            binary: Path::new("splitbrain"),
-            id: NodeId(2),
-            nodes: &nodes,
-            members: &[NodeId(2)],
-            observers: &[NodeId(1)],
-            data: Path::new("data"),
-            seed: 7,
-            mutant: Some("commit-older-term"),
-            options: &[("heartbeat_ms".to_owned(), "20".to_owned())],
-            log: "info",
-            clock_control: Some(Path::new("clock")),
-            services: None,
-            program: None,
-        });
-        let args: Vec<_> = command.get_args().map(|arg| arg.to_str().unwrap()).collect();
-        let expected = [
-            "node",
-            "--protocol",
-            "raft",
-            "--id=2",
-            "--members=2",
-            "--client-addr=10.77.0.2:7000",
-            "--seed=7",
-            "--log=info",
-            "--data",
-            "data",
-            "--observers=1",
-            "--clock-control",
-            "clock",
-            "--peer=1=10.77.0.1:7001",
-            "--peer=2=10.77.0.2:7001",
-            "--mutant=commit-older-term",
-            "--option=heartbeat_ms=20",
-        ];
-        assert_eq!(args, expected);
     }
 }

@@ -15,7 +15,7 @@ pub(super) fn disks_can_fail(system: &dyn System, nemesis: &[FaultKind]) -> Resu
     let strikes = nemesis
         .iter()
         .find(|kind| kind.needs().contains(&Facility::Disks));
-    match (system.needs_real_disks(), strikes) {
+    match (system.properties().needs_real_disks, strikes) {
         (Some(reason), Some(kind)) => Err(contradiction(format!(
             "the fault {kind} is impossible with {}: {reason}; omit the fault",
             system.name()

@@ -17,7 +17,7 @@ pub fn one_level(
     modes: Vec<&'static ReadModeInfo>,
     were_asked_for: bool,
 ) -> Result<Vec<&'static ReadModeInfo>> {
-    if !system.driver().has_isolation_levels() {
+    if !system.properties().driver.has_isolation_levels() {
         return Ok(modes);
     }
     let (mut levels, observing): (Vec<_>, Vec<_>) =

@@ -32,8 +32,9 @@ pub fn without_trust_in_nodes(
     modes: Vec<&'static ReadModeInfo>,
     were_asked_for: bool,
 ) -> Result<Vec<&'static ReadModeInfo>> {
-    let (trusting, others): (Vec<&ReadModeInfo>, Vec<&ReadModeInfo>) =
-        modes.into_iter().partition(|mode| system.trusts_nodes(mode));
+    let (trusting, others): (Vec<&ReadModeInfo>, Vec<&ReadModeInfo>) = modes
+        .into_iter()
+        .partition(|mode| system.properties().modes_that_trust_nodes.contains(&mode.name));
     for mode in &trusting {
         if were_asked_for {
             return Err(contradiction(format!(
@@ -53,7 +54,7 @@ pub fn without_trust_in_nodes(
 /// That nothing is promised where so many of the voters lie, if so.
 #[must_use]
 pub fn unpromised(system: &dyn System, liars: usize, voters: usize) -> Option<String> {
-    let borne = system.traitors_borne(voters);
+    let borne = (system.properties().byzantine_nodes_max)(voters);
     (liars > borne).then(|| {
         let bears = match borne {
             0 => "none".to_owned(),

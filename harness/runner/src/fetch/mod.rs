@@ -45,13 +45,15 @@ pub fn cache() -> PathBuf {
 /// # Errors
 /// [`Failure::Host`] if it cannot be fetched, with what to do.
 pub fn provide(system: &dyn System) -> Result<()> {
-    let Some(released) = system.released() else {
+    let Some(released) = system.properties().release else {
         return Ok(());
     };
     let wanted = released.release.version;
     let installed = released.installed();
-    let is_installed =
-        || installed.missing(None).is_none() && version(installed, None).as_deref() == Some(wanted);
+    let is_installed = || {
+        installed.properties().program.missing(None).is_none()
+            && version(installed, None).as_deref() == Some(wanted)
+    };
     if released.is_there() || !is_installed() {
         check_origin(system.name(), released)?;
         if !released.is_there() {
@@ -85,7 +87,7 @@ fn check_origin(name: &str, released: &Released) -> Result<()> {
 /// [`Failure::Host`] if it is not the one that the system is named by.
 pub fn about_to_run(system: &dyn System, program: Option<&Path>) -> Result<Option<String>> {
     let told = version(system, program);
-    let (Some(released), Some(other)) = (system.released(), &told) else {
+    let (Some(released), Some(other)) = (system.properties().release, &told) else {
         return Ok(told);
     };
     if other == released.release.version {
@@ -110,6 +112,8 @@ pub fn about_to_run(system: &dyn System, program: Option<&Path>) -> Result<Optio
 #[must_use]
 pub fn version(system: &dyn System, program: Option<&Path>) -> Option<String> {
     let output = system
+        .properties()
+        .program
         .version_command(program)?
         .stdin(Stdio::null())
         .output()
@@ -250,7 +254,7 @@ fn download_deb(name: &str, released: &Released, package: &str, archives: &Path)
 
 /// The other versions that there are.
 fn others(released: &Released) -> String {
-    let releases = released.installed().releases().iter();
+    let releases = released.installed().properties().program.releases().iter();
     let others: Vec<&str> = releases
         .map(|release| release.version)
         .filter(|version| *version != released.release.version)

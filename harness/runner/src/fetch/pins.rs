@@ -82,7 +82,10 @@ mod tests {
 
     #[test]
     fn every_known_release_is_pinned() {
-        for release in systems().iter().flat_map(|system| system.releases()) {
+        for release in systems()
+            .iter()
+            .flat_map(|system| system.properties().program.releases())
+        {
             let is_pinned = match release.source {
                 Source::Python { package, version, .. } => pypi::is_pinned(package, version),
                 Source::Conda(package) | Source::CondaWhole { package, .. } => {

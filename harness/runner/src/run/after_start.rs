@@ -60,7 +60,12 @@ impl Stage<'_> {
 async fn furnish(system: &dyn System, nodes: &[NodeAddrs], limit: Duration) -> Result<()> {
     let began = Instant::now();
     for node in nodes.iter().cycle() {
-        let Err(error) = system.driver().prepare(node.endpoint(PREPARE_PATIENCE)).await else {
+        let Err(error) = system
+            .properties()
+            .driver
+            .prepare(node.endpoint(PREPARE_PATIENCE))
+            .await
+        else {
             return Ok(());
         };
         if began.elapsed() >= limit {
@@ -80,7 +85,10 @@ async fn furnish(system: &dyn System, nodes: &[NodeAddrs], limit: Duration) -> R
 /// The command, if the system has one.
 fn command(system: &dyn System, test: &Test, nodes: &[NodeAddrs]) -> Option<Command> {
     let options: Vec<_> = test.options.clone().into_iter().collect();
-    system.own()?.after_start_command(nodes, test.seed, &options)
+    system
+        .properties()
+        .file?
+        .after_start_command(nodes, test.seed, &options)
 }
 
 /// Runs it once all nodes listen, beside the nodes and not on one of them, and waits for its end.

@@ -96,7 +96,7 @@ impl Cluster {
                 mutant: test.mutant.as_deref(),
                 options: &options,
                 log: NODE_LOG,
-                clock_control: (system.clocks() == Clocks::Orders).then_some(clock.as_path()),
+                clock_control: (system.properties().clocks == Clocks::Orders).then_some(clock.as_path()),
                 services: services::address(system),
                 program: test.program(),
             };
@@ -107,7 +107,7 @@ impl Cluster {
             let process = NodeProcess::new(*node, system.node_command(&spec), logs, network.namespace(*node))
                 .map_err(|error| host("preparing a node", &error))?
                 .with_disk(disk)
-                .watching_descendants(system.own().is_some());
+                .watching_descendants(system.properties().file.is_some());
             Ok(match clock_of(system, clock, bends_clocks)? {
                 Some(clock) => process.with_clock(clock),
                 None => process,
@@ -240,7 +240,7 @@ impl Cluster {
 /// How to bend the clock of a node, if that is possible. A program that loads a library for it pays with every look at the
 /// time, and so does it only where a fault of the run bends clocks.
 fn clock_of(system: &dyn System, path: PathBuf, is_bent: bool) -> Result<Option<ClockControl>> {
-    match system.clocks() {
+    match system.properties().clocks {
         Clocks::Orders => Ok(Some(ClockControl::at(path))),
         Clocks::Preload if is_bent => {
             let library = find_faketime().ok_or_else(no_faketime)?;

@@ -143,7 +143,10 @@ impl Stage<'_> {
             interrupted: None,
             broken: None,
         };
-        let has_leader = self.test.system().is_ok_and(|system| system.tells_roles());
+        let has_leader = self
+            .test
+            .system()
+            .is_ok_and(|system| system.properties().has_leader);
         let view = View::new(&self.test.all_nodes(), has_leader);
         let mut watchers = JoinSet::new();
         let played = match self.start(&view, &mut watchers, &mut after).await {

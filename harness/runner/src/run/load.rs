@@ -99,7 +99,7 @@ impl Clients {
                 movement: every.map(|every| Movement { every, among: asked }),
                 read_mode: test.read_modes[place.read_mode].name.clone(),
                 timeout: test.op_timeout.0,
-                driver: system.driver(),
+                driver: system.properties().driver,
                 has_sessions: system.has_sessions(),
                 has_versions: catalog::versions(system) != Some(VersionScope::None),
                 greeting: workload.ops.and_then(|ops| (ops.greeting)(&test.nodes)),

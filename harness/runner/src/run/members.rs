@@ -9,7 +9,7 @@ use splitbrain_consensus::{Members, NodeId};
 use splitbrain_drivers::json_lines::{change_members, members};
 use splitbrain_nemesis::membership::{MembersInForce, Membership};
 use splitbrain_nemesis::node::Node;
-use splitbrain_systems::{ComingAndGoing, NodeAddrs};
+use splitbrain_systems::{MembershipChanges, NodeAddrs};
 use tokio::time;
 
 use super::cluster::{Cluster, node_of};
@@ -26,7 +26,7 @@ const PATIENCE: Duration = Duration::from_millis(500);
 #[derive(Debug)]
 pub(super) struct Roster {
     /// Which nodes come and go; none where no fault lets them.
-    changes: Option<ComingAndGoing>,
+    changes: Option<MembershipChanges>,
     /// The voters that the cluster was started with.
     voters: Vec<Node>,
     can_change: Vec<Node>,
@@ -45,14 +45,14 @@ struct State {
 
 impl Roster {
     /// The members of a cluster that is being started, of which those of `changes` can come and go.
-    pub(super) fn new(cluster: &Cluster, view: Arc<View>, changes: Option<ComingAndGoing>) -> Self {
+    pub(super) fn new(cluster: &Cluster, view: Arc<View>, changes: Option<MembershipChanges>) -> Self {
         let nodes = |ids: &[NodeId]| ids.iter().map(|id| Node(id.0)).collect::<Vec<_>>();
         let (voters, observers) = (nodes(cluster.voters()), nodes(cluster.observers()));
         let all = cluster.addrs().iter().map(node_of);
         let (can_change, at_first) = match changes {
-            None | Some(ComingAndGoing::Nobody(_)) => (Vec::new(), Vec::new()),
-            Some(ComingAndGoing::Voters) => (all.collect(), voters.clone()),
-            Some(ComingAndGoing::Observers) => {
+            None | Some(MembershipChanges::Nobody(_)) => (Vec::new(), Vec::new()),
+            Some(MembershipChanges::Voters) => (all.collect(), voters.clone()),
+            Some(MembershipChanges::Observers) => {
                 (all.filter(|node| !voters.contains(node)).collect(), observers)
             }
         };
@@ -84,9 +84,9 @@ impl Roster {
     /// half done is none.
     fn note(&self, said_by: Node, said: &Members) {
         let (members, has_newcomers) = match self.changes {
-            Some(ComingAndGoing::Voters) => (&said.voters, !said.observers.is_empty()),
-            Some(ComingAndGoing::Observers) => (&said.observers, false),
-            None | Some(ComingAndGoing::Nobody(_)) => return,
+            Some(MembershipChanges::Voters) => (&said.voters, !said.observers.is_empty()),
+            Some(MembershipChanges::Observers) => (&said.observers, false),
+            None | Some(MembershipChanges::Nobody(_)) => return,
         };
         let is_done = said.committed && said.outgoing.is_empty() && !has_newcomers;
         let members: Vec<Node> = members.iter().map(|id| Node(id.0)).collect();
@@ -113,7 +113,7 @@ impl Roster {
             return None;
         }
         let fixed = match self.changes {
-            Some(ComingAndGoing::Observers) => &self.voters[..],
+            Some(MembershipChanges::Observers) => &self.voters[..],
             _ => &[],
         };
         let members = fixed.iter().chain(&state.wanted).map(|node| NodeId(node.0));
@@ -155,9 +155,9 @@ impl Membership for Roster {
 
     fn voters(&self) -> Option<Vec<Node>> {
         match self.changes? {
-            ComingAndGoing::Voters => Some(self.in_force().members),
-            ComingAndGoing::Observers => Some(self.voters.clone()),
-            ComingAndGoing::Nobody(_) => None,
+            MembershipChanges::Voters => Some(self.in_force().members),
+            MembershipChanges::Observers => Some(self.voters.clone()),
+            MembershipChanges::Nobody(_) => None,
         }
     }
 }
@@ -193,11 +193,11 @@ mod tests {
     use super::*;
 
     /// Three voters with `n1` leading, and two nodes more, of which observers have the first.
-    fn roster(changes: ComingAndGoing) -> Roster {
+    fn roster(changes: Membership) -> Roster {
         let at_first = match changes {
-            ComingAndGoing::Voters => Node::range(3),
-            ComingAndGoing::Observers => vec![Node(4)],
-            ComingAndGoing::Nobody(_) => Vec::new(),
+            MembershipChanges::Voters => Node::range(3),
+            MembershipChanges::Observers => vec![Node(4)],
+            MembershipChanges::Nobody(_) => Vec::new(),
         };
         let names: Vec<String> = Node::range(5).iter().map(Node::to_string).collect();
         let view = View::new(&names, true);
@@ -231,7 +231,7 @@ mod tests {
 
     #[test]
     fn only_what_is_decided_counts_and_the_latest_of_it() {
-        let roster = roster(ComingAndGoing::Voters);
+        let roster = roster(MembershipChanges::Voters);
         let members = || roster.in_force().members;
         let open = Members {
             committed: false,
@@ -256,7 +256,7 @@ mod tests {
 
     #[test]
     fn whoever_leads_is_asked_until_it_has_the_members_for_good() {
-        let roster = roster(ComingAndGoing::Voters);
+        let roster = roster(MembershipChanges::Voters);
         let two = Some((Node(1), vec![NodeId(1), NodeId(2)]));
         roster.want(&Node::range(2));
         assert_eq!(roster.order(), two);
@@ -275,7 +275,7 @@ mod tests {
 
     #[test]
     fn voters_that_are_fixed_are_part_of_the_order() {
-        let roster = roster(ComingAndGoing::Observers);
+        let roster = roster(MembershipChanges::Observers);
         roster.want(&[Node(5)]);
         assert_eq!(roster.order(), Some((Node(1), [1, 2, 3, 5].map(NodeId).to_vec())));
         assert_eq!(roster.voters(), Some(Node::range(3)));

@@ -105,8 +105,13 @@ fn used(test: &Test) -> Result<Vec<PathBuf>> {
     let mut used = vec![test.store.clone()];
     used.extend(test.options.values().map(PathBuf::from));
     let system = test.system()?;
-    used.extend(system.released().map(|released| released.folder.clone()));
-    if let Some(own) = system.own() {
+    used.extend(
+        system
+            .properties()
+            .release
+            .map(|released| released.folder.clone()),
+    );
+    if let Some(own) = system.properties().file {
         used.push(own.folder.clone());
         used.extend(own.command.iter().chain(&own.after_start).map(PathBuf::from));
     }
@@ -119,7 +124,7 @@ fn preflight(test: &Test) -> Result<()> {
     store::check_writable(&test.store)?;
     let system = test.system()?;
     fetch::provide(system)?;
-    if let Some(Missing { problem, mend, or }) = system.missing(test.program()) {
+    if let Some(Missing { problem, mend, or }) = system.properties().program.missing(test.program()) {
         let mend = match or {
             Some(or) => format!("{mend}\n  {or}"),
             None => mend,
@@ -130,7 +135,7 @@ fn preflight(test: &Test) -> Result<()> {
         });
     }
     let bends_clocks = test.nemesis.iter().any(|kind| kind.strikes_clocks());
-    if system.clocks() == Clocks::Preload && bends_clocks && find_faketime().is_none() {
+    if system.properties().clocks == Clocks::Preload && bends_clocks && find_faketime().is_none() {
         return Err(cluster::no_faketime());
     }
     let needs: Vec<(FaultKind, Facility)> = test
@@ -295,7 +300,11 @@ async fn record(test: &Test, folder: &RunFolder) -> Result<Recorded> {
         progress: Progress::start(),
     };
     let ear = listening::begin(test, clock);
-    let watcher = system.own().map(|_| cluster.watch_closely()).transpose()?;
+    let watcher = system
+        .properties()
+        .file
+        .map(|_| cluster.watch_closely())
+        .transpose()?;
     let mut after = stage.play().await;
     drop(watcher);
     let heard = ear.map(listening::end);

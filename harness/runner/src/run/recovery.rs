@@ -57,7 +57,7 @@ impl Limits {
                 NEVER_FOREIGN.max(2 * timeout),
             ),
         };
-        let total = match system.own() {
+        let total = match system.properties().file {
             Some(_) => load.saturating_mul(LOADS_MAX).clamp(timeout, never),
             None => never,
         };
@@ -93,8 +93,8 @@ pub(super) async fn recover(
     };
     // A user's system may count its progress in its own way. It has certainly not recovered only if it has no leader, or, if it is
     // leaderless, if no node responds.
-    let is_certain = || system.own().is_none() || view.is_lost();
-    if system.own().is_some() && view.fell_silent.load(Ordering::Relaxed) {
+    let is_certain = || system.properties().file.is_none() || view.is_lost();
+    if system.properties().file.is_some() && view.fell_silent.load(Ordering::Relaxed) {
         return undecided(Some(SILENT.to_owned()));
     }
     if !is_certain() {

@@ -60,7 +60,7 @@ impl Stage<'_> {
             return Ok(());
         };
         let rehearsal = Rehearsal {
-            driver: system.driver(),
+            driver: system.properties().driver,
             at: *at,
             timeout: self.test.op_timeout.0,
             has_versions: self.test.versions()? != Some(VersionScope::None),

@@ -15,7 +15,8 @@ use crate::failure::Result;
 /// Where they are, if the system may ask for them.
 pub(super) fn address(system: &dyn System) -> Option<SocketAddr> {
     let asks = system
-        .own()
+        .properties()
+        .file
         .is_some_and(|own| own.protocol == Protocol::Maelstrom);
     asks.then(|| SocketAddr::from((HARNESS_ADDRESS, SERVICES_PORT)))
 }

@@ -95,7 +95,7 @@ impl Stage<'_> {
 
     /// Why the cluster did not become ready, with each node's response to a status request.
     async fn unready(&self, system: &'static dyn System) -> Failure {
-        let has_leader = system.tells_roles();
+        let has_leader = system.properties().has_leader;
         let what = match has_leader {
             true => "no node became leader",
             false => "not all nodes responded",
@@ -115,7 +115,7 @@ impl Stage<'_> {
             };
         }
         problem += &format!(". Check the last log lines for the cause. {}", more_time(system));
-        if has_leader && system.own().is_some() {
+        if has_leader && system.properties().file.is_some() {
             problem += "; if it has no leader, set `leader = false`";
         }
         Failure::host(problem)
@@ -124,7 +124,7 @@ impl Stage<'_> {
 
 /// How to raise the start-up timeout.
 pub(super) fn more_time(system: &dyn System) -> &'static str {
-    match system.own() {
+    match system.properties().file {
         Some(_) => "If the system needs more time, set `start-timeout` in its file",
         None => "If the system needs more time, give --failover-time: the timeout is six times that",
     }

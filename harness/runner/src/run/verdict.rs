@@ -25,7 +25,7 @@ impl Stakes {
     /// That of a run of this system with so many faults.
     #[must_use]
     pub fn of(system: &dyn System, faults: usize) -> Self {
-        match system.driver().has_isolation_levels() {
+        match system.properties().driver.has_isolation_levels() {
             true => Self::Concurrency(faults),
             false => Self::Faults(faults),
         }

@@ -348,7 +348,7 @@ pub(super) async fn watch(
                         log.write(&still);
                     }
                     let told = match standing {
-                        Standing::Role(_) if !system.tells_roles() => Standing::Unknown,
+                        Standing::Role(_) if !system.properties().has_leader => Standing::Unknown,
                         told => told,
                     };
                     log.write(&NemesisEvent::Node {
@@ -372,9 +372,15 @@ pub(super) async fn ask(
     at: NodeAddrs,
     within: Duration,
 ) -> Result<NodeStatus, StatusError> {
-    match system.tells_roles() {
-        true => system.driver().status(at.endpoint(within)).await,
-        false => system.driver().leaderless_status(at.endpoint(within)).await,
+    match system.properties().has_leader {
+        true => system.properties().driver.status(at.endpoint(within)).await,
+        false => {
+            system
+                .properties()
+                .driver
+                .leaderless_status(at.endpoint(within))
+                .await
+        }
     }
 }
 

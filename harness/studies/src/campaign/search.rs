@@ -76,7 +76,7 @@ fn unit(searches: &Searches, subject: &str, seed: u64) -> Result<Unit> {
     for workload in &searches.workloads {
         catalog::workload_of(system, Some(workload))?;
     }
-    let own = system.own();
+    let own = system.properties().file;
     let described_by = own.map(|own| PlannedFile::read(&own.file)).transpose()?;
     let named = described_by.as_ref().map_or_else(
         || system.name().to_owned(),

@@ -77,8 +77,10 @@ pub(super) fn contestants(names: &[String]) -> Result<Vec<Entrant>> {
     let mut entrants: Vec<Entrant> = Vec::new();
     for text in names.iter().map(|name| name.trim()) {
         let (system, mutant) = catalog::subject(text)?;
-        let mut files = entrants.iter().filter_map(|entrant| entrant.system.own());
-        if let Some(own) = system.own()
+        let mut files = entrants
+            .iter()
+            .filter_map(|entrant| entrant.system.properties().file);
+        if let Some(own) = system.properties().file
             && let Some(other) = files.find(|other| other.name == own.name && other.file != own.file)
         {
             return Err(catalog::duplicate_name(&own.name, &other.file, &own.file));

@@ -111,7 +111,8 @@ impl CompareOptions {
             .iter()
             .filter_map(|entrant| config::usual_rate(entrant.system, workload));
         // Only registers have any, and other workloads may take no mix at all.
-        let asks_for_cas = workload.ops.is_some() || entrants.iter().all(|entrant| entrant.system.has_cas());
+        let asks_for_cas =
+            workload.ops.is_some() || entrants.iter().all(|entrant| entrant.system.properties().has_cas);
         let without_cas = || Weights {
             cas: 0,
             ..(workload.mix)().weights
@@ -249,7 +250,12 @@ fn equalizing(entrant: &Entrant, entrants: &[Entrant]) -> Vec<String> {
     let is_alone = entrants
         .iter()
         .all(|other| other.system.name() == entrant.system.name());
-    let options = entrant.system.comparison_options().iter().filter(|_| !is_alone);
+    let options = entrant
+        .system
+        .properties()
+        .comparison_options
+        .iter()
+        .filter(|_| !is_alone);
     options.map(|option| (*option).to_owned()).collect()
 }
 

@@ -4,7 +4,7 @@ use splitbrain_nemesis::facility::Facility;
 use splitbrain_nemesis::process::find_faketime;
 use splitbrain_nemesis::sandbox::{self, Probe};
 use splitbrain_nemesis::schedule::{FaultKind, Feature};
-use splitbrain_systems::{Asked, Clocks, ComingAndGoing, System};
+use splitbrain_systems::{Asked, Clocks, MembershipChanges, System};
 
 use super::trial::Trial;
 use super::worth::Worth;
@@ -32,8 +32,6 @@ const FLOOD: [(&str, &str); 5] = [
     ("keys", "2000"),
     ("key-distribution", "uniform"),
 ];
-/// The read mode that is there to show a bug of Galera, at which every search would end.
-const KNOWN_TO_BREAK: &str = "prepared-synced";
 
 /// What may be varied.
 pub(super) struct Field {
@@ -180,7 +178,7 @@ impl Field {
             } else {
                 RATE_FOREIGN
             };
-            load.push(("rate", rate.min(self.system.rate_max()).to_string()));
+            load.push(("rate", rate.min(self.system.properties().rate_max).to_string()));
             match random.below(3) {
                 0 => load.extend([
                     ("keys", (5 + random.below(20)).to_string()),
@@ -207,7 +205,7 @@ impl Field {
     pub(super) fn flood(&self, kind: FaultKind, random: &mut Random) -> Vec<(String, String)> {
         match self.workloads.iter().find(|workload| workload.ops.is_none()) {
             Some(registers) => {
-                let mix = if self.system.has_cas() {
+                let mix = if self.system.properties().has_cas {
                     "read=10,write=55,cas=35"
                 } else {
                     "read=10,write=90"
@@ -230,14 +228,19 @@ impl Field {
         observers: u16,
         random: &mut Random,
     ) -> Option<&'static str> {
-        let has_levels = self.system.driver().has_isolation_levels();
+        let has_levels = self.system.properties().driver.has_isolation_levels();
         let bends_clocks = kinds.iter().any(|kind| kind.strikes_clocks());
         let lies = kinds.contains(&FaultKind::Traitor);
         let modes = self.system.read_modes().iter().filter(|mode| {
-            mode.name != KNOWN_TO_BREAK
+            !self.system.properties().unsafe_modes.contains(&mode.name)
                 && (observers > 0 || mode.asked == Asked::Voters)
                 && !(bends_clocks && mode.trusts_clocks)
-                && !(lies && self.system.trusts_nodes(mode))
+                && !(lies
+                    && self
+                        .system
+                        .properties()
+                        .modes_that_trust_nodes
+                        .contains(&mode.name))
                 && claims::judged(self.system, workload, &[mode], true, None).is_ok()
         });
         let modes: Vec<&str> = modes.map(|mode| mode.name).collect();
@@ -249,7 +252,7 @@ impl Field {
     pub(super) fn cluster(&self, kinds: &[FaultKind], random: &mut Random) -> (u16, u16) {
         let voters = self.sizes[random.below(self.sizes.len() as u64) as usize];
         let come_and_go = kinds.contains(&FaultKind::Membership)
-            && matches!(self.system.coming_and_going(), ComingAndGoing::Observers);
+            && matches!(self.system.coming_and_going(), MembershipChanges::Observers);
         let observers = self.system.has_observers() && (come_and_go || random.below(3) == 0);
         (voters, u16::from(observers))
     }
@@ -257,7 +260,7 @@ impl Field {
 
 /// Small clusters: most of what goes wrong needs three nodes. Every fourth has more.
 fn usual_sizes(system: &dyn System) -> Vec<u16> {
-    match system.usual_size().voters {
+    match system.properties().default_size.voters {
         5 => vec![3, 3, 3, 5],
         voters => vec![voters],
     }
@@ -265,7 +268,8 @@ fn usual_sizes(system: &dyn System) -> Vec<u16> {
 
 fn is_possible(kind: FaultKind, system: &dyn System, probe: &Probe) -> bool {
     let bends_clocks = matches!(kind, FaultKind::Clock | FaultKind::Drift);
-    let lacks_program = bends_clocks && system.clocks() == Clocks::Preload && find_faketime().is_none();
+    let lacks_program =
+        bends_clocks && system.properties().clocks == Clocks::Preload && find_faketime().is_none();
     let mut needed = kind.needs().iter();
     suits(kind, system) && !lacks_program && needed.all(|facility| probe.lacks(*facility).is_none())
 }
@@ -273,16 +277,18 @@ fn is_possible(kind: FaultKind, system: &dyn System, probe: &Probe) -> bool {
 /// Whether the system can have such a fault, on a machine that allows all.
 pub(super) fn suits(kind: FaultKind, system: &dyn System) -> bool {
     let of_system = match kind {
-        FaultKind::Clock | FaultKind::Drift => !matches!(system.clocks(), Clocks::Fixed(_)),
+        FaultKind::Clock | FaultKind::Drift => !matches!(system.properties().clocks, Clocks::Fixed(_)),
         FaultKind::Membership => match system.coming_and_going() {
-            ComingAndGoing::Voters => true,
-            ComingAndGoing::Observers => system.has_observers(),
-            ComingAndGoing::Nobody(_) => false,
+            MembershipChanges::Voters => true,
+            MembershipChanges::Observers => system.has_observers(),
+            MembershipChanges::Nobody(_) => false,
         },
-        FaultKind::Traitor => system.traitors_borne(system.usual_size().voters.into()) > 0,
+        FaultKind::Traitor => {
+            (system.properties().byzantine_nodes_max)(system.properties().default_size.voters.into()) > 0
+        }
         _ => true,
     };
-    of_system && (system.needs_real_disks().is_none() || !kind.needs().contains(&Facility::Disks))
+    of_system && (system.properties().needs_real_disks.is_none() || !kind.needs().contains(&Facility::Disks))
 }
 
 /// How often a kind is drawn at first. 0 for what no system need bear, such as a damaged log, or what only makes it stop.
@@ -332,6 +338,6 @@ mod tests {
             .collect();
         let modes = system.read_modes().iter().map(|mode| mode.name);
         let left_out: Vec<_> = modes.filter(|mode| !tried.contains(mode)).collect();
-        assert_eq!(left_out, [KNOWN_TO_BREAK]);
+        assert_eq!(left_out, ["prepared-synced"]);
     }
 }

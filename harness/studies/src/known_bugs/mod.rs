@@ -307,7 +307,7 @@ mod tests {
             });
             for (version, told) in [(bug.affected, bug.affected_by), (bug.unaffected, bug.remedy)] {
                 let name = bug.system_in(version);
-                let is_released = catalog::system(&name).unwrap().released().is_some();
+                let is_released = catalog::system(&name).unwrap().properties().release.is_some();
                 assert!(is_released || version == INSTALLED, "{name}");
                 let options = [bug.options, told].concat().join(" ");
                 let line = format!("splitbrain run --system={name} {options}{faults}");

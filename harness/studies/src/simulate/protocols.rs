@@ -7,7 +7,7 @@ use splitbrain_kv::Kv;
 use splitbrain_node::{ForProtocol, Hosted, with_protocol};
 use splitbrain_raft::Raft;
 use splitbrain_service::Registers;
-use splitbrain_systems::{System, systems};
+use splitbrain_systems::{Service, System, systems};
 use splitbrain_zab::Zab;
 use splitbrain_znodes::Znodes;
 
@@ -67,11 +67,13 @@ impl<S: Replicated> ForProtocol for Simulate<S> {
 
 /// The systems that can be simulated.
 fn simulated() -> impl Iterator<Item = SimulatedSystem> {
-    systems().iter().filter_map(|system| match system.name() {
-        "kv" => Some(Simulate::<KeptIn<Kv>>(*system, PhantomData).with::<Raft>()),
-        "znodes" => Some(Simulate::<KeptIn<Znodes>>(*system, PhantomData).with::<Zab>()),
-        name => with_protocol(name, Simulate::<Registers>(*system, PhantomData)),
-    })
+    systems()
+        .iter()
+        .filter_map(|system| match system.properties().bundled? {
+            Service::Kv => Some(Simulate::<KeptIn<Kv>>(*system, PhantomData).with::<Raft>()),
+            Service::Znodes => Some(Simulate::<KeptIn<Znodes>>(*system, PhantomData).with::<Zab>()),
+            Service::Objects => with_protocol(system.name(), Simulate::<Registers>(*system, PhantomData)),
+        })
 }
 
 fn draw_options<P: Hosted>(random: &mut Random, rate: u32) -> Vec<(String, String)> {

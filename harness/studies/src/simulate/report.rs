@@ -81,7 +81,7 @@ pub(super) fn text(campaign: &Campaign, finding: &Finding, width: usize) -> Stri
         Some(observers) => format!(" and {}", output::plural(u64::from(observers), "observer")),
     };
     let speed = finding.virtual_seconds / finding.worker_seconds.max(1e-9);
-    let elections = match campaign.system.system.tells_roles() {
+    let elections = match campaign.system.system.properties().has_leader {
         true => format!("{}, ", output::plural(finding.elections, "election")),
         false => String::new(),
     };

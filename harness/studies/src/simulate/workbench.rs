@@ -74,9 +74,9 @@ impl Wanted {
     /// How many voters a cluster may have where nobody says, one choice as likely as another: as many as bear the liars that were asked
     /// for, if the system bears any.
     pub(super) fn sizes(&self, system: &dyn System) -> Vec<u16> {
-        let usual = system.simulated_voters();
+        let usual = system.properties().simulated_voters;
         let liars = usize::from(self.traitors.unwrap_or(0));
-        let bears = |nodes: &u16| system.traitors_borne(usize::from(*nodes)) >= liars;
+        let bears = |nodes: &u16| (system.properties().byzantine_nodes_max)(usize::from(*nodes)) >= liars;
         let large: Vec<u16> = usual.iter().copied().filter(bears).collect();
         if !large.is_empty() {
             return large;
@@ -127,7 +127,7 @@ impl Workbench {
         let exists = |mode: &&ReadModeInfo| {
             (observers > 0 || mode.asked == Asked::Voters)
                 && (wanted.workload.is_none() || claim(mode).is_some())
-                && !(wanted.has_liars && system.trusts_nodes(mode))
+                && !(wanted.has_liars && system.properties().modes_that_trust_nodes.contains(&mode.name))
         };
         let all: Vec<_> = system.read_modes().iter().filter(exists).collect();
         // Half of the runs have all modes, the others some.
@@ -158,7 +158,7 @@ impl Workbench {
             ..default
         };
         let mut mix = mix;
-        if !system.has_cas() {
+        if !system.properties().has_cas {
             mix.weights.cas = 0;
         }
         Self {

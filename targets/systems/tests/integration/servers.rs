@@ -55,7 +55,7 @@ impl Node {
     /// Starts one, and waits until it leads.
     async fn start(name: &str, address: [u8; 4]) -> Self {
         let system = *systems().iter().find(|system| system.name() == name).unwrap();
-        if let Some(missing) = system.missing(None) {
+        if let Some(missing) = system.properties().program.missing(None) {
             panic!("{}; run make test-systems", missing.problem);
         }
         let data = tempfile::tempdir().unwrap();
@@ -101,14 +101,20 @@ impl Node {
     }
 
     async fn status(&self) -> Option<Role> {
-        let status = self.system.driver().status(self.at.endpoint(LONG)).await;
+        let status = self
+            .system
+            .properties()
+            .driver
+            .status(self.at.endpoint(LONG))
+            .await;
         status.ok().map(|status| status.role)
     }
 
     async fn connect(&self) -> Client {
         let mut conn = self
             .system
-            .driver()
+            .properties()
+            .driver
             .connect(self.at.endpoint(LONG), "c1")
             .await
             .unwrap();

@@ -4,14 +4,14 @@ use std::process::Command;
 
 use splitbrain_consensus::NodeId;
 
-use crate::own::{DIR, OwnSystem, fill};
+use crate::file::{DIR, SystemFile, fill};
 use crate::system::NodeAddrs;
 
 /// What stands for what in it, beside the options: where all nodes listen for clients, as `n1=10.77.0.1:7000,n2=10.77.0.2:7000`, and for
 /// each other; the run's seed; and the folder of the file. What is of one node only has no meaning here.
 const PLACEHOLDERS: [&str; 5] = ["clients", "peers", "seed", DIR, "folder"];
 
-impl OwnSystem {
+impl SystemFile {
     /// Whether the command can be meant so.
     pub(crate) fn check_after_start(&self) -> Result<(), String> {
         if !self.after_start.is_empty() && self.options.contains_key("clients") {
@@ -64,7 +64,7 @@ mod tests {
 
     use super::*;
 
-    fn own(after_start: &str) -> OwnSystem {
+    fn own(after_start: &str) -> SystemFile {
         let file = "name = \"x\"\ncommand = [\"serve\"]\noptions.slots = \"16\"\nafter-start = ";
         toml::from_str(&format!("{file}{after_start}")).unwrap()
     }

@@ -6,11 +6,13 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::Command;
 
-use splitbrain_drivers::{Driver, sql::mysql};
+use splitbrain_drivers::sql::mysql;
 
 use super::{CLIENTS, WORKLOADS, mariadb};
-use crate::foreign::{Missing, check_option};
-use crate::system::{Asked, Clocks, ComingAndGoing, MutantInfo, NodeSpec, ReadModeInfo, System, UsualSize};
+use crate::installation::{Missing, check_option};
+use crate::system::{
+    Asked, Clocks, ClusterSize, MembershipChanges, NodeSpec, Program, Properties, ReadModeInfo, System,
+};
 
 /// The real MariaDB with the library of Galera: a cluster of its own, whose data, configuration and sockets are those of a run.
 #[derive(Clone, Copy, Debug, Default)]
@@ -82,76 +84,27 @@ impl System for Galera {
         READ_MODES
     }
 
-    fn mutants(&self) -> &'static [MutantInfo] {
-        &[]
-    }
-
-    fn versions(&self) -> Option<&str> {
-        Some("none")
-    }
-
-    fn era(&self) -> &'static str {
-        "term"
-    }
-
-    fn has_observers(&self) -> bool {
-        false
-    }
-
-    fn usual_size(&self) -> UsualSize {
-        UsualSize {
-            voters: 3,
-            clients: CLIENTS,
+    fn properties(&self) -> Properties<'_> {
+        Properties {
+            driver: &mysql::MySql,
+            workloads: Some(WORKLOADS),
+            versions: Some("none"),
+            has_leader: false,
+            default_size: ClusterSize {
+                voters: 3,
+                clients: CLIENTS,
+            },
+            rate_max: RATE_MAX,
+            membership: MembershipChanges::Nobody("Splitbrain runs it with a fixed set of nodes"),
+            clocks: Clocks::Fixed("its guarantees do not depend on clocks"),
+            // Its cache of transactions is such a file.
+            needs_real_disks: Some(
+                "Splitbrain does not support its memory-mapped write-set cache on a fault-injecting disk",
+            ),
+            unsafe_modes: &[mysql::PREPARED],
+            program: self,
+            ..Properties::DEFAULT
         }
-    }
-
-    fn has_sessions(&self) -> bool {
-        false
-    }
-
-    fn tells_roles(&self) -> bool {
-        false
-    }
-
-    fn workloads(&self) -> Option<Vec<&str>> {
-        Some(WORKLOADS.to_vec())
-    }
-
-    fn rate_max(&self) -> f64 {
-        RATE_MAX
-    }
-
-    fn driver(&self) -> &'static dyn Driver {
-        &mysql::MySql
-    }
-
-    fn is_bundled(&self) -> bool {
-        false
-    }
-
-    fn missing(&self, program: Option<&Path>) -> Option<Missing> {
-        mariadb::missing(self.name(), program).or_else(server::missing_library)
-    }
-
-    fn version_command(&self, program: Option<&Path>) -> Option<Command> {
-        mariadb::MariaDb.version_command(program)
-    }
-
-    fn coming_and_going(&self) -> ComingAndGoing {
-        ComingAndGoing::Nobody("Splitbrain runs it with a fixed set of nodes")
-    }
-
-    fn clocks(&self) -> Clocks {
-        Clocks::Fixed("its guarantees do not depend on clocks")
-    }
-
-    /// Its cache of transactions is such a file.
-    fn needs_real_disks(&self) -> Option<&'static str> {
-        Some("Splitbrain does not support its memory-mapped write-set cache on a fault-injecting disk")
-    }
-
-    fn settings(&self, chosen: &[(String, String)]) -> Vec<(&'static str, String)> {
-        mariadb::settings(chosen)
     }
 
     fn check_option(&self, name: &str, value: &str) -> Result<(), String> {
@@ -175,6 +128,20 @@ impl System for Galera {
 
     fn node_command(&self, spec: &NodeSpec<'_>) -> Command {
         server::command(spec)
+    }
+}
+
+impl Program for Galera {
+    fn missing(&self, program: Option<&Path>) -> Option<Missing> {
+        mariadb::missing(self.name(), program).or_else(server::missing_library)
+    }
+
+    fn version_command(&self, program: Option<&Path>) -> Option<Command> {
+        mariadb::MariaDb.properties().program.version_command(program)
+    }
+
+    fn settings(&self, chosen: &[(String, String)]) -> Vec<(&'static str, String)> {
+        mariadb::settings(chosen)
     }
 }
 

@@ -2,11 +2,12 @@
 
 use std::process::Command;
 
-use splitbrain_drivers::{Driver, zookeeper};
+use splitbrain_drivers::zookeeper;
 use splitbrain_znodes::Mutant;
 
-use crate::system::{ComingAndGoing, MutantInfo, NodeSpec, ReadModeInfo, System, bundled_command};
-use crate::zookeeper::ZooKeeper;
+use super::command::bundled_command;
+use crate::external::ZooKeeper;
+use crate::system::{MembershipChanges, MutantInfo, NodeSpec, Properties, ReadModeInfo, Service, System};
 
 /// The service of ZooKeeper, as a part of this program.
 #[derive(Clone, Copy, Debug, Default)]
@@ -35,37 +36,20 @@ impl System for Znodes {
         ZooKeeper.read_modes()
     }
 
-    fn mutants(&self) -> &'static [MutantInfo] {
-        MUTANTS
-    }
-
-    fn era(&self) -> &'static str {
-        "epoch"
-    }
-
-    fn has_observers(&self) -> bool {
-        true
-    }
-
-    fn has_sessions(&self) -> bool {
-        true
-    }
-
-    /// That of ZooKeeper, so that both are asked for the same.
-    fn rate_max(&self) -> f64 {
-        ZooKeeper.rate_max()
-    }
-
-    fn workloads(&self) -> Option<Vec<&str>> {
-        ZooKeeper.workloads()
-    }
-
-    fn driver(&self) -> &'static dyn Driver {
-        &zookeeper::ZooKeeper
-    }
-
-    fn coming_and_going(&self) -> ComingAndGoing {
-        ComingAndGoing::Nobody("it does not implement ZooKeeper's reconfig command")
+    fn properties(&self) -> Properties<'_> {
+        Properties {
+            driver: &zookeeper::ZooKeeper,
+            workloads: ZooKeeper.properties().workloads,
+            era: "epoch",
+            has_sessions: true,
+            has_observers: true,
+            // That of ZooKeeper, so that both are asked for the same.
+            rate_max: ZooKeeper.properties().rate_max,
+            membership: MembershipChanges::Nobody("it does not implement ZooKeeper's reconfig command"),
+            mutants: MUTANTS,
+            bundled: Some(Service::Znodes),
+            ..Properties::BUNDLED
+        }
     }
 
     fn check_option(&self, name: &str, value: &str) -> Result<(), String> {

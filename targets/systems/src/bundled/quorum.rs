@@ -5,9 +5,10 @@ use std::process::Command;
 
 use splitbrain_quorum::{Options, Quorums};
 
-use crate::quorum_mutants::{MUTANTS, MUTANTS_OF_WARO};
+use super::command::bundled_command;
+use super::quorum_mutants::{MUTANTS, MUTANTS_OF_WARO};
 use crate::system::{
-    Asked, ComingAndGoing, Enough, MutantInfo, NodeSpec, ReadModeInfo, System, bundled_command,
+    Asked, MembershipChanges, MutantInfo, NodeSpec, Properties, REGISTER, ReadModeInfo, System, WriteQuorum,
 };
 
 /// Registers that every node reads and writes for its clients.
@@ -19,6 +20,7 @@ pub struct Leaderless {
     mutants: &'static [MutantInfo],
     /// The settings where nobody chooses others.
     defaults: fn() -> Options,
+    write_quorum: WriteQuorum,
 }
 
 /// Whoever is asked asks R and W of the N replicas.
@@ -28,6 +30,7 @@ pub const QUORUM: Leaderless = Leaderless {
     read_modes: READ_MODES,
     mutants: MUTANTS,
     defaults: Options::default,
+    write_quorum: |voters, _, options| write_quorum(Options::default(), voters, options),
 };
 
 /// The same, where writes go to all replicas and reads to one.
@@ -37,6 +40,7 @@ pub const WARO: Leaderless = Leaderless {
     read_modes: READ_MODES_OF_WARO,
     mutants: MUTANTS_OF_WARO,
     defaults: Options::write_all_read_one,
+    write_quorum: |voters, _, options| write_quorum(Options::write_all_read_one(), voters, options),
 };
 
 const READ_MODES: &[ReadModeInfo] = &[
@@ -92,15 +96,10 @@ fn resolve(
     Ok((options, quorums))
 }
 
-/// Reads are asked for of a majority at least: a single node that is left has few clients.
-fn enough(quorums: Quorums, voters: u16) -> Enough {
-    let voters = usize::from(voters);
-    let reads = quorums.nodes_for(quorums.r, voters);
-    let most = quorums.nodes_for(quorums.r.max(quorums.w), voters);
-    Enough {
-        reads: reads.max(splitbrain_consensus::quorum::majority(voters)),
-        writes: most,
-    }
+/// How many of the voters must be up for every write to succeed.
+fn write_quorum(defaults: Options, voters: u16, options: &BTreeMap<String, String>) -> Option<usize> {
+    let (_, quorums) = resolve(defaults, voters, options).ok()?;
+    Some(quorums.nodes_for(quorums.r.max(quorums.w), voters.into()))
 }
 
 impl System for Leaderless {
@@ -116,36 +115,17 @@ impl System for Leaderless {
         self.read_modes
     }
 
-    fn mutants(&self) -> &'static [MutantInfo] {
-        self.mutants
-    }
-
-    fn versions(&self) -> Option<&str> {
-        Some("per-key")
-    }
-
-    fn era(&self) -> &'static str {
-        "term"
-    }
-
-    fn has_observers(&self) -> bool {
-        false
-    }
-
-    fn coming_and_going(&self) -> ComingAndGoing {
-        ComingAndGoing::Nobody("its membership is fixed")
-    }
-
-    fn has_sessions(&self) -> bool {
-        false
-    }
-
-    fn tells_roles(&self) -> bool {
-        false
-    }
-
-    fn has_cas(&self) -> bool {
-        false
+    fn properties(&self) -> Properties<'_> {
+        Properties {
+            versions: Some("per-key"),
+            has_leader: false,
+            has_cas: false,
+            membership: MembershipChanges::Nobody("its membership is fixed"),
+            mutants: self.mutants,
+            write_quorum: self.write_quorum,
+            workloads: Some(&[REGISTER]),
+            ..Properties::BUNDLED
+        }
     }
 
     fn check_option(&self, name: &str, value: &str) -> Result<(), String> {
@@ -168,16 +148,6 @@ impl System for Leaderless {
                 .to_owned()
         });
         Ok(apart.into_iter().chain(sloppy).collect())
-    }
-
-    fn enough(
-        &self,
-        voters: u16,
-        _spans_objects: bool,
-        options: &BTreeMap<String, String>,
-    ) -> Option<Enough> {
-        let (_, quorums) = resolve((self.defaults)(), voters, options).ok()?;
-        Some(enough(quorums, voters))
     }
 
     fn node_command(&self, spec: &NodeSpec<'_>) -> Command {
@@ -209,18 +179,9 @@ mod tests {
 
     #[test]
     fn writing_all_needs_all() {
-        assert_eq!(
-            WARO.enough(5, false, &options(&[])),
-            Some(Enough { reads: 3, writes: 5 })
-        );
-        assert_eq!(
-            QUORUM.enough(5, false, &options(&[])),
-            Some(Enough { reads: 3, writes: 3 })
-        );
+        assert_eq!((WARO.write_quorum)(5, false, &options(&[])), Some(5));
+        assert_eq!((QUORUM.write_quorum)(5, false, &options(&[])), Some(3));
         let some = options(&[("n", "3")]);
-        assert_eq!(
-            QUORUM.enough(5, false, &some),
-            Some(Enough { reads: 4, writes: 4 })
-        );
+        assert_eq!((QUORUM.write_quorum)(5, false, &some), Some(4));
     }
 }

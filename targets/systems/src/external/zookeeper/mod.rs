@@ -7,13 +7,13 @@ use std::path::Path;
 use std::process::Command;
 
 use splitbrain_consensus::NodeId;
-use splitbrain_drivers::Driver;
 use splitbrain_drivers::zookeeper::{self, QUORUM, SESSION_TIMEOUT_MS, SYNC_LOCAL};
 
-use crate::foreign::{ForeignOption, Missing, check_option, find_program, option, settings};
+use crate::installation::{ForeignOption, Missing, check_option, find_program, option, settings};
 use crate::released::{Release, Source};
 use crate::system::{
-    Asked, Clocks, ComingAndGoing, MutantInfo, NodeSpec, PEER_PORT, REGISTER, ReadModeInfo, System,
+    Asked, Clocks, MembershipChanges, NodeSpec, PEER_PORT, Program, Properties, REGISTER, ReadModeInfo,
+    System,
 };
 
 /// The real ZooKeeper, run by the `java` of the `PATH`.
@@ -139,68 +139,21 @@ impl System for ZooKeeper {
         READ_MODES
     }
 
-    fn mutants(&self) -> &'static [MutantInfo] {
-        &[]
-    }
-
-    fn era(&self) -> &'static str {
-        "epoch"
-    }
-
-    fn has_observers(&self) -> bool {
-        true
-    }
-
-    fn has_sessions(&self) -> bool {
-        true
-    }
-
-    /// Each takes one or two round trips, and a write to the disks of a majority.
-    fn rate_max(&self) -> f64 {
-        150.0
-    }
-
-    fn workloads(&self) -> Option<Vec<&str>> {
-        Some(WORKLOADS.to_vec())
-    }
-
-    fn driver(&self) -> &'static dyn Driver {
-        &zookeeper::ZooKeeper
-    }
-
-    fn is_bundled(&self) -> bool {
-        false
-    }
-
-    fn missing(&self, program: Option<&Path>) -> Option<Missing> {
-        let no_java = find_program("java", self.name(), "default-jre-headless");
-        no_java.or_else(|| install::class_path(program).err())
-    }
-
-    fn releases(&self) -> &'static [Release] {
-        RELEASES
-    }
-
-    fn version_command(&self, program: Option<&Path>) -> Option<Command> {
-        let mut command = Command::new("java");
-        command
-            .env("LC_ALL", LOCALE)
-            .arg("-cp")
-            .arg(install::class_path(program).ok()?)
-            .arg("org.apache.zookeeper.version.VersionInfoMain");
-        Some(command)
-    }
-
-    fn coming_and_going(&self) -> ComingAndGoing {
-        ComingAndGoing::Nobody("Splitbrain does not support its reconfig command yet")
-    }
-
-    fn clocks(&self) -> Clocks {
-        Clocks::Preload
-    }
-
-    fn settings(&self, chosen: &[(String, String)]) -> Vec<(&'static str, String)> {
-        settings(OPTIONS, chosen)
+    fn properties(&self) -> Properties<'_> {
+        Properties {
+            driver: &zookeeper::ZooKeeper,
+            workloads: Some(WORKLOADS),
+            era: "epoch",
+            has_sessions: true,
+            has_observers: true,
+            // Each takes one or two round trips, and a write to the disks of a majority.
+            rate_max: 150.0,
+            membership: MembershipChanges::Nobody("Splitbrain does not support its reconfig command yet"),
+            clocks: Clocks::Preload,
+            versions: Some("all-keys"),
+            program: self,
+            ..Properties::DEFAULT
+        }
     }
 
     fn check_option(&self, name: &str, value: &str) -> Result<(), String> {
@@ -231,6 +184,31 @@ impl System for ZooKeeper {
             .arg(install::class_path(spec.program).unwrap_or_default())
             .args(["org.apache.zookeeper.server.quorum.QuorumPeerMain", "zoo.cfg"]);
         command
+    }
+}
+
+impl Program for ZooKeeper {
+    fn missing(&self, program: Option<&Path>) -> Option<Missing> {
+        let no_java = find_program("java", self.name(), "default-jre-headless");
+        no_java.or_else(|| install::class_path(program).err())
+    }
+
+    fn releases(&self) -> &'static [Release] {
+        RELEASES
+    }
+
+    fn version_command(&self, program: Option<&Path>) -> Option<Command> {
+        let mut command = Command::new("java");
+        command
+            .env("LC_ALL", LOCALE)
+            .arg("-cp")
+            .arg(install::class_path(program).ok()?)
+            .arg("org.apache.zookeeper.version.VersionInfoMain");
+        Some(command)
+    }
+
+    fn settings(&self, chosen: &[(String, String)]) -> Vec<(&'static str, String)> {
+        settings(OPTIONS, chosen)
     }
 }
 

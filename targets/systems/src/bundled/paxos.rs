@@ -3,9 +3,10 @@
 use std::process::Command;
 use std::sync::LazyLock;
 
-use crate::object_mutants::and_of_objects;
-use crate::paxos_mutants::MUTANTS;
-use crate::system::{Asked, ComingAndGoing, MutantInfo, NodeSpec, ReadModeInfo, System, bundled_command};
+use super::command::bundled_command;
+use super::object_mutants::and_of_objects;
+use super::paxos_mutants::MUTANTS;
+use crate::system::{Asked, MembershipChanges, MutantInfo, NodeSpec, Properties, ReadModeInfo, System};
 
 /// Multi-Paxos with two ways to serve a read.
 #[derive(Clone, Copy, Debug, Default)]
@@ -44,29 +45,14 @@ impl System for Paxos {
         READ_MODES
     }
 
-    fn mutants(&self) -> &'static [MutantInfo] {
+    fn properties(&self) -> Properties<'_> {
         static ALL: LazyLock<Vec<MutantInfo>> = LazyLock::new(|| and_of_objects(MUTANTS));
-        &ALL
-    }
-
-    fn workloads(&self) -> Option<Vec<&str>> {
-        None
-    }
-
-    fn era(&self) -> &'static str {
-        "ballot"
-    }
-
-    fn has_observers(&self) -> bool {
-        false
-    }
-
-    fn coming_and_going(&self) -> ComingAndGoing {
-        ComingAndGoing::Nobody("its membership is fixed when the cluster starts")
-    }
-
-    fn has_sessions(&self) -> bool {
-        false
+        Properties {
+            era: "ballot",
+            membership: MembershipChanges::Nobody("its membership is fixed when the cluster starts"),
+            mutants: &ALL,
+            ..Properties::BUNDLED
+        }
     }
 
     fn check_option(&self, name: &str, value: &str) -> Result<(), String> {

@@ -2,10 +2,9 @@
 
 use std::process::Command;
 
-use crate::gossip_mutants::MUTANTS;
-use crate::system::{
-    Asked, ComingAndGoing, MutantInfo, NodeSpec, REGISTER, ReadModeInfo, System, bundled_command,
-};
+use super::command::bundled_command;
+use super::gossip_mutants::MUTANTS;
+use crate::system::{Asked, MembershipChanges, NodeSpec, Properties, REGISTER, ReadModeInfo, System};
 
 /// Replicas that all take writes, and tell each other by gossip.
 #[derive(Clone, Copy, Debug, Default)]
@@ -35,53 +34,26 @@ impl System for Gossip {
         READ_MODES
     }
 
-    fn mutants(&self) -> &'static [MutantInfo] {
-        MUTANTS
-    }
-
-    /// Timestamps are later within a key, but who has seen one of another key need not have seen all before it.
-    fn versions(&self) -> Option<&str> {
-        Some("per-key")
-    }
-
-    fn workloads(&self) -> Option<Vec<&str>> {
-        Some(vec![
-            REGISTER,
-            "set",
-            "counter",
-            "pn-counter",
-            "broadcast",
-            "unique-ids",
-            "echo",
-        ])
-    }
-
-    fn is_eventual(&self) -> bool {
-        true
-    }
-
-    fn has_cas(&self) -> bool {
-        false
-    }
-
-    fn tells_roles(&self) -> bool {
-        false
-    }
-
-    fn era(&self) -> &'static str {
-        "term"
-    }
-
-    fn has_observers(&self) -> bool {
-        false
-    }
-
-    fn coming_and_going(&self) -> ComingAndGoing {
-        ComingAndGoing::Nobody("its membership is fixed")
-    }
-
-    fn has_sessions(&self) -> bool {
-        false
+    fn properties(&self) -> Properties<'_> {
+        Properties {
+            workloads: Some(&[
+                REGISTER,
+                "set",
+                "counter",
+                "pn-counter",
+                "broadcast",
+                "unique-ids",
+                "echo",
+            ]),
+            // Timestamps are later within a key, but who has seen one of another key need not have seen all before it.
+            versions: Some("per-key"),
+            has_leader: false,
+            has_cas: false,
+            is_eventual: true,
+            membership: MembershipChanges::Nobody("its membership is fixed"),
+            mutants: MUTANTS,
+            ..Properties::BUNDLED
+        }
     }
 
     fn check_option(&self, name: &str, value: &str) -> Result<(), String> {

@@ -10,8 +10,8 @@ use std::process::Command;
 
 use splitbrain_consensus::NodeId;
 
-use crate::foreign::Missing;
-use crate::sql::{mariadb, programs};
+use crate::external::sql::{mariadb, programs};
+use crate::installation::Missing;
 use crate::system::{NodeSpec, PEER_PORT};
 
 /// Where distributions put the library.

@@ -5,14 +5,14 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use splitbrain_drivers::Driver;
 use splitbrain_drivers::sql::postgresql::{self, DATABASE, USER};
 
 use super::{CLIENTS, KEEPS_TOTALS, RATE_MAX, WORKLOADS, programs};
-use crate::foreign::{ForeignOption, Missing, check_option, option, or_fetch, settings};
+use crate::installation::{ForeignOption, Missing, check_option, option, or_fetch, settings};
 use crate::released::{Release, Source};
 use crate::system::{
-    Asked, Clocks, ComingAndGoing, MutantInfo, NodeAddrs, NodeSpec, ReadModeInfo, System, UsualSize,
+    Asked, Clocks, ClusterSize, MembershipChanges, NodeAddrs, NodeSpec, Program, Properties, ReadModeInfo,
+    System,
 };
 
 /// The real PostgreSQL: a program of its own, whose data, configuration and sockets are those of a run.
@@ -141,87 +141,25 @@ impl System for PostgreSql {
         READ_MODES
     }
 
-    fn mutants(&self) -> &'static [MutantInfo] {
-        &[]
-    }
-
-    fn versions(&self) -> Option<&str> {
-        Some("none")
-    }
-
-    fn era(&self) -> &'static str {
-        "timeline"
-    }
-
-    /// They are its standbys.
-    fn has_observers(&self) -> bool {
-        true
-    }
-
-    fn usual_size(&self) -> UsualSize {
-        UsualSize {
-            voters: 1,
-            clients: CLIENTS,
+    fn properties(&self) -> Properties<'_> {
+        Properties {
+            driver: &postgresql::Postgres,
+            workloads: Some(WORKLOADS),
+            versions: Some("none"),
+            era: "timeline",
+            // They are its standbys.
+            has_observers: true,
+            default_size: ClusterSize {
+                voters: 1,
+                clients: CLIENTS,
+            },
+            rate_max: RATE_MAX,
+            membership: MembershipChanges::Nobody("Splitbrain runs it with a fixed set of standbys"),
+            clocks: Clocks::Fixed("its guarantees do not depend on clocks"),
+            fallback_claim: |mode| (mode.name != "read-committed").then_some(KEEPS_TOTALS),
+            program: self,
+            ..Properties::DEFAULT
         }
-    }
-
-    fn has_sessions(&self) -> bool {
-        false
-    }
-
-    fn workloads(&self) -> Option<Vec<&str>> {
-        Some(WORKLOADS.to_vec())
-    }
-
-    fn rate_max(&self) -> f64 {
-        RATE_MAX
-    }
-
-    fn isolation(&self, mode: &ReadModeInfo) -> Option<&'static str> {
-        (mode.name != "read-committed").then_some(KEEPS_TOTALS)
-    }
-
-    fn driver(&self) -> &'static dyn Driver {
-        &postgresql::Postgres
-    }
-
-    fn is_bundled(&self) -> bool {
-        false
-    }
-
-    fn missing(&self, program: Option<&Path>) -> Option<Missing> {
-        if server(program).is_none() {
-            return Some(Missing {
-                problem:
-                    "PostgreSQL is not installed: postgres is neither in the PATH nor in /usr/lib/postgresql"
-                        .to_owned(),
-                mend: "sudo apt-get install postgresql".to_owned(),
-                or: or_fetch(self.name()),
-            });
-        }
-        programs::find_unshare(self.name())
-    }
-
-    fn releases(&self) -> &'static [Release] {
-        RELEASES
-    }
-
-    fn version_command(&self, program: Option<&Path>) -> Option<Command> {
-        let mut command = Command::new(server(program)?);
-        command.arg("--version");
-        Some(command)
-    }
-
-    fn coming_and_going(&self) -> ComingAndGoing {
-        ComingAndGoing::Nobody("Splitbrain runs it with a fixed set of standbys")
-    }
-
-    fn clocks(&self) -> Clocks {
-        Clocks::Fixed("its guarantees do not depend on clocks")
-    }
-
-    fn settings(&self, chosen: &[(String, String)]) -> Vec<(&'static str, String)> {
-        settings(OPTIONS, chosen)
     }
 
     fn check_option(&self, name: &str, value: &str) -> Result<(), String> {
@@ -263,6 +201,35 @@ impl System for PostgreSql {
             command.args(["-c", &setting]);
         }
         command
+    }
+}
+
+impl Program for PostgreSql {
+    fn missing(&self, program: Option<&Path>) -> Option<Missing> {
+        if server(program).is_none() {
+            return Some(Missing {
+                problem:
+                    "PostgreSQL is not installed: postgres is neither in the PATH nor in /usr/lib/postgresql"
+                        .to_owned(),
+                mend: "sudo apt-get install postgresql".to_owned(),
+                or: or_fetch(self.name()),
+            });
+        }
+        programs::find_unshare(self.name())
+    }
+
+    fn releases(&self) -> &'static [Release] {
+        RELEASES
+    }
+
+    fn version_command(&self, program: Option<&Path>) -> Option<Command> {
+        let mut command = Command::new(server(program)?);
+        command.arg("--version");
+        Some(command)
+    }
+
+    fn settings(&self, chosen: &[(String, String)]) -> Vec<(&'static str, String)> {
+        settings(OPTIONS, chosen)
     }
 }
 

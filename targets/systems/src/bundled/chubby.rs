@@ -3,9 +3,10 @@
 use std::process::Command;
 use std::sync::LazyLock;
 
-use crate::chubby_mutants::MUTANTS;
-use crate::object_mutants::and_of_objects;
-use crate::system::{Asked, ComingAndGoing, MutantInfo, NodeSpec, ReadModeInfo, System, bundled_command};
+use super::chubby_mutants::MUTANTS;
+use super::command::bundled_command;
+use super::object_mutants::and_of_objects;
+use crate::system::{Asked, MembershipChanges, MutantInfo, NodeSpec, Properties, ReadModeInfo, System};
 
 /// The lock service with its files, which every node caches for its clients.
 #[derive(Clone, Copy, Debug, Default)]
@@ -55,29 +56,14 @@ impl System for Chubby {
         READ_MODES
     }
 
-    fn mutants(&self) -> &'static [MutantInfo] {
+    fn properties(&self) -> Properties<'_> {
         static ALL: LazyLock<Vec<MutantInfo>> = LazyLock::new(|| and_of_objects(MUTANTS));
-        &ALL
-    }
-
-    fn workloads(&self) -> Option<Vec<&str>> {
-        None
-    }
-
-    fn era(&self) -> &'static str {
-        "epoch"
-    }
-
-    fn has_observers(&self) -> bool {
-        false
-    }
-
-    fn coming_and_going(&self) -> ComingAndGoing {
-        ComingAndGoing::Nobody("its membership is fixed when the cell starts")
-    }
-
-    fn has_sessions(&self) -> bool {
-        false
+        Properties {
+            era: "epoch",
+            membership: MembershipChanges::Nobody("its membership is fixed when the cell starts"),
+            mutants: &ALL,
+            ..Properties::BUNDLED
+        }
     }
 
     fn check_option(&self, name: &str, value: &str) -> Result<(), String> {

@@ -3,23 +3,25 @@
 //! Each node is a process that the file's command starts. It speaks the client protocol of the bundled systems, which is
 //! Maelstrom's with a few fields more ([`splitbrain_service::wire`]), itself or by an adapter in front of it.
 
+mod after_start;
+mod system;
+
 use std::collections::BTreeMap;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::process::Command;
-use std::sync::{Mutex, PoisonError};
 
 use serde::{Deserialize, Serialize};
 
-use crate::foreign::{Missing, is_in_path};
+pub use system::register;
+
 use crate::input_file::{self, CONFIG_MIB_MAX};
-use crate::system::{Asked, Clocks, ComingAndGoing, MutantInfo, NodeSpec, REGISTER, ReadModeInfo, System};
+use crate::system::NodeSpec;
 
 /// What a file says of a system.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub struct OwnSystem {
+pub struct SystemFile {
     /// Its name in reports: small letters, digits and hyphens.
     pub name: String,
     /// What it is, in one line.
@@ -68,7 +70,7 @@ pub struct OwnSystem {
     pub workloads: Vec<String>,
     /// The ways in which it serves reads.
     #[serde(rename = "read-mode", default)]
-    pub read_modes: Vec<OwnReadMode>,
+    pub read_modes: Vec<FileReadMode>,
 }
 
 fn is_empty(path: &Path) -> bool {
@@ -104,7 +106,7 @@ impl Protocol {
 /// A way in which such a system serves reads.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub struct OwnReadMode {
+pub struct FileReadMode {
     /// Its name, which each read repeats as `read_mode`.
     pub name: String,
     /// The consistency model that it claims, by the checker's name of it. Without one it is held to what Maelstrom asks of the
@@ -133,7 +135,7 @@ const NAME_MAX: usize = 200;
 
 /// Why a file describes no system.
 #[derive(Debug, thiserror::Error)]
-pub enum OwnSystemError {
+pub enum SystemFileError {
     /// It cannot be read.
     #[error("{0}")]
     Read(#[from] io::Error),
@@ -145,21 +147,21 @@ pub enum OwnSystemError {
     Wrong(String),
 }
 
-impl OwnSystem {
+impl SystemFile {
     /// Reads a file.
     ///
     /// # Errors
     /// If it cannot be read, or describes no system.
-    pub fn read(path: &Path) -> Result<Self, OwnSystemError> {
+    pub fn read(path: &Path) -> Result<Self, SystemFileError> {
         let path = fs::canonicalize(path)?;
         let mut own: Self = toml::from_str(&input_file::read(&path, CONFIG_MIB_MAX)?)?;
         let folder = path.parent().unwrap_or(Path::new("/"));
         own.folder = folder.join(&own.folder);
         own.file = path;
         if own.protocol == Protocol::Maelstrom {
-            own.complete_maelstrom().map_err(OwnSystemError::Wrong)?;
+            own.complete_maelstrom().map_err(SystemFileError::Wrong)?;
         }
-        own.check().map_err(OwnSystemError::Wrong)?;
+        own.check().map_err(SystemFileError::Wrong)?;
         Ok(own)
     }
 
@@ -174,7 +176,7 @@ impl OwnSystem {
         }
         self.versions = Some("none".to_owned());
         if self.read_modes.is_empty() {
-            self.read_modes.push(OwnReadMode {
+            self.read_modes.push(FileReadMode {
                 name: "read".to_owned(),
                 claim: None,
                 how: "as the program responds".to_owned(),
@@ -355,186 +357,6 @@ pub(crate) fn fill(text: &str, value: impl Fn(&str) -> Option<String>) -> Result
     Ok(filled + rest)
 }
 
-/// What reads of registers are held to where the file says nothing.
-const CLAIM_DEFAULT: &str = "linearizable";
-
-/// A system that a file describes, for as long as the program runs.
-struct Registered {
-    own: &'static OwnSystem,
-    read_modes: &'static [ReadModeInfo],
-}
-
-static REGISTERED: Mutex<Vec<&'static Registered>> = Mutex::new(Vec::new());
-
-/// The system that a description defines. It is never looked up by name, so it cannot displace another system.
-pub fn register(own: &OwnSystem) -> &'static dyn System {
-    let mut registered = REGISTERED.lock().unwrap_or_else(PoisonError::into_inner);
-    if let Some(known) = registered.iter().find(|known| known.own == own) {
-        return *known;
-    }
-    // What names a system outlives all runs, and there are few: one for each file that was named.
-    let own: &'static OwnSystem = Box::leak(Box::new(own.clone()));
-    let claim = |mode: &'static OwnReadMode| mode.claim.as_deref().unwrap_or(CLAIM_DEFAULT);
-    let modes = own.read_modes.iter().map(|mode| ReadModeInfo {
-        name: &mode.name,
-        claim: claim(mode),
-        promise: claim(mode),
-        how: &mode.how,
-        asked: Asked::Voters,
-        trusts_clocks: false,
-    });
-    let read_modes = Vec::leak(modes.collect());
-    let system = Box::leak(Box::new(Registered { own, read_modes }));
-    registered.push(system);
-    system
-}
-
-impl System for Registered {
-    fn name(&self) -> &'static str {
-        &self.own.name
-    }
-
-    fn summary(&self) -> &'static str {
-        &self.own.summary
-    }
-
-    fn read_modes(&self) -> &'static [ReadModeInfo] {
-        self.read_modes
-    }
-
-    fn mutants(&self) -> &'static [MutantInfo] {
-        &[]
-    }
-
-    fn versions(&self) -> Option<&str> {
-        self.own.versions.as_deref()
-    }
-
-    fn workloads(&self) -> Option<Vec<&str>> {
-        Some(match self.own.workloads.is_empty() {
-            true => vec![REGISTER],
-            false => self.own.workloads.iter().map(String::as_str).collect(),
-        })
-    }
-
-    fn era(&self) -> &'static str {
-        "term"
-    }
-
-    fn has_observers(&self) -> bool {
-        false
-    }
-
-    fn has_sessions(&self) -> bool {
-        false
-    }
-
-    fn tells_roles(&self) -> bool {
-        self.own.leader && self.own.protocol != Protocol::Maelstrom
-    }
-
-    fn is_bundled(&self) -> bool {
-        false
-    }
-
-    fn own(&self) -> Option<&OwnSystem> {
-        Some(self.own)
-    }
-
-    fn missing(&self, _program: Option<&Path>) -> Option<Missing> {
-        let is_missing = |program: &&String| {
-            let is_there = match program.contains('/') {
-                true => self.own.program(program).is_file(),
-                false => is_in_path(program),
-            };
-            // What a placeholder stands for is known only to a run.
-            !is_there && !program.contains('{')
-        };
-        let programs = [
-            ("command", self.own.command.first()),
-            ("after-start", self.own.after_start.first()),
-        ];
-        let mut programs = programs.into_iter();
-        let (field, program) =
-            programs.find_map(|(field, program)| Some((field, program.filter(is_missing)?)))?;
-        Some(Missing {
-            problem: format!(
-                "cannot find the program `{program}`, which starts {}",
-                self.own.name
-            ),
-            mend: format!("install it, or correct `{field}` in {}", self.own.file.display()),
-            or: None,
-        })
-    }
-
-    fn coming_and_going(&self) -> ComingAndGoing {
-        ComingAndGoing::Nobody("system files do not support membership changes")
-    }
-
-    fn clocks(&self) -> Clocks {
-        match self.own.libfaketime {
-            true => Clocks::Preload,
-            false => Clocks::Fixed("its file does not set `libfaketime = true`"),
-        }
-    }
-
-    fn check_option(&self, name: &str, _value: &str) -> Result<(), String> {
-        if self.own.options.contains_key(name) {
-            return Ok(());
-        }
-        let known: Vec<&str> = self.own.options.keys().map(String::as_str).collect();
-        Err(match known.is_empty() {
-            true => format!("{} has no options", self.own.name),
-            false => format!(
-                "unknown {} option `{name}`; known options: {}",
-                self.own.name,
-                known.join(", ")
-            ),
-        })
-    }
-
-    fn version_command(&self, _program: Option<&Path>) -> Option<Command> {
-        let words = self.own.version_command.iter();
-        let mut words = words.filter_map(|word| fill(word, |name| self.own.dir(name)).ok());
-        let mut command = Command::new(self.own.program(&words.next()?));
-        command.args(words);
-        Some(command)
-    }
-
-    fn node_command(&self, spec: &NodeSpec<'_>) -> Command {
-        let words = self.own.command(spec);
-        let (program, arguments) = words.split_first().expect("the command was checked");
-        let program = self.own.program(program);
-        let mut command = match self.own.protocol {
-            Protocol::Lines => Command::new(program),
-            Protocol::Maelstrom => {
-                let mut host = maelstrom_host(spec);
-                host.arg("--").arg(program);
-                host
-            }
-        };
-        command.args(arguments);
-        command
-    }
-}
-
-/// The command of the process that carries the messages of a node, up to the program that it hosts.
-fn maelstrom_host(spec: &NodeSpec<'_>) -> Command {
-    let mut command = Command::new(spec.binary);
-    let at = spec.addrs();
-    command
-        .arg("maelstrom")
-        .arg(format!("--id={}", at.id.0))
-        .arg(format!("--client-addr={}", at.client));
-    for node in spec.nodes {
-        command.arg(format!("--peer={}={}", node.id.0, node.peer));
-    }
-    if let Some(services) = spec.services {
-        command.arg(format!("--services={services}"));
-    }
-    command
-}
-
 #[cfg(test)]
 mod tests {
     use std::net::IpAddr;
@@ -554,11 +376,11 @@ mod tests {
         claim = "linearizable"
     "#;
 
-    fn read(text: &str) -> Result<OwnSystem, String> {
+    fn read(text: &str) -> Result<SystemFile, String> {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("system.toml");
         fs::write(&path, text).unwrap();
-        OwnSystem::read(&path).map_err(|error| error.to_string())
+        SystemFile::read(&path).map_err(|error| error.to_string())
     }
 
     #[test]
@@ -668,7 +490,7 @@ mod tests {
             [own.value("dir", &[]), own.value("folder", &[])].map(Option::unwrap),
             ["/srv"; 2]
         );
-        let version = register(&own).version_command(None).unwrap();
+        let version = register(&own).properties().program.version_command(None).unwrap();
         assert_eq!(version.get_args().collect::<Vec<_>>(), ["/srv/VERSION"]);
         let own = read(&file.replace("sync", "dir")).unwrap();
         assert_eq!(own.value("dir", &[]).unwrap(), "true");

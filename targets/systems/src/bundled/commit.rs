@@ -1,12 +1,10 @@
 //! The bundled atomic commitment: two systems, which differ in their phases and in what they can promise.
 
-use std::collections::BTreeMap;
 use std::process::Command;
 
-use crate::commit_mutants::{OF_THREE_PHASES, OF_TWO_PHASES};
-use crate::system::{
-    Asked, ComingAndGoing, Enough, MutantInfo, NodeSpec, ReadModeInfo, System, bundled_command,
-};
+use super::command::bundled_command;
+use super::commit_mutants::{OF_THREE_PHASES, OF_TWO_PHASES};
+use crate::system::{Asked, MembershipChanges, MutantInfo, NodeSpec, Properties, ReadModeInfo, System};
 
 /// A system whose transactions are over objects that each live on one node.
 #[derive(Clone, Copy, Debug)]
@@ -95,60 +93,22 @@ impl System for AtomicCommit {
         self.read_modes
     }
 
-    /// Each object lies on one node alone, so a transaction over several may need all nodes.
-    fn enough(
-        &self,
-        voters: u16,
-        spans_objects: bool,
-        _options: &BTreeMap<String, String>,
-    ) -> Option<Enough> {
-        let all = usize::from(voters);
-        spans_objects.then_some(Enough {
-            reads: all,
-            writes: all,
-        })
-    }
-
-    fn mutants(&self) -> &'static [MutantInfo] {
-        self.mutants
-    }
-
-    fn versions(&self) -> Option<&str> {
-        Some(self.versions)
-    }
-
-    fn workloads(&self) -> Option<Vec<&str>> {
-        None
-    }
-
-    /// Where reads are not claimed to be linearizable, transactions still see only what was committed.
-    fn isolation(&self, _mode: &ReadModeInfo) -> Option<&'static str> {
-        Some("read-committed")
-    }
-
-    /// An object is locked while its transaction goes to the disk twice, and some workloads have only one.
-    fn rate_max(&self) -> f64 {
-        RATE_MAX
-    }
-
-    fn era(&self) -> &'static str {
-        "term"
-    }
-
-    fn has_observers(&self) -> bool {
-        false
-    }
-
-    fn coming_and_going(&self) -> ComingAndGoing {
-        ComingAndGoing::Nobody("each object is stored on one node, and the membership is fixed")
-    }
-
-    fn has_sessions(&self) -> bool {
-        false
-    }
-
-    fn tells_roles(&self) -> bool {
-        false
+    fn properties(&self) -> Properties<'_> {
+        Properties {
+            versions: Some(self.versions),
+            has_leader: false,
+            // An object is locked while its transaction goes to the disk twice, and some workloads have only one.
+            rate_max: RATE_MAX,
+            membership: MembershipChanges::Nobody(
+                "each object is stored on one node, and the membership is fixed",
+            ),
+            mutants: self.mutants,
+            // Where reads are not claimed to be linearizable, transactions still see only what was committed.
+            fallback_claim: |_| Some("read-committed"),
+            // Each object lies on one node alone, so a transaction over several may need all nodes.
+            write_quorum: |voters, spans_objects, _| spans_objects.then_some(voters.into()),
+            ..Properties::BUNDLED
+        }
     }
 
     fn check_option(&self, name: &str, value: &str) -> Result<(), String> {

@@ -2,11 +2,12 @@
 
 use std::process::Command;
 
-use splitbrain_drivers::{Driver, etcd};
+use splitbrain_drivers::etcd;
 use splitbrain_kv::Mutant;
 
-use crate::etcd::Etcd;
-use crate::system::{ComingAndGoing, MutantInfo, NodeSpec, ReadModeInfo, System, bundled_command};
+use super::command::bundled_command;
+use crate::external::Etcd;
+use crate::system::{MembershipChanges, MutantInfo, NodeSpec, Properties, ReadModeInfo, Service, System};
 
 /// The service of etcd, as a part of this program.
 #[derive(Clone, Copy, Debug, Default)]
@@ -34,37 +35,17 @@ impl System for Kv {
         Etcd.read_modes()
     }
 
-    fn mutants(&self) -> &'static [MutantInfo] {
-        MUTANTS
-    }
-
-    fn era(&self) -> &'static str {
-        "term"
-    }
-
-    fn has_observers(&self) -> bool {
-        false
-    }
-
-    fn has_sessions(&self) -> bool {
-        false
-    }
-
-    /// That of etcd, so that both are asked for the same.
-    fn rate_max(&self) -> f64 {
-        Etcd.rate_max()
-    }
-
-    fn workloads(&self) -> Option<Vec<&str>> {
-        Etcd.workloads()
-    }
-
-    fn driver(&self) -> &'static dyn Driver {
-        &etcd::Etcd
-    }
-
-    fn coming_and_going(&self) -> ComingAndGoing {
-        ComingAndGoing::Nobody("it does not implement etcd's membership API")
+    fn properties(&self) -> Properties<'_> {
+        Properties {
+            driver: &etcd::Etcd,
+            workloads: Etcd.properties().workloads,
+            // That of etcd, so that both are asked for the same.
+            rate_max: Etcd.properties().rate_max,
+            membership: MembershipChanges::Nobody("it does not implement etcd's membership API"),
+            mutants: MUTANTS,
+            bundled: Some(Service::Kv),
+            ..Properties::BUNDLED
+        }
     }
 
     fn check_option(&self, name: &str, value: &str) -> Result<(), String> {

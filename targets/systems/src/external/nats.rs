@@ -4,10 +4,9 @@ use std::fmt::Write as _;
 use std::path::Path;
 use std::process::Command;
 
-use crate::foreign::{ForeignOption, Missing, check_option, find_program, option, or_fetch, settings};
+use crate::installation::{ForeignOption, Missing, check_option, find_program, option, or_fetch, settings};
 use crate::released::{Release, Source};
-use crate::system::{Asked, Clocks, ComingAndGoing, MutantInfo, NodeSpec, ReadModeInfo, System};
-use splitbrain_drivers::Driver;
+use crate::system::{Asked, Clocks, MembershipChanges, NodeSpec, Program, Properties, ReadModeInfo, System};
 use splitbrain_drivers::nats::{self, CLUSTER, MONITOR_PORT};
 
 /// The real NATS server: a program of its own, started from the `PATH`.
@@ -75,39 +74,40 @@ impl System for Nats {
         READ_MODES
     }
 
-    fn mutants(&self) -> &'static [MutantInfo] {
-        &[]
+    fn properties(&self) -> Properties<'_> {
+        Properties {
+            driver: &nats::Nats,
+            workloads: Some(&["log"]),
+            // A poll takes several round trips.
+            rate_max: 150.0,
+            membership: MembershipChanges::Nobody("Splitbrain does not support its peer-remove command yet"),
+            clocks: Clocks::Fixed("Go programs read the clock without libc, so libfaketime has no effect"),
+            versions: Some("all-keys"),
+            program: self,
+            ..Properties::DEFAULT
+        }
     }
 
-    fn era(&self) -> &'static str {
-        "term"
+    fn check_option(&self, name: &str, value: &str) -> Result<(), String> {
+        check_option(self.name(), OPTIONS, name, value)
     }
 
-    fn has_observers(&self) -> bool {
-        false
+    fn node_command(&self, spec: &NodeSpec<'_>) -> Command {
+        // What a server is told it reads from a file, which is written at every start: a disk that has lost it is no obstacle.
+        const START: &str =
+            r#"mkdir -p "$1" && printf %s "$2" >"$1/nats.conf" && exec "$3" -c "$1/nats.conf""#;
+        let data = spec.data.join("nats");
+        let mut command = Command::new("sh");
+        command
+            .args(["-c", START, "nats"])
+            .arg(&data)
+            .arg(configuration(spec, &data))
+            .arg(spec.program.unwrap_or(Path::new("nats-server")));
+        command
     }
+}
 
-    fn has_sessions(&self) -> bool {
-        false
-    }
-
-    fn workloads(&self) -> Option<Vec<&str>> {
-        Some(vec!["log"])
-    }
-
-    /// A poll takes several round trips.
-    fn rate_max(&self) -> f64 {
-        150.0
-    }
-
-    fn driver(&self) -> &'static dyn Driver {
-        &nats::Nats
-    }
-
-    fn is_bundled(&self) -> bool {
-        false
-    }
-
+impl Program for Nats {
     fn missing(&self, program: Option<&Path>) -> Option<Missing> {
         match program {
             Some(_) => None,
@@ -128,34 +128,8 @@ impl System for Nats {
         Some(command)
     }
 
-    fn coming_and_going(&self) -> ComingAndGoing {
-        ComingAndGoing::Nobody("Splitbrain does not support its peer-remove command yet")
-    }
-
-    fn clocks(&self) -> Clocks {
-        Clocks::Fixed("Go programs read the clock without libc, so libfaketime has no effect")
-    }
-
     fn settings(&self, chosen: &[(String, String)]) -> Vec<(&'static str, String)> {
         settings(OPTIONS, chosen)
-    }
-
-    fn check_option(&self, name: &str, value: &str) -> Result<(), String> {
-        check_option(self.name(), OPTIONS, name, value)
-    }
-
-    fn node_command(&self, spec: &NodeSpec<'_>) -> Command {
-        // What a server is told it reads from a file, which is written at every start: a disk that has lost it is no obstacle.
-        const START: &str =
-            r#"mkdir -p "$1" && printf %s "$2" >"$1/nats.conf" && exec "$3" -c "$1/nats.conf""#;
-        let data = spec.data.join("nats");
-        let mut command = Command::new("sh");
-        command
-            .args(["-c", START, "nats"])
-            .arg(&data)
-            .arg(configuration(spec, &data))
-            .arg(spec.program.unwrap_or(Path::new("nats-server")));
-        command
     }
 }
 

@@ -3,9 +3,10 @@
 use std::process::Command;
 use std::sync::LazyLock;
 
-use crate::object_mutants::and_of_objects;
-use crate::parallel_raft_mutants::MUTANTS;
-use crate::system::{Asked, ComingAndGoing, MutantInfo, NodeSpec, ReadModeInfo, System, bundled_command};
+use super::command::bundled_command;
+use super::object_mutants::and_of_objects;
+use super::parallel_raft_mutants::MUTANTS;
+use crate::system::{Asked, MembershipChanges, MutantInfo, NodeSpec, Properties, ReadModeInfo, System};
 
 /// Raft that commits and applies out of order, with three ways to serve a read.
 #[derive(Clone, Copy, Debug, Default)]
@@ -54,34 +55,15 @@ impl System for ParallelRaft {
         READ_MODES
     }
 
-    fn mutants(&self) -> &'static [MutantInfo] {
+    fn properties(&self) -> Properties<'_> {
         static ALL: LazyLock<Vec<MutantInfo>> = LazyLock::new(|| and_of_objects(MUTANTS));
-        &ALL
-    }
-
-    fn workloads(&self) -> Option<Vec<&str>> {
-        None
-    }
-
-    /// The versions are places in one log, but a node may show a later one and lack an earlier one of another key.
-    fn versions(&self) -> Option<&str> {
-        Some("per-key")
-    }
-
-    fn era(&self) -> &'static str {
-        "term"
-    }
-
-    fn has_observers(&self) -> bool {
-        false
-    }
-
-    fn coming_and_going(&self) -> ComingAndGoing {
-        ComingAndGoing::Nobody("its membership is fixed when the cluster starts")
-    }
-
-    fn has_sessions(&self) -> bool {
-        false
+        Properties {
+            // The versions are places in one log, but a node may show a later one and lack an earlier one of another key.
+            versions: Some("per-key"),
+            membership: MembershipChanges::Nobody("its membership is fixed when the cluster starts"),
+            mutants: &ALL,
+            ..Properties::BUNDLED
+        }
     }
 
     fn check_option(&self, name: &str, value: &str) -> Result<(), String> {

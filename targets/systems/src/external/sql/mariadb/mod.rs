@@ -4,11 +4,13 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use splitbrain_drivers::{Driver, sql::mysql};
+use splitbrain_drivers::sql::mysql;
 
 use super::{CLIENTS, KEEPS_TOTALS, RATE_MAX, WORKLOADS, programs};
-use crate::foreign::{ForeignOption, Missing, PROGRAM, check_option, find_program, option};
-use crate::system::{Asked, Clocks, ComingAndGoing, MutantInfo, NodeSpec, ReadModeInfo, System, UsualSize};
+use crate::installation::{ForeignOption, Missing, PROGRAM, check_option, find_program, option};
+use crate::system::{
+    Asked, Clocks, ClusterSize, MembershipChanges, NodeSpec, Program, Properties, ReadModeInfo, System,
+};
 
 /// The real MariaDB: a program of its own, whose data, configuration and sockets are those of a run.
 #[derive(Clone, Copy, Debug, Default)]
@@ -77,7 +79,7 @@ pub(super) const INNODB_OPTIONS: &[ForeignOption] = OPTIONS.split_at(2).0;
 /// The settings that the server is started with.
 pub(super) fn settings(chosen: &[(String, String)]) -> Vec<(&'static str, String)> {
     let is_chosen = |name: &str| chosen.iter().any(|(chosen, _)| chosen == name);
-    let mut settings = crate::foreign::settings(OPTIONS, chosen);
+    let mut settings = crate::installation::settings(OPTIONS, chosen);
     settings.retain(|(name, _)| ![SNAPSHOT_ISOLATION, SYNC_BINLOG].contains(name) || is_chosen(name));
     settings
 }
@@ -151,73 +153,22 @@ impl System for MariaDb {
         READ_MODES
     }
 
-    fn mutants(&self) -> &'static [MutantInfo] {
-        &[]
-    }
-
-    fn versions(&self) -> Option<&str> {
-        Some("none")
-    }
-
-    fn era(&self) -> &'static str {
-        "term"
-    }
-
-    fn has_observers(&self) -> bool {
-        false
-    }
-
-    fn usual_size(&self) -> UsualSize {
-        UsualSize {
-            voters: 1,
-            clients: CLIENTS,
+    fn properties(&self) -> Properties<'_> {
+        Properties {
+            driver: &mysql::MySql,
+            workloads: Some(WORKLOADS),
+            versions: Some("none"),
+            default_size: ClusterSize {
+                voters: 1,
+                clients: CLIENTS,
+            },
+            rate_max: RATE_MAX,
+            membership: MembershipChanges::Nobody("it is a single server"),
+            clocks: Clocks::Fixed("its guarantees do not depend on clocks"),
+            fallback_claim: |mode| (mode.name == "serializable").then_some(KEEPS_TOTALS),
+            program: self,
+            ..Properties::DEFAULT
         }
-    }
-
-    fn has_sessions(&self) -> bool {
-        false
-    }
-
-    fn workloads(&self) -> Option<Vec<&str>> {
-        Some(WORKLOADS.to_vec())
-    }
-
-    fn rate_max(&self) -> f64 {
-        RATE_MAX
-    }
-
-    fn isolation(&self, mode: &ReadModeInfo) -> Option<&'static str> {
-        (mode.name == "serializable").then_some(KEEPS_TOTALS)
-    }
-
-    fn driver(&self) -> &'static dyn Driver {
-        &mysql::MySql
-    }
-
-    fn is_bundled(&self) -> bool {
-        false
-    }
-
-    fn missing(&self, program: Option<&Path>) -> Option<Missing> {
-        missing(self.name(), program)
-    }
-
-    fn version_command(&self, program: Option<&Path>) -> Option<Command> {
-        let mut command = Command::new(server(program)?);
-        command.arg("--version");
-        Some(command)
-    }
-
-    fn coming_and_going(&self) -> ComingAndGoing {
-        ComingAndGoing::Nobody("it is a single server")
-    }
-
-    fn clocks(&self) -> Clocks {
-        Clocks::Fixed("its guarantees do not depend on clocks")
-    }
-
-    fn settings(&self, chosen: &[(String, String)]) -> Vec<(&'static str, String)> {
-        settings(chosen)
     }
 
     fn check_option(&self, name: &str, value: &str) -> Result<(), String> {
@@ -244,6 +195,22 @@ impl System for MariaDb {
             .arg(SCHEMA)
             .args(configuration(spec, &data));
         command
+    }
+}
+
+impl Program for MariaDb {
+    fn missing(&self, program: Option<&Path>) -> Option<Missing> {
+        missing(self.name(), program)
+    }
+
+    fn version_command(&self, program: Option<&Path>) -> Option<Command> {
+        let mut command = Command::new(server(program)?);
+        command.arg("--version");
+        Some(command)
+    }
+
+    fn settings(&self, chosen: &[(String, String)]) -> Vec<(&'static str, String)> {
+        settings(chosen)
     }
 }
 

@@ -3,9 +3,10 @@
 use std::process::Command;
 use std::sync::LazyLock;
 
-use crate::object_mutants::and_of_objects;
-use crate::system::{Asked, ComingAndGoing, MutantInfo, NodeSpec, ReadModeInfo, System, bundled_command};
-use crate::zab_mutants::MUTANTS;
+use super::command::bundled_command;
+use super::object_mutants::and_of_objects;
+use super::zab_mutants::MUTANTS;
+use crate::system::{Asked, MembershipChanges, MutantInfo, NodeSpec, Properties, ReadModeInfo, System};
 
 /// ZAB, the broadcast of ZooKeeper, with its ways to serve a read.
 #[derive(Clone, Copy, Debug, Default)]
@@ -62,39 +63,23 @@ impl System for Zab {
         READ_MODES
     }
 
-    fn mutants(&self) -> &'static [MutantInfo] {
+    fn properties(&self) -> Properties<'_> {
         static ALL: LazyLock<Vec<MutantInfo>> = LazyLock::new(|| and_of_objects(MUTANTS));
-        &ALL
-    }
-
-    fn workloads(&self) -> Option<Vec<&str>> {
-        None
-    }
-
-    fn era(&self) -> &'static str {
-        "epoch"
-    }
-
-    fn has_observers(&self) -> bool {
-        true
-    }
-
-    fn coming_and_going(&self) -> ComingAndGoing {
-        ComingAndGoing::Observers
-    }
-
-    fn has_sessions(&self) -> bool {
-        true
-    }
-
-    /// Raft starts an election after 200 to 400 ms of silence. By default ZAB takes 600 ms, and then waits 200 ms for better votes.
-    fn comparison_options(&self) -> &'static [&'static str] {
-        &[
-            "tick-ms=70",
-            "init-limit=29",
-            "sync-limit=29",
-            "election-wait-ms=40",
-        ]
+        Properties {
+            era: "epoch",
+            has_sessions: true,
+            has_observers: true,
+            membership: MembershipChanges::Observers,
+            // Raft starts an election after 200 to 400 ms of silence. By default ZAB takes 600 ms, and then waits 200 ms for better votes.
+            comparison_options: &[
+                "tick-ms=70",
+                "init-limit=29",
+                "sync-limit=29",
+                "election-wait-ms=40",
+            ],
+            mutants: &ALL,
+            ..Properties::BUNDLED
+        }
     }
 
     fn check_option(&self, name: &str, value: &str) -> Result<(), String> {

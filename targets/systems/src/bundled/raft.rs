@@ -3,9 +3,10 @@
 use std::process::Command;
 use std::sync::LazyLock;
 
-use crate::object_mutants::and_of_objects;
-use crate::raft_mutants::MUTANTS;
-use crate::system::{Asked, ComingAndGoing, MutantInfo, NodeSpec, ReadModeInfo, System, bundled_command};
+use super::command::bundled_command;
+use super::object_mutants::and_of_objects;
+use super::raft_mutants::MUTANTS;
+use crate::system::{Asked, MembershipChanges, MutantInfo, NodeSpec, Properties, ReadModeInfo, System};
 
 /// Raft with six ways to serve a read.
 #[derive(Clone, Copy, Debug, Default)]
@@ -78,29 +79,13 @@ impl System for Raft {
         READ_MODES
     }
 
-    fn mutants(&self) -> &'static [MutantInfo] {
+    fn properties(&self) -> Properties<'_> {
         static ALL: LazyLock<Vec<MutantInfo>> = LazyLock::new(|| and_of_objects(MUTANTS));
-        &ALL
-    }
-
-    fn workloads(&self) -> Option<Vec<&str>> {
-        None
-    }
-
-    fn era(&self) -> &'static str {
-        "term"
-    }
-
-    fn has_observers(&self) -> bool {
-        false
-    }
-
-    fn coming_and_going(&self) -> ComingAndGoing {
-        ComingAndGoing::Voters
-    }
-
-    fn has_sessions(&self) -> bool {
-        false
+        Properties {
+            membership: MembershipChanges::Voters,
+            mutants: &ALL,
+            ..Properties::BUNDLED
+        }
     }
 
     fn check_option(&self, name: &str, value: &str) -> Result<(), String> {

@@ -4,10 +4,11 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::process::Command;
 
-use crate::foreign::{ForeignOption, Missing, check_option, find_program, option, or_fetch, settings};
+use crate::installation::{ForeignOption, Missing, check_option, find_program, option, or_fetch, settings};
 use crate::released::{Release, Source};
-use crate::system::{Asked, Clocks, ComingAndGoing, MutantInfo, NodeSpec, REGISTER, ReadModeInfo, System};
-use splitbrain_drivers::Driver;
+use crate::system::{
+    Asked, Clocks, MembershipChanges, NodeSpec, Program, Properties, REGISTER, ReadModeInfo, System,
+};
 use splitbrain_drivers::etcd::{self, SERIALIZABLE};
 
 /// The real etcd: a program of its own, started from the `PATH`.
@@ -117,69 +118,20 @@ impl System for Etcd {
         READ_MODES
     }
 
-    fn mutants(&self) -> &'static [MutantInfo] {
-        &[]
-    }
-
-    fn era(&self) -> &'static str {
-        "term"
-    }
-
-    fn has_observers(&self) -> bool {
-        false
-    }
-
-    fn has_sessions(&self) -> bool {
-        false
-    }
-
-    /// Each takes one or two round trips, and a write to the disks of a majority.
-    fn rate_max(&self) -> f64 {
-        150.0
-    }
-
-    fn workloads(&self) -> Option<Vec<&str>> {
-        Some(WORKLOADS.to_vec())
-    }
-
-    fn driver(&self) -> &'static dyn Driver {
-        &etcd::Etcd
-    }
-
-    fn is_bundled(&self) -> bool {
-        false
-    }
-
-    fn missing(&self, program: Option<&Path>) -> Option<Missing> {
-        match program {
-            Some(_) => None,
-            None => find_program("etcd", "etcd", "etcd-server").map(|missing| Missing {
-                or: or_fetch("etcd"),
-                ..missing
-            }),
+    fn properties(&self) -> Properties<'_> {
+        Properties {
+            driver: &etcd::Etcd,
+            workloads: Some(WORKLOADS),
+            // Each takes one or two round trips, and a write to the disks of a majority.
+            rate_max: 150.0,
+            membership: MembershipChanges::Nobody(
+                "Splitbrain does not support its member add and member remove commands yet",
+            ),
+            clocks: Clocks::Fixed("Go programs read the clock without libc, so libfaketime has no effect"),
+            versions: Some("all-keys"),
+            program: self,
+            ..Properties::DEFAULT
         }
-    }
-
-    fn releases(&self) -> &'static [Release] {
-        RELEASES
-    }
-
-    fn version_command(&self, program: Option<&Path>) -> Option<Command> {
-        let mut command = etcd(program);
-        command.arg("--version");
-        Some(command)
-    }
-
-    fn coming_and_going(&self) -> ComingAndGoing {
-        ComingAndGoing::Nobody("Splitbrain does not support its member add and member remove commands yet")
-    }
-
-    fn clocks(&self) -> Clocks {
-        Clocks::Fixed("Go programs read the clock without libc, so libfaketime has no effect")
-    }
-
-    fn settings(&self, chosen: &[(String, String)]) -> Vec<(&'static str, String)> {
-        settings(OPTIONS, chosen)
     }
 
     fn check_option(&self, name: &str, value: &str) -> Result<(), String> {
@@ -223,6 +175,32 @@ impl System for Etcd {
             command.arg(format!("--{}={}", setting.name, setting.value(spec.options)));
         }
         command
+    }
+}
+
+impl Program for Etcd {
+    fn missing(&self, program: Option<&Path>) -> Option<Missing> {
+        match program {
+            Some(_) => None,
+            None => find_program("etcd", "etcd", "etcd-server").map(|missing| Missing {
+                or: or_fetch("etcd"),
+                ..missing
+            }),
+        }
+    }
+
+    fn releases(&self) -> &'static [Release] {
+        RELEASES
+    }
+
+    fn version_command(&self, program: Option<&Path>) -> Option<Command> {
+        let mut command = etcd(program);
+        command.arg("--version");
+        Some(command)
+    }
+
+    fn settings(&self, chosen: &[(String, String)]) -> Vec<(&'static str, String)> {
+        settings(OPTIONS, chosen)
     }
 }
 

@@ -1,17 +1,15 @@
 //! The bundled Practical Byzantine Fault Tolerance.
 
-use std::collections::BTreeMap;
 use std::process::Command;
 use std::sync::LazyLock;
 
 use splitbrain_consensus::NodeId;
 use splitbrain_pbft::Size;
 
-use crate::object_mutants::and_of_objects;
-use crate::pbft_mutants::MUTANTS;
-use crate::system::{
-    Asked, ComingAndGoing, Enough, MutantInfo, NodeSpec, ReadModeInfo, System, bundled_command,
-};
+use super::command::bundled_command;
+use super::object_mutants::and_of_objects;
+use super::pbft_mutants::MUTANTS;
+use crate::system::{Asked, MembershipChanges, MutantInfo, NodeSpec, Properties, ReadModeInfo, System};
 
 /// Nodes that agree although some of them lie, with three ways to serve a read.
 #[derive(Clone, Copy, Debug, Default)]
@@ -66,64 +64,25 @@ impl System for Pbft {
         READ_MODES
     }
 
-    fn mutants(&self) -> &'static [MutantInfo] {
+    fn properties(&self) -> Properties<'_> {
         static ALL: LazyLock<Vec<MutantInfo>> = LazyLock::new(|| and_of_objects(MUTANTS));
-        &ALL
-    }
-
-    fn workloads(&self) -> Option<Vec<&str>> {
-        None
-    }
-
-    fn era(&self) -> &'static str {
-        "view"
-    }
-
-    fn has_observers(&self) -> bool {
-        false
-    }
-
-    fn coming_and_going(&self) -> ComingAndGoing {
-        ComingAndGoing::Nobody("its membership is fixed when the cluster starts")
-    }
-
-    fn has_sessions(&self) -> bool {
-        false
-    }
-
-    fn traitors_borne(&self, voters: usize) -> usize {
-        size(u16::try_from(voters).unwrap_or(u16::MAX)).traitors()
-    }
-
-    fn trusts_nodes(&self, mode: &ReadModeInfo) -> bool {
-        mode.name == READ_ONLY
-    }
-
-    fn is_for_registers(&self, mode: &ReadModeInfo) -> bool {
-        mode.name == READ_ONLY
-    }
-
-    fn simulated_voters(&self) -> &'static [u16] {
-        &[4, 4, 5, 7]
+        Properties {
+            era: "view",
+            membership: MembershipChanges::Nobody("its membership is fixed when the cluster starts"),
+            mutants: &ALL,
+            simulated_voters: &[4, 4, 5, 7],
+            write_quorum: |voters, _, _| Some(size(voters).quorum()),
+            byzantine_nodes_max: |voters| size(u16::try_from(voters).unwrap_or(u16::MAX)).traitors(),
+            modes_that_trust_nodes: &[READ_ONLY],
+            register_only_modes: &[READ_ONLY],
+            ..Properties::BUNDLED
+        }
     }
 
     fn check_option(&self, name: &str, value: &str) -> Result<(), String> {
         splitbrain_pbft::Options::default()
             .set(name, value)
             .map_err(|error| error.to_string())
-    }
-
-    fn enough(
-        &self,
-        voters: u16,
-        _spans_objects: bool,
-        _options: &BTreeMap<String, String>,
-    ) -> Option<Enough> {
-        let quorum = size(voters).quorum();
-        Some(Enough {
-            reads: quorum,
-            writes: quorum,
-        })
     }
 
     fn node_command(&self, spec: &NodeSpec<'_>) -> Command {

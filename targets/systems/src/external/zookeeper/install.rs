@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::foreign::Missing;
+use crate::installation::Missing;
 
 /// The oldest version that is promised to work here.
 const OLDEST: (u32, u32) = (3, 6);

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::foreign::{Missing, find_program};
+use crate::installation::{Missing, find_program};
 
 /// The account that everybody has and that owns nothing, and its group: to the server, it is its own.
 const NOBODY: u32 = 65_534;
