@@ -6,10 +6,10 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use splitbrain_checker::history::{Action, Answer, Header, Outcome, Value, Version, read_native_file};
-use splitbrain_runner::client::{
+use splitbrain_runner::history::{Clock, Recorder};
+use splitbrain_runner::load::{
     Called, Caller, Client, Latencies, Load, Pace, RegisterWorker, Served, SharedGenerator,
 };
-use splitbrain_runner::record::{Clock, Recorder};
 use splitbrain_workloads::{Layout, Mix, Request, Thread, Workload};
 use tokio::sync::watch;
 

@@ -68,3 +68,24 @@ pub(crate) const MEND: &str = "to fix it: ";
 fn mend_line(mend: Option<&str>) -> String {
     mend.map(|mend| format!("\n  {MEND}{mend}")).unwrap_or_default()
 }
+
+/// The failure for options that contradict each other.
+pub(crate) fn contradiction(text: impl std::fmt::Display) -> Failure {
+    Failure::Usage(format!("contradiction: {text}"))
+}
+
+/// A failure of the host, with all its causes in one line.
+pub(crate) fn host(doing: &str, error: &dyn std::error::Error) -> Failure {
+    Failure::host(format!("{doing} failed: {}", causes(error)))
+}
+
+/// An error and what caused it.
+pub(crate) fn causes(error: &dyn std::error::Error) -> String {
+    let mut text = error.to_string();
+    let mut source = error.source();
+    while let Some(cause) = source {
+        text = format!("{text}: {cause}");
+        source = cause.source();
+    }
+    text
+}

@@ -18,9 +18,9 @@ use crate::campaign::plan::Plan;
 use crate::campaign::run::{self, RunOptions};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
-use crate::keep::Keep;
 use crate::output;
 use crate::store::RunFolder;
+use crate::store::compaction::Keep;
 use crate::units::Span;
 use crate::utc::Utc;
 

@@ -17,12 +17,12 @@ use super::check_report::{FileReport, json, prose, summary, unreadable};
 use super::witness::{self, WitnessArgs};
 use super::{check_claim, history_file, visualise};
 
-use crate::answered;
+use crate::check::isolation::{self, IsolationReport};
+use crate::check::{Certified, JudgeOptions, calls, flat, rules};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
-use crate::judging::isolation::{self, IsolationReport};
-use crate::judging::{Certified, JudgeOptions, calls, flat, rules};
 use crate::output;
+use crate::report::responders;
 
 /// What `check --help` ends with.
 pub(super) const MORE: &str = "\
@@ -136,7 +136,7 @@ fn check_file(file: &Path, asked: Option<Consistency>, args: &CheckArgs) -> Resu
             let claims = Claims::of(file, asked, by)?;
             let (consistency, mut judged) = judge_modes(&parsed.history, read.versions, file, &claims, by)?;
             if let Some(found) = &mut judged.counterexample {
-                found.answered = answered::in_folder(file, &parsed.history, found);
+                found.answered = responders::in_folder(file, &parsed.history, found);
             }
             (model, consistency, judged)
         }

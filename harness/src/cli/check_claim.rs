@@ -8,12 +8,12 @@ use splitbrain_checker::model::BuiltIn;
 use splitbrain_reports::results::ClaimVerdict;
 
 use super::check_modes::OWN_CLAIMS;
-use crate::client::Latencies;
+use crate::check::ops::{self, Told};
+use crate::check::{JudgeOptions, Judged};
 use crate::config::unpromised_by;
 use crate::failure::Result;
-use crate::judging::{JudgeOptions, Judged};
+use crate::load::Latencies;
 use crate::names;
-use crate::run::ops::{self, Told};
 use crate::test_file::Test;
 
 /// Judges what was `read` of the run whose folder `file` is, by what its read modes claim; `None` if it is no such folder, or something

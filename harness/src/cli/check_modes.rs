@@ -8,10 +8,10 @@ use splitbrain_checker::history::{Action, History, Op, ReadModeId, VersionScope}
 use splitbrain_reports::results::ClaimVerdict;
 
 use crate::catalog;
+use crate::check::anomaly_names::Naming;
+use crate::check::registers::judge_registers;
+use crate::check::{JudgeOptions, Judged};
 use crate::failure::Result;
-use crate::judging::registers::judge_registers;
-use crate::judging::{JudgeOptions, Judged};
-use crate::lost::Naming;
 use crate::names;
 use crate::output;
 use crate::shared_versions::Ordered;

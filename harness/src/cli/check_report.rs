@@ -9,10 +9,10 @@ use splitbrain_reports::results::{ClaimVerdict, Counterexample};
 
 use super::check_modes::NAMELESS;
 use super::witness::About;
+use crate::check::Left;
+use crate::check::explanation::Explanation;
+use crate::check::isolation::{IsolationReport, has_transactions};
 use crate::failure::Failure;
-use crate::judging::Left;
-use crate::judging::explanation::Explanation;
-use crate::judging::isolation::{IsolationReport, has_transactions};
 use crate::output;
 use crate::workload::ops::OWN_RULE;
 

@@ -9,10 +9,10 @@ use crate::campaign::page;
 use crate::compare;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
-use crate::keep::{self, Keep};
 use crate::output;
 use crate::rerun::quoted;
 use crate::store::ComparisonFolder;
+use crate::store::compaction::{self, Keep};
 
 /// The arguments of `gc`.
 #[derive(Args, Debug)]
@@ -33,7 +33,7 @@ pub(super) fn gc(args: &GcArgs) -> Result<Exit> {
             args.folder.display()
         )));
     }
-    let shrunk = keep::collect(&args.folder, args.keep)?;
+    let shrunk = compaction::collect(&args.folder, args.keep)?;
     let mut around: Vec<&Path> = shrunk
         .runs
         .iter()

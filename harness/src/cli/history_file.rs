@@ -7,10 +7,10 @@ use std::path::{Path, PathBuf};
 use flate2::read::MultiGzDecoder;
 use splitbrain_checker::codec::{self, Format, Imported};
 
+use crate::check::memory::WithinRoom;
 use crate::failure::{Failure, Result};
-use crate::judging::room::WithinRoom;
-use crate::keep;
 use crate::output;
+use crate::store::compaction;
 
 /// What stands for standard input.
 const STDIN: &str = "-";
@@ -20,7 +20,7 @@ const GZIP: [u8; 2] = [0x1f, 0x8b];
 /// made smaller, and of one of Jepsen's.
 const HISTORIES: [&str; 5] = [
     "history.jsonl",
-    keep::COMPRESSED,
+    compaction::COMPRESSED,
     "history.edn",
     "history.txt",
     "jepsen.log",
@@ -77,7 +77,7 @@ pub(super) fn import(file: &Path, format: Option<Format>) -> Result<Imported> {
         return Err(no_history(file));
     }
     let path = history_of(file);
-    if let Some((packed, name)) = keep::compressed(&path) {
+    if let Some((packed, name)) = compaction::compressed(&path) {
         return read_from(packed, format, &name);
     }
     let name = path.display().to_string();

@@ -170,7 +170,7 @@ enum Command {
 #[derive(Args, Debug)]
 struct HuntArgs {
     /// System to test: a name from `list systems`, or a system file [default: raft]
-    #[arg(value_name = "SYSTEM", conflicts_with = "system", add = crate::complete::system())]
+    #[arg(value_name = "SYSTEM", conflicts_with = "system", add = crate::config::completion::system())]
     named: Option<String>,
     #[command(flatten)]
     options: HuntOptions,
@@ -206,7 +206,7 @@ impl SimulateArgs {
 #[derive(Args, Debug)]
 struct RunArgs {
     /// Same as --system
-    #[arg(value_name = "SYSTEM", add = crate::complete::system())]
+    #[arg(value_name = "SYSTEM", add = crate::config::completion::system())]
     named: Option<String>,
     #[command(flatten)]
     options: RunOptions,

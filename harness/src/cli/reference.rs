@@ -21,11 +21,11 @@ const ENVIRONMENT: [(&str, &str); 4] = [
         "Set to 1 to run third-party builds that have no pinned SHA-256",
     ),
     (
-        splitbrain_runner::retention::MAX_LOG,
+        splitbrain_runner::store::limits::MAX_LOG,
         "Size limit of each node log, in MiB [default: 16]",
     ),
     (
-        splitbrain_runner::retention::MAX_DATA,
+        splitbrain_runner::store::limits::MAX_DATA,
         "Size limit of the data retained per node, in MiB [default: 32]",
     ),
 ];

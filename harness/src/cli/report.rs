@@ -13,7 +13,7 @@ use crate::compare;
 use crate::exit::Exit;
 use crate::failure::Result;
 use crate::output;
-use crate::run::redraw::redraw;
+use crate::report::redraw::redraw;
 use crate::store::{ComparisonFolder, RunFolder};
 
 /// The arguments of `report`.

@@ -17,9 +17,9 @@ use splitbrain_reports::check_page;
 use super::check::CheckArgs;
 use super::check_report::FileReport;
 use super::history_file::{history_of, is_same_file};
+use crate::check::calls;
+use crate::check::explanation::Explanation;
 use crate::failure::{Failure, Result};
-use crate::judging::calls;
-use crate::judging::explanation::Explanation;
 use crate::output;
 
 /// How long linearizations are searched for, at most: the verdict does not depend on them.

@@ -22,10 +22,10 @@ use super::check::{CheckArgs, caveats, exit};
 use super::check_modes::of_mode;
 use super::history_file::{self, history_of, is_same_file, is_stdin};
 use super::witness_levels::LevelWitness;
+use crate::check::isolation::has_transactions;
+use crate::check::{Certified, calls};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
-use crate::judging::isolation::has_transactions;
-use crate::judging::{Certified, calls};
 use crate::output;
 
 /// The options of `check` about witnesses.
@@ -361,7 +361,7 @@ fn hold_against(
             }
             None => {
                 let verified = model.verify_certificate(calls, &witness.certificate);
-                return verified.map_err(|bad| calls::bad_call(read, file, &bad));
+                return verified.map_err(|bad| crate::check::counterexample::bad_call(read, file, &bad));
             }
         },
     };

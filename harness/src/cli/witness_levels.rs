@@ -7,7 +7,7 @@ use splitbrain_isolation::{Level, Proof, Refusal};
 use splitbrain_reports::results::ClaimVerdict;
 
 use super::witness::About;
-use crate::judging::{JudgeOptions, isolation};
+use crate::check::{JudgeOptions, isolation};
 use crate::output;
 
 /// What the field `splitbrain` says.

@@ -13,9 +13,9 @@ use splitbrain_systems::SystemFile;
 
 use crate::failure::{Failure, Result};
 use crate::output::{self, markdown_block, markdown_code, markdown_text};
+use crate::report::redraw::results;
 use crate::repro::Attempt;
 use crate::rerun;
-use crate::run::redraw::results;
 use crate::schedule_file;
 use crate::store::RunFolder;
 use crate::system_files::{self, StoredFile};

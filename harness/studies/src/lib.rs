@@ -28,10 +28,11 @@ pub mod serve;
 pub mod shrink;
 pub mod simulate;
 
+use splitbrain_runner::check::shared_versions;
+use splitbrain_runner::config::{catalog, claims, options, rerun, schedule_file, test_file, time_scale};
+use splitbrain_runner::store::system_files;
 use splitbrain_runner::{
-    catalog, claims, client, complete, config, cuts, exit, failure, fetch, judging, keep, lost, names,
-    options, output, record, rerun, retention, run, schedule_file, shared_versions, sights, store,
-    system_files, test_file, time_scale, utc,
+    check, config, exit, failure, fetch, history, load, names, output, report, run, store, utc, verdict,
 };
 use splitbrain_workloads as workload;
 use splitbrain_workloads::units;

@@ -16,7 +16,7 @@ use tokio::sync::watch;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::fetch::{ALLOW_UNPINNED, CACHE};
-use crate::retention::{MAX_DATA, MAX_LOG};
+use crate::store::limits::{MAX_DATA, MAX_LOG};
 
 /// How many lines of what a failed child said are passed on.
 const LINES_TOLD: usize = 5;

@@ -17,9 +17,9 @@ use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output;
 use crate::program::{results_of, this_program};
+use crate::report::redraw::results;
 use crate::rerun;
 use crate::run;
-use crate::run::redraw::results;
 use crate::schedule_file;
 use crate::store::RunFolder;
 use crate::test_file::Test;
@@ -187,7 +187,8 @@ fn again(folder: &RunFolder, options: &ReproOptions) -> Result<(Test, bool)> {
         .clone()
         .unwrap_or_else(|| folder.path().join("repro"));
     "repro".clone_into(&mut test.name);
-    test.keep_system(&test.store.clone())?;
+    let store = test.store.clone();
+    crate::system_files::keep_system(&mut test, &store)?;
     if options.same_nodes {
         if !folder.schedule().is_file() {
             return Err(Failure::Input(format!(

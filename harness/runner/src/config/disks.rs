@@ -4,8 +4,8 @@ use splitbrain_nemesis::facility::Facility;
 use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_systems::System;
 
-use super::contradiction;
 use crate::failure::Result;
+use crate::failure::contradiction;
 
 /// Refuses faults of disks where the data of the system cannot lie on such a file system.
 ///
@@ -26,8 +26,8 @@ pub(super) fn disks_can_fail(system: &dyn System, nemesis: &[FaultKind]) -> Resu
 
 #[cfg(test)]
 mod tests {
+    use crate::config::options::RunOptions;
     use crate::config::resolve;
-    use crate::options::RunOptions;
 
     #[test]
     fn faults_of_disks_are_refused_where_they_would_only_show_our_file_system() {

@@ -6,13 +6,14 @@ use std::time::Duration;
 use splitbrain_nemesis::schedule::{Intervals, Mixture, Schedule, ScheduledFault};
 use splitbrain_systems::System;
 
-use super::{TIME_LIMIT_DEFAULT, contradiction};
-use crate::catalog::{self, ChosenFaults};
+use super::catalog::{self, ChosenFaults};
+use super::defaults::TIME_LIMIT_DEFAULT;
+use super::options::RunOptions;
+use super::schedule_file;
+use super::test_file::Test;
+use super::time_scale::{self, Failover, TimeScale, stretched_ms};
 use crate::failure::Result;
-use crate::options::RunOptions;
-use crate::schedule_file;
-use crate::test_file::Test;
-use crate::time_scale::{self, Failover, TimeScale, stretched_ms};
+use crate::failure::contradiction;
 use crate::units::{Span, Timing};
 use crate::workload::mix_seed;
 

@@ -3,8 +3,8 @@
 use splitbrain_isolation::Level;
 use splitbrain_systems::{Asked, ReadModeInfo, System};
 
-use super::contradiction;
 use crate::failure::Result;
+use crate::failure::contradiction;
 
 /// The read modes of a run: one for the nodes that take writes, which is the strongest where none was asked for, and those of the others,
 /// whose claims rest on it.
@@ -60,8 +60,8 @@ pub fn one_level(
 
 #[cfg(test)]
 mod tests {
+    use crate::config::options::RunOptions;
     use crate::config::resolve;
-    use crate::options::RunOptions;
 
     fn modes(line: &str) -> Result<Vec<String>, String> {
         let options = RunOptions::from_command(&format!("splitbrain run --nemesis none {line}")).unwrap();

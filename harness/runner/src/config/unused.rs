@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use splitbrain_systems::MutantInfo;
 
-use crate::options::RunOptions;
+use super::options::RunOptions;
 use crate::workload::Workload;
 
 /// Of each option that changes nothing with this workload, why, in a sentence.
@@ -76,7 +76,7 @@ pub fn hidden(mutant: &MutantInfo, workload: &str) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::catalog;
+    use crate::config::catalog;
 
     fn notes_on(line: &str) -> Vec<String> {
         let options = RunOptions::from_command(&format!("splitbrain run {line}")).unwrap();

@@ -7,7 +7,8 @@ use std::process::Command;
 
 use splitbrain_systems::is_in_path;
 
-use super::{pins, run, unpack_failed};
+use super::pins;
+use super::tools::{run, unpack_failed};
 use crate::failure::{Failure, Result};
 use crate::output;
 

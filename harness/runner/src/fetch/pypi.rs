@@ -3,7 +3,8 @@
 use std::path::Path;
 use std::process::Command;
 
-use super::{only_file, pins, run};
+use super::pins;
+use super::tools::{only_file, run};
 use crate::failure::Result;
 use crate::output;
 

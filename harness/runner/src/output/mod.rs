@@ -5,6 +5,7 @@ mod prose;
 mod style;
 mod summary;
 mod table;
+mod wrap;
 
 use std::collections::BTreeSet;
 use std::io::{self, IsTerminal, Write as _};
@@ -13,14 +14,15 @@ use std::sync::{Mutex, PoisonError};
 
 pub(crate) use escape::is_unprintable;
 pub use escape::{markdown_block, markdown_code, markdown_text, printable};
-pub use prose::{breaks, broken, counterexample, paragraph, wrap};
+pub use prose::{breaks, broken, counterexample};
 pub use style::{badge, claim_badge, claim_glyph, run_badge};
 pub use summary::summary;
 pub use table::Table;
+pub use wrap::{paragraph, wrap};
 
 use crate::exit::Exit;
 use crate::failure::MEND;
-use table::visible_width;
+use wrap::visible_width;
 
 /// The width that output is laid out for where the terminal does not tell its own.
 const WIDTH_DEFAULT: usize = 80;

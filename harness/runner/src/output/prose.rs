@@ -3,7 +3,7 @@
 use splitbrain_reports::results::{Counterexample, CounterexampleOp};
 
 use super::Table;
-use super::table::visible_width;
+use super::wrap::{paragraph, wrap};
 use crate::workload::ops::{EVENTUAL, OWN_RULE};
 
 const NS_PER_MS: f64 = 1e6;
@@ -186,30 +186,6 @@ fn rows(op: &CounterexampleOp, zero: u64, untimed: bool, digits: usize, room: us
         (first[3], first[4]) = (ms(op.start_ns), end);
     }
     rows
-}
-
-/// Breaks a text into lines of at most `width` columns, between words.
-#[must_use]
-pub fn wrap(text: &str, width: usize) -> String {
-    let mut lines: Vec<String> = Vec::new();
-    for word in text.split_whitespace() {
-        match lines.last_mut() {
-            Some(line) if visible_width(line) + 1 + visible_width(word) <= width => {
-                line.push(' ');
-                line.push_str(word);
-            }
-            _ => lines.push(word.to_owned()),
-        }
-    }
-    lines.join("\n")
-}
-
-/// Breaks a text into lines that begin `indent` columns in, and those after the first two more.
-#[must_use]
-pub fn paragraph(text: &str, indent: usize, width: usize) -> String {
-    let lines = wrap(text, width.saturating_sub(indent + 2));
-    let rest = format!("\n{}", " ".repeat(indent + 2));
-    format!("{}{}\n", " ".repeat(indent), lines.replace('\n', &rest))
 }
 
 #[cfg(test)]

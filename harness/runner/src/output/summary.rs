@@ -5,7 +5,7 @@ use std::path::Path;
 use splitbrain_reports::results::{Claim, ClaimVerdict, EndedNode, Fault, Results, RunVerdict};
 
 use super::plural;
-use super::prose::{paragraph, wrap};
+use super::wrap::{paragraph, wrap};
 use super::{Table, badge, claim_glyph, counterexample};
 
 /// The end of a run in the terminal: verdict, claims, faults, and where everything is.

@@ -1,7 +1,7 @@
 //! A table that turns into a list where the terminal is too narrow for it.
 
 use super::escape::for_terminal;
-use super::prose::{paragraph, wrap};
+use super::wrap::{paragraph, visible_width, wrap};
 
 /// How wide the gap between two columns is.
 const GAP: usize = 2;
@@ -219,21 +219,6 @@ impl Table {
         }
         text
     }
-}
-
-/// How many columns a text takes, its colour codes left out.
-pub(super) fn visible_width(text: &str) -> usize {
-    let mut width = 0;
-    let mut in_code = false;
-    for c in text.chars() {
-        match (in_code, c) {
-            (false, '\x1b') => in_code = true,
-            (false, _) => width += 1,
-            (true, 'm') => in_code = false,
-            (true, _) => {}
-        }
-    }
-    width
 }
 
 #[cfg(test)]

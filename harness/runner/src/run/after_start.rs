@@ -10,11 +10,12 @@ use splitbrain_systems::{NodeAddrs, System};
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
-use super::cluster::{Cluster, host};
-use super::conduct::{Stage, ticks};
+use super::live::{Stage, ticks};
 use super::start_up::more_time;
+use crate::cluster::nodes::Cluster;
+use crate::config::test_file::Test;
+use crate::failure::host;
 use crate::failure::{Failure, Result};
-use crate::test_file::Test;
 
 const LISTEN_POLL: Duration = Duration::from_millis(20);
 /// How long one may take to say whether it has.

@@ -5,22 +5,28 @@ use splitbrain_reports::results::{
     ClaimVerdict, Condition, EndedNode, Fault, Results, RunVerdict, SystemError,
 };
 
-use super::ended::{self, Symptoms};
-use super::evidence::{self, FAILOVER, Observed};
-use super::findings::{RECOVERY, REPLICATION};
 use super::recite::{Recited, recite};
-use super::verdict::{self, Stakes};
-use super::{Recorded, failovers, judge, listening, notes, read_nemesis, write};
-use crate::answered::Scene;
+use super::record::Recorded;
+use super::{capture, notes};
+use crate::check::anomaly_names::claims_the_newest;
+use crate::check::invariants::{RECOVERY, REPLICATION};
+use crate::check::lost::lost;
+use crate::check::results;
+use crate::check::shared_versions::{Ordered, Writes};
+use crate::cluster::crashes::{self, Symptoms};
+use crate::config::schedule_file;
+use crate::config::test_file::Test;
+use crate::config::time_scale::TimeScale;
 use crate::config::unpromised;
 use crate::failure::Result;
-use crate::lost::{claims_the_newest, lost};
+use crate::faults::failovers;
+use crate::history::read_nemesis;
 use crate::output;
-use crate::schedule_file;
-use crate::shared_versions::{Ordered, Writes};
+use crate::report::responders::Scene;
+use crate::report::write;
 use crate::store::RunFolder;
-use crate::test_file::Test;
-use crate::time_scale::TimeScale;
+use crate::verdict::decision::{self, Stakes};
+use crate::verdict::evidence::{self, FAILOVER, Observed};
 
 /// Checks what was recorded and writes the files of the run. Errors in writing are returned beside the results: they keep a run
 /// from passing, but hide no violation. `dropped` describes the logs and data that exceeded their limits.
@@ -68,7 +74,7 @@ pub(super) fn conclude(
     let mut shortfalls: Vec<String> = unmet.map(|condition| condition.detail.clone()).collect();
     let (system_error, ended) = system_error(recorded, &mut troubles);
     shortfalls.extend(broken.and_then(|broken| broken.undecided_by(&judgement.claims)));
-    let (verdict, mut reason) = verdict::run_verdict(
+    let (verdict, mut reason) = decision::run_verdict(
         &judgement.claims,
         &troubles,
         &shortfalls,
@@ -81,16 +87,16 @@ pub(super) fn conclude(
     if verdict == RunVerdict::Violation && test.ops().is_none() {
         reason.insert_str(0, &lost_writes(test, history)?);
     }
-    let (verdict, reason) = match unpromised(system, verdict::liars(&faults), test.layout().voters) {
+    let (verdict, reason) = match unpromised(system, decision::liars(&faults), test.layout().voters) {
         Some(why) => {
-            verdict::excuse(&mut judgement.claims, &why);
-            verdict::without_promise(verdict, &reason, &why, !recorded.deaths.is_empty())
+            decision::excuse(&mut judgement.claims, &why);
+            decision::without_promise(verdict, &reason, &why, !recorded.deaths.is_empty())
         }
         None => (verdict, reason),
     };
-    let load_seconds = after
-        .load_start_ns
-        .map_or(0.0, |start| write::seconds_between(start, after.load_end_ns));
+    let load_seconds = after.load_start_ns.map_or(0.0, |start| {
+        crate::history::seconds_between(start, after.load_end_ns)
+    });
     let first_ok_ns = recorded.tally.first_ok_ns;
     let changes = after.failovers.as_deref();
     let mut results = Results {
@@ -105,11 +111,11 @@ pub(super) fn conclude(
         nodes: test.nodes.clone(),
         observers: test.observers,
         spares: test.schedule.spares(),
-        first_ok_ms: first_ok_ns.map(|at| write::seconds_between(after.cluster_start_ns, at) * 1e3),
+        first_ok_ms: first_ok_ns.map(|at| crate::history::seconds_between(after.cluster_start_ns, at) * 1e3),
         teardown_ms: Some(recorded.teardown.as_secs_f64() * 1e3),
         load_seconds,
         ops: write::op_counts(history, load_seconds, after.load_end_ns),
-        latency_ms: judge::latency_ms(after.latencies.all()),
+        latency_ms: results::latency_ms(after.latencies.all()),
         notes: notes::notes(
             test,
             recorded,
@@ -155,7 +161,14 @@ pub(super) fn conclude(
     let mut written = vec![
         // The schedule and the time limit may have been adapted since the file was first written.
         RunFolder::write(&folder.test_json(), test.to_json().as_bytes()),
-        listening::write(folder, recorded, &results.faults, &nemesis, history),
+        capture::write(
+            folder,
+            recorded.heard.as_ref(),
+            after,
+            &results.faults,
+            &nemesis,
+            history,
+        ),
         write::write_report(
             folder,
             test,
@@ -176,10 +189,10 @@ pub(super) fn conclude(
             .filter_map(|written| Some(written.err()?.to_string())),
     );
     // Last, so that the file lists what else could not be written.
-    verdict::take_late_failures(&mut results, &unwritten);
+    decision::take_late_failures(&mut results, &unwritten);
     if let Err(failure) = write::write_results(folder, &results) {
         let failure = failure.to_string();
-        verdict::take_late_failures(&mut results, std::slice::from_ref(&failure));
+        decision::take_late_failures(&mut results, std::slice::from_ref(&failure));
         unwritten.push(failure);
     }
     Ok((results, unwritten))
@@ -235,13 +248,13 @@ fn conditions(
 /// went wrong may follow from them. A server that exited cleanly counts as crashed only if the cluster then stopped serving.
 fn system_error(recorded: &Recorded, troubles: &mut Vec<String>) -> (Option<SystemError>, Vec<EndedNode>) {
     let (after, symptoms) = (&recorded.after, recorded.after.symptoms.iter());
-    let mut crashed = ended::ended(&recorded.deaths);
+    let mut crashed = crashes::ended(&recorded.deaths);
     let doubts = after.recovery.iter().flat_map(|recovery| &recovery.doubts);
     if crashed.is_empty() && doubts.chain(after.final_reads.iter().flatten()).next().is_some() {
         crashed.extend(symptoms.clone().filter_map(Symptoms::as_crash));
     }
     if !crashed.is_empty() {
-        troubles.insert(0, ended::in_short(&crashed));
+        troubles.insert(0, crashes::in_short(&crashed));
         return (Some(SystemError::Crash), crashed);
     }
     if after.system_error != Some(SystemError::NoStart) {

@@ -9,80 +9,43 @@
 //! Once the cluster is built, nothing that fails makes the run give up: it goes on to judge what was recorded, and the
 //! failure becomes part of the verdict. A run that cannot begin leaves a `results.json` that says why.
 
-pub mod evidence;
-pub mod findings;
 pub mod interrupt;
-pub mod judge;
 pub mod progress;
-pub mod redraw;
-pub mod together;
-pub mod verdict;
-pub mod write;
 
 mod after_start;
-mod clocks;
-mod cluster;
+mod capture;
 mod conclude;
-mod conduct;
-mod convergence;
-mod early;
-mod ended;
-mod failovers;
-mod holding;
-mod in_words;
-mod junit;
-mod last_reads;
-mod listening;
-mod load;
-mod members;
-mod moments;
-mod nemesis;
+mod live;
 mod notes;
-pub mod ops;
+mod preflight;
 mod recite;
-mod recovery;
-mod rehearsal;
-mod replicas;
-mod services;
+mod record;
 mod start_up;
-mod strain;
-mod watch;
 
-use std::borrow::Cow;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use serde::Serialize;
-use splitbrain_checker::history::{DataModel, Header};
 use splitbrain_nemesis::facility::Facility;
-use splitbrain_nemesis::network::ear::Heard;
-use splitbrain_nemesis::process::{Death, find_faketime};
+use splitbrain_nemesis::process::find_faketime;
 use splitbrain_nemesis::sandbox::{self, Entered, SandboxError};
 use splitbrain_nemesis::schedule::FaultKind;
-use splitbrain_reports::results::{NemesisEvent, Results, RunVerdict};
+use splitbrain_reports::results::{Results, RunVerdict};
 use splitbrain_systems::{Clocks, Missing};
 use tokio::runtime;
 
+use crate::config::test_file::Test;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::fetch;
 use crate::output;
-use crate::record::{Clock, Recorder, Tally};
-use crate::retention::Limits;
+use crate::report::junit::Junit;
+use crate::store::limits::Limits;
+use crate::store::system_files;
 use crate::store::{self, RunFolder};
-use crate::system_files;
-use crate::test_file::Test;
-use crate::time_scale::TimeScale;
 use crate::utc::Utc;
-use cluster::Cluster;
 use conclude::conclude;
-use conduct::{Aftermath, Stage};
-use early::Early;
-use junit::Junit;
-use nemesis::NemesisLog;
-use progress::Progress;
+use record::record;
 
 /// Carries out `test` and prints its results: as a summary, or as one line of JSON. Writes them to the file `junit` as well,
 /// if there is one. Must be called before the program has started a thread.
@@ -136,7 +99,7 @@ fn preflight(test: &Test) -> Result<()> {
     }
     let bends_clocks = test.nemesis.iter().any(|kind| kind.strikes_clocks());
     if system.properties().clocks == Clocks::Preload && bends_clocks && find_faketime().is_none() {
-        return Err(cluster::no_faketime());
+        return Err(crate::cluster::nodes::no_faketime());
     }
     let needs: Vec<(FaultKind, Facility)> = test
         .nemesis
@@ -187,14 +150,14 @@ fn inside(test: &Test, json: bool, junit: Option<&Junit<'_>>) -> Result<Exit> {
         .worker_threads(2)
         .enable_all()
         .build();
-    let runtime = runtime.map_err(|error| cluster::host("starting the runtime", &error))?;
+    let runtime = runtime.map_err(|error| crate::failure::host("starting the runtime", &error))?;
     let limits = Limits::from_environment()?.enforce(&folder, &test.all_nodes())?;
     let recorded = runtime.block_on(record(test, &folder));
     let dropped = limits.finish();
     let recorded = recorded.inspect_err(|failure| {
         // There is nothing to judge; the files still say why. Ignore a second failure.
         let results = abandoned(test, failure);
-        let _ = write::write_results(&folder, &results);
+        let _ = crate::report::write::write_results(&folder, &results);
         let _ = junit.map(|junit| junit.write(&results));
     })?;
     let interrupted = recorded.after.interrupted;
@@ -260,112 +223,6 @@ fn abandoned(test: &Test, failure: &Failure) -> Results {
     }
 }
 
-/// What the live part leaves, beside the files.
-struct Recorded {
-    after: Aftermath,
-    tally: Tally,
-    log: Arc<NemesisLog>,
-    deaths: Vec<Death>,
-    /// What the nodes said to each other, if somebody was to listen.
-    heard: Option<std::io::Result<Heard>>,
-    teardown: Duration,
-    /// Which version of the system ran, if its program says so.
-    version: Option<String>,
-    interrupts: tokio::sync::watch::Receiver<Option<Exit>>,
-}
-
-/// Brings the cluster up, plays the run, and takes everything down again.
-async fn record(test: &Test, folder: &RunFolder) -> Result<Recorded> {
-    let interrupts = interrupt::listen().map_err(|error| cluster::host("listening for signals", &error))?;
-    let system = test.system()?;
-    let version = fetch::about_to_run(system, test.program())?;
-    let clock = Clock::start();
-    let cannot_write = |path: &Path, error: std::io::Error| Failure::not_writable(path, &error);
-    let recorder = match test.ops() {
-        None => Recorder::create(&folder.history(), &header(test), test.versions()?, clock),
-        Some(_) => Recorder::of_ops(&folder.history(), clock),
-    };
-    let recorder = recorder.map_err(|error| cannot_write(&folder.history(), error))?;
-    let log =
-        NemesisLog::create(&folder.nemesis()).map_err(|error| cannot_write(&folder.nemesis(), error))?;
-    let cluster = Arc::new(Cluster::build(test, system, folder)?);
-    let stage = Stage {
-        test: Cow::Borrowed(test),
-        scale: TimeScale::of(test)?,
-        cluster: Arc::clone(&cluster),
-        pen: recorder.pen(),
-        early: Early::start(test, recorder.pen())?,
-        log: Arc::clone(&log),
-        interrupted: interrupts.clone(),
-        progress: Progress::start(),
-    };
-    let ear = listening::begin(test, clock);
-    let watcher = system
-        .properties()
-        .file
-        .map(|_| cluster.watch_closely())
-        .transpose()?;
-    let mut after = stage.play().await;
-    drop(watcher);
-    let heard = ear.map(listening::end);
-    let tally = recorder_tally(recorder, &mut after);
-    let teardown = Instant::now();
-    let (deaths, killed) = cluster.kill();
-    let teardown = teardown.elapsed();
-    if let Err(failure) = killed.and_then(|()| cluster.keep_data()) {
-        after.troubles.push(failure.to_string());
-    }
-    after.troubles.extend(
-        log.failure()
-            .map(|error| format!("nemesis.jsonl cannot be written: {error}")),
-    );
-    Ok(Recorded {
-        after,
-        tally,
-        log,
-        deaths,
-        heard,
-        teardown,
-        version,
-        interrupts,
-    })
-}
-
-fn recorder_tally(recorder: Recorder, after: &mut Aftermath) -> Tally {
-    let pen = recorder.pen();
-    recorder.finish().unwrap_or_else(|error| {
-        after
-            .troubles
-            .push(format!("the history cannot be written: {error}"));
-        pen.tally()
-    })
-}
-
-fn header(test: &Test) -> Header {
-    Header {
-        model: DataModel::CasRegister,
-        nodes: test.all_nodes(),
-        read_modes: test.read_mode_names(),
-    }
-}
-
-/// Reads `nemesis.jsonl` as far as it has whole lines.
-///
-/// # Errors
-/// [`Failure::Input`], with the line, if one is no event.
-pub fn read_nemesis(path: &Path) -> Result<Vec<NemesisEvent>> {
-    let fail = |place: String, error: &dyn std::fmt::Display| {
-        Failure::Input(format!("{}{place}: {error}", path.display()))
-    };
-    let text = std::fs::read_to_string(path).map_err(|error| fail(String::new(), &error))?;
-    // What follows the last newline is a line that was cut off.
-    let whole = text.rfind('\n').map_or("", |end| &text[..end]);
-    let lines = (1..).zip(whole.lines());
-    lines
-        .map(|(number, line)| serde_json::from_str(line).map_err(|error| fail(format!(":{number}"), &error)))
-        .collect()
-}
-
 /// Says which nodes have no client of some read mode.
 fn warn_of_gaps(test: &Test) {
     let layout = test.layout();
@@ -388,35 +245,4 @@ fn log_to(path: &Path) -> Result<()> {
     // There may be a subscriber already, in a test; the log is then its business.
     let _ = log.try_init();
     Ok(())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn nemesis_file(text: &str) -> Result<Vec<NemesisEvent>> {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("nemesis.jsonl");
-        std::fs::write(&path, text).unwrap();
-        read_nemesis(&path)
-    }
-
-    const LINE: &str = r#"{"type":"node","time":1,"node":"n1","role":"leader","term":2}"#;
-
-    #[test]
-    fn a_line_that_was_cut_off_is_left_out() {
-        assert_eq!(
-            nemesis_file(&format!("{LINE}\n{}", &LINE[..20])).unwrap().len(),
-            1
-        );
-        assert_eq!(nemesis_file("").unwrap().len(), 0);
-    }
-
-    #[test]
-    fn a_line_that_is_no_event_is_named() {
-        let failure = nemesis_file(&format!("{LINE}\nnonsense\n"))
-            .unwrap_err()
-            .to_string();
-        assert!(failure.contains("nemesis.jsonl:2: "), "{failure}");
-    }
 }

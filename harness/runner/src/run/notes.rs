@@ -2,8 +2,10 @@
 
 use splitbrain_checker::history::History;
 
-use super::{Recorded, evidence, listening};
-use crate::test_file::Test;
+use super::capture;
+use super::record::Recorded;
+use crate::config::test_file::Test;
+use crate::verdict::evidence;
 use crate::workload::Ops;
 use crate::workload::ops::OWN_RULE;
 
@@ -54,7 +56,7 @@ pub(super) fn notes(
     notes.extend(after.in_doubt.as_ref().map(|(ms, node)| {
         format!("an in-doubt transaction was observed to hold its locks for up to {ms} ms, on {node}")
     }));
-    notes.extend(listening::note(recorded));
+    notes.extend(capture::note(recorded.heard.as_ref()));
     let postponed = log.postponed();
     if !postponed.is_zero() && !test.schedule.events.is_empty() {
         notes.push(format!(

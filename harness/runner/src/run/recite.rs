@@ -2,12 +2,13 @@
 
 use splitbrain_checker::history::{History, ReadError, read_native_file};
 
-use super::judge::{self, Judgement};
-use super::{Recorded, ops};
+use super::record::Recorded;
+use crate::check::JudgeOptions;
+use crate::check::ops;
+use crate::check::results::{self, Judgement};
+use crate::config::test_file::Test;
 use crate::failure::Result;
-use crate::judging::JudgeOptions;
 use crate::store::RunFolder;
-use crate::test_file::Test;
 
 /// The history of a run as it was read back, and what was found in it.
 pub(super) struct Recited {
@@ -40,7 +41,7 @@ pub(super) fn recite(
             }
         };
         return Ok(Recited {
-            judgement: judge::judge(test, &history, latencies)?,
+            judgement: results::judge(test, &history, latencies)?,
             texts: Vec::new(),
             warnings: warnings.iter().map(ToString::to_string).collect(),
             history,

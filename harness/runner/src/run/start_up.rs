@@ -8,10 +8,10 @@ use splitbrain_systems::System;
 use tokio::task::JoinSet;
 use tokio::time;
 
-use super::conduct::{Aftermath, Stage, UNTOLD, ticks};
-use super::ended::Symptoms;
-use super::services;
-use super::watch::{View, ask, watch};
+use super::live::{Aftermath, Stage, UNTOLD, ticks};
+use crate::cluster::crashes::Symptoms;
+use crate::cluster::maelstrom_services;
+use crate::cluster::view::{View, ask, watch};
 use crate::failure::{Failure, Result};
 use crate::output;
 
@@ -32,7 +32,7 @@ impl Stage<'_> {
             self.test.system
         ));
         let system = self.test.system()?;
-        services::start(system, self.test.seed, watchers).await?;
+        maelstrom_services::start(system, self.test.seed, watchers).await?;
         self.cluster.start()?;
         let ready = self.become_ready(system, view, watchers).await;
         if !ready.inspect_err(|_| after.system_error = Some(SystemError::NoStart))? {

@@ -21,13 +21,13 @@ use super::record::{Circumstances, Record};
 use super::search;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
-use crate::keep::{self, Keep};
 use crate::output;
 use crate::program::{last_words, this_program, wait};
 use crate::run::interrupt;
-use crate::run::verdict::INTERRUPTED;
 use crate::store;
+use crate::store::compaction::{self, Keep};
 use crate::utc::Utc;
+use crate::verdict::decision::INTERRUPTED;
 
 /// How a plan is carried out.
 #[derive(Clone, Copy, Debug)]
@@ -332,7 +332,7 @@ impl<'a> Campaign<'a> {
             Keep::Failures => self.folder.store(unit),
             Keep::All | Keep::Newest(_) => self.folder.runs(),
         };
-        keep::collect(&shrinking, self.keep)?;
+        compaction::collect(&shrinking, self.keep)?;
         Ok(record)
     }
 

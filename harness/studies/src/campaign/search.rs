@@ -14,8 +14,8 @@ use crate::catalog;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::hunt;
-use crate::run::verdict::INTERRUPTED;
 use crate::units::{Span, Timing};
+use crate::verdict::decision::INTERRUPTED;
 
 /// How long a search takes where nobody says.
 const BUDGET: Span = Span::millis(10 * 60 * 1_000);

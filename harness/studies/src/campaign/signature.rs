@@ -23,7 +23,7 @@ use splitbrain_checker::counterexample::AnomalyClass;
 use splitbrain_reports::results::{Claim, ClaimVerdict, CounterexampleOp, Results};
 
 use super::plan::sha256;
-use crate::run::findings;
+use crate::check::invariants;
 
 /// Digits of a signature's id.
 const ID_DIGITS: usize = 12;
@@ -78,7 +78,7 @@ impl Signature {
     /// Whether the cluster as a whole is at fault, and no read mode.
     #[must_use]
     pub fn is_of_cluster(&self) -> bool {
-        findings::RULES.iter().any(|rule| rule.of == self.read_mode)
+        invariants::RULES.iter().any(|rule| rule.of == self.read_mode)
     }
 }
 
@@ -160,7 +160,7 @@ fn blames_updates(claim: &Claim, shown_by: &[CounterexampleOp]) -> bool {
     use AnomalyClass as A;
     // `key 7: cas 1 -> 2`, or without the key where all ops are of one.
     let is_cas = |op: &CounterexampleOp| op.text.starts_with("cas ") || op.text.contains(": cas ");
-    if claim.read_mode == findings::NUMBERING.of {
+    if claim.read_mode == invariants::NUMBERING.of {
         return true;
     }
     let blames_cas = || shown_by.iter().any(|op| op.culprit && is_cas(op));

@@ -1,7 +1,7 @@
 //! How available clients found the system while the network was cut.
 //!
 //! Time is divided into slots, counted from each cut. A slot of a node counts if the node was on one and the same
-//! side of the cut in all of it (see [`cuts`](crate::cuts)), and if a client of the node asked: if some op of the
+//! side of the cut in all of it (see [`cuts`](crate::report::quorums)), and if a client of the node asked: if some op of the
 //! kind in question was open in it, or a client that had been refused was about to ask again. It was *served* if an
 //! ok answer came in it, to an op that was invoked after the cut. So a client that waits in vain makes every slot of
 //! its waiting count, where a share of ops would count the one op that waited.
@@ -12,7 +12,7 @@ use splitbrain_checker::history::{History, NodeName, Op, Outcome};
 use splitbrain_nemesis::node::Node;
 use splitbrain_reports::comparison::{AroundCut, Availability, SLOT_MS, Slots};
 
-use crate::cuts::{Cut, Cuts, Interval, Side};
+use crate::report::quorums::{Cut, Cuts, Interval, Side};
 
 const SLOT_NS: u64 = SLOT_MS * 1_000_000;
 /// How far before each cut slots are counted, and how far after it; a fault lasts four seconds at most.

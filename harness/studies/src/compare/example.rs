@@ -8,7 +8,7 @@ use splitbrain_checker::linearizable::{Options, check_linearizable};
 use splitbrain_checker::staleness::{ReadStaleness, Staleness};
 use splitbrain_reports::results::{Counterexample, CounterexampleOp};
 
-use crate::run::judge::outcome_name;
+use crate::check::results::outcome_name;
 
 const NS_PER_MS: f64 = 1e6;
 

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use clap::Args;
 
 use crate::catalog;
-use crate::complete;
-use crate::config::STORE_DEFAULT;
+use crate::config::completion;
+use crate::config::defaults::STORE_DEFAULT;
 use crate::rerun;
 use crate::time_scale::stretch_for;
 use crate::units::{Concurrency, Span};
@@ -22,7 +22,7 @@ const TIME_LIMIT_DEFAULT: Span = Span::seconds(20);
 pub struct CompareOptions {
     /// Systems to compare: names, system files or SYSTEM/MUTANT. Name a system twice to compare it with itself
     /// [default: raft zab]
-    #[arg(value_name = "SYSTEM", add = complete::system())]
+    #[arg(value_name = "SYSTEM", add = completion::system())]
     pub named: Vec<String>,
     /// The systems as a comma-separated list
     #[arg(
@@ -31,11 +31,11 @@ pub struct CompareOptions {
         value_name = "SYSTEM,…",
         value_delimiter = ',',
         help_heading = "Systems",
-        add = complete::system()
+        add = completion::system()
     )]
     pub systems: Vec<String>,
     /// Read modes to test; SYSTEM/MODE applies to one system [default: all]
-    #[arg(long = "read-mode", visible_alias = "read-modes", value_name = "MODE,…", value_delimiter = ',', help_heading = "Systems", add = complete::read_mode())]
+    #[arg(long = "read-mode", visible_alias = "read-modes", value_name = "MODE,…", value_delimiter = ',', help_heading = "Systems", add = completion::read_mode())]
     pub read_modes: Vec<String>,
     /// Cluster sizes
     #[arg(
@@ -117,7 +117,7 @@ pub struct CompareOptions {
         value_delimiter = ',',
         default_value = "partition",
         help_heading = "Faults",
-        add = complete::fault()
+        add = completion::fault()
     )]
     pub nemesis: Vec<String>,
     /// Replay the fault schedule in this file

@@ -11,16 +11,17 @@ use splitbrain_reports::results::{Claim, ClaimVerdict, LatencyMs, Results};
 
 use super::available::Counts;
 use super::example;
-use crate::client::Latencies;
-use crate::cuts::Cuts;
+use crate::check::anomaly_names::claims_the_newest;
+use crate::check::lost::{Lost, lost};
+use crate::check::ops::{self, Told};
+use crate::check::results;
+use crate::config::defaults::OK_OPS_MIN;
 use crate::failure::{Failure, Result};
-use crate::keep;
-use crate::lost::{Lost, claims_the_newest, lost};
-use crate::run::evidence::OK_OPS_MIN;
-use crate::run::judge;
-use crate::run::ops::{self, Told};
+use crate::load::Latencies;
+use crate::report::quorums::Cuts;
 use crate::shared_versions::Ordered;
 use crate::store::RunFolder;
+use crate::store::compaction;
 use crate::test_file::Test;
 use crate::units::Span;
 
@@ -216,7 +217,7 @@ impl Pool {
                 true => strongest(&mode.judged)?.map(|model| model.name().to_owned()),
                 false => (verdict == ClaimVerdict::Valid).then(|| claim.claim.clone()),
             },
-            staleness: judge::figures(&mode.staleness),
+            staleness: results::figures(&mode.staleness),
             reads: (!self.is_of_registers).then(|| mode.judged.iter().map(|run| run.reads).sum()),
             read_latency_ms: self.latency(index),
             availability: mode.availability.clone().finish(),
@@ -228,7 +229,7 @@ impl Pool {
     }
 
     fn latency(&self, kind: usize) -> LatencyMs {
-        judge::latency_ms(self.latencies.reads(kind))
+        results::latency_ms(self.latencies.reads(kind))
     }
 }
 
@@ -236,7 +237,7 @@ impl Pool {
 fn recorded(test: &Test, folder: &RunFolder) -> Result<History> {
     let unreadable = |error: ReadError| Failure::host(error.to_string());
     match test.ops() {
-        None => keep::read_history(&folder.history())
+        None => compaction::read_history(&folder.history())
             .map(|parsed| parsed.history)
             .map_err(unreadable),
         Some(ops) => {
@@ -303,7 +304,8 @@ fn weaker(a: Option<Consistency>, b: Option<Consistency>) -> Option<Consistency>
 impl Judged {
     /// Whether the run's part of this mode certainly satisfies `model`.
     fn holds(&self, model: Consistency) -> Result<bool> {
-        let parsed = keep::read_history(&self.history).map_err(|error| Failure::host(error.to_string()))?;
+        let parsed =
+            compaction::read_history(&self.history).map_err(|error| Failure::host(error.to_string()))?;
         let options = Options {
             time_limit: Some(self.check_time_limit.0),
             ..Options::default()

@@ -10,7 +10,7 @@ use super::seen::Seen;
 use super::trial::Trial;
 use super::worth::Worth;
 use crate::failure::{Failure, Result};
-use crate::sights::Sight;
+use crate::report::coverage::Sight;
 use crate::store::RunFolder;
 use crate::workload::Random;
 

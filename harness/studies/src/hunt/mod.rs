@@ -63,10 +63,10 @@ pub(crate) const MEMORY: &str = "corpus";
 #[derive(Args, Debug)]
 pub struct HuntOptions {
     /// Same as the SYSTEM argument
-    #[arg(long, value_name = "SYSTEM", add = crate::complete::system())]
+    #[arg(long, value_name = "SYSTEM", add = crate::config::completion::system())]
     pub system: Option<String>,
     /// Enable this deliberate bug in a bundled system (see `list mutants`)
-    #[arg(long, value_name = "NAME", add = crate::complete::mutant())]
+    #[arg(long, value_name = "NAME", add = crate::config::completion::mutant())]
     mutant: Option<String>,
     /// Set an option of the system. Repeat it or separate settings with commas; `,,` is a literal comma
     #[arg(long, value_name = "NAME=VALUE")]
@@ -81,10 +81,10 @@ pub struct HuntOptions {
     budget: Span,
     /// Restrict the faults, such as partition,kill [default: all that the system must tolerate and this machine
     /// supports]
-    #[arg(long, value_name = "FAULT,…", value_delimiter = ',', add = crate::complete::fault())]
+    #[arg(long, value_name = "FAULT,…", value_delimiter = ',', add = crate::config::completion::fault())]
     nemesis: Vec<String>,
     /// Restrict the workloads [default: all that the system supports]
-    #[arg(long, value_name = "WORKLOAD,…", value_delimiter = ',', add = crate::complete::workload())]
+    #[arg(long, value_name = "WORKLOAD,…", value_delimiter = ',', add = crate::config::completion::workload())]
     workload: Vec<String>,
     /// Number of voting nodes [default: usually 3]
     #[arg(long, value_name = "N")]
@@ -111,7 +111,7 @@ pub struct HuntOptions {
     #[arg(long, value_name = "N")]
     seed: Option<u64>,
     /// Directory in which runs are stored
-    #[arg(long, value_name = "DIR", default_value = config::STORE_DEFAULT)]
+    #[arg(long, value_name = "DIR", default_value = config::defaults::STORE_DEFAULT)]
     store: PathBuf,
     /// Print the results (hunt.json) as one line of JSON. Implies --no-shrink
     #[arg(long)]

@@ -7,7 +7,7 @@ use splitbrain_reports::results::{Results, SystemError};
 
 use crate::campaign::roughly;
 use crate::output::{self, wrap};
-use crate::run::evidence::{AT_THE_END, FINAL_READS};
+use crate::verdict::evidence::{AT_THE_END, FINAL_READS};
 
 const NO_FAILOVER: &str =
     "No failover happened. Raise --budget, or give the system's failover time with --failover-time.";

@@ -26,10 +26,10 @@ use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output;
 use crate::program::{Stored, last_words, this_program};
+use crate::report::redraw::redraw;
+use crate::report::write::write_results;
 use crate::rerun::quoted;
 use crate::run::interrupt;
-use crate::run::redraw::redraw;
-use crate::run::write::write_results;
 use crate::shrink::target::Target;
 use crate::store::{RunFolder, point_latest};
 

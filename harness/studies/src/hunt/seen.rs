@@ -5,7 +5,7 @@ use std::fs;
 
 use serde::{Deserialize, Serialize};
 
-use crate::sights::{Sight, Sights};
+use crate::report::coverage::{Sight, Sights};
 use crate::store::RunFolder;
 
 /// The sights of a run; none where it was cut short.

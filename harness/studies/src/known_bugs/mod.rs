@@ -13,7 +13,7 @@ use published::WITHDRAWN;
 pub use published::{INSTALLED, KNOWN_BUGS, KnownBug};
 
 use crate::catalog;
-use crate::config::STORE_DEFAULT;
+use crate::config::defaults::STORE_DEFAULT;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::fetch;

@@ -10,9 +10,9 @@ use super::trial::Trials;
 use crate::adopt::{settle, take_over};
 use crate::failure::Result;
 use crate::output;
+use crate::report::redraw::redraw;
+use crate::report::write::write_results;
 use crate::rerun;
-use crate::run::redraw::redraw;
-use crate::run::write::write_results;
 use crate::store::RunFolder;
 use crate::test_file::Test;
 

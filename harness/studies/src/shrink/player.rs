@@ -143,7 +143,7 @@ impl Play for Player {
         let mut test = setup.test().clone();
         name.clone_into(&mut test.name);
         test.store.clone_from(&self.store);
-        test.keep_system(&self.store)?;
+        crate::system_files::keep_system(&mut test, &self.store)?;
         if !test.schedule.events.is_empty() {
             self.setups += 1;
             let path = self.store.join(format!("faults-{}.toml", self.setups));

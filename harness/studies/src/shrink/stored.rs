@@ -7,7 +7,7 @@ use splitbrain_reports::results::{Results, RunVerdict};
 
 use super::target::Target;
 use crate::failure::{Failure, Result};
-use crate::run::redraw::results;
+use crate::report::redraw::results;
 use crate::schedule_file;
 use crate::store::{ComparisonFolder, RunFolder};
 use crate::test_file::Test;

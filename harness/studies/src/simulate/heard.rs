@@ -5,7 +5,7 @@ use std::sync::Arc;
 use splitbrain_checker::history::{NodeName, ReadModeId};
 use splitbrain_consensus::sim::SimConfig;
 
-use crate::run::ops::Place;
+use crate::check::ops::Place;
 use crate::workload::Placement;
 use crate::workload::ops::Op;
 

@@ -14,9 +14,9 @@ use splitbrain_systems::ReadModeInfo;
 use super::heard::{Heard, Turn};
 use super::workbench::Workbench;
 use crate::catalog;
-use crate::judging::{JudgeOptions, JudgedCalls};
-use crate::run::ops::Told;
-use crate::run::{judge, together};
+use crate::check::ops::Told;
+use crate::check::{JudgeOptions, JudgedCalls};
+use crate::check::{results, together};
 use crate::units::Span;
 use crate::workload::Ops;
 
@@ -181,11 +181,11 @@ fn judge(history: &History, workbench: &Workbench, claim: Option<&str>) -> Judge
     }
     let mut unknown = None;
     for (name, model, part) in parts {
-        let models = Models::new(&part, workbench.versions, &judge::options(CHECK_TIME_LIMIT));
+        let models = Models::new(&part, workbench.versions, &results::options(CHECK_TIME_LIMIT));
         match models.check(model) {
             Verdict::Valid => {}
             Verdict::Invalid(found) => {
-                return Judgement::Broken(Box::new(judge::counterexample(&found, &name, model)));
+                return Judgement::Broken(Box::new(results::counterexample(&found, &name, model)));
             }
             Verdict::Unknown(reason) => unknown = Some(format!("{name}: {reason}")),
         }

@@ -18,7 +18,7 @@ use super::crew::{Crew, Member};
 use super::heard::{Drawn, Heard, Times, Turn};
 use super::scene::{Ask, Scene};
 use super::workbench::Workbench;
-use crate::record::{Moment, OpEvent, OpWriter};
+use crate::history::{Moment, OpEvent, OpWriter};
 use crate::workload::ops::{Effect, Op, OpGenerator};
 use crate::workload::{Ops, Placement, Thread};
 

@@ -10,7 +10,7 @@ use nix::unistd::Pid;
 use splitbrain_nemesis::node::Node;
 use splitbrain_reports::comparison::Comparison;
 use splitbrain_reports::results::{ClaimVerdict, Results, RunVerdict};
-use splitbrain_runner::test_file::Test;
+use splitbrain_runner::config::test_file::Test;
 use tempfile::TempDir;
 
 use crate::support::{self, said};

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use splitbrain_runner::sights::Sights;
+use splitbrain_runner::report::coverage::Sights;
 
 use crate::support::Workspace;
 

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use crate::support::{self, Workspace, said};
 use splitbrain_reports::results::{Results, SystemError};
-use splitbrain_runner::test_file::Test;
+use splitbrain_runner::config::test_file::Test;
 use tempfile::TempDir;
 
 /// A system file for `programs/flawed.py` behind a wrapper script.

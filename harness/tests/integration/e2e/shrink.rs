@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 
 use nix::sys::signal::Signal;
 use splitbrain_reports::results::{Claim, ClaimVerdict, LatencyMs, Results, RunVerdict, StalenessFigures};
+use splitbrain_runner::config::options::RunOptions;
 use splitbrain_runner::config::resolve;
-use splitbrain_runner::options::RunOptions;
-use splitbrain_runner::test_file::Test;
+use splitbrain_runner::config::test_file::Test;
 use splitbrain_studies::shrink::record::{End, Shrunk};
 use splitbrain_studies::shrink::target::Target;
 use tempfile::TempDir;

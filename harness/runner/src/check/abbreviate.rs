@@ -1,0 +1,196 @@
+//! Ops whose values are long or nested, in few words: reads of collections, messages of logs, changes that are watched.
+
+use splitbrain_checker::call::{Call, Datum};
+use splitbrain_checker::history::Outcome;
+
+/// So many elements are written out.
+const ELEMENTS_SHOWN: usize = 12;
+
+/// An op in fewer words than its values have, and whether it shows what the ops `wanted` changed; `None` where its values say it well.
+pub(crate) fn shortened(call: &Call, wanted: &[&Call]) -> Option<String> {
+    match &*call.f {
+        "read" => read(call, wanted),
+        "send" => send(call),
+        "poll" => poll(call, wanted),
+        "put" => put(call),
+        "watch" => watch(call),
+        _ => None,
+    }
+}
+
+/// What an op brought that succeeded.
+fn answer(call: &Call) -> Option<&Datum> {
+    call.answer.as_ref().filter(|_| call.outcome == Outcome::Ok)
+}
+
+/// A read of a long collection.
+fn read(call: &Call, wanted: &[&Call]) -> Option<String> {
+    let elements = answer(call)?.elements()?;
+    if elements.len() <= ELEMENTS_SHOWN {
+        return None;
+    }
+    let mut text = format!("read -> {} elements", elements.len());
+    for wanted in wanted {
+        let wanted = &wanted.argument;
+        text += &format!(", {} {wanted}", with(elements.contains(&wanted)));
+    }
+    Some(text)
+}
+
+fn with(is_there: bool) -> &'static str {
+    if is_there { "with" } else { "without" }
+}
+
+/// What a step of an op on logs is about, `[f log message]`: the log, and the message, beside its offset where that is told.
+fn sent(value: &Datum) -> Option<(&Datum, &Datum, Option<&Datum>)> {
+    let [step] = value.elements()?[..] else {
+        return None;
+    };
+    let [f, log, message] = step.elements()?[..] else {
+        return None;
+    };
+    let placed = message.elements();
+    match (f.as_name()?, placed.as_deref()) {
+        ("send", Some([offset, message])) => Some((log, message, Some(offset))),
+        ("send", _) => Some((log, message, None)),
+        _ => None,
+    }
+}
+
+/// A message that was sent to a log.
+fn send(call: &Call) -> Option<String> {
+    let (log, message, _) = sent(&call.argument)?;
+    let offset = answer(call).and_then(|answer| sent(answer)?.2);
+    let end = match (offset, call.outcome) {
+        (Some(offset), _) => format!(" -> offset {offset}"),
+        (None, Outcome::Fail) => " failed".to_owned(),
+        (None, _) => String::new(),
+    };
+    Some(format!("send {message} to log {}{end}", name(log)))
+}
+
+/// What a poll brought of each log, by its offsets; where it is known to which logs the messages `wanted` were sent, of these.
+fn poll(call: &Call, wanted: &[&Call]) -> Option<String> {
+    let [step] = answer(call)?.elements()?[..] else {
+        return None;
+    };
+    let [_, Datum::Map(logs)] = step.elements()?[..] else {
+        return None;
+    };
+    let sent: Vec<_> = wanted.iter().filter_map(|call| sent(&call.argument)).collect();
+    let is_wanted = |log: &Datum| sent.iter().any(|(of, ..)| name(of) == name(log));
+    let has_wanted = logs.iter().any(|(log, _)| is_wanted(log));
+    let mut parts = Vec::new();
+    for (log, messages) in logs.iter().filter(|(log, _)| is_wanted(log) || !has_wanted) {
+        let messages = messages.elements()?;
+        let pairs: Vec<Vec<&Datum>> = messages.iter().filter_map(|pair| pair.elements()).collect();
+        let (Some([first, _]), Some([last, _])) =
+            (pairs.first().map(Vec::as_slice), pairs.last().map(Vec::as_slice))
+        else {
+            continue;
+        };
+        let mut part = match pairs.len() {
+            1 => format!("1 message of log {}, at offset {first}", name(log)),
+            count => format!(
+                "{count} messages of log {}, at offsets {first} to {last}",
+                name(log)
+            ),
+        };
+        for (of, message, _) in &sent {
+            let is_there = pairs.iter().any(|pair| pair.get(1) == Some(message));
+            if name(of) == name(log) {
+                part += &format!(", {} {message}", with(is_there));
+            }
+        }
+        parts.push(part);
+    }
+    Some(match parts.is_empty() {
+        true => "poll -> no message".to_owned(),
+        false => format!("poll -> {}", parts.join("; ")),
+    })
+}
+
+/// The name of a log, which is a string as the key of a map.
+fn name(log: &Datum) -> String {
+    log.as_name().map_or_else(|| log.to_string(), str::to_owned)
+}
+
+/// A value that was put under a watched key: `[revision key value]`, of which the revision is known once it is told.
+fn put(call: &Call) -> Option<String> {
+    let [_, key, value] = call.argument.elements()?[..] else {
+        return None;
+    };
+    let answer = answer(call).and_then(Datum::elements);
+    let end = match (answer.as_deref(), call.outcome) {
+        (Some([revision, ..]), _) => format!(" -> revision {revision}"),
+        (_, Outcome::Fail) => " failed".to_owned(),
+        _ => String::new(),
+    };
+    Some(format!("put {value} under {key}{end}"))
+}
+
+/// The changes that a watcher was told.
+fn watch(call: &Call) -> Option<String> {
+    let changes = answer(call)?.elements()?;
+    let revision = |change: Option<&&Datum>| change.and_then(|change| change.elements()?.first()?.as_int());
+    let from = &call.argument;
+    let told = match (revision(changes.first()), revision(changes.last())) {
+        (Some(first), Some(last)) if changes.len() > 1 => {
+            format!("{} changes, at revisions {first} to {last}", changes.len())
+        }
+        (Some(only), _) => format!("a change at revision {only}"),
+        (None, _) => "no change".to_owned(),
+    };
+    Some(format!("watch from revision {from} -> {told}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use splitbrain_checker::codec::{self, Content, Format};
+
+    use super::*;
+
+    /// The calls of a history, one a line of EDN.
+    fn calls(history: &str) -> Vec<Call> {
+        let read = codec::read_from(history.as_bytes(), Some(Format::JepsenEdn), "history.edn").unwrap();
+        match read.content {
+            Content::Calls(calls) => calls.calls,
+            Content::Native(_) => panic!("it has no registers"),
+        }
+    }
+
+    #[test]
+    fn messages_are_told_by_log_and_offset() {
+        let calls = calls(
+            r#"{:process 0, :type :invoke, :f :send, :value [[:send "3" 17]], :time 1, :index 0}
+            {:process 0, :type :ok, :f :send, :value [[:send "3" [42 17]]], :time 2, :index 1}
+            {:process 1, :type :invoke, :f :poll, :value [[:poll]], :time 3, :index 2}
+            {:process 1, :type :ok, :f :poll, :value [[:poll {"3" [[41 16] [43 18]], "4" [[7 5]]}]], :time 4, :index 3}
+            {:process 1, :type :invoke, :f :poll, :value [[:poll]], :time 5, :index 4}
+            {:process 1, :type :ok, :f :poll, :value [[:poll {}]], :time 6, :index 5}"#,
+        );
+        let told = |at: usize| shortened(&calls[at], &[&calls[0]]).unwrap();
+        assert_eq!(told(0), "send 17 to log 3 -> offset 42");
+        assert_eq!(
+            told(1),
+            "poll -> 2 messages of log 3, at offsets 41 to 43, without 17"
+        );
+        assert_eq!(told(2), "poll -> no message");
+    }
+
+    #[test]
+    fn changes_are_told_by_their_revisions() {
+        let calls = calls(
+            r"{:process 0, :type :invoke, :f :put, :value [nil 3 17], :time 1, :index 0}
+            {:process 0, :type :ok, :f :put, :value [9 3 17], :time 2, :index 1}
+            {:process 1, :type :invoke, :f :watch, :value 4, :time 3, :index 2}
+            {:process 1, :type :ok, :f :watch, :value [[4 1 1] [9 3 17]], :time 4, :index 3}
+            {:process 1, :type :invoke, :f :watch, :value 10, :time 5, :index 4}
+            {:process 1, :type :ok, :f :watch, :value [], :time 6, :index 5}",
+        );
+        let told = |at: usize| shortened(&calls[at], &[]).unwrap();
+        assert_eq!(told(0), "put 17 under 3 -> revision 9");
+        assert_eq!(told(1), "watch from revision 4 -> 2 changes, at revisions 4 to 9");
+        assert_eq!(told(2), "watch from revision 10 -> no change");
+    }
+}

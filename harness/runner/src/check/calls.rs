@@ -1,0 +1,318 @@
+//! `check` of histories of other tools: which model they are of, the verdict, and the counterexample in the words of
+//! the results.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use splitbrain_checker::call::{Calls, Datum};
+use splitbrain_checker::codec::{Content, Imported};
+use splitbrain_checker::consistency::Consistency;
+use splitbrain_checker::history::{Action, DataModel, History, Op, Parsed, VersionScope};
+use splitbrain_checker::model::{BuiltIn, CallVerdict, check_calls, expand_drains};
+use splitbrain_isolation::Level;
+use splitbrain_reports::results::ClaimVerdict;
+
+use super::counterexample::{bad_call, counterexample};
+use super::explanation::Explanation;
+use super::registers::judge_registers;
+use super::{Certified, JudgeOptions, Judged, JudgedCalls, Left, isolation, observations, rules};
+use crate::failure::{Failure, Result};
+use crate::output;
+
+/// Makes of a history what is judged: without drains of queues, and with registers or counters that begin with `initial`, if
+/// that is given.
+pub fn begin(read: &mut Imported, initial: Option<&Datum>, file: &Path) -> Result<()> {
+    if let Content::Calls(calls) = &mut read.content {
+        expand_drains(calls).map_err(|bad| bad_call(read, file, &bad))?;
+    }
+    match (&mut read.content, initial) {
+        (_, None | Some(Datum::Nil)) => Ok(()),
+        (Content::Calls(calls), Some(initial)) => {
+            calls.initial = Some(initial.clone());
+            Ok(())
+        }
+        (Content::Native(_), Some(initial)) => Err(Failure::Usage(format!(
+            "registers in a native history start as nil, so those in {} cannot start as {initial}; omit \
+             --initial",
+            file.display()
+        ))),
+    }
+}
+
+/// The model of a native history: that of its header, or the other kind of register if it suits.
+pub fn native_model(parsed: &Parsed, asked: Option<BuiltIn>, file: &Path) -> Result<BuiltIn> {
+    let is_cas = |op: &Op| matches!(op.action, Action::Cas { .. });
+    let has_cas = parsed.history.ops.iter().any(is_cas);
+    let of_header = match parsed.header.model {
+        DataModel::Register => BuiltIn::Register,
+        DataModel::CasRegister => BuiltIn::CasRegister,
+    };
+    match asked {
+        None => Ok(of_header),
+        Some(BuiltIn::CasRegister) => Ok(BuiltIn::CasRegister),
+        Some(BuiltIn::Register) if !has_cas => Ok(BuiltIn::Register),
+        Some(model) => Err(Failure::Usage(format!(
+            "contradiction: {} contains registers{} and cannot be checked as `{model}`",
+            file.display(),
+            if has_cas { " with cas" } else { "" }
+        ))),
+    }
+}
+
+/// Judges calls by the model asked for, or the one that they suggest.
+pub fn judge(
+    read: &Imported,
+    calls: &Calls,
+    file: &Path,
+    consistency: Consistency,
+    options: &JudgeOptions,
+) -> Result<(BuiltIn, Judged)> {
+    if let Some(mode) = options.read_mode() {
+        let message = format!(
+            "{} has no read modes, so `{mode}` does not exist; omit --read-mode",
+            file.display()
+        );
+        return Err(Failure::Usage(message));
+    }
+    // Of no ops at all none tells, nor does it matter.
+    let of_nothing = calls.calls.is_empty().then_some(BuiltIn::Register);
+    let named = options.model().or(of_nothing);
+    let model = named.map_or_else(|| BuiltIn::suggested(calls), Ok);
+    let model = model.map_err(|what_to_do| {
+        Failure::Usage(format!(
+            "cannot infer the model from the ops in {}; {what_to_do}",
+            file.display()
+        ))
+    })?;
+    if let Some(initial) = options.initial() {
+        model
+            .admits_initial(initial)
+            .map_err(|why| Failure::Usage(format!("--initial {initial}: {why}")))?;
+    }
+    if !calls.has_times {
+        output::note(&no_times(file));
+    }
+    note_injectors(calls, file);
+    if calls.calls.is_empty() && !options.certifies() {
+        let reason = "there are no ops to check".to_owned();
+        return Ok((
+            model,
+            Judged {
+                reason,
+                ..Judged::empty(0, ClaimVerdict::Unknown)
+            },
+        ));
+    }
+    if let Some(level) = options.level() {
+        return Ok((model, isolation::judge(read, calls, file, model, level, options)?));
+    }
+    if let Some(judged) = rules::judge(read, calls, model, file, consistency, options)? {
+        return Ok((model, judged));
+    }
+    if let Some(history) = registers(read, model) {
+        let mut judged = judge_registers(
+            &history,
+            read.versions.unwrap_or(VersionScope::None),
+            None,
+            None,
+            consistency,
+            options,
+        );
+        if let Some(found) = &mut judged.counterexample {
+            found.untimed = !calls.has_times;
+            if calls.calls.iter().all(|call| call.key.is_none()) {
+                found.key_name = Some(String::new());
+            }
+        }
+        if consistency == Consistency::Linearizable {
+            tell_beginning(&mut judged, calls, model, options);
+        }
+        return Ok((model, judged));
+    }
+    if let (Some(initial), true) = (&calls.initial, consistency != Consistency::Linearizable) {
+        return Err(Failure::Usage(format!(
+            "`{consistency}` is checked using versions, which start from nil; omit --initial {initial}, or \
+             check for `linearizable`"
+        )));
+    }
+    if consistency != Consistency::Linearizable {
+        return Err(Failure::Usage(format!(
+            "{} can only be checked for `linearizable`{}: `{consistency}` is checked using versions, which \
+             only registers report",
+            file.display(),
+            if isolation::has_transactions(model) {
+                " or an isolation level"
+            } else {
+                ""
+            }
+        )));
+    }
+    let strict = isolation::Strict::of(calls, model, options);
+    if let Some(mut judged) = strict.as_ref().and_then(|strict| strict.held(calls)) {
+        tell_beginning(&mut judged, calls, model, options);
+        return Ok((model, judged));
+    }
+    // Of transactions the levels that they kept are looked for as well.
+    let searching = match strict {
+        Some(_) => &options.but_for_part(4),
+        None => options,
+    };
+    let report = match check_calls(calls, model, &searching.limits()) {
+        Ok(report) => report,
+        // The search takes no sets, counters or versions, and no registers beside lists.
+        Err(_) if isolation::has_transactions(model) => {
+            return Ok((
+                model,
+                isolation::judge(read, calls, file, model, Level::STRICT, options)?,
+            ));
+        }
+        Err(bad) => return Err(bad_call(read, file, &bad)),
+    };
+    let mut judged = of_calls(calls, &report.verdict, report.objects);
+    if let (CallVerdict::Unknown(_), Some(strict)) = (&report.verdict, &strict) {
+        judged = strict.broken(calls).unwrap_or(judged);
+    }
+    if options.certifies() {
+        let certificate = model.certificate(calls, &report.verdict);
+        judged.certificate = certificate
+            .map_err(|bad| bad_call(read, file, &bad))?
+            .map(|certificate| Certified::Linearizability(Ok(certificate)));
+    }
+    tell_beginning(&mut judged, calls, model, options);
+    Ok((model, judged))
+}
+
+/// That a history has no times.
+pub(super) fn no_times(file: &Path) -> String {
+    format!(
+        "note: {} has no timestamps; only the order of its events is used",
+        file.display()
+    )
+}
+
+/// Says what the objects are taken to have been at first, where somebody said so; or that they must have been something else,
+/// where the history is only not linearizable for that.
+fn tell_beginning(judged: &mut Judged, calls: &Calls, model: BuiltIn, options: &JudgeOptions) {
+    let objects = match model {
+        BuiltIn::Counter => "counters",
+        _ => "registers",
+    };
+    let told = match &calls.initial {
+        _ if options.is_of_run() => return,
+        Some(initial) => format!("; the {objects} started as {initial} (--initial)"),
+        None if judged.verdict != ClaimVerdict::Invalid => return,
+        None => match model.missing_initial(calls, &options.limits()) {
+            Ok(Some(initial)) => format!(
+                "; however, all ops can be explained if the {objects} started as {initial}: in that case \
+                 pass --initial {}",
+                quoted(&initial)
+            ),
+            _ => return,
+        },
+    };
+    judged.reason.push_str(&told);
+    if let Some(found) = &mut judged.counterexample {
+        found.reason.push_str(&told);
+    }
+}
+
+/// A value as a shell takes it.
+fn quoted(value: &Datum) -> String {
+    let text = value.to_string();
+    match text
+        .chars()
+        .all(|c| c.is_ascii_alphanumeric() || "-_.:".contains(c))
+    {
+        true => text,
+        false => format!("'{}'", text.replace('\'', r"'\''")),
+    }
+}
+
+/// Says which events are taken for those of a fault injector, but for Jepsen's, of which everybody knows.
+fn note_injectors(calls: &Calls, file: &Path) {
+    let names = calls.nemesis.iter().map(|event| &event.process);
+    let names: BTreeSet<&Datum> = names.filter(|name| name.as_name() != Some("nemesis")).collect();
+    for name in names {
+        let count = calls
+            .nemesis
+            .iter()
+            .filter(|event| event.process == *name)
+            .count();
+        output::note(&format!(
+            "note: {} of {name} in {} ignored: {name} looks like a nemesis, not a client",
+            output::plural(count as u64, "event"),
+            file.display()
+        ));
+    }
+}
+
+/// The calls as registers of integers, where `model` is one of registers and they are such: then they are checked, and
+/// certificates are verified, as those.
+pub fn registers(read: &Imported, model: BuiltIn) -> Option<History> {
+    let is_register = matches!(model, BuiltIn::Register | BuiltIn::CasRegister);
+    let has_cas = |history: &History| (history.ops.iter()).any(|op| matches!(op.action, Action::Cas { .. }));
+    read.registers()
+        .filter(|history| is_register && !(model == BuiltIn::Register && has_cas(history)))
+}
+
+fn of_calls(calls: &Calls, verdict: &CallVerdict, objects: usize) -> Judged {
+    let ops = calls.calls.len();
+    let judged = Judged::empty(ops, ClaimVerdict::Unknown);
+    match verdict {
+        CallVerdict::Valid(_) => Judged {
+            warnings: observations::of_calls(calls)
+                .into_iter()
+                .map(str::to_owned)
+                .collect(),
+            verdict: ClaimVerdict::Valid,
+            reason: format!(
+                "held over {} on {}",
+                output::plural(ops as u64, "op"),
+                output::plural(objects as u64, "object")
+            ),
+            ..judged
+        },
+        CallVerdict::Invalid(found) => Judged {
+            verdict: ClaimVerdict::Invalid,
+            reason: found.reason.clone(),
+            counterexample: Some(counterexample(calls, found)),
+            explanation: Some(Explanation::of_calls(calls, found)),
+            ..judged
+        },
+        CallVerdict::Unknown(undecided) => Judged {
+            reason: undecided.to_string(),
+            undecided: Some(Left::new(undecided)),
+            ..judged
+        },
+        CallVerdict::Disagreement(object) => Judged {
+            reason: format!(
+                "two algorithms disagree on {}: this is a bug in the checker; please report it with this \
+                 history",
+                object.as_deref().unwrap_or("the object")
+            ),
+            ..judged
+        },
+    }
+}
+
+/// Judges `calls` of the history `read` from `file`, by a claim that the workload's model knows, within the limits of `options`.
+///
+/// # Errors
+/// If a call is none of the model's.
+pub fn judge_calls(
+    read: &Imported,
+    calls: &Calls,
+    file: &Path,
+    model: BuiltIn,
+    claim: &str,
+    options: &JudgeOptions,
+) -> Result<JudgedCalls> {
+    let options = options.by_claim(model, claim);
+    let (_, judged) = judge(read, calls, file, Consistency::Linearizable, &options)?;
+    Ok(JudgedCalls {
+        verdict: judged.verdict,
+        reason: judged.reason,
+        kind: judged.explanation.as_ref().and_then(Explanation::class),
+        counterexample: judged.counterexample,
+    })
+}

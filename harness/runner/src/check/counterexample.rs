@@ -1,0 +1,82 @@
+//! Counterexamples and errors of histories of calls, in the terms of `results.json`.
+
+use std::path::Path;
+
+use splitbrain_checker::call::{Call, Calls, Datum};
+use splitbrain_checker::codec::Imported;
+use splitbrain_checker::consistency::Consistency;
+use splitbrain_checker::history::Outcome;
+use splitbrain_checker::model::{BadCall, CallsCounterexample};
+use splitbrain_reports::results::{Counterexample, CounterexampleOp};
+
+use super::transactions;
+use crate::failure::Failure;
+
+/// That a call is none of the model, with its line.
+pub fn bad_call(read: &Imported, file: &Path, bad: &BadCall) -> Failure {
+    let line = read.line_of(bad.event).unwrap_or(0);
+    Failure::Input(format!("{}:{line}: {bad}", file.display()))
+}
+
+/// Whether the value of a call that has no key names some itself. Else an object with a name is one element of a set or queue.
+fn names_keys(call: &Call) -> bool {
+    let is_pair = || matches!(&call.argument, Datum::Vector(pair) if pair.len() == 2);
+    &*call.f == "txn" || (&*call.f == "add" && is_pair())
+}
+
+/// A counterexample in the words of the results.
+#[must_use]
+pub fn counterexample(calls: &Calls, found: &CallsCounterexample) -> Counterexample {
+    let int = |value: Option<&Datum>| {
+        value
+            .and_then(Datum::as_int)
+            .and_then(|int| u64::try_from(int).ok())
+    };
+    let culprit = &calls.calls[found.culprit as usize];
+    let key = int(culprit.key.as_ref());
+    let all: Vec<&Call> = found.calls.iter().map(|at| &calls.calls[*at as usize]).collect();
+    let op = |at: &u32| {
+        let call = &calls.calls[*at as usize];
+        CounterexampleOp {
+            index: u64::from(*at),
+            process: int(Some(&call.process)).unwrap_or(0),
+            process_name: match int(Some(&call.process)) {
+                Some(_) => None,
+                None => Some(call.process.to_string()),
+            },
+            text: call.to_string(),
+            outcome: match call.outcome {
+                Outcome::Ok => "ok",
+                Outcome::Fail => "fail",
+                Outcome::Info => "info",
+            }
+            .to_owned(),
+            start_ns: call.invoked_ns,
+            end_ns: call.end_ns(),
+            culprit: *at == found.culprit,
+            in_short: transactions::in_words(call, &all),
+            counts_as: found.is_pending(calls, *at).then(|| "pending".to_owned()),
+        }
+    };
+    Counterexample {
+        read_mode: String::new(),
+        model: Consistency::Linearizable.name().to_owned(),
+        key: key.unwrap_or(0),
+        key_name: match (key, &culprit.key) {
+            (Some(_), _) => None,
+            (None, Some(key)) => Some(key.to_string()),
+            (None, None) => Some(
+                found
+                    .object
+                    .clone()
+                    .filter(|_| names_keys(culprit))
+                    .unwrap_or_default(),
+            ),
+        },
+        untimed: !calls.has_times,
+        reason: found.reason.clone(),
+        ops: found.calls.iter().map(op).collect(),
+        answered: Vec::new(),
+        cycle: Vec::new(),
+    }
+}

@@ -1,0 +1,91 @@
+//! `check` of transactions that were read into flat arrays, which takes a fraction of the time and memory that calls do. What this
+//! says is what [`super::calls`] and [`super::isolation`] say; what it does not know is left to them.
+
+use std::fs::File;
+use std::path::Path;
+
+use splitbrain_checker::call::Calls;
+use splitbrain_checker::codec::{Deed, Transactions, read_transactions};
+use splitbrain_checker::history::Outcome;
+use splitbrain_checker::model::BuiltIn;
+use splitbrain_isolation::{Anomaly, Level, Report, Standing, check_transactions};
+use splitbrain_reports::results::Counterexample;
+
+use super::isolation::{judged_by, limits, shown};
+use super::memory::WithinRoom;
+use super::{JudgeOptions, Judged, isolation, observations};
+use crate::output;
+
+/// Reads the transactions of a file, if it is of the plain form. A pipe is left alone, since nobody else could read it then.
+#[must_use]
+pub fn read(file: &Path) -> Option<Transactions> {
+    let is_file = file.metadata().is_ok_and(|metadata| metadata.is_file());
+    read_transactions(WithinRoom::new(File::open(file).ok().filter(|_| is_file)?))
+}
+
+/// Judges them by the level asked for, or tells that they are strictly serializable, if they are.
+#[must_use]
+pub fn judge(txns: &Transactions, file: &Path, options: &JudgeOptions) -> Option<(BuiltIn, Judged)> {
+    let asked = options.level();
+    let level = asked.unwrap_or(Level::STRICT);
+    let is_last = asked.is_some() || is_too_long(file);
+    // Whoever looks at the calls next has a time limit of their own, so this may not take long.
+    let limits = limits(&options.for_part(if is_last { 1 } else { 4 }));
+    let report = check_transactions(txns, level, &limits)?;
+    let judged = match held(txns, &report).filter(|_| asked.is_none()) {
+        Some(held) => held,
+        None if is_last => judged_by(txns.len(), &report, level, |anomaly, reason| {
+            counterexample(txns, anomaly, level, reason)
+        }),
+        None => return None,
+    };
+    if !txns.has_times() {
+        output::note(&super::calls::no_times(file));
+    }
+    Some((model(txns), judged))
+}
+
+/// Whether a file cannot be read as calls, among which a small counterexample is looked for.
+fn is_too_long(file: &Path) -> bool {
+    const CALLS_BYTES_MAX: u64 = 2 << 30;
+    file.metadata()
+        .is_ok_and(|metadata| metadata.len() >= CALLS_BYTES_MAX)
+}
+
+fn held(txns: &Transactions, report: &Report) -> Option<Judged> {
+    let is_held = report.standing(Level::STRICT) == Some(Standing::Held);
+    let reads = |at: u32| {
+        let mut ops = txns.micro_ops(at).iter();
+        ops.any(|op| !matches!(op.deed, Deed::Write | Deed::Append))
+    };
+    let mut returned = (0..)
+        .zip(txns.intervals())
+        .filter(|(_, txn)| txn.outcome == Outcome::Ok);
+    let is_told = returned.any(|(at, _)| reads(at));
+    is_held.then(|| isolation::held(txns.len(), report.groups, observations::unless(is_told)))
+}
+
+/// What [`BuiltIn::suggested`] says of the same calls.
+fn model(txns: &Transactions) -> BuiltIn {
+    let has =
+        |deed: Deed| (0..txns.len() as u32).any(|at| txns.micro_ops(at).iter().any(|op| op.deed == deed));
+    match has(Deed::Append) || (has(Deed::ReadList) && !has(Deed::Write)) {
+        true => BuiltIn::ListAppend,
+        false => BuiltIn::MultiRegister,
+    }
+}
+
+/// An anomaly with its transactions alone, by their places among all.
+fn counterexample(txns: &Transactions, anomaly: &Anomaly, level: Level, reason: &str) -> Counterexample {
+    let calls = Calls {
+        calls: anomaly.calls.iter().map(|at| txns.call(*at)).collect(),
+        has_times: txns.has_times(),
+        ..Calls::default()
+    };
+    let places: Vec<u32> = (0..calls.calls.len() as u32).collect();
+    let mut shown = shown(&calls, &places, level, reason);
+    for (op, at) in shown.ops.iter_mut().zip(&anomaly.calls) {
+        op.index = u64::from(*at);
+    }
+    shown
+}

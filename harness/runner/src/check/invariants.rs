@@ -1,0 +1,231 @@
+//! What can be wrong with a cluster whatever its read modes promise. Each is a claim of its own that every system makes, and
+//! that is told only where it is broken.
+
+use splitbrain_checker::history::{Action, History, Op, OpIndex, Outcome, Version, VersionScope};
+use splitbrain_reports::results::{
+    Claim, ClaimVerdict, Counterexample, CounterexampleOp, LatencyMs, StalenessFigures,
+};
+
+use super::results;
+
+/// A claim about a whole cluster.
+pub struct Rule {
+    /// What stands in place of a read mode: `numbering is not unique`.
+    pub of: &'static str,
+    claim: &'static str,
+    promise: &'static str,
+    anomaly: &'static str,
+}
+
+/// Two acknowledged writes never share a version.
+pub const NUMBERING: Rule = Rule {
+    of: "numbering",
+    claim: "unique",
+    promise: "every acknowledged write has a unique version",
+    anomaly: "shared-version",
+};
+
+/// Nodes that are equally far are equal.
+pub(crate) const REPLICATION: Rule = Rule {
+    of: "replication",
+    claim: "consistent",
+    promise: "nodes that have applied the same version hold the same data",
+    anomaly: "diverged-nodes",
+};
+
+/// What was healed works again.
+pub(crate) const RECOVERY: Rule = Rule {
+    of: "recovery",
+    claim: "complete",
+    promise: "after all faults are healed, there is one leader (if the system has a leader), and all other nodes \
+         have what it had committed",
+    anomaly: "never-recovered",
+};
+
+/// All of them.
+pub const RULES: [Rule; 3] = [NUMBERING, REPLICATION, RECOVERY];
+
+impl Rule {
+    /// The claim, broken for this reason.
+    pub(crate) fn broken(&self, system: &str, reason: String, shown_by: Vec<CounterexampleOp>) -> Claim {
+        Claim {
+            system: system.to_owned(),
+            read_mode: self.of.to_owned(),
+            claim: self.claim.to_owned(),
+            claim_overridden: false,
+            promise: self.promise.to_owned(),
+            verdict: ClaimVerdict::Invalid,
+            reason,
+            anomaly: Some(self.anomaly.to_owned()),
+            shape: None,
+            shown_by,
+            strongest_model: None,
+            staleness: StalenessFigures::default(),
+            read_latency_ms: LatencyMs::default(),
+        }
+    }
+}
+
+/// Two acknowledged writes that have one version: the claim that this breaks, and the two as its counterexample. Where nobody
+/// says what a system counts, its versions need not be unique. A system of the user's `own` is only asked for greater ones of
+/// later writes: it may give one to all that it commits at once.
+pub(crate) fn judge_numbering(
+    system: &str,
+    own: bool,
+    history: &History,
+    versions: Option<VersionScope>,
+) -> Option<(Claim, Counterexample)> {
+    let (first, second) = shared_version(history, versions?, own)?;
+    let ops = [first, second].map(|index| &history.ops[index.0 as usize]);
+    let version = ops[0].version.map_or(0, |version| version.0);
+    let described = ops.map(|op| format!("{} of key {}", op.describe(), op.key.0));
+    let reason = format!(
+        "{} and {} were both acknowledged with version {version}",
+        described[0], described[1]
+    );
+    let shown = |(index, op): (OpIndex, &Op)| {
+        let text = format!("key {}: {} (version {version})", op.key.0, op.describe());
+        results::shown(index, op, text, index == second)
+    };
+    let shown: Vec<_> = [first, second].into_iter().zip(ops).map(shown).collect();
+    let counterexample = Counterexample {
+        read_mode: NUMBERING.of.to_owned(),
+        model: NUMBERING.claim.to_owned(),
+        key: ops[1].key.0,
+        key_name: None,
+        untimed: false,
+        reason: reason.clone(),
+        ops: shown.clone(),
+        answered: Vec::new(),
+        cycle: Vec::new(),
+    };
+    Some((NUMBERING.broken(system, reason, shown), counterexample))
+}
+
+/// The first two acknowledged writes, by their version, that share it, the first to be acknowledged before the other. If they
+/// may where they are under way at once, only such as were not.
+fn shared_version(
+    history: &History,
+    versions: VersionScope,
+    may_at_once: bool,
+) -> Option<(OpIndex, OpIndex)> {
+    let numbered = (0..).map(OpIndex).zip(&history.ops).filter_map(|(index, op)| {
+        let is_update = op.outcome == Outcome::Ok && op.action != Action::Read;
+        // Version 0 comes before every write: whoever says it does not count.
+        let version = op.version.filter(|version| is_update && *version > Version(0))?;
+        let key = match versions {
+            VersionScope::AllKeys => 0,
+            VersionScope::PerKey => op.key.0,
+            _ => return None,
+        };
+        Some((key, version, index))
+    });
+    let mut numbered: Vec<_> = numbered.collect();
+    numbered.sort_unstable();
+    // A system that always says the same does not count either.
+    let counts = numbered
+        .windows(2)
+        .any(|pair| pair[0].0 == pair[1].0 && pair[0].1 != pair[1].1);
+    if !counts {
+        return None;
+    }
+    let op = |numbered: &(u64, Version, OpIndex)| &history.ops[numbered.2.0 as usize];
+    let mut sharing = numbered.chunk_by(|a, b| (a.0, a.1) == (b.0, b.1));
+    sharing.find_map(|writes| {
+        let first = writes.iter().min_by_key(|write| op(write).end_ns())?;
+        let shares = |write: &&(u64, Version, OpIndex)| match may_at_once {
+            true => op(write).invoked_ns > op(first).end_ns(),
+            false => write.2 != first.2,
+        };
+        Some((first.2, writes.iter().find(shares)?.2))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use splitbrain_checker::history::{Key, ProcessId, Value};
+    use splitbrain_checker::linearizable::{Options, check_linearizable};
+
+    use super::*;
+
+    /// Writes one after the other, of these keys and with these versions.
+    fn history(writes: &[(u64, u64)]) -> History {
+        let op = |(at, (key, version)): (u64, &(u64, u64))| Op {
+            process: ProcessId(0),
+            key: Key(*key),
+            action: Action::Write {
+                value: Value(at as i64 + 1),
+            },
+            outcome: Outcome::Ok,
+            invoked_ns: 10 * at,
+            completed_ns: Some(10 * at + 5),
+            observed: None,
+            version: Some(Version(*version)),
+            read_mode: None,
+            node: None,
+            served_by: None,
+            term: None,
+            error: None,
+        };
+        History {
+            ops: (0..).zip(writes).map(op).collect(),
+            ..History::default()
+        }
+    }
+
+    /// The planted bug that nothing else shows: each register by itself is as it should be.
+    #[test]
+    fn two_writes_of_one_version_are_found_where_every_model_holds() {
+        let history = history(&[(1, 7), (2, 8), (3, 8), (1, 9)]);
+        assert!(
+            check_linearizable(&history, &Options::default())
+                .verdict
+                .is_valid()
+        );
+        let (claim, counterexample) =
+            judge_numbering("raft", false, &history, Some(VersionScope::AllKeys)).unwrap();
+        assert_eq!(
+            claim.reason,
+            "write 2 of key 2 and write 3 of key 3 were both acknowledged with version 8"
+        );
+        assert_eq!(
+            counterexample.ops.iter().map(|op| op.index).collect::<Vec<_>>(),
+            [1, 2]
+        );
+    }
+
+    #[test]
+    fn counts_for_each_key_may_be_alike() {
+        let both = history(&[(1, 1), (2, 1), (1, 2), (2, 2)]);
+        assert!(judge_numbering("mine", true, &both, Some(VersionScope::PerKey)).is_none());
+        let again = history(&[(1, 1), (1, 2), (1, 2)]);
+        assert!(judge_numbering("mine", true, &again, Some(VersionScope::PerKey)).is_some());
+        // Unless nobody says what is counted: two writes at once may share a number then, as in a quorum store.
+        assert!(judge_numbering("mine", true, &again, None).is_none());
+    }
+
+    #[test]
+    fn writes_that_are_committed_at_once_may_share_a_version_in_a_system_of_ones_own() {
+        let mut history = history(&[(1, 1), (2, 2), (3, 2)]);
+        assert!(judge_numbering("mine", true, &history, Some(VersionScope::AllKeys)).is_some());
+        history.ops[1].completed_ns = Some(22);
+        assert!(judge_numbering("mine", true, &history, Some(VersionScope::AllKeys)).is_none());
+        assert!(judge_numbering("raft", false, &history, Some(VersionScope::AllKeys)).is_some());
+    }
+
+    #[test]
+    fn a_system_that_does_not_count_is_not_accused() {
+        for never in [0, 1] {
+            let history = history(&[(1, never), (1, never), (2, never)]);
+            assert!(judge_numbering("mine", true, &history, Some(VersionScope::PerKey)).is_none());
+            assert!(judge_numbering("mine", true, &history, Some(VersionScope::AllKeys)).is_none());
+        }
+    }
+
+    #[test]
+    fn a_write_that_was_not_acknowledged_has_no_version_to_share() {
+        let mut history = history(&[(1, 1), (1, 2), (2, 2)]);
+        history.ops[1].outcome = Outcome::Info;
+        assert!(judge_numbering("raft", false, &history, Some(VersionScope::AllKeys)).is_none());
+    }
+}

@@ -1,0 +1,332 @@
+//! `check` of transactions: which isolation levels held, and whether the one asked for did.
+
+use std::path::Path;
+
+use serde::Serialize;
+use splitbrain_checker::call::Calls;
+use splitbrain_checker::codec::{Content, Imported};
+use splitbrain_checker::consistency::Consistency;
+use splitbrain_checker::model::{BuiltIn, CallsCounterexample};
+use splitbrain_isolation::{
+    Anomaly, Isolation, Level, Options, Report, Standing, check_level, check_levels, prove,
+};
+use splitbrain_reports::results::{ClaimVerdict, Counterexample, CycleStep};
+
+use super::counterexample::{bad_call, counterexample};
+use super::{Certified, JudgeOptions, Judged, observations, rules};
+use crate::config::catalog;
+use crate::failure::{Failure, Result};
+use crate::{names, output};
+
+/// The consistency model that a name stands for. That of an isolation level stands for linearizability, the strongest of them.
+pub fn wanted(name: &str) -> Result<Consistency> {
+    if name.parse::<Level>().is_ok() {
+        return Ok(Consistency::Linearizable);
+    }
+    let models = Consistency::ALL.map(Consistency::name);
+    let known = || models.into_iter().chain(Level::all().map(Level::name));
+    catalog::model(name).map_err(|_| names::unknown("consistency model", name, known()))
+}
+
+/// That an isolation level is asked of what has none.
+pub fn refusal(file: &Path, level: Level, what: &str) -> Failure {
+    let models = Consistency::ALL.map(Consistency::name).join(", ");
+    Failure::Usage(format!(
+        "`{level}` is a transaction isolation level, but {} contains {what}; check it for one of {models}",
+        file.display()
+    ))
+}
+
+/// Whether the ops of a model are transactions. Where these are linearizable, that is called strictly serializable.
+#[must_use]
+pub fn has_transactions(model: BuiltIn) -> bool {
+    matches!(model, BuiltIn::ListAppend | BuiltIn::MultiRegister)
+}
+
+/// The strongest isolation levels that transactions kept; `None` where they kept none, or it is not known.
+pub(crate) fn strongest_held(calls: &Calls, model: BuiltIn, options: &JudgeOptions) -> Option<String> {
+    if !has_transactions(model) {
+        return None;
+    }
+    let report = check_levels(calls, &limits(options)).ok()?;
+    let held: Vec<&str> = report.strongest_held().into_iter().map(Level::name).collect();
+    (!held.is_empty()).then(|| held.join(", "))
+}
+
+/// What a check of levels may cost.
+#[must_use]
+pub fn limits(options: &JudgeOptions) -> Options {
+    let options = options.limits();
+    Options {
+        time_limit: options.time_limit,
+        memory_limit_bytes: Some(options.memory_limit_bytes),
+    }
+}
+
+/// Judges transactions by one level.
+pub fn judge(
+    read: &Imported,
+    calls: &Calls,
+    file: &Path,
+    model: BuiltIn,
+    level: Level,
+    options: &JudgeOptions,
+) -> Result<Judged> {
+    let is_bank = matches!(model, BuiltIn::Bank | BuiltIn::OverdraftBank);
+    if !has_transactions(model) && !is_bank {
+        return Err(refusal(file, level, &format!("objects of the model `{model}`")));
+    }
+    if is_bank && calls.calls.iter().all(|call| &*call.f == "read") {
+        return Err(Failure::Usage(format!(
+            "{} contains no transfers, so no isolation level can be checked; omit --consistency",
+            file.display()
+        )));
+    }
+    let report = check_level(calls, level, &limits(options)).map_err(|bad| bad_call(read, file, &bad))?;
+    let judged = judged_by_calls(calls, &report, level);
+    // Levels know no overdrafts. Serializable transfers make none, since each looks at the balance first.
+    if model == BuiltIn::Bank
+        && level.isolation == Isolation::Serializable
+        && judged.verdict != ClaimVerdict::Invalid
+    {
+        let by_rule = rules::of_bank(read, calls, file, options)?;
+        if by_rule.verdict != ClaimVerdict::Valid {
+            return Ok(by_rule);
+        }
+    }
+    let proof = options
+        .certifies()
+        .then(|| prove(calls, &report, level, &limits(options)));
+    Ok(Judged {
+        certificate: proof.map(|proof| Certified::Isolation(level, proof)),
+        ..judged
+    })
+}
+
+fn judged_by_calls(calls: &Calls, report: &Report, level: Level) -> Judged {
+    judged_by(calls.calls.len(), report, level, |anomaly, reason| {
+        shown(calls, &anomaly.calls, level, reason)
+    })
+}
+
+/// The verdict on a level that was looked at, of so many transactions; `show` makes a counterexample of an anomaly and its reason.
+pub(super) fn judged_by(
+    txns: usize,
+    report: &Report,
+    level: Level,
+    show: impl Fn(&Anomaly, &str) -> Counterexample,
+) -> Judged {
+    let count = output::plural(txns as u64, "transaction");
+    let anomaly = report.anomalies.first();
+    let (verdict, reason) = match report.standing(level) {
+        Some(Standing::Held) => (ClaimVerdict::Valid, format!("held over {count}")),
+        Some(Standing::Broken) => (ClaimVerdict::Invalid, anomaly.map_or_else(String::new, in_words)),
+        _ => {
+            let whys = [&report.limit, &report.unclear].into_iter().flatten();
+            let whys: Vec<&str> = whys.map(String::as_str).collect();
+            (ClaimVerdict::Unknown, whys.join("; "))
+        }
+    };
+    let step = |(txn, dependency): (&str, &str)| CycleStep {
+        txn: txn.to_owned(),
+        dependency: dependency.to_owned(),
+    };
+    let counterexample = anomaly.map(|anomaly| Counterexample {
+        cycle: anomaly.dependencies().map(step).collect(),
+        ..show(anomaly, &reason)
+    });
+    Judged {
+        counterexample,
+        warnings: report.unused.iter().cloned().collect(),
+        ..judged(txns, verdict, reason)
+    }
+}
+
+/// Whether transactions are strictly serializable, as far as their reads show it without a search.
+pub(crate) struct Strict(Report);
+
+impl Strict {
+    /// `None` where nothing is known, or a witness is wanted, which needs a search.
+    pub(crate) fn of(calls: &Calls, model: BuiltIn, options: &JudgeOptions) -> Option<Self> {
+        if !has_transactions(model) || options.certifies() {
+            return None;
+        }
+        // The search, which comes next, needs time as well.
+        let report = check_level(calls, Level::STRICT, &limits(&options.for_part(2)));
+        report.ok().map(Self)
+    }
+
+    /// That they are: then they are linearizable, which is the same of transactions.
+    pub(crate) fn held(&self, calls: &Calls) -> Option<Judged> {
+        let Self(report) = self;
+        if report.standing(Level::STRICT) != Some(Standing::Held) {
+            return None;
+        }
+        let warnings = observations::of_calls(calls).or(report.unused.as_deref());
+        Some(held(calls.calls.len(), report.groups, warnings))
+    }
+
+    /// That they are not, with a cycle in the place of what a search would show.
+    pub(crate) fn broken(&self, calls: &Calls) -> Option<Judged> {
+        let is_broken = self.0.standing(Level::STRICT) == Some(Standing::Broken);
+        is_broken.then(|| judged_by_calls(calls, &self.0, Level::STRICT))
+    }
+}
+
+/// That so many transactions are strictly serializable, on keys that are in so many groups.
+pub(super) fn held(txns: usize, groups: usize, warning: Option<&str>) -> Judged {
+    let (ops, objects) = (
+        output::plural(txns as u64, "op"),
+        output::plural(groups as u64, "object"),
+    );
+    Judged {
+        warnings: warning.into_iter().map(str::to_owned).collect(),
+        ..judged(txns, ClaimVerdict::Valid, format!("held over {ops} on {objects}"))
+    }
+}
+
+fn judged(ops: usize, verdict: ClaimVerdict, reason: String) -> Judged {
+    Judged {
+        ops,
+        read_mode: None,
+        verdict,
+        reason,
+        undecided: None,
+        counterexample: None,
+        explanation: None,
+        certificate: None,
+        warnings: Vec::new(),
+    }
+}
+
+/// An anomaly with the reason for each step.
+fn in_words(anomaly: &Anomaly) -> String {
+    let cycle = anomaly
+        .cycle
+        .as_ref()
+        .map_or_else(String::new, |cycle| format!(", {cycle}"));
+    let known_as = anomaly
+        .known_as()
+        .map_or_else(String::new, |name| format!(" ({name})"));
+    format!("{anomaly}{known_as}{cycle}: {}", anomaly.steps.join("; "))
+}
+
+/// A counterexample of the calls at these places.
+pub(super) fn shown(calls: &Calls, places: &[u32], level: Level, reason: &str) -> Counterexample {
+    let found = CallsCounterexample {
+        object: None,
+        culprit: places[0],
+        reason: reason.to_owned(),
+        calls: places.to_vec(),
+        minimal: false,
+        verified: false,
+        dead: Vec::new(),
+    };
+    let mut shown = counterexample(calls, &found);
+    level.name().clone_into(&mut shown.model);
+    // The transactions show it together.
+    shown.key_name = Some(String::new());
+    for (number, op) in (1..).zip(&mut shown.ops) {
+        for text in op.in_short.iter_mut().chain([&mut op.text]) {
+            *text = format!("T{number}: {text}");
+        }
+        (op.culprit, op.counts_as) = (false, None);
+    }
+    shown
+}
+
+/// What `--json` says of isolation levels.
+#[derive(Debug, Serialize)]
+pub struct IsolationReport {
+    /// The strongest levels that held.
+    held: Vec<&'static str>,
+    /// The weakest that were broken.
+    broken: Vec<&'static str>,
+    anomalies: Vec<ShownAnomaly>,
+}
+
+#[derive(Debug, Serialize)]
+struct ShownAnomaly {
+    name: String,
+    /// The transactions that show it, by their index in the history: T1, T2 and so on of `steps`.
+    ops: Vec<u32>,
+    cycle: Option<String>,
+    steps: Vec<String>,
+    #[serde(skip)]
+    in_words: String,
+}
+
+impl IsolationReport {
+    /// Of a history of transactions that was judged without asking for a level.
+    pub fn of(
+        read: &Imported,
+        model: BuiltIn,
+        verdict: ClaimVerdict,
+        options: &JudgeOptions,
+    ) -> Option<Self> {
+        let Content::Calls(calls) = &read.content else {
+            return None;
+        };
+        if !has_transactions(model) || options.level().is_some() {
+            return None;
+        }
+        if verdict == ClaimVerdict::Valid {
+            return Some(Self::strict());
+        }
+        // What the search takes may be more than this knows, such as a key that is a list here and a register there.
+        let report = check_levels(calls, &limits(options)).ok()?;
+        let is_known = |(_, standing): &(Level, Standing)| *standing != Standing::Undecided;
+        report.levels.iter().any(is_known).then(|| Self::new(&report))
+    }
+
+    /// That all levels held.
+    #[must_use]
+    pub fn strict() -> Self {
+        Self {
+            held: vec![Level::STRICT.name()],
+            broken: Vec::new(),
+            anomalies: Vec::new(),
+        }
+    }
+
+    fn new(report: &Report) -> Self {
+        let names = |levels: Vec<Level>| levels.into_iter().map(Level::name).collect();
+        let anomaly = |anomaly: &Anomaly| ShownAnomaly {
+            name: anomaly.to_string(),
+            ops: anomaly.calls.clone(),
+            cycle: anomaly.cycle.clone(),
+            steps: anomaly.steps.clone(),
+            in_words: in_words(anomaly),
+        };
+        Self {
+            held: names(report.strongest_held()),
+            broken: names(report.weakest_broken()),
+            anomalies: report.anomalies.iter().map(anomaly).collect(),
+        }
+    }
+
+    /// For people; with `explain` each anomaly in words.
+    pub fn prose(&self, explain: bool, width: usize) -> String {
+        let list = |names: &[&str]| {
+            if names.is_empty() {
+                "none".to_owned()
+            } else {
+                names.join(", ")
+            }
+        };
+        let mut text = format!("isolation levels that held: {}", list(&self.held));
+        if !self.broken.is_empty() {
+            let names: Vec<&str> = self.anomalies.iter().map(|anomaly| &*anomaly.name).collect();
+            text.push_str(&format!(
+                "; violated: {}, by {}",
+                list(&self.broken),
+                names.join(", ")
+            ));
+        }
+        let mut text = output::paragraph(&text, 2, width);
+        for anomaly in self.anomalies.iter().filter(|_| explain) {
+            text.push_str(&output::paragraph(&anomaly.in_words, 4, width));
+        }
+        text
+    }
+}

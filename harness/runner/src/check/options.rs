@@ -1,0 +1,219 @@
+//! What a history is judged by, and what that may cost: the part of the options of `check` that judging knows.
+
+use std::time::{Duration, Instant};
+
+use clap::Args;
+use splitbrain_checker::call::Datum;
+use splitbrain_checker::codec::edn_value;
+use splitbrain_checker::consistency::Consistency;
+use splitbrain_checker::linearizable::Options;
+use splitbrain_checker::model::BuiltIn;
+use splitbrain_isolation::Level;
+
+use super::memory;
+use crate::config::completion;
+use crate::config::defaults::CHECK_TIME_LIMIT_DEFAULT;
+use crate::units::Span;
+use crate::workload::ops::{EVENTUAL, OWN_RULE};
+
+/// What a search may take where nothing else is said.
+const MEMORY_LIMIT: usize = 4 << 30;
+
+/// What a history is judged by, within which limits.
+#[derive(Args, Clone, Debug)]
+pub struct JudgeOptions {
+    /// Data model: register, cas-register, multi-register, kv, set, counter, queue, fifo-queue, stack, lock,
+    /// fenced-lock or list-append; or a workload with its own invariant: bank, overdraft-bank, unique-ids, kafka,
+    /// broadcast, long-fork, causal-reverse, adya-g2, leased-lock, watch or echo [default: inferred from the
+    /// operations]
+    #[arg(long)]
+    model: Option<BuiltIn>,
+    /// Initial value of registers or counters, in EDN [default: nil; counters: 0]. For a bank, the balances, such
+    /// as '{0 10, 1 10}', or their total [default: inferred from the reads]
+    #[arg(long, value_name = "VALUE", value_parser = value, allow_negative_numbers = true)]
+    initial: Option<Datum>,
+    /// Consistency model or isolation level to check (see `list models`) [default: linearizable; for a run
+    /// directory, the claim of each read mode]
+    #[arg(long, visible_alias = "claim", value_name = "MODEL", env = "SPLITBRAIN_CONSISTENCY", hide_env = true, add = completion::consistency())]
+    consistency: Option<String>,
+    /// Check only the reads of this read mode [default: each mode separately]
+    #[arg(long, value_name = "MODE")]
+    read_mode: Option<String>,
+    /// Checker timeout for each file, after which its verdict is unknown
+    #[arg(long, visible_alias = "time-limit", value_name = "TIME", env = "SPLITBRAIN_CHECK_TIME_LIMIT", hide_env = true, default_value_t = CHECK_TIME_LIMIT_DEFAULT)]
+    check_time_limit: Span,
+    /// Checker memory limit, such as 512MiB, above which the verdict is unknown
+    #[arg(long, value_name = "SIZE", default_value = "4GiB", value_parser = bytes)]
+    memory_limit: usize,
+    /// Number of checker threads [default: one per core]
+    #[arg(long = "jobs", visible_alias = "threads", value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
+    threads: Option<u16>,
+    /// Whether a certificate of the verdict is wanted as well.
+    #[arg(skip)]
+    certifies: bool,
+    /// When the time of what is being judged is over.
+    #[arg(skip)]
+    until: Option<Instant>,
+    /// Whether a run of ours is judged, whose objects began as its workload says.
+    #[arg(skip)]
+    is_of_run: bool,
+}
+
+impl JudgeOptions {
+    /// What judges a run within this time, all its claims together.
+    #[must_use]
+    pub fn of_run(check_time_limit: Span) -> Self {
+        Self {
+            model: None,
+            initial: None,
+            consistency: None,
+            read_mode: None,
+            check_time_limit,
+            memory_limit: MEMORY_LIMIT,
+            threads: None,
+            certifies: false,
+            until: None,
+            is_of_run: true,
+        }
+        .for_part(1)
+    }
+
+    /// The same limits, for calls of `model` by a claim of a run.
+    pub(super) fn by_claim(&self, model: BuiltIn, claim: &str) -> Self {
+        // Neither is a name for `--consistency`: the one is meant without it, and so is the other.
+        let is_usual = [OWN_RULE, Consistency::Linearizable.name()].contains(&claim);
+        Self {
+            model: Some(model),
+            consistency: (!is_usual).then(|| claim.to_owned()),
+            read_mode: None,
+            is_of_run: true,
+            ..self.clone()
+        }
+    }
+
+    /// The same, with a certificate of the verdict where that `is_wanted`.
+    #[must_use]
+    pub fn with_certificate(&self, is_wanted: bool) -> Self {
+        Self {
+            certifies: is_wanted,
+            ..self.clone()
+        }
+    }
+
+    /// Whether a certificate of the verdict is wanted.
+    #[must_use]
+    pub fn certifies(&self) -> bool {
+        self.certifies
+    }
+
+    /// Whether a run of ours is judged.
+    pub(super) fn is_of_run(&self) -> bool {
+        self.is_of_run
+    }
+
+    /// What is judged by, by its name, if anybody said.
+    #[must_use]
+    pub fn consistency(&self) -> Option<&str> {
+        self.consistency.as_deref()
+    }
+
+    /// The isolation level asked for, if it is one.
+    #[must_use]
+    pub fn level(&self) -> Option<Level> {
+        self.consistency.as_ref()?.parse().ok()
+    }
+
+    /// Whether more is asked for than an isolation level or the verdict itself.
+    #[must_use]
+    pub fn asks_for_more(&self) -> bool {
+        self.model.is_some() || self.initial.is_some() || self.read_mode.is_some() || self.is_eventual()
+    }
+
+    /// Whether what was acknowledged need only be there in the end.
+    #[must_use]
+    pub fn is_eventual(&self) -> bool {
+        self.consistency.as_deref() == Some(EVENTUAL)
+    }
+
+    /// The same, with one of so many parts of the time that is left.
+    #[must_use]
+    pub fn for_part(&self, parts: u32) -> Self {
+        Self {
+            until: Instant::now().checked_add(self.time_left() / parts),
+            ..self.clone()
+        }
+    }
+
+    /// The same, without one of so many parts of the time that is left.
+    pub(super) fn but_for_part(&self, parts: u32) -> Self {
+        let left = self.time_left();
+        Self {
+            until: Instant::now().checked_add(left - left / parts),
+            ..self.clone()
+        }
+    }
+
+    /// Whether nothing is asked for that a run says of itself.
+    #[must_use]
+    pub fn leaves_all_to_the_run(&self) -> bool {
+        self.model.is_none() && self.consistency.is_none() && self.initial.is_none() && !self.certifies
+    }
+
+    fn time_left(&self) -> Duration {
+        match self.until {
+            Some(until) => until.saturating_duration_since(Instant::now()),
+            None => self.check_time_limit.0,
+        }
+    }
+
+    /// What the rest of the check may cost.
+    #[must_use]
+    pub fn limits(&self) -> Options {
+        Options {
+            threads: self.threads.map(usize::from),
+            time_limit: Some(self.time_left()),
+            memory_limit_bytes: memory::at_most(self.memory_limit),
+            ..Options::default()
+        }
+    }
+
+    /// The data model asked for.
+    #[must_use]
+    pub fn model(&self) -> Option<BuiltIn> {
+        self.model
+    }
+
+    /// What registers are said to have held at first, or from where counters are said to count.
+    #[must_use]
+    pub fn initial(&self) -> Option<&Datum> {
+        self.initial.as_ref()
+    }
+
+    /// The read mode asked for, which only native histories have.
+    #[must_use]
+    pub fn read_mode(&self) -> Option<&str> {
+        self.read_mode.as_deref()
+    }
+}
+
+/// A value in EDN.
+fn value(text: &str) -> Result<Datum, String> {
+    edn_value(text).ok_or_else(|| format!("`{text}` is not an EDN value; use 0, -1, nil, :a or '\"a\"'"))
+}
+
+/// A size in bytes: `512MiB`, `4GiB`, `1000000`.
+fn bytes(text: &str) -> Result<usize, String> {
+    let digits = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
+    let unit: usize = match &text[digits.len()..] {
+        "" | "B" => 1,
+        "KiB" | "K" => 1 << 10,
+        "MiB" | "M" => 1 << 20,
+        "GiB" | "G" => 1 << 30,
+        unit => return Err(format!("unknown unit `{unit}`; known: KiB, MiB, GiB")),
+    };
+    let number: usize = (digits.trim().parse())
+        .map_err(|_| format!("`{text}` is not a size; use a value such as 512MiB or 4GiB"))?;
+    number
+        .checked_mul(unit)
+        .ok_or_else(|| format!("`{text}` is more than this machine can address"))
+}

@@ -1,0 +1,165 @@
+//! `check` of what is no linearizable object: workloads that have a rule of their own, such as that all ids differ, and sets and
+//! counters that need only show in the end what was added.
+
+use std::path::Path;
+
+use splitbrain_checker::call::Calls;
+use splitbrain_checker::codec::{Content, Imported};
+use splitbrain_checker::consistency::Consistency;
+use splitbrain_checker::model::{BuiltIn, RuleReport, RuleVerdict, check_eventual, check_rule};
+use splitbrain_reports::results::ClaimVerdict;
+
+use super::counterexample::{bad_call, counterexample};
+use super::explanation::Explanation;
+use super::{JudgeOptions, Judged, observations};
+use crate::failure::{Failure, Result};
+use crate::output;
+use crate::workload::ops::{EVENTUAL, OWN_RULE};
+
+/// What `model` is held to, by name: `consistency`, or what it has instead.
+pub fn held_to(model: BuiltIn, consistency: &'static str, options: &JudgeOptions) -> &'static str {
+    match model.has_rule() {
+        _ if options.is_eventual() => EVENTUAL,
+        true => OWN_RULE,
+        false => consistency,
+    }
+}
+
+/// That `eventual` is asked for of calls alone.
+pub fn admits(read: &Imported, file: &Path, options: &JudgeOptions) -> Result<()> {
+    match &read.content {
+        Content::Native(_) if options.is_eventual() => Err(Failure::Usage(format!(
+            "{} contains registers, but `{EVENTUAL}` applies only to sets, counters and queues: a later \
+             write hides whether an earlier one arrived; check it for `legal` or another model from \
+             `splitbrain list models`",
+            file.display()
+        ))),
+        _ => Ok(()),
+    }
+}
+
+/// Judges calls by the rule of their model, or for what is there in the end; `None` where neither is asked for.
+pub fn judge(
+    read: &Imported,
+    calls: &Calls,
+    model: BuiltIn,
+    file: &Path,
+    consistency: Consistency,
+    options: &JudgeOptions,
+) -> Result<Option<Judged>> {
+    let usage = |message: String| Err(Failure::Usage(message));
+    let check = match (options.is_eventual(), model.has_rule()) {
+        (false, false) => return Ok(None),
+        (true, _) if !model.is_eventual() => {
+            return usage(format!(
+                "`{EVENTUAL}` applies only to sets, counters and queues, but {} is checked as `{model}`; \
+                 omit --consistency",
+                file.display()
+            ));
+        }
+        (true, _) => check_eventual,
+        (false, true) if consistency != Consistency::Linearizable => {
+            return usage(format!(
+                "{} is checked as `{model}`, which has its own rule and cannot be checked for \
+                 `{consistency}`; omit --consistency",
+                file.display()
+            ));
+        }
+        (false, true) => check_rule,
+    };
+    if matches!(model, BuiltIn::Bank | BuiltIn::OverdraftBank) && options.consistency().is_some() {
+        output::note(
+            "note: only the bank's total is checked; --consistency strict-serializable checks each balance",
+        );
+    }
+    if options.certifies() {
+        return usage(format!(
+            "only linearizable objects have witnesses, but {} is checked as `{model}` for `{}`, where the \
+             counterexample is the evidence; omit --witness",
+            file.display(),
+            held_to(model, consistency.name(), options)
+        ));
+    }
+    let report =
+        check(calls, read.marks(), model, &options.limits()).map_err(|bad| bad_call(read, file, &bad))?;
+    let rule = held_to(model, consistency.name(), options);
+    Ok(Some(judged(
+        calls,
+        report,
+        rule,
+        model,
+        options.model().is_some(),
+    )))
+}
+
+/// Judges calls by the rule of a bank without overdrafts.
+pub(super) fn of_bank(read: &Imported, calls: &Calls, file: &Path, options: &JudgeOptions) -> Result<Judged> {
+    let report = check_rule(calls, read.marks(), BuiltIn::Bank, &options.limits());
+    let report = report.map_err(|bad| bad_call(read, file, &bad))?;
+    let is_named = options.model().is_some();
+    Ok(judged(calls, report, OWN_RULE, BuiltIn::Bank, is_named))
+}
+
+fn judged(calls: &Calls, report: RuleReport, rule: &str, model: BuiltIn, is_named: bool) -> Judged {
+    let ops = calls.calls.len();
+    let RuleReport {
+        verdict,
+        objects,
+        counts,
+        warnings,
+    } = report;
+    let figures: Vec<String> = (counts.iter().filter(|(_, count)| *count > 0))
+        .map(|(name, count)| format!("{name} {count}"))
+        .collect();
+    let mut judged = Judged {
+        ops,
+        read_mode: None,
+        verdict: ClaimVerdict::Valid,
+        reason: format!(
+            "held over {} on {}: {}",
+            output::plural(ops as u64, "op"),
+            output::plural(objects as u64, "object"),
+            match figures.is_empty() {
+                true => "nothing was counted".to_owned(),
+                false => figures.join(", "),
+            }
+        ),
+        undecided: None,
+        counterexample: None,
+        explanation: None,
+        certificate: None,
+        warnings: Vec::new(),
+    };
+    let mut kind = None;
+    match verdict {
+        RuleVerdict::Valid => {
+            judged.warnings = warnings;
+            judged
+                .warnings
+                .extend(observations::of_calls(calls).map(str::to_owned));
+        }
+        RuleVerdict::Unknown(why) => (judged.verdict, judged.reason) = (ClaimVerdict::Unknown, why),
+        RuleVerdict::Invalid(violation) => {
+            let found = &violation.counterexample;
+            judged.reason.clone_from(&found.reason);
+            judged.verdict = ClaimVerdict::Invalid;
+            // Nobody said which of the two was promised.
+            if let (Some(other), false) = (violation.allowed_by, is_named) {
+                judged.verdict = ClaimVerdict::Unknown;
+                judged.reason.push_str(&format!(
+                    "; the history does not show whether that is allowed: pass --model {other} if it is, or \
+                     --model {model} if it is not"
+                ));
+            } else {
+                let mut found = counterexample(calls, found);
+                rule.clone_into(&mut found.model);
+                // A rule looks at all ops as they ended.
+                found.ops.iter_mut().for_each(|op| op.counts_as = None);
+                judged.counterexample = Some(found);
+                kind = Some(violation.kind);
+            }
+        }
+    }
+    judged.explanation = Some(Explanation::of_rule(kind, counts));
+    judged
+}

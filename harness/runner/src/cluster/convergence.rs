@@ -1,0 +1,248 @@
+//! Whether a cluster comes together again, once everything is healed: one node leads, and all others follow it and have what it
+//! had committed. A node that never finds back is hidden from clients that stay with another. Where a system has no leader, all its
+//! nodes need only answer.
+
+use std::time::{Duration, Instant};
+
+use splitbrain_consensus::{Role, Version};
+use tokio::time;
+
+use super::view::{NodeView, View};
+
+const POLL: Duration = Duration::from_millis(20);
+
+/// How long nodes may take to have applied the same, once nobody asks anything any more.
+const REST_PATIENCE: Duration = Duration::from_secs(2);
+const REST_POLL: Duration = Duration::from_millis(20);
+
+impl View {
+    /// Waits until the first `members` nodes have applied the same, as they will where nobody writes. Returns what, or
+    /// `None` if they do not in time.
+    pub(crate) async fn rest(&self, members: usize) -> Option<Version> {
+        let began = Instant::now();
+        loop {
+            let applied = self.applied_by_all(members, began);
+            if applied.is_some() || began.elapsed() >= REST_PATIENCE {
+                return applied;
+            }
+            time::sleep(REST_POLL).await;
+        }
+    }
+
+    /// What each of the nodes said since then to have applied, if all said the same.
+    fn applied_by_all(&self, members: usize, since: Instant) -> Option<Version> {
+        let nodes = self.nodes();
+        let mut said = nodes.iter().take(members).map(|view| {
+            let (status, _) = view.said.filter(|(_, at)| *at >= since)?;
+            Some(status.applied)
+        });
+        let first = said.next()??;
+        said.all(|applied| applied == Some(first)).then_some(first)
+    }
+
+    /// Waits until the first `members` nodes have come together. Returns what keeps them apart if they do not in time, a
+    /// sentence each. `target` is what they are to have: who waits again hands over the same one, or nodes that clients keep
+    /// busy would have to catch up with ever more.
+    pub(crate) async fn converge(
+        &self,
+        members: usize,
+        within: Duration,
+        target: &mut Option<Target>,
+    ) -> Vec<String> {
+        let began = Instant::now();
+        loop {
+            let apart = {
+                let nodes = self.nodes();
+                let members = &nodes[..members.min(nodes.len())];
+                match self.has_leader {
+                    true => apart(members, began, target),
+                    false => silent(members, began),
+                }
+            };
+            if apart.is_empty() || began.elapsed() >= within {
+                return apart;
+            }
+            time::sleep(POLL).await;
+        }
+    }
+}
+
+/// The term of a leader, and what it had committed when it was first seen to lead.
+pub(crate) type Target = (u64, Version);
+
+/// What keeps the nodes apart, by what they have said since `began`. `target` is that of the last leader to be seen: what comes
+/// later, as the end of sessions does, need not be everywhere at once.
+fn apart(nodes: &[NodeView], began: Instant, target: &mut Option<Target>) -> Vec<String> {
+    let said = |view: &NodeView| view.said.filter(|(_, at)| *at >= began).map(|(status, _)| status);
+    let leads = |view: &&NodeView| said(view).is_some_and(|status| status.role == Role::Leader);
+    let leaders: Vec<&NodeView> = nodes.iter().filter(leads).collect();
+    let Some(leader) = leaders.first().and_then(|view| said(view)) else {
+        return vec!["no node was leader".to_owned()];
+    };
+    if leaders.len() > 1 {
+        let names: Vec<&str> = leaders.iter().map(|view| view.name.as_str()).collect();
+        return vec![format!("{} were leaders at once", names.join(" and "))];
+    }
+    let (_, committed) = match *target {
+        Some(known) if known.0 >= leader.term => known,
+        _ => *target.insert((leader.term, leader.committed)),
+    };
+    let problem = |view: &NodeView| {
+        let name = &view.name;
+        match said(view) {
+            None => Some(format!("{name} did not respond to the status request")),
+            Some(status) if status.role == Role::Candidate => Some(format!("{name} had no leader")),
+            Some(status) if status.term > leader.term => {
+                Some(format!("{name} was in a newer term than the leader"))
+            }
+            Some(status) if status.role != Role::Leader && status.applied < committed => {
+                Some(format!("{name} lacked committed writes"))
+            }
+            Some(_) => None,
+        }
+    };
+    nodes.iter().filter_map(problem).collect()
+}
+
+/// The nodes that have not answered since `began`, a sentence each: all that keeps those apart that have no leader.
+fn silent(nodes: &[NodeView], began: Instant) -> Vec<String> {
+    let answered = |view: &NodeView| view.said.is_some_and(|(_, at)| at >= began);
+    let silent = nodes.iter().filter(|view| !answered(view));
+    silent
+        .map(|view| format!("{} did not respond", view.name))
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use splitbrain_consensus::CatchUp;
+    use splitbrain_drivers::NodeStatus;
+
+    use super::*;
+
+    /// Notes what the nodes say of themselves: a role, a term, and what they have applied.
+    fn note(view: &View, said: &[Option<(Role, u64, u64)>]) {
+        for (index, said) in said.iter().enumerate() {
+            let status = said.map(|(role, term, applied)| NodeStatus {
+                role,
+                term,
+                leader: None,
+                committed: Version(applied),
+                applied: Version(applied),
+                last: Version(applied),
+                catch_up: CatchUp::None,
+                incarnation: None,
+                digest: None,
+                in_doubt_ms: None,
+            });
+            view.note(index, status);
+        }
+    }
+
+    fn view(nodes: usize) -> Arc<View> {
+        let names: Vec<String> = (1..=nodes).map(|number| format!("n{number}")).collect();
+        View::new(&names, true)
+    }
+
+    /// What keeps nodes apart that say this.
+    fn problems(said: &[Option<(Role, u64, u64)>]) -> Vec<String> {
+        let (view, began) = (view(said.len()), Instant::now());
+        note(&view, said);
+        apart(&view.nodes(), began, &mut None)
+    }
+
+    #[test]
+    fn nodes_have_come_together_when_all_have_what_the_leader_had() {
+        let leader = Some((Role::Leader, 3, 9));
+        let whole = [
+            leader,
+            Some((Role::Follower, 3, 9)),
+            Some((Role::Observer, 3, 11)),
+        ];
+        assert_eq!(problems(&whole), [""; 0]);
+        assert_eq!(
+            problems(&[
+                leader,
+                Some((Role::Follower, 3, 7)),
+                Some((Role::Candidate, 3, 9)),
+                None
+            ]),
+            [
+                "n2 lacked committed writes",
+                "n3 had no leader",
+                "n4 did not respond to the status request"
+            ]
+        );
+        assert_eq!(problems(&[Some((Role::Follower, 3, 9))]), ["no node was leader"]);
+    }
+
+    #[test]
+    fn a_leader_that_does_not_know_that_it_was_deposed_keeps_them_apart() {
+        let (deposed, leader) = (Some((Role::Leader, 2, 9)), Some((Role::Leader, 3, 9)));
+        assert_eq!(
+            problems(&[deposed, leader, Some((Role::Follower, 3, 9))]),
+            ["n1 and n2 were leaders at once"]
+        );
+        assert_eq!(
+            problems(&[deposed, Some((Role::Follower, 3, 9))]),
+            ["n2 was in a newer term than the leader"]
+        );
+    }
+
+    #[test]
+    fn what_a_newer_leader_has_committed_counts() {
+        let (view, began) = (view(2), Instant::now());
+        let mut target = None;
+        note(&view, &[Some((Role::Leader, 2, 5)), None]);
+        assert_eq!(
+            apart(&view.nodes(), began, &mut target),
+            ["n2 did not respond to the status request"]
+        );
+        let follower = Some((Role::Follower, 2, 5));
+        note(&view, &[follower, Some((Role::Leader, 3, 9))]);
+        assert_eq!(
+            apart(&view.nodes(), began, &mut target),
+            ["n1 lacked committed writes"]
+        );
+        // What it commits later need not be everywhere.
+        note(
+            &view,
+            &[Some((Role::Follower, 3, 9)), Some((Role::Leader, 3, 12))],
+        );
+        assert_eq!(apart(&view.nodes(), began, &mut target), [""; 0]);
+    }
+
+    #[test]
+    fn nodes_without_a_leader_need_only_answer() {
+        let (view, began) = (view(2), Instant::now());
+        note(&view, &[Some((Role::Follower, 1, 9)), None]);
+        assert_eq!(silent(&view.nodes(), began), ["n2 did not respond"]);
+        note(&view, &[None, Some((Role::Follower, 1, 3))]);
+        assert_eq!(silent(&view.nodes(), began), ["n1 did not respond"]);
+        assert_eq!(silent(&view.nodes(), Instant::now()).len(), 2, "that is long ago");
+    }
+
+    #[tokio::test]
+    async fn who_waits_again_waits_for_the_same_writes() {
+        let view = view(2);
+        let apart = async |mut target, within| {
+            // Clients go on, so that the follower always lacks some.
+            let (leader, follower) = (Some((Role::Leader, 3, 1300)), Some((Role::Follower, 3, 900)));
+            let said = async {
+                loop {
+                    note(&view, &[leader, follower]);
+                    time::sleep(POLL / 4).await;
+                }
+            };
+            tokio::select! {
+                apart = view.converge(2, within, &mut target) => apart,
+                () = said => unreachable!("it goes on for ever"),
+            }
+        };
+        let before = Some((3, Version(900)));
+        assert_eq!(apart(before, Duration::from_secs(10)).await, [""; 0]);
+        assert_ne!(apart(None, 3 * POLL).await, [""; 0]);
+    }
+}

@@ -1,0 +1,129 @@
+//! Nodes that crashed or did not start.
+//!
+//! A crash has the exit code of an error, not of a violation: no consistency claim says that processes never exit, and a host that
+//! is short of memory ends them too.
+
+use splitbrain_nemesis::process::{Death, Exited, Nodes as _};
+use splitbrain_reports::results::EndedNode;
+
+use super::nodes::Cluster;
+use super::view::View;
+
+/// The nodes that crashed, as the results record them.
+pub(crate) fn ended(deaths: &[Death]) -> Vec<EndedNode> {
+    let node = |death: &Death| EndedNode {
+        node: death.node.to_string(),
+        how: death.ending(),
+        last_lines: death.last_lines.clone(),
+    };
+    deaths.iter().map(node).collect()
+}
+
+/// What is known about a node at the end of a run that may explain why it did not serve.
+#[derive(Clone, Debug)]
+pub(crate) struct Symptoms {
+    node: String,
+    exited: Vec<Exited>,
+    last_lines: Vec<String>,
+}
+
+impl Symptoms {
+    /// Those of every node, while the nodes still run. Scripts run helpers that fail as a matter of course, so the failure of a
+    /// program counts only if it did not also fail at a node that responds.
+    pub(crate) fn of(cluster: &Cluster, view: &View) -> Vec<Self> {
+        let of = |node| {
+            let (exited, last_lines) = cluster.processes().symptoms(node);
+            Self {
+                node: node.to_string(),
+                exited,
+                last_lines,
+            }
+        };
+        let mut all: Vec<Self> = cluster.processes().nodes().into_iter().map(of).collect();
+        let statuses = view.nodes();
+        let responding = all
+            .iter()
+            .zip(statuses.iter())
+            .filter(|(_, node)| node.said.is_some());
+        let harmless: Vec<String> = responding
+            .flat_map(|(it, _)| &it.exited)
+            .map(|exited| exited.name.clone())
+            .collect();
+        for symptoms in &mut all {
+            symptoms
+                .exited
+                .retain(|exited| exited.was_server || !harmless.contains(&exited.name));
+        }
+        all
+    }
+
+    /// The exits of other processes than the node's first, in a sentence.
+    pub(crate) fn exit(&self) -> Option<String> {
+        let exits: Vec<String> = self.exited.iter().map(ToString::to_string).collect();
+        (!exits.is_empty()).then(|| format!("{}: {}", self.node, exits.join(", ")))
+    }
+
+    /// The node as one that crashed, if its server exited and was not replaced.
+    pub(crate) fn as_crash(&self) -> Option<EndedNode> {
+        let server = self.exited.iter().find(|exited| exited.was_server)?;
+        Some(EndedNode {
+            how: format!("{}: {server}", self.node),
+            ..self.as_unready()
+        })
+    }
+
+    /// The node as one that did not start.
+    pub(crate) fn as_unready(&self) -> EndedNode {
+        EndedNode {
+            node: self.node.clone(),
+            how: self
+                .exit()
+                .unwrap_or_else(|| format!("{} was running, but the cluster was not ready", self.node)),
+            last_lines: self.last_lines.clone(),
+        }
+    }
+}
+
+/// All of it in one sentence, with the very last line of each; those that ended alike are told together.
+pub(crate) fn in_short(ended: &[EndedNode]) -> String {
+    let mut told: Vec<(String, Vec<&str>)> = Vec::new();
+    for node in ended {
+        let last = node.last_lines.last();
+        let last = last.map_or(", and logged nothing".to_owned(), |line| format!(": {line}"));
+        let like = node.how.trim_start_matches(&node.node).to_owned() + &last;
+        match told.iter_mut().find(|(known, _)| *known == like) {
+            Some((_, nodes)) => nodes.push(&node.node),
+            None => told.push((like, vec![&node.node])),
+        }
+    }
+    let told = told.iter().map(|(how, nodes)| match &nodes[..] {
+        [first, others @ ..] if !others.is_empty() => {
+            format!("{first}{how}; so did {}", others.join(" and "))
+        }
+        nodes => format!("{}{how}", nodes.concat()),
+    });
+    told.collect::<Vec<_>>().join("; ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn nodes_that_ended_alike_are_told_together() {
+        let node = |node: &str, status: u8, line: Option<&str>| EndedNode {
+            node: node.to_owned(),
+            how: format!("{node} exited with status {status}"),
+            last_lines: line.into_iter().map(str::to_owned).collect(),
+        };
+        let nodes = [
+            node("n1", 1, Some("no port")),
+            node("n2", 3, None),
+            node("n3", 1, Some("no port")),
+        ];
+        assert_eq!(
+            in_short(&nodes),
+            "n1 exited with status 1: no port; so did n3; n2 exited with status 3, and logged nothing"
+        );
+    }
+}

@@ -1,0 +1,139 @@
+//! Whether the machine let the nodes work: a cluster that does not come together on one that is too busy, or whose disk is,
+//! has not shown that it never would.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::{self, Write as _};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use splitbrain_nemesis::process::{NodeState, Nodes};
+
+/// The greatest share of its time, in percent, that a node's threads may have waited for a processor.
+const WAITING_PERCENT_MAX: u128 = 10;
+/// How long a small file may take to be on disk: half of the least election timeout of the bundled systems.
+const SYNC_MAX: Duration = Duration::from_millis(100);
+
+/// Watches how much the machine has to do, from when it is made.
+pub(crate) struct Strain {
+    began: Instant,
+    /// How long the threads of each node's process had waited for a processor by then.
+    waited: BTreeMap<u32, Duration>,
+    probe: PathBuf,
+    slowest_sync: Duration,
+}
+
+impl Strain {
+    /// Begins to watch the processes of `nodes`, and the disk that `folder` is on.
+    ///
+    /// # Errors
+    /// If the kernel does not say how long a process has waited.
+    pub(crate) fn begin(nodes: &dyn Nodes, folder: &Path) -> io::Result<Self> {
+        let waited = running(nodes).into_iter().map(|(_, pid)| Ok((pid, waited(pid)?)));
+        Ok(Self {
+            began: Instant::now(),
+            waited: waited.collect::<io::Result<_>>()?,
+            probe: folder.join("sync-probe"),
+            slowest_sync: Duration::ZERO,
+        })
+    }
+
+    /// Looks how long the disk takes just now. To be called some times a second.
+    ///
+    /// # Errors
+    /// If nothing can be written.
+    pub(crate) fn probe_disk(&mut self) -> io::Result<()> {
+        let began = Instant::now();
+        let mut file = File::create(&self.probe)?;
+        file.write_all(b"probe")?;
+        file.sync_all()?;
+        self.slowest_sync = self.slowest_sync.max(began.elapsed());
+        fs::remove_file(&self.probe)
+    }
+
+    /// What kept the nodes from working, in a sentence; `None` if nothing did.
+    pub(crate) fn excuse(&self, nodes: &dyn Nodes) -> Option<String> {
+        if self.slowest_sync > SYNC_MAX {
+            return Some(format!(
+                "the disk took {} ms to sync",
+                self.slowest_sync.as_millis()
+            ));
+        }
+        let all = self.began.elapsed();
+        let now = running(nodes);
+        if now.len() < self.waited.len() {
+            return Some("a node had exited in the meantime".to_owned());
+        }
+        now.into_iter().find_map(|(name, pid)| {
+            let Some(before) = self.waited.get(&pid) else {
+                return Some(format!("{name} had been restarted in the meantime"));
+            };
+            let Ok(waited) = waited(pid) else {
+                return Some(format!(
+                    "the kernel does not report how long {name} waited for a CPU"
+                ));
+            };
+            let percent = waited.saturating_sub(*before).as_nanos() * 100 / all.as_nanos().max(1);
+            (percent > WAITING_PERCENT_MAX)
+                .then(|| format!("{name} waited for a CPU for {percent} % of the time"))
+        })
+    }
+}
+
+/// The nodes whose processes run.
+fn running(nodes: &dyn Nodes) -> Vec<(String, u32)> {
+    let all = nodes.nodes().into_iter();
+    let running = all.filter_map(|node| match nodes.state(node) {
+        Ok(NodeState::Running { pid }) => Some((node.to_string(), pid)),
+        _ => None,
+    });
+    running.collect()
+}
+
+/// How long all threads of a process together were ready to run, and did not: the second number of `schedstat`. A kernel that
+/// keeps no such account writes zeros.
+fn waited(pid: u32) -> io::Result<Duration> {
+    let (mut ran_ns, mut waited_ns) = (0, 0);
+    for task in fs::read_dir(format!("/proc/{pid}/task"))? {
+        // A thread that has ended since the folder was listed waits for nothing.
+        let Ok(text) = fs::read_to_string(task?.path().join("schedstat")) else {
+            continue;
+        };
+        let mut numbers = text.split_whitespace().map_while(|text| text.parse::<u64>().ok());
+        ran_ns += numbers.next().unwrap_or(0);
+        waited_ns += numbers.next().unwrap_or(0);
+    }
+    match ran_ns {
+        0 => Err(io::ErrorKind::Unsupported.into()),
+        _ => Ok(Duration::from_nanos(waited_ns)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicBool, Ordering};
+    use std::thread;
+
+    use super::*;
+
+    /// More threads than processors want to run: some of them wait.
+    #[test]
+    fn threads_that_crowd_each_other_out_are_seen_to_wait() {
+        let me = std::process::id();
+        let Ok(before) = waited(me) else { return };
+        let is_over = AtomicBool::new(false);
+        thread::scope(|scope| {
+            for _ in 0..=thread::available_parallelism().map_or(1, usize::from) {
+                scope.spawn(|| {
+                    while !is_over.load(Ordering::Relaxed) {
+                        std::hint::spin_loop();
+                    }
+                });
+            }
+            while waited(me).unwrap() <= before {
+                thread::yield_now();
+            }
+            is_over.store(true, Ordering::Relaxed);
+        });
+    }
+}

@@ -1,0 +1,12 @@
+//! The cluster of a run: its processes, and what its nodes report about themselves.
+
+pub(crate) mod convergence;
+pub(crate) mod crashes;
+pub(crate) mod host_load;
+pub(crate) mod maelstrom_services;
+pub(crate) mod membership;
+pub(crate) mod moments;
+pub(crate) mod nodes;
+pub(crate) mod recovery;
+pub(crate) mod replicas;
+pub(crate) mod view;

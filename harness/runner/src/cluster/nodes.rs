@@ -1,0 +1,270 @@
+//! The cluster of a run: its network and its processes.
+
+use std::net::IpAddr;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError, mpsc};
+use std::thread;
+use std::time::Duration;
+
+use splitbrain_consensus::NodeId;
+use splitbrain_nemesis::disk::{Model, Mount};
+use splitbrain_nemesis::facility::Facility;
+use splitbrain_nemesis::network::Network;
+use splitbrain_nemesis::node::Node;
+use splitbrain_nemesis::process::{ClockControl, Death, LogFiles, NodeProcess, NodeProcesses, find_faketime};
+use splitbrain_nemesis::schedule::FaultKind;
+use splitbrain_systems::{Clocks, NodeAddrs, NodeSpec, System};
+
+use super::maelstrom_services;
+use crate::config::test_file::Test;
+use crate::failure::{Failure, Result, host};
+use crate::store::RunFolder;
+
+/// This very program, also where its file was replaced meanwhile.
+const THIS_PROGRAM: &str = "/proc/self/exe";
+/// Where nodes take orders to their clocks: in the sandbox's own `/run`, whose paths are short enough for sockets.
+const CLOCKS: &str = "/run/clocks";
+/// Where disks are mounted that can fail: in the sandbox's own `/run` as well, so that nothing is seen of them outside.
+const DISKS: &str = "/run/disks";
+/// What nodes log: everything that explains a death, nothing of each request.
+const NODE_LOG: &str = "info";
+
+/// The interval of [`Cluster::watch_closely`].
+const CLOSELY: Duration = Duration::from_millis(10);
+
+/// All nodes of a run, each in a network namespace of its own.
+#[derive(Debug)]
+pub(crate) struct Cluster {
+    network: Network,
+    processes: NodeProcesses,
+    /// The disks of the nodes, where faults need them, each with the folder for what is on it in the end.
+    disks: Mutex<Vec<(Mount, PathBuf)>>,
+    addrs: Vec<NodeAddrs>,
+    /// Who has a vote at first, and who belongs to the cluster without one.
+    voters: Vec<NodeId>,
+    observers: Vec<NodeId>,
+    /// The folder of the run, on the disk that the nodes use where no fault needs another.
+    folder: PathBuf,
+}
+
+impl Cluster {
+    /// Builds the network and prepares the processes; starts nothing. To be called inside of the sandbox.
+    ///
+    /// # Errors
+    /// [`Failure::Host`] if the host refuses something.
+    pub(crate) fn build(test: &Test, system: &dyn System, folder: &RunFolder) -> Result<Self> {
+        let count = u16::try_from(test.all_nodes().len()).unwrap_or(u16::MAX);
+        let network = Network::new(count).map_err(|error| host("creating the network", &error))?;
+        let addrs: Vec<NodeAddrs> = network
+            .nodes()
+            .iter()
+            .map(|node| NodeAddrs::at(NodeId(node.0), IpAddr::V4(network.address(*node))))
+            .collect();
+        let ids = |addrs: &[NodeAddrs]| addrs.iter().map(|addrs| addrs.id).collect::<Vec<_>>();
+        let (voters, others) = addrs.split_at(test.layout().voters);
+        let (voters, observers) = (ids(voters), ids(&others[..test.observers]));
+        let options: Vec<_> = test.options.clone().into_iter().collect();
+        std::fs::create_dir_all(CLOCKS).map_err(|error| host("creating a directory", &error))?;
+        // A file system of our own costs time: where no fault needs it, the nodes use the host's.
+        let on_disks = needs_disks(test);
+        let bends_clocks = test.schedule.kinds().into_iter().any(FaultKind::strikes_clocks);
+        let model = match system.is_bundled() {
+            true => Model::Strict,
+            false => Model::Journaled,
+        };
+        let mut disks = Vec::new();
+        let processes = network.nodes().iter().map(|node| {
+            let clock = Path::new(CLOCKS).join(node.to_string());
+            let folder = folder.node(&node.to_string());
+            let (mut data, mut disk) = (folder.join("data"), None);
+            if on_disks {
+                let mount = Mount::new(&Path::new(DISKS).join(node.to_string()), model)
+                    .map_err(|error| host("mounting a disk", &error))?;
+                disk = Some(mount.disk().clone());
+                let copy = std::mem::replace(&mut data, mount.disk().data());
+                disks.push((mount, copy));
+            }
+            let spec = NodeSpec {
+                binary: Path::new(THIS_PROGRAM),
+                id: NodeId(node.0),
+                nodes: &addrs,
+                members: &voters,
+                observers: &observers,
+                data: &data,
+                seed: test.seed,
+                mutant: test.mutant.as_deref(),
+                options: &options,
+                log: NODE_LOG,
+                clock_control: (system.properties().clocks == Clocks::Orders).then_some(clock.as_path()),
+                services: maelstrom_services::address(system),
+                program: test.program(),
+            };
+            let logs = LogFiles {
+                stdout: folder.join("stdout.log"),
+                stderr: folder.join("stderr.log"),
+            };
+            let process = NodeProcess::new(*node, system.node_command(&spec), logs, network.namespace(*node))
+                .map_err(|error| host("preparing a node", &error))?
+                .with_disk(disk)
+                .watching_descendants(system.properties().file.is_some());
+            Ok(match clock_of(system, clock, bends_clocks)? {
+                Some(clock) => process.with_clock(clock),
+                None => process,
+            })
+        });
+        let processes = NodeProcesses::new(processes.collect::<Result<_>>()?);
+        Ok(Self {
+            network,
+            processes,
+            disks: Mutex::new(disks),
+            addrs,
+            voters,
+            observers,
+            folder: folder.path().to_owned(),
+        })
+    }
+
+    /// Lets what the nodes of a foreign system wrote at their first start be as durable as on machines where that is long ago:
+    /// ZooKeeper does not sync its first snapshot, and does not start without one.
+    ///
+    /// # Errors
+    /// [`Failure::Host`] if a disk does not.
+    pub(crate) fn settle(&self, system: &dyn System) -> Result<()> {
+        let disks = self.disks.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut disks = disks.iter().filter(|_| !system.is_bundled());
+        disks
+            .try_for_each(|(mount, _)| mount.disk().settle())
+            .map_err(|error| host("syncing a disk", &error))
+    }
+
+    /// Starts every node.
+    ///
+    /// # Errors
+    /// [`Failure::Host`] if one cannot be started.
+    pub(crate) fn start(&self) -> Result<()> {
+        self.processes
+            .start_all()
+            .map_err(|error| host("starting the nodes", &error))
+    }
+
+    /// Kills every node that runs. Returns those that had died by themselves before; and, apart from them,
+    /// [`Failure::Host`] if one cannot be killed.
+    pub(crate) fn kill(&self) -> (Vec<Death>, Result<()>) {
+        let (deaths, killed) = self.processes.kill_all();
+        (deaths, killed.map_err(|error| host("killing the nodes", &error)))
+    }
+
+    /// Copies what the nodes had on disks of the run's own to the run's folder, and unmounts these. To be called when the
+    /// nodes are dead.
+    ///
+    /// # Errors
+    /// [`Failure::Host`] if something cannot be copied.
+    pub(crate) fn keep_data(&self) -> Result<()> {
+        let mut disks = self.disks.lock().unwrap_or_else(PoisonError::into_inner);
+        let kept = disks.drain(..).map(|(mount, to)| mount.end(&to));
+        // All are tried; the first failure is told.
+        let kept: Vec<_> = kept.collect();
+        kept.into_iter()
+            .collect::<std::result::Result<(), _>>()
+            .map_err(|error| host("saving the data of the nodes", &error))
+    }
+
+    /// The nodes that have died by themselves.
+    ///
+    /// # Errors
+    /// [`Failure::Host`] if the operating system does not say.
+    pub(crate) fn deaths(&self) -> Result<Vec<Death>> {
+        self.processes
+            .deaths()
+            .map_err(|error| host("watching the nodes", &error))
+    }
+
+    /// Checks the nodes' processes frequently until the returned value is dropped. A server behind a wrapper script may fail within
+    /// milliseconds of its start, and its exit status is lost unless it was seen before the script collects it.
+    ///
+    /// # Errors
+    /// [`Failure::Host`] if no thread can be started.
+    pub(crate) fn watch_closely(self: &Arc<Self>) -> Result<mpsc::Sender<()>> {
+        let ((stop, stopped), cluster) = (mpsc::channel(), Arc::clone(self));
+        let watcher = thread::Builder::new()
+            .name("processes".to_owned())
+            .spawn(move || {
+                while stopped.recv_timeout(CLOSELY) == Err(mpsc::RecvTimeoutError::Timeout) {
+                    // The run asks again, and reports an error then.
+                    let _ = cluster.deaths();
+                }
+            });
+        watcher
+            .map(|_| stop)
+            .map_err(|error| host("watching the nodes", &error))
+    }
+
+    /// The folder of the run.
+    #[must_use]
+    pub(crate) fn folder(&self) -> &Path {
+        &self.folder
+    }
+
+    /// The network.
+    #[must_use]
+    pub(crate) fn network(&self) -> &Network {
+        &self.network
+    }
+
+    /// The processes.
+    #[must_use]
+    pub(crate) fn processes(&self) -> &NodeProcesses {
+        &self.processes
+    }
+
+    /// The nodes that have a vote at first.
+    #[must_use]
+    pub(crate) fn voters(&self) -> &[NodeId] {
+        &self.voters
+    }
+
+    /// The nodes that belong to the cluster without a vote at first.
+    #[must_use]
+    pub(crate) fn observers(&self) -> &[NodeId] {
+        &self.observers
+    }
+
+    /// Where the nodes listen, in their order.
+    #[must_use]
+    pub(crate) fn addrs(&self) -> &[NodeAddrs] {
+        &self.addrs
+    }
+}
+
+/// How to bend the clock of a node, if that is possible. A program that loads a library for it pays with every look at the
+/// time, and so does it only where a fault of the run bends clocks.
+fn clock_of(system: &dyn System, path: PathBuf, is_bent: bool) -> Result<Option<ClockControl>> {
+    match system.properties().clocks {
+        Clocks::Orders => Ok(Some(ClockControl::at(path))),
+        Clocks::Preload if is_bent => {
+            let library = find_faketime().ok_or_else(no_faketime)?;
+            let clock = ClockControl::preloaded(library, path);
+            clock.map(Some).map_err(|error| host("preparing a clock", &error))
+        }
+        Clocks::Preload | Clocks::Fixed(_) => Ok(None),
+    }
+}
+
+/// That clocks cannot be bent without it.
+pub(crate) fn no_faketime() -> Failure {
+    Failure::Host {
+        problem: "clock faults for this system require libfaketime, which is not installed".to_owned(),
+        mend: Some("sudo apt-get install libfaketime".to_owned()),
+    }
+}
+
+/// Whether a fault of the run needs disks that can fail.
+fn needs_disks(test: &Test) -> bool {
+    let kinds = test.schedule.kinds();
+    kinds.iter().any(|kind| kind.needs().contains(&Facility::Disks))
+}
+
+/// The node's place among the run's nodes.
+pub(crate) fn node_of(addrs: &NodeAddrs) -> Node {
+    Node(addrs.id.0)
+}

@@ -1,0 +1,189 @@
+//! Whether a healed cluster works again. One that takes too long makes the verdict `unknown`. One that does not recover at all,
+//! although the machine lets its nodes work, violates the recovery claim.
+
+use std::io;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+use splitbrain_systems::System;
+use tokio::task::spawn_blocking;
+
+use super::host_load::Strain;
+use super::nodes::Cluster;
+use super::view::View;
+use crate::config::time_scale::TimeScale;
+
+/// After this time a bundled system counts as never recovering. Its elections take less than a second.
+const NEVER: Duration = Duration::from_secs(30);
+/// The same for other systems, some of which wait half a minute before they replace a leader.
+const NEVER_FOREIGN: Duration = Duration::from_secs(120);
+/// A user's system is awaited for at most this multiple of the load's duration, so that short trial runs stay short.
+const LOADS_MAX: u32 = 5;
+/// A system of unknown speed gets at least the load's duration to recover, up to this.
+const UNKNOWN_SPEED: Duration = Duration::from_secs(30);
+/// How often the host's disk is probed meanwhile.
+const PROBE_INTERVAL: Duration = Duration::from_secs(2);
+
+/// What became of a cluster once all faults were healed.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Recovery {
+    /// Why it did not recover in time, a sentence each.
+    pub(crate) doubts: Vec<String>,
+    /// Why it will never recover, as far as a test can show.
+    pub(crate) failure: Option<String>,
+}
+
+/// How long a cluster is awaited.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Limits {
+    /// Until it should have recovered.
+    pub(crate) timeout: Duration,
+    /// In total, if it is certainly not recovered at the timeout.
+    total: Duration,
+    /// Whether that is long enough to conclude that it never recovers.
+    is_final: bool,
+    /// Whether it may pass after the timeout. Only of a bundled system is it known how long it should take.
+    may_be_late: bool,
+}
+
+impl Limits {
+    /// The limits for a cluster that took `start_up` to start, after a `load` of that duration.
+    pub(crate) fn new(system: &dyn System, scale: &TimeScale, start_up: Duration, load: Duration) -> Self {
+        let timeout = scale.recovery_timeout(start_up);
+        let (timeout, never) = match system.is_bundled() {
+            true => (timeout, NEVER.max(3 * timeout)),
+            false => (
+                timeout.max(UNKNOWN_SPEED.min(load)),
+                NEVER_FOREIGN.max(2 * timeout),
+            ),
+        };
+        let total = match system.properties().file {
+            Some(_) => load.saturating_mul(LOADS_MAX).clamp(timeout, never),
+            None => never,
+        };
+        Self {
+            timeout,
+            total,
+            is_final: total == never,
+            may_be_late: !scale.is_base,
+        }
+    }
+}
+
+/// Waits until the first `members` nodes have converged.
+pub(crate) async fn recover(
+    view: &View,
+    members: usize,
+    cluster: &Cluster,
+    system: &dyn System,
+    limits: Limits,
+) -> Recovery {
+    let (began, mut target) = (Instant::now(), None);
+    let apart = view.converge(members, limits.timeout, &mut target).await;
+    if apart.is_empty() {
+        return Recovery::default();
+    }
+    let late = format!(
+        "the cluster did not recover in time: {}",
+        describe(&apart, limits.timeout)
+    );
+    let undecided = |reason: Option<String>| Recovery {
+        doubts: [late.clone()].into_iter().chain(reason).collect(),
+        failure: None,
+    };
+    // A user's system may count its progress in its own way. It has certainly not recovered only if it has no leader, or, if it is
+    // leaderless, if no node responds.
+    let is_certain = || system.properties().file.is_none() || view.is_lost();
+    if system.properties().file.is_some() && view.fell_silent.load(Ordering::Relaxed) {
+        return undecided(Some(SILENT.to_owned()));
+    }
+    if !is_certain() {
+        return undecided(None);
+    }
+    let mut strain = match Strain::begin(cluster.processes(), cluster.folder()) {
+        Ok(strain) => strain,
+        Err(error) => return undecided(Some(unwatched(&error))),
+    };
+    loop {
+        let apart = view.converge(members, PROBE_INTERVAL, &mut target).await;
+        if apart.is_empty() && limits.may_be_late {
+            return Recovery::default();
+        }
+        if apart.is_empty() {
+            return undecided(None);
+        }
+        // The disk may block the probe for some time, during which the clients must go on.
+        let probed = spawn_blocking(move || strain.probe_disk().map(|()| strain)).await;
+        strain = match probed.map_err(io::Error::other).and_then(|probed| probed) {
+            Ok(strain) => strain,
+            Err(error) => return undecided(Some(unwatched(&error))),
+        };
+        if began.elapsed() < limits.total {
+            continue;
+        }
+        if !limits.is_final || !is_certain() {
+            return undecided(Some(format!("nor did it within {} s", limits.total.as_secs())));
+        }
+        return match strain.excuse(cluster.processes()) {
+            Some(excuse) => undecided(Some(format!("the host may be overloaded: {excuse}"))),
+            None => Recovery {
+                failure: Some(describe(&apart, limits.total)),
+                ..undecided(None)
+            },
+        };
+    }
+}
+
+fn describe(problems: &[String], after: Duration) -> String {
+    format!(
+        "{} {} s after all faults were healed",
+        problems.join(" and "),
+        after.as_secs()
+    )
+}
+
+/// The likely cause if all nodes stop responding before any fault.
+const SILENT: &str =
+    "all nodes stopped responding before the first fault: check that each can serve many connections at once";
+
+fn unwatched(error: &io::Error) -> String {
+    format!("the load of the host cannot be measured: {error}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::options::RunOptions;
+    use crate::config::resolve;
+
+    /// The timeout and the total wait in seconds, whether that is final, and whether a late recovery passes.
+    fn limits(options: &str) -> (u64, u64, bool, bool) {
+        let test = resolve(RunOptions::from_command(&format!("splitbrain run {options}")).unwrap()).unwrap();
+        let (system, scale) = (test.system().unwrap(), TimeScale::of(&test).unwrap());
+        let limits = Limits::new(system, &scale, Duration::from_secs(1), test.time_limit.0);
+        (
+            limits.timeout.as_secs(),
+            limits.total.as_secs(),
+            limits.is_final,
+            limits.may_be_late,
+        )
+    }
+
+    #[test]
+    fn the_wait_follows_the_system() {
+        assert_eq!(limits(""), (10, 30, true, false));
+        assert_eq!(limits("--system etcd"), (30, 120, true, true));
+        assert_eq!(
+            limits("--system etcd --failover-time 40s"),
+            (240, 480, true, true)
+        );
+    }
+
+    #[test]
+    fn a_short_run_of_a_users_own_system_is_not_followed_by_minutes_of_waiting() {
+        let own = "--system ../../examples/primary-copy/system.toml --time-limit";
+        assert_eq!(limits(&format!("{own} 1s")), (10, 10, false, true));
+        assert_eq!(limits(&format!("{own} 4s")), (10, 20, false, true));
+        assert_eq!(limits(&format!("{own} 30s")), (30, 120, true, true));
+    }
+}

@@ -1,0 +1,215 @@
+//! Whether nodes that have applied the same hold the same. Clients hardly see it where they do not: they read what is still
+//! being written, and what differed is overwritten before they come to it.
+//!
+//! A node tells beside its status a digest of all that it has applied. Those of one version are compared, whenever and by
+//! whom they were told. Where a system tells none, every key is read at every node in the end (`last_reads.rs`).
+
+use std::collections::BTreeMap;
+
+use splitbrain_checker::history::{Key, Value};
+use splitbrain_consensus::Version;
+use splitbrain_service::wire::Digest;
+
+/// Of how many versions digests are kept, the latest. Nodes that are further apart will meet again.
+const VERSIONS_MAX: usize = 100_000;
+/// The digests that nodes told.
+#[derive(Debug, Default)]
+pub(crate) struct Digests {
+    /// By version, who told one first.
+    told: BTreeMap<Version, (String, Digest)>,
+    /// How often a node told one that another had told of the same version.
+    pub(super) compared: u64,
+    /// The first two that differed, in a sentence.
+    pub(super) difference: Option<String>,
+}
+
+impl Digests {
+    /// Takes a digest of all that `node` has applied up to `version` into account.
+    pub(super) fn note(&mut self, node: &str, version: Version, digest: Digest) {
+        let (first, known) = self
+            .told
+            .entry(version)
+            .or_insert_with(|| (node.to_owned(), digest));
+        self.compared += u64::from(first != node);
+        if *known != digest {
+            self.difference.get_or_insert_with(|| match first == node {
+                true => format!(
+                    "{node} held different data at version {} at different times",
+                    version.0
+                ),
+                false => format!(
+                    "{first} and {node} had both applied version {}, and held different data",
+                    version.0
+                ),
+            });
+        }
+        if self.told.len() > VERSIONS_MAX {
+            self.told.pop_first();
+        }
+    }
+}
+
+/// What comparing the nodes came to.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Comparison {
+    /// How often what two nodes held was compared.
+    pub(crate) compared: u64,
+    /// How they differed, in a sentence, if they did.
+    pub(crate) difference: Option<String>,
+}
+
+/// A register as a node showed it in the end.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct LastRead {
+    pub(crate) node: String,
+    pub(crate) key: Key,
+    pub(crate) value: Option<Value>,
+    pub(crate) version: u64,
+}
+
+impl LastRead {
+    fn describe(&self) -> String {
+        let value = self.value.map_or("nil".to_owned(), |value| value.0.to_string());
+        format!("{} showed {value} at version {}", self.node, self.version)
+    }
+}
+
+/// What all nodes showed in the end.
+#[derive(Clone, Debug)]
+pub(crate) struct LastReads {
+    pub(crate) reads: Vec<LastRead>,
+    /// What all had applied before and after these reads, if it is known to be the same.
+    pub(crate) at_rest: Option<Version>,
+}
+
+impl LastReads {
+    /// Compares what nodes showed of each key. Where all had applied the same, any difference counts; else one node may just lag
+    /// behind, and only two values of one version do, unless they `may_share` it.
+    pub(crate) fn compare(&self, may_share: impl Fn(Key, [Option<Value>; 2]) -> bool) -> Comparison {
+        let reads = &self.reads;
+        // Nodes that show more than they say to have applied count something else there, or nothing.
+        let at_rest = self
+            .at_rest
+            .filter(|applied| reads.iter().all(|read| read.version <= applied.0));
+        let mut first: BTreeMap<(Key, Option<u64>), &LastRead> = BTreeMap::new();
+        let mut comparison = Comparison::default();
+        for read in reads {
+            let version = at_rest.is_none().then_some(read.version);
+            let known = *first.entry((read.key, version)).or_insert(read);
+            if known.node == read.node {
+                continue;
+            }
+            comparison.compared += 1;
+            let differs = (known.value, known.version) != (read.value, read.version);
+            if differs && !(at_rest.is_none() && may_share(read.key, [known.value, read.value])) {
+                comparison.difference.get_or_insert_with(|| {
+                    let when = match at_rest {
+                        Some(version) => format!(", though both had applied version {}", version.0),
+                        None => String::new(),
+                    };
+                    let (one, other) = (known.describe(), read.describe());
+                    format!("of key {}, {one} and {other}{when}", read.key.0)
+                });
+            }
+        }
+        comparison
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn noted(told: &[(&str, u64, u64)]) -> (u64, Option<String>) {
+        let mut digests = Digests::default();
+        for (node, version, digest) in told {
+            digests.note(node, Version(*version), Digest(*digest));
+        }
+        (digests.compared, digests.difference)
+    }
+
+    #[test]
+    fn only_digests_of_one_version_are_compared() {
+        assert_eq!(
+            noted(&[("n1", 5, 1), ("n2", 6, 2), ("n1", 6, 2), ("n3", 5, 1)]),
+            (2, None)
+        );
+        let (_, difference) = noted(&[("n1", 5, 1), ("n2", 6, 2), ("n3", 5, 3)]);
+        assert_eq!(
+            difference.as_deref(),
+            Some("n1 and n3 had both applied version 5, and held different data")
+        );
+    }
+
+    #[test]
+    fn a_node_that_holds_something_else_after_a_restart_differs_from_itself() {
+        let (compared, difference) = noted(&[("n1", 5, 1), ("n1", 5, 2)]);
+        assert_eq!(compared, 0);
+        assert!(
+            difference
+                .unwrap()
+                .contains("held different data at version 5 at different times")
+        );
+    }
+
+    #[test]
+    fn digests_of_old_versions_are_forgotten() {
+        let mut digests = Digests::default();
+        (0..=VERSIONS_MAX as u64).for_each(|version| digests.note("n1", Version(version), Digest(0)));
+        assert_eq!(digests.told.len(), VERSIONS_MAX);
+        assert!(!digests.told.contains_key(&Version(0)));
+    }
+
+    fn read(node: &str, value: Option<i64>, version: u64) -> LastRead {
+        LastRead {
+            node: node.to_owned(),
+            key: Key(3),
+            value: value.map(Value),
+            version,
+        }
+    }
+
+    fn compare(reads: &[LastRead], at_rest: Option<Version>) -> Comparison {
+        let reads = reads.to_vec();
+        LastReads { reads, at_rest }.compare(|_, _| false)
+    }
+
+    #[test]
+    fn a_node_that_may_lag_behind_is_not_accused() {
+        let reads = [
+            read("n1", Some(7), 9),
+            read("n2", Some(5), 4),
+            read("n3", None, 0),
+        ];
+        assert_eq!(compare(&reads, None), Comparison::default());
+        let difference = compare(&reads, Some(Version(12))).difference;
+        assert_eq!(
+            difference.as_deref(),
+            Some(
+                "of key 3, n1 showed 7 at version 9 and n2 showed 5 at version 4, though both had applied version 12"
+            )
+        );
+    }
+
+    #[test]
+    fn nodes_that_do_not_say_how_far_they_are_are_not_taken_to_be_equally_far() {
+        let reads = [read("n1", Some(7), 9), read("n2", Some(5), 4)];
+        for said in [0, 1] {
+            assert_eq!(compare(&reads, Some(Version(said))), Comparison::default());
+        }
+    }
+
+    #[test]
+    fn two_values_of_one_version_always_differ() {
+        let reads = [read("n1", Some(7), 9), read("n2", Some(5), 9)];
+        let difference = compare(&reads, None).difference;
+        assert_eq!(
+            difference.as_deref(),
+            Some("of key 3, n1 showed 7 at version 9 and n2 showed 5 at version 9")
+        );
+        assert_eq!(
+            compare(&[reads[0].clone(), read("n2", Some(7), 9)], None).compared,
+            1
+        );
+    }
+}

@@ -1,0 +1,474 @@
+//! Watching the nodes: who leads, in which term, who is down.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use splitbrain_consensus::{CatchUp, Role};
+use splitbrain_drivers::{NodeStatus, StatusError};
+use splitbrain_nemesis::node::Node;
+use splitbrain_nemesis::process::{NodeState, Nodes as _};
+use splitbrain_reports::results::NemesisEvent;
+use splitbrain_systems::{NodeAddrs, System};
+use tokio::sync::Notify;
+use tokio::task::spawn_blocking;
+use tokio::time;
+
+use super::nodes::{Cluster, node_of};
+use super::replicas::{Comparison, Digests};
+use crate::history::Clock;
+use crate::history::NemesisLog;
+
+/// How often each node is asked where it stands.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// The same while the cluster starts, when every millisecond counts.
+const POLL_INTERVAL_AT_START: Duration = Duration::from_millis(10);
+/// The same while a fault waits for its moment.
+const POLL_INTERVAL_CLOSELY: Duration = Duration::from_millis(5);
+/// How long a node may take to say where it stands. A loaded node may well need some time.
+const POLL_PATIENCE: Duration = Duration::from_millis(500);
+
+/// A node counts as blocked once a transaction has been in doubt there for so many milliseconds: far longer than a commit takes.
+const BLOCKED_MS: u64 = 100;
+
+/// By how many versions a node must lag behind its leader's commits to count as one that catches up.
+pub(crate) const LAG_MIN: u64 = 100;
+
+/// What is known of the nodes.
+#[derive(Debug)]
+pub(crate) struct View {
+    nodes: Mutex<Vec<NodeView>>,
+    /// Whether the system has a leader. Without one, all that a node can say is that it is there.
+    pub(crate) has_leader: bool,
+    leader_seen: Notify,
+    /// The last change of leader: when it was seen, who, and in which term.
+    pub(crate) elected: Mutex<Option<(Instant, String, u64)>>,
+    /// Whether no node answered just before the first fault struck; without any fault, in the end.
+    pub(crate) fell_silent: AtomicBool,
+    /// Whether somebody waits for a moment, and that it has just begun to.
+    pub(crate) closely: AtomicBool,
+    pub(crate) hurry: Notify,
+    digests: Mutex<Digests>,
+}
+
+/// What is known of one node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct NodeView {
+    pub(crate) name: String,
+    standing: Standing,
+    term: u64,
+    /// Since when it is that.
+    since: Instant,
+    /// When it was last asked, of those times when it then still was that; on the history's clock.
+    still_ns: Option<u64>,
+    /// What it last said of itself, and when; nothing since it did not.
+    pub(crate) said: Option<(NodeStatus, Instant)>,
+    /// Whether it had gained on its log between the last two times.
+    pub(crate) gains: bool,
+    /// Whether it lacks what a later leader has, or did not say where it stands.
+    is_behind: bool,
+    /// When it was last seen to have caught up.
+    pub(crate) caught_up: Option<Instant>,
+    /// The longest time for which a transaction in doubt kept its locks there, as it said in any of its lives.
+    in_doubt_ms: Option<u64>,
+}
+
+/// What the leader of the latest term said last.
+fn latest_leader(nodes: &[NodeView]) -> Option<NodeStatus> {
+    let said = nodes.iter().filter_map(|view| view.said);
+    let leaders = said
+        .map(|(status, _)| status)
+        .filter(|status| status.role == Role::Leader);
+    leaders.max_by_key(|status| status.term)
+}
+
+impl NodeView {
+    /// Whether its process was gone or stopped when it was last looked for.
+    fn is_away(&self) -> bool {
+        matches!(self.standing, Standing::Down | Standing::Paused)
+    }
+
+    /// Takes note of whether it lacks much of what the leader has, or has just caught up.
+    fn follow_up(&mut self, status: Option<&NodeStatus>, leader: Option<&NodeStatus>) {
+        let (Some(status), Some(leader)) = (status, leader) else {
+            self.is_behind |= status.is_none();
+            return;
+        };
+        let lag = leader.committed.0.saturating_sub(status.applied.0);
+        if status.term < leader.term || status.catch_up != CatchUp::None || lag >= LAG_MIN {
+            self.is_behind = true;
+        } else if self.is_behind && matches!(status.role, Role::Follower | Role::Observer) {
+            self.is_behind = false;
+            self.caught_up = Some(Instant::now());
+        }
+    }
+}
+
+/// What a node is, as far as the harness can tell.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Standing {
+    Unknown,
+    Down,
+    Paused,
+    /// It waits for the decision of a transaction, and keeps its locks.
+    Blocked,
+    Role(Role),
+}
+
+impl Standing {
+    fn name(self) -> &'static str {
+        match self {
+            Self::Unknown => "unknown",
+            Self::Down => "down",
+            Self::Paused => "paused",
+            Self::Blocked => "blocked",
+            Self::Role(role) => role.name(),
+        }
+    }
+}
+
+impl View {
+    /// A view of nodes of which nothing is known yet.
+    #[must_use]
+    pub(crate) fn new(names: &[String], has_leader: bool) -> Arc<Self> {
+        let fresh = |name: &String| NodeView {
+            name: name.clone(),
+            standing: Standing::Unknown,
+            term: 0,
+            since: Instant::now(),
+            still_ns: None,
+            said: None,
+            gains: false,
+            is_behind: false,
+            caught_up: None,
+            in_doubt_ms: None,
+        };
+        let nodes = names.iter().map(fresh).collect();
+        Arc::new(Self {
+            nodes: Mutex::new(nodes),
+            has_leader,
+            leader_seen: Notify::new(),
+            elected: Mutex::new(None),
+            fell_silent: AtomicBool::new(false),
+            closely: AtomicBool::new(false),
+            hurry: Notify::new(),
+            digests: Mutex::default(),
+        })
+    }
+
+    pub(crate) fn nodes(&self) -> MutexGuard<'_, Vec<NodeView>> {
+        self.nodes.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The nodes that lead, or believe that they do, in the order of their terms.
+    #[must_use]
+    pub(crate) fn primaries(&self) -> Vec<Node> {
+        let leads = |view: &NodeView| view.standing == Standing::Role(Role::Leader);
+        let nodes = self.nodes();
+        let leading = (1..).zip(nodes.iter()).filter(|(_, view)| leads(view));
+        let mut leading: Vec<(u64, u16)> = leading.map(|(number, view)| (view.term, number)).collect();
+        leading.sort_unstable();
+        leading.into_iter().map(|(_, number)| Node(number)).collect()
+    }
+
+    /// The node that leads the latest term known, or believes so.
+    #[must_use]
+    pub(crate) fn latest_leader(&self) -> Option<Node> {
+        self.primaries().last().copied()
+    }
+
+    /// The nodes that reported at the last poll that they lead, with their terms, by ascending term.
+    pub(crate) fn responding_leaders(&self) -> Vec<(Node, u64)> {
+        let nodes = self.nodes();
+        let statuses = (1..)
+            .zip(nodes.iter())
+            .filter_map(|(number, view)| Some((Node(number), view.said?.0)));
+        let leading = statuses.filter(|(_, status)| status.role == Role::Leader);
+        let mut leaders: Vec<(Node, u64)> = leading.map(|(node, status)| (node, status.term)).collect();
+        leaders.sort_by_key(|(_, term)| *term);
+        leaders
+    }
+
+    /// The names and terms of the nodes that lead, or believe that they do.
+    #[must_use]
+    pub(crate) fn leaders(&self) -> Vec<(String, u64)> {
+        let leads = |view: &&NodeView| view.standing == Standing::Role(Role::Leader);
+        self.nodes()
+            .iter()
+            .filter(leads)
+            .map(|view| (view.name.clone(), view.term))
+            .collect()
+    }
+
+    /// Whether no node leads; in a system without a leader, whether none answers.
+    pub(crate) fn is_lost(&self) -> bool {
+        match self.has_leader {
+            true => self.primaries().is_empty(),
+            false => self.is_silent(),
+        }
+    }
+
+    /// Whether no node has answered when it was asked last.
+    pub(crate) fn is_silent(&self) -> bool {
+        self.nodes().iter().all(|view| view.said.is_none())
+    }
+
+    /// Waits until some node leads; in a system without a leader, until all nodes have said that they are there.
+    pub(crate) async fn ready(&self) {
+        if !self.has_leader {
+            while self.nodes().iter().any(|view| view.said.is_none()) {
+                time::sleep(POLL_INTERVAL_AT_START).await;
+            }
+            return;
+        }
+        loop {
+            let seen = self.leader_seen.notified();
+            if !self.primaries().is_empty() {
+                return;
+            }
+            seen.await;
+        }
+    }
+
+    /// Takes a node's standing into account. Returns what changed, if anything did.
+    fn update(&self, index: usize, standing: Standing, term: Option<u64>) -> Option<(String, Standing, u64)> {
+        let changed = {
+            let view = &mut self.nodes()[index];
+            let term = term.unwrap_or(view.term);
+            if (view.standing, view.term) == (standing, term) {
+                return None;
+            }
+            (view.standing, view.term, view.since) = (standing, term, Instant::now());
+            (view.name.clone(), standing, term)
+        };
+        if standing == Standing::Role(Role::Leader) {
+            let (name, _, term) = &changed;
+            *self.elected.lock().unwrap_or_else(PoisonError::into_inner) =
+                Some((Instant::now(), name.clone(), *term));
+            self.leader_seen.notify_waiters();
+        }
+        Some(changed)
+    }
+
+    /// That a node was still the same when it was asked last, unless that was told already.
+    fn take_still(&self, index: usize) -> Option<NemesisEvent> {
+        let view = &mut self.nodes()[index];
+        let node = view.name.clone();
+        view.still_ns.take().map(|time| NemesisEvent::Seen { time, node })
+    }
+
+    /// The same of all nodes, at the end of a run.
+    pub(crate) fn take_all_still(&self) -> Vec<NemesisEvent> {
+        let count = self.nodes().len();
+        (0..count).filter_map(|index| self.take_still(index)).collect()
+    }
+
+    /// For how long no node has changed its role or term.
+    pub(crate) fn unchanged_for(&self) -> Duration {
+        let nodes = self.nodes();
+        nodes
+            .iter()
+            .map(|view| view.since.elapsed())
+            .min()
+            .unwrap_or_default()
+    }
+
+    /// Takes into account that a node leads.
+    #[cfg(test)]
+    pub(crate) fn lead(&self, index: usize, term: u64) {
+        self.update(index, Standing::Role(Role::Leader), Some(term));
+    }
+
+    /// Notes what a node says of itself.
+    pub(crate) fn note(&self, index: usize, status: Option<NodeStatus>) {
+        let mut nodes = self.nodes();
+        let leader = latest_leader(&nodes);
+        let view = &mut nodes[index];
+        if let Some(status) = &status {
+            self.note_digest(&view.name, status);
+        }
+        view.follow_up(status.as_ref(), leader.as_ref());
+        view.gains = match (&view.said, &status) {
+            (Some((before, _)), Some(now)) => now.last > before.last,
+            _ => false,
+        };
+        view.in_doubt_ms = view.in_doubt_ms.max(status.and_then(|status| status.in_doubt_ms));
+        view.said = status.map(|status| (status, Instant::now()));
+    }
+
+    /// The longest time for which a transaction in doubt kept its locks, milliseconds, and where; in a system that has such.
+    pub(crate) fn longest_in_doubt(&self) -> Option<(u64, String)> {
+        let nodes = self.nodes();
+        let told = nodes.iter().filter_map(|view| Some((view.in_doubt_ms?, view)));
+        let (ms, view) = told.max_by_key(|(ms, _)| *ms)?;
+        Some((ms, view.name.clone()))
+    }
+
+    /// Waits until a node is to be looked at again.
+    async fn pause(&self) {
+        let interval = if self.nodes().iter().all(|view| view.term == 0) {
+            POLL_INTERVAL_AT_START
+        } else if self.closely.load(Ordering::Relaxed) {
+            POLL_INTERVAL_CLOSELY
+        } else {
+            POLL_INTERVAL
+        };
+        tokio::select! {
+            () = time::sleep(interval) => {}
+            () = self.hurry.notified() => {}
+        }
+    }
+
+    fn digests(&self) -> MutexGuard<'_, Digests> {
+        self.digests.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Takes note of a node's digest, if it tells one.
+    pub(crate) fn note_digest(&self, node: &str, status: &NodeStatus) {
+        if let Some(digest) = status.digest {
+            self.digests().note(node, status.applied, digest);
+        }
+    }
+
+    /// What the digests that were told so far say.
+    pub(crate) fn compared(&self) -> Comparison {
+        let digests = self.digests();
+        Comparison {
+            compared: digests.compared,
+            difference: digests.difference.clone(),
+        }
+    }
+}
+
+/// Watches one node until the task is dropped.
+pub(crate) async fn watch(
+    cluster: Arc<Cluster>,
+    system: &'static dyn System,
+    at: NodeAddrs,
+    view: Arc<View>,
+    log: Arc<NemesisLog>,
+    clock: Clock,
+) {
+    let index = node_of(&at).index();
+    loop {
+        let asked_ns = clock.now_ns();
+        let (found, status) = look(Arc::clone(&cluster), system, at).await;
+        view.note(index, status);
+        // A node that was away, and runs again, is not down any more though it may be silent for long.
+        let is_back = found.is_none() && view.nodes()[index].is_away();
+        if let Some((standing, term)) = found.or(is_back.then_some((Standing::Unknown, None))) {
+            match view.update(index, standing, term) {
+                None => view.nodes()[index].still_ns = Some(asked_ns),
+                Some((node, standing, term)) => {
+                    if let Some(still) = view.take_still(index) {
+                        log.write(&still);
+                    }
+                    let told = match standing {
+                        Standing::Role(_) if !system.properties().has_leader => Standing::Unknown,
+                        told => told,
+                    };
+                    log.write(&NemesisEvent::Node {
+                        time: clock.now_ns(),
+                        node,
+                        role: told.name().to_owned(),
+                        term,
+                    });
+                }
+            }
+        }
+        view.pause().await;
+    }
+}
+
+type Found = (Standing, Option<u64>);
+
+/// Asks a node where it stands; in a system without a leader, whether it is there.
+pub(crate) async fn ask(
+    system: &dyn System,
+    at: NodeAddrs,
+    within: Duration,
+) -> Result<NodeStatus, StatusError> {
+    match system.properties().has_leader {
+        true => system.properties().driver.status(at.endpoint(within)).await,
+        false => {
+            system
+                .properties()
+                .driver
+                .leaderless_status(at.endpoint(within))
+                .await
+        }
+    }
+}
+
+/// Where a node stands, `None` if it did not say, though it runs; and all that it said.
+async fn look(
+    cluster: Arc<Cluster>,
+    system: &dyn System,
+    at: NodeAddrs,
+) -> (Option<Found>, Option<NodeStatus>) {
+    if let Ok(status) = ask(system, at, POLL_PATIENCE).await {
+        let standing = match status.in_doubt_ms {
+            Some(BLOCKED_MS..) => Standing::Blocked,
+            _ => Standing::Role(status.role),
+        };
+        return (Some((standing, Some(status.term))), Some(status));
+    }
+    // A fault may hold the processes for some time, in which the clients must go on.
+    let state = spawn_blocking(move || cluster.processes().state(node_of(&at)));
+    let found = match state.await {
+        Ok(Ok(NodeState::Paused { .. })) => Some((Standing::Paused, None)),
+        Ok(Ok(NodeState::Down | NodeState::Died(_))) => Some((Standing::Down, None)),
+        Ok(Ok(NodeState::Running { .. }) | Err(_)) | Err(_) => None,
+    };
+    (found, None)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn view() -> Arc<View> {
+        View::new(&["n1".into(), "n2".into(), "n3".into()], true)
+    }
+
+    #[test]
+    fn two_leaders_are_both_primaries() {
+        let view = view();
+        view.update(0, Standing::Role(Role::Leader), Some(3));
+        view.update(2, Standing::Role(Role::Leader), Some(2));
+        assert_eq!(view.primaries(), [Node(3), Node(1)]);
+        assert_eq!(view.latest_leader(), Some(Node(1)));
+        assert_eq!(view.leaders(), [("n1".to_owned(), 3), ("n3".to_owned(), 2)]);
+    }
+
+    #[test]
+    fn a_node_that_is_down_or_paused_leads_no_more_but_keeps_its_term() {
+        let view = view();
+        view.update(0, Standing::Role(Role::Leader), Some(2));
+        assert_eq!(
+            view.update(0, Standing::Down, None),
+            Some(("n1".to_owned(), Standing::Down, 2))
+        );
+        assert!(view.primaries().is_empty());
+    }
+
+    #[test]
+    fn only_changes_are_news() {
+        let view = view();
+        assert!(view.update(1, Standing::Role(Role::Follower), Some(1)).is_some());
+        assert!(view.update(1, Standing::Role(Role::Follower), Some(1)).is_none());
+        assert!(view.update(1, Standing::Role(Role::Follower), Some(2)).is_some());
+    }
+
+    #[tokio::test]
+    async fn whoever_waits_for_a_leader_is_woken() {
+        let view = view();
+        let waiting = tokio::spawn({
+            let view = Arc::clone(&view);
+            async move { view.ready().await }
+        });
+        tokio::task::yield_now().await;
+        view.update(1, Standing::Role(Role::Leader), Some(1));
+        waiting.await.unwrap();
+    }
+}

@@ -1,0 +1,146 @@
+//! What is promised while nodes lie.
+
+use std::collections::BTreeSet;
+
+use splitbrain_nemesis::node::Node;
+use splitbrain_nemesis::schedule::{FaultKind, FaultVariant};
+use splitbrain_systems::{ReadModeInfo, System};
+
+use super::test_file::Test;
+use crate::failure::Result;
+use crate::failure::contradiction;
+use crate::output;
+
+/// Refuses the fault where no node of the system can be told to lie.
+pub(super) fn nodes_can_lie(system: &dyn System, nemesis: &[FaultKind]) -> Result<()> {
+    match nemesis.contains(&FaultKind::Traitor) && !system.is_bundled() {
+        true => Err(contradiction(format!(
+            "the fault traitor is impossible with {}: only built-in systems have a Byzantine mode; omit the \
+             fault",
+            system.name()
+        ))),
+        false => Ok(()),
+    }
+}
+
+/// The read modes whose claims stand though nodes lie, fewer than the system bears.
+///
+/// # Errors
+/// [`Failure::Usage`](crate::failure::Failure::Usage) if one was asked for whose claim does not.
+pub fn without_trust_in_nodes(
+    system: &dyn System,
+    modes: Vec<&'static ReadModeInfo>,
+    were_asked_for: bool,
+) -> Result<Vec<&'static ReadModeInfo>> {
+    let (trusting, others): (Vec<&ReadModeInfo>, Vec<&ReadModeInfo>) = modes
+        .into_iter()
+        .partition(|mode| system.properties().modes_that_trust_nodes.contains(&mode.name));
+    for mode in &trusting {
+        if were_asked_for {
+            return Err(contradiction(format!(
+                "the read mode {} is {}, but the fault traitor makes some nodes Byzantine; omit the read \
+                 mode, or check it anyway with --consistency MODEL",
+                mode.name, mode.promise
+            )));
+        }
+        output::note(&format!(
+            "note: skipping the read mode {}: it is {}",
+            mode.name, mode.promise
+        ));
+    }
+    Ok(others)
+}
+
+/// That nothing is promised where so many of the voters lie, if so.
+#[must_use]
+pub fn unpromised(system: &dyn System, liars: usize, voters: usize) -> Option<String> {
+    let borne = (system.properties().byzantine_nodes_max)(voters);
+    (liars > borne).then(|| {
+        let bears = match borne {
+            0 => "none".to_owned(),
+            borne => format!("at most {borne}"),
+        };
+        format!(
+            "{liars} of {voters} nodes were Byzantine, and {} tolerates {bears}",
+            system.name()
+        )
+    })
+}
+
+/// The same of a run of this test, by whom its schedule lets lie.
+///
+/// # Errors
+/// [`Failure::Usage`](crate::failure::Failure::Usage) if nobody knows its system.
+pub fn unpromised_by(test: &Test) -> Result<Option<String>> {
+    let voters = test.layout().voters;
+    let (mut drawn, mut named) = (0, BTreeSet::<Node>::new());
+    for event in &test.schedule.events {
+        match event.variant {
+            FaultVariant::Traitor(variant) if event.nodes.is_empty() => {
+                drawn = drawn.max(variant.liars(voters));
+            }
+            FaultVariant::Traitor(_) => named.extend(&event.nodes),
+            _ => {}
+        }
+    }
+    match drawn.max(named.len()) {
+        0 => Ok(None),
+        liars => Ok(unpromised(test.system()?, liars, voters)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::catalog;
+    use crate::config::options::RunOptions;
+    use crate::config::resolve;
+
+    #[test]
+    fn what_a_system_does_not_bear_is_told() {
+        let told = |name, liars, voters| unpromised(catalog::system(name).unwrap(), liars, voters);
+        assert_eq!(
+            told("raft", 1, 5).unwrap(),
+            "1 of 5 nodes were Byzantine, and raft tolerates none"
+        );
+        assert_eq!(
+            told("pbft", 2, 4).unwrap(),
+            "2 of 4 nodes were Byzantine, and pbft tolerates at most 1"
+        );
+        assert_eq!((told("pbft", 1, 4), told("raft", 0, 3)), (None, None));
+    }
+
+    #[test]
+    fn a_test_tells_whether_too_many_will_lie() {
+        let is_promised = |line: &str| {
+            let options = RunOptions::from_command(&format!("splitbrain run --nodes 4 {line}")).unwrap();
+            unpromised_by(&resolve(options).unwrap()).unwrap().is_none()
+        };
+        assert!(is_promised("--system pbft --nemesis traitor"));
+        assert!(!is_promised("--system pbft --nemesis traitor:third"));
+        assert!(!is_promised("--system raft --nemesis traitor"));
+        assert!(is_promised("--system raft --nemesis kill"));
+    }
+
+    #[test]
+    fn foreign_systems_refuse_the_fault_with_the_reason() {
+        let refused = |name| {
+            let refused = nodes_can_lie(catalog::system(name).unwrap(), &[FaultKind::Traitor]);
+            refused.map_err(|failure| failure.to_string())
+        };
+        assert!(refused("etcd").unwrap_err().contains("impossible with etcd"));
+        assert_eq!(refused("raft"), Ok(()));
+    }
+
+    #[test]
+    fn a_mode_that_trusts_all_nodes_is_left_out_or_refused() {
+        let pbft = catalog::system("pbft").unwrap();
+        let modes = || pbft.read_modes().iter().collect::<Vec<_>>();
+        let left: Vec<_> = without_trust_in_nodes(pbft, modes(), false).unwrap();
+        assert_eq!(
+            left.iter().map(|mode| mode.name).collect::<Vec<_>>(),
+            ["log", "local"]
+        );
+        assert!(without_trust_in_nodes(pbft, modes(), true).is_err());
+    }
+}

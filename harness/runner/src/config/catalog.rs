@@ -1,0 +1,312 @@
+//! What can be chosen by name: systems, read modes, mutants, consistency models, faults, workloads.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use splitbrain_checker::consistency::Consistency;
+use splitbrain_checker::history::VersionScope;
+use splitbrain_nemesis::schedule::{FaultKind, FaultVariant};
+use splitbrain_systems::{
+    MutantInfo, REGISTER, ReadModeInfo, System, SystemFile, register, released, systems,
+};
+
+use crate::failure::{Failure, Result};
+use crate::fetch;
+use crate::fetch::newest;
+use crate::names;
+use crate::workload::{WORKLOADS, Workload};
+
+/// The system where none is asked for.
+pub const SYSTEM_DEFAULT: &str = "raft";
+/// The workload of comparisons where none is asked for.
+pub const WORKLOAD_DEFAULT: &str = REGISTER;
+/// How to test a system that is not known.
+const OTHERS: &str = "to test any other system, describe it in a system file: splitbrain run my-system.toml (see docs/guides/your-own-system.md)";
+/// What distinguishes a system file from the built-in system of the same name. No file's `name` can contain it.
+pub const FILE_SUFFIX: &str = ".toml";
+/// How it is said that there shall be no faults.
+const NO_NEMESIS: &str = "none";
+
+/// The system of this name, which may tell a released version (`etcd@3.4.16`, `etcd@newest`), or the one that this file describes.
+/// A bare name never means a system file; for the system of a run, use [`super::test_file::Test::system`].
+///
+/// # Errors
+/// [`Failure::Usage`] if there is none, with the known ones, or if the file describes none.
+pub fn system(name: &str) -> Result<&'static dyn System> {
+    if names_a_file(name) {
+        return own_system(Path::new(name));
+    }
+    let newest = newest::resolved(name)?;
+    let name = newest.as_deref().unwrap_or(name);
+    if let Some(released) = released(name, &fetch::cache()).map_err(Failure::Usage)? {
+        return Ok(released);
+    }
+    names::find("system", name, systems(), |system| system.name())
+        .copied()
+        .map_err(|failure| Failure::Usage(format!("{failure}\n  {OTHERS}")))
+}
+
+/// The argument that [`system`] resolves to this system: its file if it has one, else its name.
+pub fn reference(system: &dyn System) -> String {
+    match system.properties().file {
+        Some(own) => own.file.display().to_string(),
+        None => system.name().to_owned(),
+    }
+}
+
+/// `label`, with a suffix if it stands for a system file that has the name of a built-in system.
+pub fn distinct(system: &dyn System, label: &str) -> String {
+    let is_namesake =
+        system.properties().file.is_some() && systems().iter().any(|other| other.name() == system.name());
+    match is_namesake {
+        true => format!("{label}{FILE_SUFFIX}"),
+        false => label.to_owned(),
+    }
+}
+
+/// The error for two files that give their systems the same name, in a command that reports by name.
+pub fn duplicate_name(name: &str, first: &Path, second: &Path) -> Failure {
+    Failure::Usage(format!(
+        "{} and {} both describe a system called {name}; give one of them another name",
+        first.display(),
+        second.display()
+    ))
+}
+
+/// Whether this names a file that describes a system, and no system.
+pub fn names_a_file(system: &str) -> bool {
+    let extension = Path::new(system).extension();
+    // A symbolic link may have led to a file without the extension, and stored commands name that file.
+    extension.is_some_and(|extension| extension == "toml") || system.starts_with('/')
+}
+
+/// What `raft`, `raft/commit-older-term` or a file names: a system, and perhaps a bug to plant into it.
+///
+/// # Errors
+/// [`Failure::Usage`] if there is no such system or planted bug.
+pub fn subject(text: &str) -> Result<(&'static dyn System, Option<&'static MutantInfo>)> {
+    match text.split_once('/') {
+        Some((name, _)) if !names_a_file(text) => {
+            let system = system(name)?;
+            Ok((system, Some(mutant(system, text)?)))
+        }
+        _ => Ok((system(text)?, None)),
+    }
+}
+
+/// The system that a file describes.
+fn own_system(file: &Path) -> Result<&'static dyn System> {
+    let fail = |error: &dyn std::fmt::Display| {
+        Failure::Usage(format!("cannot use the system {}: {error}", file.display()))
+    };
+    if !file.exists() {
+        return Err(Failure::Usage(format!(
+            "the system file {} does not exist\n  `splitbrain unpack` writes examples, such as \
+             examples/quorum/system.toml, and docs/guides/your-own-system.md",
+            file.display()
+        )));
+    }
+    let own = SystemFile::read(file).map_err(|error| fail(&error))?;
+    let mut served = Vec::new();
+    for name in &own.workloads {
+        served.push(workload(name).map_err(|error| fail(&error))?);
+    }
+    let is_shown = |claim: &str| {
+        (served.iter()).any(|workload| workload.ops.is_some_and(|ops| ops.claims().contains(&claim)))
+    };
+    for claim in own.read_modes.iter().filter_map(|mode| mode.claim.as_deref()) {
+        if !is_shown(claim) {
+            model(claim).map_err(|error| fail(&error))?;
+        }
+    }
+    if let Some(versions) = &own.versions {
+        versions.parse::<VersionScope>().map_err(|error| fail(&error))?;
+    }
+    Ok(register(&own))
+}
+
+/// The read modes of these names, each once, in the order given; all where none is named.
+///
+/// # Errors
+/// [`Failure::Usage`] if the system lacks one, with those that it has.
+pub fn read_modes(system: &dyn System, wanted: &[String]) -> Result<Vec<&'static ReadModeInfo>> {
+    if wanted.is_empty() {
+        return Ok(system.read_modes().iter().collect());
+    }
+    let what = format!("read mode of {}", system.name());
+    let mut modes: Vec<&ReadModeInfo> = Vec::new();
+    for name in wanted {
+        let mode = names::find(&what, name.trim(), system.read_modes(), |mode| mode.name)
+            .map_err(|failure| with_owner(failure, name.trim()))?;
+        if !modes.contains(&mode) {
+            modes.push(mode);
+        }
+    }
+    Ok(modes)
+}
+
+/// Says so where a read mode is one of another system.
+fn with_owner(failure: Failure, name: &str) -> Failure {
+    let has = |system: &&&dyn System| system.read_modes().iter().any(|mode| mode.name == name);
+    match systems().iter().find(has) {
+        Some(owner) => Failure::Usage(format!(
+            "{failure}\n  `{name}` is a read mode of {}",
+            owner.name()
+        )),
+        None => failure,
+    }
+}
+
+/// How a system counts the versions that it reports, where that is said.
+pub fn versions(system: &dyn System) -> Option<VersionScope> {
+    let known = |name: &str| {
+        name.parse()
+            .expect("a system's file was checked, and what the program says of others is known")
+    };
+    system.properties().versions.map(known)
+}
+
+/// The consistency model of this name.
+///
+/// # Errors
+/// [`Failure::Usage`] if there is none, with the known ones.
+pub fn model(name: &str) -> Result<Consistency> {
+    names::find("consistency model", name, &Consistency::ALL, |model| model.name()).copied()
+}
+
+/// The planted bug of `system` that is written `NAME`, or `SYSTEM/NAME`.
+///
+/// # Errors
+/// [`Failure::Usage`] if there is none, or it is one of another system.
+pub fn mutant(system: &dyn System, text: &str) -> Result<&'static MutantInfo> {
+    let (owner, name) = match text.split_once('/') {
+        Some((owner, name)) if owner != system.name() => (
+            *names::find("system", owner, systems(), |system| system.name())?,
+            name,
+        ),
+        Some((_, name)) => (system, name),
+        None => (system, text),
+    };
+    if owner.mutants().is_empty() {
+        return Err(Failure::Usage(format!(
+            "{} has no mutants; only the built-in systems do (see `splitbrain list mutants`)",
+            owner.name()
+        )));
+    }
+    let named = |mutant: &MutantInfo| format!("{}/{}", owner.name(), mutant.name);
+    let all: Vec<(String, &MutantInfo)> = owner
+        .mutants()
+        .iter()
+        .map(|mutant| (named(mutant), mutant))
+        .collect();
+    let text = format!("{}/{name}", owner.name());
+    let (_, mutant) = names::find("mutant", &text, &all, |(name, _)| name)?;
+    if owner.name() == system.name() {
+        Ok(mutant)
+    } else {
+        let text = format!(
+            "contradiction: the mutant {text} does not belong to the system {}; test it with --system {}",
+            system.name(),
+            owner.name()
+        );
+        Err(Failure::Usage(text))
+    }
+}
+
+/// The system that is asked for; where none is, that of the planted bug `raft/commit-older-term`, or the usual one.
+#[must_use]
+pub fn asked_for<'a>(system: Option<&'a str>, mutant: Option<&'a str>) -> &'a str {
+    let owner = || mutant.and_then(|mutant| Some(mutant.split_once('/')?.0));
+    system.or_else(owner).unwrap_or(SYSTEM_DEFAULT)
+}
+
+/// The workload of this name, which may be Maelstrom's.
+///
+/// # Errors
+/// [`Failure::Usage`] if there is none, with the known ones.
+pub fn workload(name: &str) -> Result<&'static Workload> {
+    match Workload::named(name) {
+        Some(workload) => Ok(workload),
+        None => names::find("workload", name, WORKLOADS, |workload| workload.name),
+    }
+}
+
+/// The workloads that a system serves, the usual one first.
+pub fn served(system: &dyn System) -> Vec<&'static Workload> {
+    match system.properties().workloads {
+        None => WORKLOADS.iter().collect(),
+        Some(names) => names.iter().copied().filter_map(Workload::named).collect(),
+    }
+}
+
+/// The workload of this name, or the usual one of the system.
+///
+/// # Errors
+/// [`Failure::Usage`] if there is none, or the system does not serve it.
+pub fn workload_of(system: &dyn System, name: Option<&str>) -> Result<&'static Workload> {
+    let served = served(system);
+    let Some(name) = name else {
+        return Ok(served[0]);
+    };
+    let workload = workload(name)?;
+    if served.iter().any(|served| served.name == workload.name) {
+        return Ok(workload);
+    }
+    let names: Vec<&str> = served.iter().map(|workload| workload.name).collect();
+    let mend = match system.properties().file {
+        Some(own) => format!("; if it does, add it to `workloads` in {}", own.file.display()),
+        None => String::new(),
+    };
+    Err(Failure::Usage(format!(
+        "{} does not support the workload {}, only {}{mend}",
+        system.name(),
+        workload.name,
+        names.join(", ")
+    )))
+}
+
+/// Faults that were asked for by name.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct ChosenFaults {
+    /// The kinds, each once, in the order of the list of all.
+    pub kinds: Vec<FaultKind>,
+    /// The variants that are meant, of those kinds that are not meant whole.
+    pub variants: BTreeSet<FaultVariant>,
+}
+
+/// The faults of these names: a kind, as `partition`, or one variant of it, as `partition:halves`. `none` alone is no fault.
+///
+/// # Errors
+/// [`Failure::Usage`] if there is no such fault, or `none` is given among others.
+pub fn faults(wanted: &[String]) -> Result<ChosenFaults> {
+    let wanted: Vec<&str> = wanted.iter().map(|name| name.trim()).collect();
+    if wanted == [NO_NEMESIS] {
+        return Ok(ChosenFaults::default());
+    }
+    if wanted.contains(&NO_NEMESIS) {
+        let message = "contradiction: --nemesis none cannot be combined with faults";
+        return Err(Failure::Usage(message.to_owned()));
+    }
+    let (mut whole, mut variants) = (BTreeSet::new(), BTreeSet::new());
+    for text in wanted {
+        let (kind, variant) = match text.split_once(':') {
+            Some((kind, variant)) => (kind, Some(variant)),
+            None => (text, None),
+        };
+        let kind = *names::find("fault", kind, &FaultKind::ALL, |kind| kind.name())?;
+        let Some(variant) = variant else {
+            whole.insert(kind);
+            continue;
+        };
+        let known = kind.variants(usize::MAX);
+        let what = format!("variant of the fault {kind}");
+        variants.insert(*names::find(&what, variant, &known, |variant| variant.name())?);
+    }
+    variants.retain(|variant| !whole.contains(&variant.kind()));
+    let is_chosen =
+        |kind: &FaultKind| whole.contains(kind) || variants.iter().any(|variant| variant.kind() == *kind);
+    Ok(ChosenFaults {
+        kinds: FaultKind::ALL.into_iter().filter(is_chosen).collect(),
+        variants,
+    })
+}

@@ -1,0 +1,134 @@
+//! What the read modes of a run are held to: what their system claims of them or the user says, as far as the workload shows it.
+
+use splitbrain_systems::{Asked, ReadModeInfo, System};
+
+use super::catalog;
+use super::test_file::JudgedMode;
+use crate::failure::{Failure, Result};
+use crate::names;
+use crate::output;
+use crate::workload::{Ops, Workload};
+
+/// The read modes with their claims; `claim` is one of the user's, in place of all. A mode whose claim the workload says nothing
+/// of is left out, unless it `was_asked_for`.
+///
+/// # Errors
+/// [`Failure::Usage`] if there is no such claim, or nothing is left to judge.
+pub fn judged(
+    system: &dyn System,
+    workload: &Workload,
+    modes: &[&'static ReadModeInfo],
+    was_asked_for: bool,
+    claim: Option<&str>,
+) -> Result<Vec<JudgedMode>> {
+    let overriding = claim.map(|name| named(workload, name)).transpose()?;
+    let (mut judged, mut left_out) = (Vec::new(), Vec::new());
+    for mode in modes {
+        let own = match workload.ops {
+            None => Some(catalog::model(mode.claim)?.name()),
+            Some(ops) => of_ops(system, mode, ops),
+        };
+        let Some(claim) = overriding.or(own) else {
+            left_out.push(*mode);
+            continue;
+        };
+        judged.push(JudgedMode {
+            name: mode.name.to_owned(),
+            claim: claim.to_owned(),
+            claim_overridden: overriding.is_some() && own != overriding,
+            promise: mode.promise.to_owned(),
+            on_observers: mode.asked == Asked::Observers,
+        });
+    }
+    let Some(first) = left_out.first() else {
+        return Ok(judged);
+    };
+    if was_asked_for || judged.is_empty() {
+        let claims = workload.ops.map_or_else(Vec::new, Ops::claims);
+        return Err(Failure::Usage(format!(
+            "contradiction: the read mode {} claims `{}`, which the workload {} cannot check; omit the read \
+             mode, or choose a model with --consistency: {}",
+            first.name,
+            first.claim,
+            workload.name,
+            claims.join(", ")
+        )));
+    }
+    let names: Vec<&str> = left_out.iter().map(|mode| mode.name).collect();
+    output::note(&format!(
+        "note: skipping read modes whose claims the workload {} cannot check: {}",
+        workload.name,
+        names.join(", ")
+    ));
+    Ok(judged)
+}
+
+/// The claim of this name, one of those that the workload can be held to.
+///
+/// # Errors
+/// [`Failure::Usage`] if there is none.
+pub fn named(workload: &Workload, name: &str) -> Result<&'static str> {
+    match workload.ops {
+        None => catalog::model(name).map(|model| model.name()),
+        Some(ops) => {
+            let what = format!("claim for the workload {}", workload.name);
+            names::find(&what, name, &ops.claims(), |claim| claim).copied()
+        }
+    }
+}
+
+/// Whether anything that the system claims can be judged by what the workload shows.
+#[must_use]
+pub fn can_judge(system: &dyn System, workload: &Workload) -> bool {
+    let modes = system.read_modes();
+    (workload.ops).is_none_or(|ops| modes.iter().any(|mode| of_ops(system, mode, ops).is_some()))
+}
+
+/// What a read mode is held to with these ops. Where the file of a user's own system does not say, that is what Maelstrom asks.
+fn of_ops(system: &dyn System, mode: &ReadModeInfo, ops: &Ops) -> Option<&'static str> {
+    let own = system
+        .properties()
+        .file
+        .and_then(|own| own.read_modes.iter().find(|own| own.name == mode.name));
+    match own {
+        Some(own) if own.claim.is_none() => Some(ops.claim),
+        None if system.properties().is_eventual => Some(ops.claim),
+        _ if system.properties().register_only_modes.contains(&mode.name) => None,
+        _ => (ops.held_to(mode.claim)).or_else(|| ops.held_to((system.properties().fallback_claim)(mode)?)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_store_whose_nodes_agree_in_the_end_is_held_to_that() {
+        let gossip = catalog::system("gossip").unwrap();
+        let modes: Vec<&ReadModeInfo> = gossip.read_modes().iter().collect();
+        for (workload, claim) in [
+            ("register", "monotonic-per-node"),
+            ("set", "eventual"),
+            ("pn-counter", "eventual"),
+            ("unique-ids", "own-rule"),
+        ] {
+            let workload = catalog::workload_of(gossip, Some(workload)).unwrap();
+            let judged = judged(gossip, workload, &modes, false, None).unwrap();
+            assert_eq!(judged[0].claim, claim, "{}", workload.name);
+        }
+        assert!(catalog::workload_of(gossip, Some("queue")).is_err());
+    }
+
+    #[test]
+    fn a_mode_for_registers_is_left_out_of_other_workloads() {
+        let pbft = catalog::system("pbft").unwrap();
+        let modes: Vec<&ReadModeInfo> = pbft.read_modes().iter().collect();
+        let names = |workload| -> Vec<String> {
+            let workload = catalog::workload_of(pbft, Some(workload)).unwrap();
+            let judged = judged(pbft, workload, &modes, false, None).unwrap();
+            judged.into_iter().map(|mode| mode.name).collect()
+        };
+        assert_eq!(names("register"), ["log", "read-only", "local"]);
+        assert_eq!(names("pn-counter"), ["log"]);
+    }
+}

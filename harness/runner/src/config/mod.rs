@@ -1,0 +1,24 @@
+//! The first phase of a run: options, names and files are resolved into a [`test_file::Test`].
+
+mod byzantine;
+pub mod catalog;
+pub mod claims;
+pub mod completion;
+pub mod defaults;
+mod disks;
+pub mod fault_weights;
+mod faults;
+mod levels;
+pub mod options;
+pub mod rerun;
+mod resolve;
+pub mod schedule_file;
+pub mod test_file;
+pub mod time_scale;
+mod unused;
+
+pub use byzantine::{unpromised, unpromised_by, without_trust_in_nodes};
+pub use faults::{Generated, drawn, generate};
+pub use levels::one_level;
+pub use resolve::{draw_seed, plain_name, resolve, usual_rate};
+pub use unused::hidden;

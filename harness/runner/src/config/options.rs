@@ -1,0 +1,576 @@
+//! The options of a run, from the command line, the environment and a file.
+//!
+//! A flag outranks its `SPLITBRAIN_*` variable, which outranks the file given by `--config`, which outranks the
+//! default. Clap knows the first two; the file has the same fields and fills what is still open. Only then are
+//! the names looked up and the contradictions looked for, so that a wrong name is refused alike from all three.
+
+use std::path::{Path, PathBuf};
+
+use clap::builder::BoolishValueParser;
+use clap::{Args, Command, FromArgMatches as _};
+use serde::Deserialize;
+use splitbrain_systems::input_file::{self, CONFIG_MIB_MAX};
+
+use super::completion;
+use super::fault_weights::FaultWeights;
+use crate::failure::{Failure, Result};
+use crate::units::{Concurrency, Span, SpanRange, Timing};
+use crate::workload::{KeyDistribution, Spacing, Weights};
+
+/// What may be said about a run. `None` and an empty list mean: not said.
+#[derive(Args, Clone, Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
+pub struct RunOptions {
+    /// System to test: a name from `list systems`, or a system file [default: raft]
+    #[arg(
+        long,
+        value_name = "SYSTEM",
+        env = "SPLITBRAIN_SYSTEM",
+        hide_env = true,
+        help_heading = "Common options",
+        add = completion::system()
+    )]
+    pub system: Option<String>,
+    /// Enable this deliberate bug in a bundled system (see `list mutants`)
+    #[arg(
+        long,
+        value_name = "NAME",
+        env = "SPLITBRAIN_MUTANT",
+        hide_env = true,
+        help_heading = "System",
+        add = completion::mutant()
+    )]
+    pub mutant: Option<String>,
+    /// Set an option of the system. Repeat it or separate settings with commas; `,,` is a literal comma
+    #[arg(
+        long,
+        value_name = "NAME=VALUE",
+        env = "SPLITBRAIN_OPTION",
+        hide_env = true,
+        value_delimiter = ',',
+        help_heading = "System"
+    )]
+    pub option: Vec<String>,
+    /// Number of voting nodes [default: 5, or the system's usual size]
+    #[arg(
+        long,
+        value_name = "N",
+        env = "SPLITBRAIN_NODES",
+        hide_env = true,
+        allow_negative_numbers = true,
+        help_heading = "Common options"
+    )]
+    pub nodes: Option<u16>,
+    /// Number of additional non-voting nodes [default: 0]
+    #[arg(
+        long,
+        value_name = "N",
+        env = "SPLITBRAIN_OBSERVERS",
+        hide_env = true,
+        allow_negative_numbers = true,
+        help_heading = "System"
+    )]
+    pub observers: Option<u16>,
+    /// Read modes to test (see `list read-modes`) [default: all]
+    #[arg(
+        long,
+        value_name = "MODE,…",
+        env = "SPLITBRAIN_READ_MODE",
+        hide_env = true,
+        value_delimiter = ',',
+        help_heading = "System",
+        add = completion::read_mode()
+    )]
+    pub read_mode: Vec<String>,
+    /// Check all reads against this consistency model or isolation level (see `list models`) [default: the claim of
+    /// each read mode]
+    #[arg(
+        long = "consistency",
+        visible_alias = "claim",
+        value_name = "MODEL",
+        env = "SPLITBRAIN_CLAIM",
+        hide_env = true,
+        help_heading = "System",
+        add = completion::model()
+    )]
+    #[serde(alias = "consistency")]
+    pub claim: Option<String>,
+
+    /// Workload (see `list workloads`) [default: register, or the system's first workload]
+    #[arg(
+        long,
+        value_name = "WORKLOAD",
+        env = "SPLITBRAIN_WORKLOAD",
+        hide_env = true,
+        help_heading = "Load",
+        add = completion::workload()
+    )]
+    pub workload: Option<String>,
+    /// Number of clients; 2n means two per node [default: two per node and read mode]
+    #[arg(
+        long,
+        value_name = "N|Nn",
+        env = "SPLITBRAIN_CONCURRENCY",
+        hide_env = true,
+        allow_negative_numbers = true,
+        help_heading = "Load"
+    )]
+    pub concurrency: Option<Concurrency>,
+    /// Requests per second, regardless of response times (open loop) [default: closed loop for register; see `list
+    /// workloads` for the others]
+    #[arg(
+        long,
+        value_name = "OPS/S",
+        env = "SPLITBRAIN_RATE",
+        hide_env = true,
+        allow_negative_numbers = true,
+        help_heading = "Load"
+    )]
+    pub rate: Option<f64>,
+    /// Distribution of request arrivals with --rate: poisson or uniform [default: poisson]
+    #[arg(
+        long,
+        value_name = "SPACING",
+        env = "SPLITBRAIN_ARRIVALS",
+        hide_env = true,
+        help_heading = "Load"
+    )]
+    pub arrivals: Option<Spacing>,
+    /// Relative weights of read, write and compare-and-set [default: read=50,write=35,cas=15; other workloads:
+    /// read=1,write=1]
+    #[arg(
+        long,
+        value_name = "MIX",
+        env = "SPLITBRAIN_MIX",
+        hide_env = true,
+        help_heading = "Load"
+    )]
+    #[serde(deserialize_with = "weights")]
+    pub mix: Option<Weights>,
+    /// Percentage of clients that only read [default: 50]
+    #[arg(
+        long,
+        value_name = "PERCENT",
+        env = "SPLITBRAIN_READERS",
+        hide_env = true,
+        allow_negative_numbers = true,
+        help_heading = "Load"
+    )]
+    pub readers: Option<u8>,
+    /// Number of clients that write; the others only read. Overrides --readers
+    #[arg(
+        long,
+        value_name = "N",
+        env = "SPLITBRAIN_WRITERS",
+        hide_env = true,
+        allow_negative_numbers = true,
+        help_heading = "Load"
+    )]
+    pub writers: Option<usize>,
+    /// Delay between the reads of a read-only client [default: 5ms]
+    #[arg(
+        long,
+        value_name = "TIME",
+        env = "SPLITBRAIN_READER_INTERVAL",
+        hide_env = true,
+        allow_hyphen_values = true,
+        help_heading = "Load"
+    )]
+    pub reader_interval: Option<Span>,
+    /// Number of keys in use at a time [default: 1000; other workloads: 8]
+    #[arg(
+        long,
+        value_name = "N",
+        env = "SPLITBRAIN_KEYS",
+        hide_env = true,
+        allow_negative_numbers = true,
+        help_heading = "Load"
+    )]
+    pub keys: Option<usize>,
+    /// Replace each key after this many requests [default: 5000; transactions: 64 writes]
+    #[arg(
+        long,
+        value_name = "N",
+        env = "SPLITBRAIN_OPS_PER_KEY",
+        hide_env = true,
+        allow_negative_numbers = true,
+        help_heading = "Load"
+    )]
+    pub ops_per_key: Option<u64>,
+    /// Key distribution: hot-and-cold (10% of the keys get 90% of the requests), uniform or zipf [default:
+    /// hot-and-cold]
+    #[arg(
+        long,
+        value_name = "NAME",
+        env = "SPLITBRAIN_KEY_DISTRIBUTION",
+        hide_env = true,
+        help_heading = "Load"
+    )]
+    pub key_distribution: Option<KeyDistribution>,
+    /// Move each client to another node at this interval, and when its node rejects it [default: 500ms for session
+    /// writers; other clients stay]
+    #[arg(
+        long,
+        value_name = "TIME",
+        env = "SPLITBRAIN_MOVE_EVERY",
+        hide_env = true,
+        allow_hyphen_values = true,
+        help_heading = "Load"
+    )]
+    pub move_every: Option<Span>,
+    /// Request timeout; an operation that times out has an unknown outcome [default: 500ms]
+    #[arg(
+        long,
+        value_name = "TIME",
+        env = "SPLITBRAIN_OP_TIMEOUT",
+        hide_env = true,
+        allow_hyphen_values = true,
+        help_heading = "Load"
+    )]
+    pub op_timeout: Option<Span>,
+
+    /// Faults to inject, as a type (kill) or a variant (kill:minority); see `list faults` [default: none]
+    #[arg(
+        long,
+        value_name = "FAULT,…",
+        env = "SPLITBRAIN_NEMESIS",
+        hide_env = true,
+        value_delimiter = ',',
+        help_heading = "Common options",
+        add = completion::fault()
+    )]
+    pub nemesis: Vec<String>,
+    /// Duration of each fault [default: 300ms-3s, longer if the system's failover time requires it]
+    #[arg(
+        long,
+        value_name = "MIN-MAX",
+        env = "SPLITBRAIN_FAULT_TIME",
+        hide_env = true,
+        allow_hyphen_values = true,
+        help_heading = "Faults"
+    )]
+    pub fault_time: Option<SpanRange>,
+    /// Interval between two faults of the same type [default: 700ms-1500ms, longer if the system's failover time
+    /// requires it]
+    #[arg(
+        long,
+        value_name = "MIN-MAX",
+        env = "SPLITBRAIN_FAULT_GAP",
+        hide_env = true,
+        allow_hyphen_values = true,
+        help_heading = "Faults"
+    )]
+    pub fault_gap: Option<SpanRange>,
+    /// How long the system takes to fail over; faults, gaps and timeouts scale with it [default: from the system file, or measured]
+    #[arg(
+        long,
+        value_name = "TIME",
+        env = "SPLITBRAIN_FAILOVER_TIME",
+        hide_env = true,
+        allow_hyphen_values = true,
+        help_heading = "Faults"
+    )]
+    pub failover_time: Option<Span>,
+
+    /// Choose each next fault by these weights, such as partition=3,kill=1 [default: each type has its own
+    /// schedule]
+    #[arg(
+        long,
+        value_name = "WEIGHTS",
+        env = "SPLITBRAIN_FAULT_WEIGHTS",
+        hide_env = true,
+        help_heading = "Faults"
+    )]
+    pub fault_weights: Option<FaultWeights>,
+    /// Maximum number of simultaneous faults [default: one of each type]
+    #[arg(
+        long,
+        value_name = "N",
+        env = "SPLITBRAIN_FAULT_OVERLAP",
+        hide_env = true,
+        help_heading = "Faults"
+    )]
+    pub fault_overlap: Option<u16>,
+    /// When to inject faults: scheduled (at times generated from the seed) or targeted (at a trigger, such as an
+    /// election) [default: scheduled]
+    #[arg(
+        long,
+        value_name = "MODE",
+        env = "SPLITBRAIN_TIMING",
+        hide_env = true,
+        help_heading = "Faults"
+    )]
+    pub timing: Option<Timing>,
+    /// Replay the fault schedule in this file, such as the schedule.toml of an earlier run
+    #[arg(
+        long,
+        value_name = "FILE",
+        env = "SPLITBRAIN_SCHEDULE",
+        hide_env = true,
+        help_heading = "Faults"
+    )]
+    pub schedule: Option<PathBuf>,
+
+    /// Duration of the load [default: 30s, longer for a system with slow failover, as measured before the run or
+    /// set by `failover-time` in its file]
+    #[arg(
+        long,
+        value_name = "TIME",
+        env = "SPLITBRAIN_TIME_LIMIT",
+        hide_env = true,
+        allow_hyphen_values = true,
+        help_heading = "Common options"
+    )]
+    pub time_limit: Option<Span>,
+    /// Stop at the first violation instead of at the time limit
+    #[arg(
+        long,
+        value_name = "true|false",
+        env = "SPLITBRAIN_STOP_ON_VIOLATION",
+        hide_env = true,
+        num_args = 0..=1,
+        require_equals = true,
+        default_missing_value = "true",
+        value_parser = BoolishValueParser::new(),
+        help_heading = "Run"
+    )]
+    pub stop_on_violation: Option<bool>,
+    /// Checker timeout for each read mode, after which its verdict is unknown [default: 60s]
+    #[arg(
+        long,
+        value_name = "TIME",
+        env = "SPLITBRAIN_CHECK_TIME_LIMIT",
+        hide_env = true,
+        allow_hyphen_values = true,
+        help_heading = "Run"
+    )]
+    pub check_time_limit: Option<Span>,
+    /// Seed for the workload and the fault schedule [default: random, and printed]
+    #[arg(
+        long,
+        value_name = "N",
+        env = "SPLITBRAIN_SEED",
+        hide_env = true,
+        allow_negative_numbers = true,
+        help_heading = "Common options"
+    )]
+    pub seed: Option<u64>,
+    /// Name of the run in the store [default: SYSTEM-WORKLOAD]
+    #[arg(
+        long,
+        value_name = "NAME",
+        env = "SPLITBRAIN_NAME",
+        hide_env = true,
+        help_heading = "Run"
+    )]
+    pub name: Option<String>,
+    /// Record coverage (the message patterns between nodes around each fault) in sights.json
+    #[arg(
+        long = "coverage",
+        visible_alias = "sights",
+        env = "SPLITBRAIN_SIGHTS",
+        hide_env = true,
+        value_parser = BoolishValueParser::new(),
+        help_heading = "Run"
+    )]
+    #[serde(alias = "coverage")]
+    pub sights: bool,
+    /// Directory in which runs are stored [default: store]
+    #[arg(
+        long,
+        value_name = "DIR",
+        env = "SPLITBRAIN_STORE",
+        hide_env = true,
+        help_heading = "Run"
+    )]
+    pub store: Option<PathBuf>,
+}
+
+impl RunOptions {
+    /// The options in a TOML file.
+    ///
+    /// # Errors
+    /// If the file cannot be read or holds something else; with line and column.
+    pub fn from_file(path: &Path) -> Result<Self> {
+        let fail = |error: &dyn std::fmt::Display| {
+            Failure::Usage(format!(
+                "cannot use the configuration {}: {error}",
+                path.display()
+            ))
+        };
+        let text = input_file::read(path, CONFIG_MIB_MAX).map_err(|error| fail(&error))?;
+        toml::from_str(&text).map_err(|error| fail(&error))
+    }
+
+    /// The options in a command line of `run`, as a test keeps its own: none of its words holds a space.
+    ///
+    /// # Errors
+    /// If it is none, with what clap says of it.
+    pub fn from_command(line: &str) -> Result<Self> {
+        Self::from_words(line.split_whitespace())
+    }
+
+    pub(crate) fn from_words<'a>(words: impl Iterator<Item = &'a str>) -> Result<Self> {
+        // The first word that clap sees is the name of the command.
+        let matches = Self::augment_args(Command::new("run")).try_get_matches_from(words.skip(1));
+        matches
+            .and_then(|matches| Self::from_arg_matches(&matches))
+            .map(Self::with_literal_commas)
+            .map_err(|error| Failure::Usage(error.to_string()))
+    }
+
+    /// Turns `,,` in `--option` into a literal comma. clap has split the argument there, leaving an empty piece.
+    #[must_use]
+    pub fn with_literal_commas(mut self) -> Self {
+        let mut pieces = std::mem::take(&mut self.option).into_iter();
+        while let Some(piece) = pieces.next() {
+            if piece.is_empty()
+                && let Some(last) = self.option.last_mut()
+                && let Some(rest) = pieces.next()
+            {
+                *last += &format!(",{rest}");
+            } else {
+                self.option.push(piece);
+            }
+        }
+        self
+    }
+
+    /// These options, and where they are silent, those of `lower`.
+    #[must_use]
+    pub fn or(self, lower: Self) -> Self {
+        let list = |upper: Vec<String>, lower| if upper.is_empty() { lower } else { upper };
+        Self {
+            system: self.system.or(lower.system),
+            mutant: self.mutant.or(lower.mutant),
+            option: list(self.option, lower.option),
+            nodes: self.nodes.or(lower.nodes),
+            observers: self.observers.or(lower.observers),
+            read_mode: list(self.read_mode, lower.read_mode),
+            claim: self.claim.or(lower.claim),
+            workload: self.workload.or(lower.workload),
+            concurrency: self.concurrency.or(lower.concurrency),
+            rate: self.rate.or(lower.rate),
+            arrivals: self.arrivals.or(lower.arrivals),
+            mix: self.mix.or(lower.mix),
+            readers: self.readers.or(lower.readers),
+            writers: self.writers.or(lower.writers),
+            reader_interval: self.reader_interval.or(lower.reader_interval),
+            keys: self.keys.or(lower.keys),
+            ops_per_key: self.ops_per_key.or(lower.ops_per_key),
+            key_distribution: self.key_distribution.or(lower.key_distribution),
+            move_every: self.move_every.or(lower.move_every),
+            op_timeout: self.op_timeout.or(lower.op_timeout),
+            nemesis: list(self.nemesis, lower.nemesis),
+            fault_time: self.fault_time.or(lower.fault_time),
+            fault_gap: self.fault_gap.or(lower.fault_gap),
+            failover_time: self.failover_time.or(lower.failover_time),
+            fault_weights: self.fault_weights.or(lower.fault_weights),
+            fault_overlap: self.fault_overlap.or(lower.fault_overlap),
+            timing: self.timing.or(lower.timing),
+            schedule: self.schedule.or(lower.schedule),
+            time_limit: self.time_limit.or(lower.time_limit),
+            stop_on_violation: self.stop_on_violation.or(lower.stop_on_violation),
+            check_time_limit: self.check_time_limit.or(lower.check_time_limit),
+            seed: self.seed.or(lower.seed),
+            name: self.name.or(lower.name),
+            sights: self.sights || lower.sights,
+            store: self.store.or(lower.store),
+        }
+    }
+}
+
+/// In a file the mix is written as on the command line: `mix = "read=50,write=35,cas=15"`.
+fn weights<'de, D: serde::Deserializer<'de>>(input: D) -> std::result::Result<Option<Weights>, D::Error> {
+    let text = String::deserialize(input)?;
+    text.parse().map(Some).map_err(serde::de::Error::custom)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write as _;
+
+    use splitbrain_nemesis::schedule::Intervals;
+
+    use super::*;
+
+    fn file(text: &str) -> Result<RunOptions> {
+        let mut file = tempfile::NamedTempFile::new().unwrap();
+        file.write_all(text.as_bytes()).unwrap();
+        RunOptions::from_file(file.path())
+    }
+
+    #[test]
+    fn help_tells_the_defaults() {
+        let mut command = RunOptions::augment_args(Command::new("run")).term_width(300);
+        let help = command.render_help().to_string();
+        let intervals = Intervals::for_time_limit(30_000);
+        let (mix, others) = (crate::workload::Mix::default(), crate::workload::ops::mix());
+        for told in [
+            format!("{}; other workloads: {}]", mix.keys, others.keys),
+            format!(
+                "{}; transactions: {} writes]",
+                mix.ops_per_key, others.ops_per_key
+            ),
+            format!(
+                "{}; other workloads: read={},write={}]",
+                mix.weights, others.weights.read, others.weights.write
+            ),
+        ] {
+            assert!(help.contains(&format!("[default: {told}")), "{told}: {help}");
+        }
+        for (told, used) in [
+            ("300ms-3s", intervals.fault_ms),
+            ("700ms-1500ms", intervals.gap_ms),
+        ] {
+            assert!(help.contains(&format!("[default: {told},")), "{help}");
+            assert_eq!(told.parse().map(SpanRange::millis), Ok(used));
+        }
+    }
+
+    #[test]
+    fn a_file_fills_what_flags_leave_open() {
+        let lower = file("system = \"raft\"\nnodes = 3\nnemesis = [\"kill\"]\ntime-limit = \"5s\"").unwrap();
+        let flags = RunOptions {
+            nodes: Some(5),
+            nemesis: vec!["pause".into()],
+            ..RunOptions::default()
+        };
+        let merged = flags.or(lower);
+        assert_eq!(merged.nodes, Some(5));
+        assert_eq!(merged.nemesis, ["pause"]);
+        assert_eq!(merged.system.as_deref(), Some("raft"));
+        assert_eq!(merged.time_limit, Some(Span::seconds(5)));
+    }
+
+    #[test]
+    fn a_bad_file_is_refused_with_its_line() {
+        let cases = [
+            ("nodes = 5\nnodse = 3", "line 2"),
+            ("nodes = \"five\"", "line 1"),
+            ("mix = \"append=3\"", "unknown action `append`"),
+            ("time-limit = \"soon\"", "soon"),
+            ("rate = ", "line 1"),
+        ];
+        for (text, expected) in cases {
+            let message = file(text).unwrap_err().to_string();
+            assert!(message.contains(expected), "{text}: {message}");
+        }
+    }
+
+    #[test]
+    fn a_missing_file_is_refused_by_name() {
+        let message = RunOptions::from_file(Path::new("nowhere.toml"))
+            .unwrap_err()
+            .to_string();
+        assert!(message.contains("nowhere.toml"), "{message}");
+    }
+
+    #[test]
+    fn a_file_accepts_current_and_released_names() {
+        for text in ["consistency = 'x'\ncoverage = true", "claim = 'x'\nsights = true"] {
+            let options = file(text).unwrap();
+            assert_eq!((options.claim.as_deref(), options.sights), (Some("x"), true));
+        }
+    }
+}

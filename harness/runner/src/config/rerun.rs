@@ -1,0 +1,234 @@
+//! The command that runs a test again.
+
+use std::path::Path;
+
+use super::defaults::{CHECK_TIME_LIMIT_DEFAULT, OP_TIMEOUT_DEFAULT, STORE_DEFAULT, default_name};
+use super::test_file::Test;
+use crate::output::is_unprintable;
+use crate::units::Timing;
+use crate::workload::{Mix, Workload};
+
+/// A flag that may stand alone.
+const STOP_ON_VIOLATION: &str = "stop-on-violation";
+
+/// The command line of `test`, with everything that shapes the run and is not a fixed default.
+#[must_use]
+pub fn command(test: &Test, all_read_modes: bool) -> String {
+    line("run", &arguments(test, all_read_modes))
+}
+
+/// The line of a command of this program with its flags and their values, as a shell takes it.
+#[must_use]
+pub fn line(command: &str, arguments: &[(&'static str, String)]) -> String {
+    let mut line = format!("splitbrain {command}");
+    for (flag, value) in arguments {
+        // The released name stays in `arguments`, from which a campaign derives the ids of its units.
+        let flag = if *flag == "claim" { "consistency" } else { flag };
+        // Otherwise the value would be parsed as a positional argument, or as another flag.
+        let is_attached = flag == STOP_ON_VIOLATION || value.starts_with('-');
+        let separator = if is_attached { '=' } else { ' ' };
+        line += &format!(" --{flag}{separator}{}", quoted(value));
+    }
+    line
+}
+
+/// The flags of `run`, each with its value, that give `test` again.
+#[must_use]
+pub fn arguments(test: &Test, all_read_modes: bool) -> Vec<(&'static str, String)> {
+    let file = test.own_system.as_ref().map(|own| own.file.display().to_string());
+    let system = file.unwrap_or_else(|| test.system.clone());
+    let mut arguments = vec![("system", system)];
+    let mut add = |flag: &'static str, value: String| arguments.push((flag, value));
+    if let Some(mutant) = &test.mutant {
+        add("mutant", format!("{}/{mutant}", test.system));
+    }
+    for (name, value) in &test.options {
+        add("option", format!("{name}={}", value.replace(',', ",,")));
+    }
+    add("nodes", test.layout().voters.to_string());
+    if test.observers > 0 {
+        add("observers", test.observers.to_string());
+    }
+    if !all_read_modes {
+        let modes: Vec<&str> = test.read_modes.iter().map(|mode| mode.name.as_str()).collect();
+        add("read-mode", modes.join(","));
+    }
+    if let Some(mode) = test.read_modes.iter().find(|mode| mode.claim_overridden) {
+        add("claim", mode.claim.clone());
+    }
+    add("workload", test.workload.clone());
+    add("concurrency", test.concurrency.to_string());
+    if let Some(rate) = test.rate {
+        add("rate", rate.to_string());
+        add("arrivals", test.arrivals.to_string());
+    }
+    let default = Workload::named(&test.workload).map_or_else(Mix::default, |workload| (workload.mix)());
+    if test.mix.weights != default.weights {
+        add("mix", test.mix.weights.to_string());
+    }
+    if test.mix.keys != default.keys {
+        add("keys", test.mix.keys.to_string());
+    }
+    if test.mix.ops_per_key != default.ops_per_key {
+        add("ops-per-key", test.mix.ops_per_key.to_string());
+    }
+    if test.mix.readers_percent != default.readers_percent {
+        add("readers", test.mix.readers_percent.to_string());
+    }
+    if let Some(writers) = test.mix.writers {
+        add("writers", writers.to_string());
+    }
+    if test.mix.reader_interval != default.reader_interval {
+        add("reader-interval", test.mix.reader_interval.to_string());
+    }
+    if test.mix.key_distribution != default.key_distribution {
+        add("key-distribution", test.mix.key_distribution.to_string());
+    }
+    if let Some(every) = test.move_every {
+        add("move-every", every.to_string());
+    }
+    if let Some(path) = &test.schedule_file {
+        add("schedule", path.display().to_string());
+    } else if !test.nemesis.is_empty() {
+        add("nemesis", test.fault_names().join(","));
+    }
+    if let Some(range) = test.fault_time {
+        add("fault-time", range.to_string());
+    }
+    if let Some(range) = test.fault_gap {
+        add("fault-gap", range.to_string());
+    }
+    if let Some(weights) = &test.fault_weights {
+        add("fault-weights", weights.to_string());
+    }
+    if let Some(overlap) = test.fault_overlap {
+        add("fault-overlap", overlap.to_string());
+    }
+    if test.timing != Timing::default() {
+        add("timing", test.timing.to_string());
+    }
+    if let Some(time) = test.failover_time {
+        add("failover-time", time.to_string());
+    }
+    if !test.has_derived_time_limit {
+        add("time-limit", test.time_limit.to_string());
+    }
+    if test.stop_on_violation {
+        add(STOP_ON_VIOLATION, "true".to_owned());
+    }
+    if test.op_timeout != OP_TIMEOUT_DEFAULT {
+        add("op-timeout", test.op_timeout.to_string());
+    }
+    if test.check_time_limit != CHECK_TIME_LIMIT_DEFAULT {
+        add("check-time-limit", test.check_time_limit.to_string());
+    }
+    if test.name != default_name(&test.system, &test.workload) {
+        add("name", test.name.clone());
+    }
+    if test.store != Path::new(STORE_DEFAULT) {
+        add("store", test.store.display().to_string());
+    }
+    add("seed", test.seed.to_string());
+    arguments
+}
+
+/// A word as a shell reads it back.
+pub fn quoted(word: &str) -> String {
+    let plain = |c: char| c.is_ascii_alphanumeric() || "/._-+=:,@%".contains(c);
+    if !word.is_empty() && word.chars().all(plain) {
+        return word.to_owned();
+    }
+    // A command must survive being printed on one line, so printf supplies the characters that cannot be shown. Command
+    // substitution strips trailing newlines, so those stay literal.
+    let text = word.trim_end_matches('\n');
+    if !text.chars().any(is_unprintable) {
+        return single_quoted(word);
+    }
+    let mut escaped = String::new();
+    for c in text.chars() {
+        match is_unprintable(c) || c == '\\' {
+            true => escaped.extend(c.to_string().bytes().map(|byte| format!("\\0{byte:03o}"))),
+            false => escaped.push(c),
+        }
+    }
+    format!(
+        "\"$(printf %b {}){}\"",
+        single_quoted(&escaped),
+        &word[text.len()..]
+    )
+}
+
+fn single_quoted(word: &str) -> String {
+    format!("'{}'", word.replace('\'', r"'\''"))
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::config::options::RunOptions;
+    use crate::config::resolve;
+
+    #[test]
+    fn words_that_a_shell_would_break_are_quoted() {
+        assert_eq!(super::quoted("/var/runs-1"), "/var/runs-1");
+        assert_eq!(super::quoted("my runs"), "'my runs'");
+        assert_eq!(super::quoted("it's"), r"'it'\''s'");
+    }
+
+    #[test]
+    fn the_command_of_a_test_gives_the_same_test() {
+        let lines = [
+            "splitbrain run",
+            "splitbrain run --nodes 3 --read-mode lease,log --consistency ordered-sequential --mutant raft/commit-older-term",
+            "splitbrain run --rate 250.5 --arrivals uniform --nemesis kill,partition --fault-time 300ms-1s --fault-gap 500ms --timing targeted --time-limit 12s --seed 9",
+            "splitbrain run --nemesis kill,partition,loss --fault-weights partition=3 --fault-overlap 2 --seed 9",
+            "splitbrain run --nemesis kill,partition:isolated-leader,partition:halves --mutant ack-before-sync --seed 9",
+            "splitbrain run --mix read=1,write=2 --keys 3 --ops-per-key 7 --key-distribution zipf --concurrency 2n",
+            "splitbrain run --stop-on-violation --nodes 3 --seed 4",
+            "splitbrain run --writers 2 --op-timeout 500ms --check-time-limit 5s --name mine",
+        ];
+        for line in lines {
+            let test = resolve(RunOptions::from_command(line).unwrap()).unwrap();
+            let mut again = resolve(RunOptions::from_command(&test.command).unwrap()).unwrap();
+            again.started.clone_from(&test.started);
+            assert_eq!(again, test, "{line}");
+        }
+    }
+
+    #[test]
+    fn the_printed_command_parses_for_any_option_value() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("it's mine.toml");
+        let system =
+            "name = 'mine'\ncommand = ['x']\noptions = { a = '', b = '' }\n[[read-mode]]\nname = 'any'";
+        std::fs::write(&file, system).unwrap();
+        for value in [
+            "",
+            ",",
+            "x,y",
+            "x,b=1",
+            ",,x,",
+            "-x",
+            "$(x) `x` 'x' \"x\" \\",
+            "a\nb\n\n",
+            "\x1b]0;%s\\n'\x071\u{fffe}é",
+        ] {
+            let test = resolve(RunOptions {
+                system: Some(file.display().to_string()),
+                option: vec![format!("a={value}"), "b=2".to_owned()],
+                store: Some("-store".into()),
+                ..RunOptions::default()
+            })
+            .unwrap();
+            assert_eq!(crate::output::printable(&test.command), test.command);
+            let script = format!("printf '%s\\0' {}", test.command);
+            let shell = std::process::Command::new("sh").args(["-c", &script]).output();
+            let words = String::from_utf8(shell.unwrap().stdout).unwrap();
+            let again = resolve(RunOptions::from_words(words.split_terminator('\0')).unwrap()).unwrap();
+            assert_eq!(
+                (again.options, again.store),
+                (test.options, test.store),
+                "{script}"
+            );
+        }
+    }
+}

@@ -1,0 +1,573 @@
+//! From options to a test: names are looked up, gaps filled, contradictions refused.
+
+use std::collections::BTreeMap;
+use std::path;
+
+use splitbrain_nemesis::network::NODES_MAX;
+use splitbrain_nemesis::node::Node;
+use splitbrain_nemesis::schedule::{DRIFT_PPM, FaultKind, Schedule};
+use splitbrain_systems::{Asked, Clocks, MembershipChanges, PROGRAM, ReadModeInfo, System};
+
+use super::byzantine::nodes_can_lie;
+use super::disks::disks_can_fail;
+use super::faults::faults;
+
+use super::byzantine::without_trust_in_nodes;
+use super::catalog::{self, ChosenFaults};
+use super::claims;
+use super::defaults::{
+    CHECK_TIME_LIMIT_DEFAULT, OP_TIMEOUT_DEFAULT, STORE_DEFAULT, TIME_LIMIT_DEFAULT, default_name,
+};
+use super::levels::one_level;
+use super::options::RunOptions;
+use super::rerun;
+use super::test_file::{JudgedMode, Test};
+use super::unused::hidden;
+use crate::failure::{Failure, Result, contradiction};
+use crate::host::HostFacts;
+use crate::output;
+use crate::units::{CONCURRENCY_MAX, Concurrency, Span};
+use crate::utc::Utc;
+use crate::workload::{Layout, Mix, Placement, Spacing, Weights, Workload};
+
+/// So many keys fit into one request of a workload that reads all of them.
+const KEYS_MAX: usize = 1000;
+/// The least rate of an open loop: a request in a quarter of an hour, more than any run waits for.
+const RATE_MIN: f64 = 0.001;
+/// The greatest rate of an open loop: more than the recorder can take.
+const RATE_MAX: f64 = 1e7;
+
+/// The test that the options describe.
+///
+/// # Errors
+/// [`Failure::Usage`], which names what is unknown or contradictory.
+pub fn resolve(options: RunOptions) -> Result<Test> {
+    let system = catalog::system(catalog::asked_for(
+        options.system.as_deref(),
+        options.mutant.as_deref(),
+    ))?;
+    let workload = catalog::workload_of(system, options.workload.as_deref())?;
+    let observers = options.observers.unwrap_or(0);
+    let voters = node_count(
+        system,
+        options.nodes.unwrap_or(system.properties().default_size.voters),
+        observers,
+    )?;
+    let time_limit = positive("time limit", options.time_limit.unwrap_or(TIME_LIMIT_DEFAULT))?;
+    let seed = options.seed.unwrap_or_else(draw_seed);
+    let (
+        ChosenFaults {
+            kinds: nemesis,
+            variants,
+        },
+        schedule,
+    ) = faults(&options, seed, time_limit, voters + observers)?;
+    clocks_can_be_bent(system, &nemesis)?;
+    disks_can_fail(system, &nemesis)?;
+    nodes_can_lie(system, &nemesis)?;
+    let modes = read_modes(system, &options.read_mode, observers)?;
+    let mut modes = one_level(system, modes, !options.read_mode.is_empty())?;
+    if options.claim.is_none() && voids_trust_in_clocks(&nemesis, &options.option) {
+        modes = without_trust_in_clocks(modes, !options.read_mode.is_empty())?;
+    }
+    if options.claim.is_none() && nemesis.contains(&FaultKind::Traitor) {
+        modes = without_trust_in_nodes(system, modes, !options.read_mode.is_empty())?;
+    }
+    let mutant = options
+        .mutant
+        .as_deref()
+        .map(|text| catalog::mutant(system, text))
+        .transpose()?;
+    let hidden = mutant.and_then(|mutant| hidden(mutant, workload.name));
+    for note in super::unused::notes(&options, workload).into_iter().chain(hidden) {
+        output::note_once(&format!("note: {note}"));
+    }
+    let system_options = system_options(system, &options.option)?;
+    let notes = system
+        .check_cluster(voters, &system_options)
+        .map_err(contradiction)?;
+    notes
+        .iter()
+        .for_each(|note| output::note(&format!("note: {note}")));
+    let mix = mix(&options, system, workload)?;
+    let (claim, was_asked_for) = (options.claim.as_deref(), !options.read_mode.is_empty());
+    let read_modes = claims::judged(system, workload, &modes, was_asked_for, claim)?;
+    let layout = Layout {
+        voters: voters.into(),
+        observers: observers.into(),
+        on_observers: read_modes.iter().map(|mode| mode.on_observers).collect(),
+    };
+    let usual = system.properties().default_size.clients * layout.pairs();
+    let concurrency = concurrency(options.concurrency, voters + observers, usual)?;
+    let move_every = options
+        .move_every
+        .map(|every| positive("client switch interval", every))
+        .transpose()?;
+    let rate = options.rate.or(usual_rate(system, workload));
+    let (rate, arrivals) = pace(rate, options.arrivals)?;
+    let op_timeout = positive("op timeout", options.op_timeout.unwrap_or(OP_TIMEOUT_DEFAULT))?;
+    let check_time_limit = positive(
+        "check time limit",
+        options.check_time_limit.unwrap_or(CHECK_TIME_LIMIT_DEFAULT),
+    )?;
+    let nodes: Vec<String> = Node::range(voters + observers)
+        .iter()
+        .map(Node::to_string)
+        .collect();
+    let placements = mix.place(&layout, concurrency);
+    every_mode_is_read(&placements, mix.weights, &read_modes)?;
+    let mut test = Test {
+        splitbrain: env!("CARGO_PKG_VERSION").to_owned(),
+        name: name(options.name, system.name(), workload.name)?,
+        started: Utc::now().readable(),
+        command: String::new(),
+        seed,
+        system: system.name().to_owned(),
+        own_system: system.properties().file.cloned(),
+        mutant: mutant.map(|mutant| mutant.name.to_owned()),
+        options: system_options,
+        threads: Test::name_threads(&placements, &nodes, &read_modes),
+        nodes,
+        observers: observers.into(),
+        read_modes,
+        workload: workload.name.to_owned(),
+        mix,
+        concurrency,
+        rate,
+        arrivals,
+        move_every,
+        op_timeout,
+        time_limit,
+        has_derived_time_limit: false,
+        failover_time: (options.failover_time.map(|time| positive("failover time", time))).transpose()?,
+        measured_failover_time: None,
+        stop_on_violation: options.stop_on_violation.unwrap_or_default(),
+        check_time_limit,
+        nemesis,
+        fault_variants: variants,
+        fault_time: options.fault_time,
+        fault_gap: options.fault_gap,
+        fault_weights: options.fault_weights,
+        fault_overlap: options.fault_overlap,
+        timing: options.timing.unwrap_or_default(),
+        schedule_file: options.schedule,
+        schedule,
+        sights: options.sights,
+        shrunk_from: None,
+        store: options.store.unwrap_or_else(|| STORE_DEFAULT.into()),
+        host: HostFacts::gather(),
+    };
+    super::faults::complete(&mut test, options.time_limit)?;
+    members_can_change(system, &test.schedule, voters, observers)?;
+    let possible = all_read_modes(system, observers).count();
+    test.command = rerun::command(&test, test.read_modes.len() == possible);
+    Ok(test)
+}
+
+/// The read modes that there are with so many observers.
+fn all_read_modes(system: &dyn System, observers: u16) -> impl Iterator<Item = &'static ReadModeInfo> {
+    let exists = move |mode: &&ReadModeInfo| observers > 0 || mode.asked == Asked::Voters;
+    system.read_modes().iter().filter(exists)
+}
+
+/// The read modes of these names; all that there are where none is named.
+fn read_modes(system: &dyn System, wanted: &[String], observers: u16) -> Result<Vec<&'static ReadModeInfo>> {
+    if wanted.is_empty() {
+        return Ok(all_read_modes(system, observers).collect());
+    }
+    let modes = catalog::read_modes(system, wanted)?;
+    match modes
+        .iter()
+        .find(|mode| observers == 0 && mode.asked == Asked::Observers)
+    {
+        Some(mode) => Err(contradiction(format!(
+            "the read mode {} reads from observers, but there are none; add --observers",
+            mode.name
+        ))),
+        None => Ok(modes),
+    }
+}
+
+/// Refuses faults that bend clocks where those of the system cannot be bent.
+fn clocks_can_be_bent(system: &dyn System, nemesis: &[FaultKind]) -> Result<()> {
+    let bends = nemesis.iter().find(|kind| kind.strikes_clocks());
+    match (system.properties().clocks, bends) {
+        (Clocks::Fixed(reason), Some(kind)) => Err(contradiction(format!(
+            "the fault {kind} is impossible with {}: {reason}; omit the fault",
+            system.name()
+        ))),
+        _ => Ok(()),
+    }
+}
+
+/// Whether these faults bend clocks further than read modes that trust them must bear: then their claims are void.
+fn voids_trust_in_clocks(nemesis: &[FaultKind], options: &[String]) -> bool {
+    let bound = options
+        .iter()
+        .rev()
+        .find_map(|option| option.strip_prefix("clock-drift-bound-ppm="));
+    let bound = bound.and_then(|ppm| ppm.parse::<u64>().ok()).unwrap_or(DRIFT_PPM);
+    nemesis.contains(&FaultKind::Clock) || nemesis.contains(&FaultKind::Drift) && bound < DRIFT_PPM
+}
+
+/// The read modes whose claims stand whatever clocks do.
+fn without_trust_in_clocks(
+    modes: Vec<&'static ReadModeInfo>,
+    were_asked_for: bool,
+) -> Result<Vec<&'static ReadModeInfo>> {
+    let (trusting, others): (Vec<_>, Vec<_>) = modes.into_iter().partition(|mode| mode.trusts_clocks);
+    let Some(mode) = trusting.first() else {
+        return Ok(others);
+    };
+    if were_asked_for {
+        return Err(contradiction(format!(
+            "the read mode {} is {}, but these faults exceed that bound; omit the read mode, or check it \
+             anyway with --consistency MODEL",
+            mode.name, mode.promise
+        )));
+    }
+    for mode in &trusting {
+        output::note(&format!(
+            "note: skipping the read mode {}: it is {}, but these faults exceed that bound",
+            mode.name, mode.promise
+        ));
+    }
+    Ok(others)
+}
+
+/// The settings of the system, each once; a later one replaces an earlier.
+fn system_options(system: &dyn System, wanted: &[String]) -> Result<BTreeMap<String, String>> {
+    let mut options = BTreeMap::new();
+    for text in wanted {
+        let Some((name, value)) = text.split_once('=') else {
+            return Err(Failure::Usage(format!(
+                "`{text}` is not a valid option; write NAME=VALUE"
+            )));
+        };
+        system.check_option(name, value).map_err(Failure::Usage)?;
+        // Nodes run in folders of their own, and a bare name is looked for in the `PATH`.
+        let program =
+            (name == PROGRAM && system.properties().file.is_none()).then(|| path::absolute(value).ok());
+        let value = match program.flatten() {
+            Some(program) => program.display().to_string(),
+            None => value.to_owned(),
+        };
+        options.insert(name.to_owned(), value);
+    }
+    Ok(options)
+}
+
+/// The voters, of whom there must be some, and with the observers not too many.
+fn node_count(system: &dyn System, voters: u16, observers: u16) -> Result<u16> {
+    if observers > 0 && !system.has_observers() {
+        return Err(contradiction(format!(
+            "{} does not support observers; omit --observers",
+            system.name()
+        )));
+    }
+    match (voters, voters.saturating_add(observers)) {
+        (0, _) => Err(contradiction("a cluster of 0 nodes; at least 1 is needed")),
+        (_, n) if n > NODES_MAX => Err(contradiction(format!(
+            "a cluster of {n} nodes; at most {NODES_MAX} are supported"
+        ))),
+        (voters, _) => Ok(voters),
+    }
+}
+
+/// Whether the faults can let members come and go, if they are to: there must be some that can, and room for a spare node.
+fn members_can_change(system: &dyn System, schedule: &Schedule, voters: u16, observers: u16) -> Result<()> {
+    let spares = schedule.spares();
+    if spares == 0 {
+        return Ok(());
+    }
+    let nodes = usize::from(voters + observers);
+    if nodes + spares > usize::from(NODES_MAX) {
+        return Err(contradiction(format!(
+            "the fault membership adds a spare node to a cluster of {nodes}; at most {NODES_MAX} are \
+             supported in total"
+        )));
+    }
+    match system.coming_and_going() {
+        MembershipChanges::Voters => return Ok(()),
+        MembershipChanges::Observers => {}
+        MembershipChanges::Nobody(reason) => {
+            return Err(contradiction(format!(
+                "the fault membership is impossible with {}: {reason}; omit the fault",
+                system.name()
+            )));
+        }
+    }
+    if observers == 0 {
+        return Err(contradiction(format!(
+            "only observers can join or leave a cluster of {}, but there are none; add --observers, or omit \
+             the fault membership",
+            system.name()
+        )));
+    }
+    let events = schedule.events.iter();
+    let mut named = events
+        .filter(|event| event.variant.kind() == FaultKind::Membership)
+        .flat_map(|event| &event.nodes);
+    match named.find(|node| node.0 <= voters) {
+        Some(node) => Err(contradiction(format!(
+            "{node} is scheduled to join or leave, but it is a voter, and the voters of {} never change",
+            system.name()
+        ))),
+        None => Ok(()),
+    }
+}
+
+fn positive(what: &str, span: Span) -> Result<Span> {
+    if span.0.is_zero() {
+        Err(contradiction(format!("the {what} is 0")))
+    } else {
+        Ok(span)
+    }
+}
+
+fn mix(options: &RunOptions, system: &dyn System, workload: &Workload) -> Result<Mix> {
+    let mut default = (workload.mix)();
+    if !system.properties().has_cas {
+        default.weights.cas = 0;
+        if options.mix.is_some_and(|weights| weights.cas > 0) {
+            return Err(contradiction(format!(
+                "the system {} has no cas; omit it from --mix",
+                system.name()
+            )));
+        }
+    }
+    if let (Some(weights), Some(ops)) = (options.mix, workload.ops) {
+        let name = workload.name;
+        if !ops.has_mix {
+            return Err(contradiction(format!(
+                "the workload {name} has a fixed mix of operations; omit --mix"
+            )));
+        }
+        if weights.cas > 0 {
+            return Err(contradiction(format!(
+                "the workload {name} has no cas; omit it from --mix"
+            )));
+        }
+    }
+    if let Some(keys) = options
+        .keys
+        .filter(|keys| workload.ops.is_some() && *keys > KEYS_MAX)
+    {
+        return Err(contradiction(format!(
+            "{keys} keys at once; the workload {} reads all of them in one final request, so the limit is \
+             {KEYS_MAX}",
+            workload.name
+        )));
+    }
+    if options.writers.is_some() && options.readers.is_some() {
+        return Err(contradiction(
+            "--writers and --readers both set which clients write; give one of them",
+        ));
+    }
+    let mix = Mix {
+        weights: options.mix.unwrap_or(default.weights),
+        keys: options.keys.unwrap_or(default.keys),
+        ops_per_key: options.ops_per_key.unwrap_or(default.ops_per_key),
+        key_distribution: options.key_distribution.unwrap_or(default.key_distribution),
+        readers_percent: options.readers.unwrap_or(default.readers_percent),
+        writers: options.writers,
+        reader_interval: options.reader_interval.unwrap_or(default.reader_interval),
+    };
+    mix.validate().map_err(contradiction)?;
+    Ok(mix)
+}
+
+/// How many ops a system is asked for in a second where nobody says; `None` where that is as many as it can answer.
+pub fn usual_rate(system: &dyn System, workload: &Workload) -> Option<f64> {
+    workload.ops.map(|ops| ops.rate.min(system.properties().rate_max))
+}
+
+/// The number of client threads. Where nobody asks for one there are some for each node and read mode, since a mode that is stale on one
+/// node only is caught there only.
+fn concurrency(wanted: Option<Concurrency>, nodes: u16, usual: usize) -> Result<usize> {
+    let threads = wanted.map(|wanted| wanted.threads(usize::from(nodes)));
+    match threads.unwrap_or(usual) {
+        0 => Err(contradiction("a concurrency of 0: there would be no clients")),
+        n if n > CONCURRENCY_MAX => Err(contradiction(format!(
+            "a concurrency of {n}; at most {CONCURRENCY_MAX} threads are possible"
+        ))),
+        n => Ok(n),
+    }
+}
+
+/// A mode that nobody reads by would keep any claim.
+fn every_mode_is_read(placements: &[Placement], weights: Weights, modes: &[JudgedMode]) -> Result<()> {
+    for (index, mode) in modes.iter().enumerate() {
+        let mut clients = placements
+            .iter()
+            .filter(|place| place.read_mode == index)
+            .peekable();
+        if clients.peek().is_none() {
+            return Err(contradiction(format!(
+                "{} client threads leave the read mode {} without a client; at least {} are needed",
+                placements.len(),
+                mode.name,
+                modes.len()
+            )));
+        }
+        if weights.read == 0 && !clients.any(|place| place.reader) {
+            return Err(contradiction(format!(
+                "the mix has no reads, and no read-only client uses the read mode {}",
+                mode.name
+            )));
+        }
+    }
+    Ok(())
+}
+
+fn pace(rate: Option<f64>, arrivals: Option<Spacing>) -> Result<(Option<f64>, Spacing)> {
+    match (rate, arrivals) {
+        (None, Some(_)) => Err(contradiction(
+            "--arrivals applies only to an open loop; add --rate",
+        )),
+        (Some(rate), _) if !(RATE_MIN..=RATE_MAX).contains(&rate) => Err(contradiction(format!(
+            "a rate of {rate} ops/s; it must be between {RATE_MIN} and {RATE_MAX}"
+        ))),
+        (rate, arrivals) => Ok((rate, arrivals.unwrap_or(Spacing::Poisson))),
+    }
+}
+
+fn name(wanted: Option<String>, system: &str, workload: &str) -> Result<String> {
+    plain_name("run", wanted.unwrap_or_else(|| default_name(system, workload)))
+}
+
+/// The name of `what` in the store, if it can be one.
+///
+/// # Errors
+/// [`Failure::Usage`] if not.
+pub fn plain_name(what: &str, name: String) -> Result<String> {
+    let plain = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
+    if name.is_empty() || name.starts_with('.') || name == "latest" || !name.chars().all(plain) {
+        let text =
+            format!("`{name}` cannot name a {what}: use letters, digits, `-`, `_` and `.`, and not `latest`");
+        return Err(Failure::Usage(text));
+    }
+    Ok(name)
+}
+
+/// A fresh seed. It is kept short, so that people can type it, and JavaScript and JSON can hold it exactly.
+pub fn draw_seed() -> u64 {
+    use std::hash::{BuildHasher as _, RandomState};
+    // The standard library seeds these from the operating system.
+    u64::from(RandomState::new().hash_one(0_u8) as u32)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::options::RunOptions;
+
+    fn test(line: &str) -> Test {
+        resolve(RunOptions::from_command(line).unwrap()).unwrap()
+    }
+
+    #[test]
+    fn same_seed_same_schedule() {
+        let line = "splitbrain run --nemesis partition,kill,pause --seed";
+        assert_eq!(
+            test(&format!("{line} 5")).schedule,
+            test(&format!("{line} 5")).schedule
+        );
+        assert_ne!(
+            test(&format!("{line} 5")).schedule,
+            test(&format!("{line} 6")).schedule
+        );
+    }
+
+    #[test]
+    fn a_program_of_the_users_own_is_the_same_from_every_folder() {
+        let test = test("splitbrain run --system etcd --option binary=Cargo.toml");
+        let program = test.program().unwrap();
+        assert!(
+            program.is_absolute() && program.is_file(),
+            "{}",
+            program.display()
+        );
+    }
+
+    #[test]
+    fn by_default_every_node_has_a_client_of_every_read_mode() {
+        let test = test("splitbrain run --nodes 5");
+        let mut pairs: Vec<_> = test
+            .threads
+            .iter()
+            .map(|thread| (&thread.node, &thread.read_mode))
+            .collect();
+        pairs.sort_unstable();
+        pairs.dedup();
+        assert_eq!(pairs.len(), test.nodes.len() * test.read_modes.len());
+    }
+
+    #[test]
+    fn a_read_mode_that_nobody_would_read_by_is_refused() {
+        for (line, expected) in [
+            ("splitbrain run --concurrency 1", "without a client"),
+            (
+                "splitbrain run --mix write=1,cas=1 --readers 0",
+                "the mix has no reads",
+            ),
+        ] {
+            let failure = resolve(RunOptions::from_command(line).unwrap()).unwrap_err();
+            assert!(matches!(failure, Failure::Usage(_)));
+            assert!(failure.to_string().contains(expected), "{failure}");
+        }
+        // Those that only read do so whatever the mix.
+        test("splitbrain run --mix write=1");
+    }
+
+    #[test]
+    fn a_mode_that_trusts_clocks_is_not_judged_where_they_are_broken() {
+        let lease = |line: &str| {
+            resolve(RunOptions::from_command(line).unwrap())
+                .map(|test| test.read_modes.iter().any(|mode| mode.name == "lease"))
+        };
+        let run = "splitbrain run --nemesis";
+        assert!(lease(&format!("{run} drift")).unwrap());
+        assert!(!lease(&format!("{run} clock")).unwrap());
+        assert!(!lease(&format!("{run} drift --option clock-drift-bound-ppm=10000")).unwrap());
+        let failure = lease(&format!("{run} clock --read-mode lease")).unwrap_err();
+        assert!(
+            failure
+                .to_string()
+                .contains("or check it anyway with --consistency"),
+            "{failure}"
+        );
+        assert!(lease(&format!("{run} clock --read-mode lease --claim linearizable")).unwrap());
+    }
+
+    #[test]
+    fn a_claim_is_overridden_only_where_it_differs() {
+        let test = test("splitbrain run --read-mode log,leader-local --claim linearizable");
+        let overridden: Vec<bool> = test.read_modes.iter().map(|mode| mode.claim_overridden).collect();
+        assert_eq!(overridden, [false, true]);
+    }
+
+    #[test]
+    fn every_systems_claims_are_models_of_the_checker() {
+        for system in splitbrain_systems::systems() {
+            for mode in system.read_modes() {
+                let is_level = mode.claim.parse::<splitbrain_isolation::Level>().is_ok();
+                assert!(
+                    catalog::model(mode.claim).is_ok() || is_level,
+                    "{} of {}",
+                    mode.name,
+                    system.name()
+                );
+            }
+        }
+    }
+
+    #[test]
+    fn a_test_survives_its_file() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("test.json");
+        let test = test("splitbrain run --nemesis partition --rate 10 --claim linearizable");
+        std::fs::write(&path, test.to_json()).unwrap();
+        assert_eq!(Test::read(&path).unwrap(), test);
+    }
+}

@@ -1,0 +1,426 @@
+//! `test.json`: the whole configuration of a run, as it is used and as it is kept.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+use splitbrain_checker::history::VersionScope;
+use splitbrain_nemesis::node::Node;
+use splitbrain_nemesis::schedule::{FaultKind, FaultVariant, Schedule};
+use splitbrain_systems::{PROGRAM, System, SystemFile, register};
+
+use super::catalog;
+use super::fault_weights::FaultWeights;
+use crate::failure::{Failure, Result};
+use crate::host::HostFacts;
+use crate::units::{Span, SpanRange, Timing};
+use crate::workload::{Layout, Mix, Ops, Placement, Spacing, Weights, Workload};
+
+/// The configuration of one run, everything looked up and nothing left to default.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Test {
+    /// The version of the harness.
+    pub splitbrain: String,
+    /// The run's name in the store.
+    pub name: String,
+    /// When it began, for people.
+    pub started: String,
+    /// The command that runs it again.
+    pub command: String,
+    /// The seed of everything random.
+    pub seed: u64,
+    /// The system.
+    pub system: String,
+    /// What its file said, where it is described by one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub own_system: Option<SystemFile>,
+    /// Its planted bug, without the system's name.
+    pub mutant: Option<String>,
+    /// The system's settings that differ from its own defaults.
+    #[serde(default)]
+    pub options: BTreeMap<String, String>,
+    /// The nodes' names: the voters', then the observers'.
+    pub nodes: Vec<String>,
+    /// How many of the nodes, the last ones, are observers.
+    #[serde(default)]
+    pub observers: usize,
+    /// The read modes in use.
+    pub read_modes: Vec<JudgedMode>,
+    /// The workload's name.
+    pub workload: String,
+    /// Its mix.
+    pub mix: Mix,
+    /// How many client threads there are. A retired process `p` goes on as `p + concurrency`.
+    pub concurrency: usize,
+    /// Requests per second of the open loop; none for a closed loop.
+    pub rate: Option<f64>,
+    /// How arrivals of the open loop are spaced.
+    pub arrivals: Spacing,
+    /// The node and read mode of each thread.
+    pub threads: Vec<ThreadPlace>,
+    /// After how long clients move on to another node, whenever they do; none if they stay with theirs.
+    #[serde(default)]
+    pub move_every: Option<Span>,
+    /// When clients give up.
+    pub op_timeout: Span,
+    /// How long load runs.
+    pub time_limit: Span,
+    /// Whether `time_limit` is a default that follows the failover time. It is then no part of `command`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_derived_time_limit: bool,
+    /// The value of `--failover-time`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failover_time: Option<Span>,
+    /// The failover time that the run measured, if it was too long for the schedule with which the run began.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub measured_failover_time: Option<Span>,
+    /// Whether the run ends once a claim is seen broken.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub stop_on_violation: bool,
+    /// How long each read mode may be checked.
+    pub check_time_limit: Span,
+    /// The kinds of fault.
+    pub nemesis: Vec<FaultKind>,
+    /// The variants that are drawn, of those kinds that not all were asked for of.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub fault_variants: BTreeSet<FaultVariant>,
+    /// How long each fault lasts, where it was said.
+    #[serde(default)]
+    pub fault_time: Option<SpanRange>,
+    /// How long it is quiet between two faults of a kind, where it was said.
+    #[serde(default)]
+    pub fault_gap: Option<SpanRange>,
+    /// How often kinds of fault are drawn, where it was said.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fault_weights: Option<FaultWeights>,
+    /// How many faults may be in force at once, where it was said.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fault_overlap: Option<u16>,
+    /// When the faults strike.
+    #[serde(default)]
+    pub timing: Timing,
+    /// The file that the faults came from, where they were not drawn.
+    #[serde(default)]
+    pub schedule_file: Option<PathBuf>,
+    /// The faults.
+    pub schedule: Schedule,
+    /// Whether it is written down what the nodes said to each other. That changes nothing for them, and so is no part of
+    /// `command`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub sights: bool,
+    /// The run that this is a smaller one of, if it is.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shrunk_from: Option<PathBuf>,
+    /// The store.
+    pub store: PathBuf,
+    /// The host.
+    pub host: HostFacts,
+}
+
+/// A read mode and what it is judged against.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct JudgedMode {
+    /// The mode.
+    pub name: String,
+    /// The consistency model.
+    pub claim: String,
+    /// Whether the user set another model than the mode's own.
+    pub claim_overridden: bool,
+    /// The mode's own promise, in prose.
+    pub promise: String,
+    /// Whether its clients ask observers.
+    #[serde(default)]
+    pub on_observers: bool,
+}
+
+/// Where one thread is, by names.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ThreadPlace {
+    /// The thread, which is also its first process.
+    pub thread: usize,
+    /// Its node.
+    pub node: String,
+    /// Its read mode.
+    pub read_mode: String,
+}
+
+impl Test {
+    /// Reads the file of a run.
+    ///
+    /// # Errors
+    /// [`Failure::Input`], with line and column, if it is cut off or no test; or if a newer version has kept it.
+    pub fn read(path: &Path) -> Result<Self> {
+        let fail = |place: String, error: &dyn std::fmt::Display| {
+            Failure::Input(format!("{}{place}: {error}", path.display()))
+        };
+        let text = fs::read_to_string(path).map_err(|error| fail(String::new(), &error))?;
+        not_newer(path, &text)?;
+        serde_json::from_str(&text)
+            .map_err(|error| fail(format!(":{}:{}", error.line(), error.column()), &error))
+    }
+
+    /// The system under test. A system file counts as it was when the run was configured.
+    ///
+    /// # Errors
+    /// [`Failure::Usage`] if this program does not know the system.
+    pub fn system(&self) -> Result<&'static dyn System> {
+        match &self.own_system {
+            Some(own) => Ok(register(own)),
+            None => catalog::system(&self.system),
+        }
+    }
+
+    /// The file's text.
+    ///
+    /// # Panics
+    /// Never: all fields can be written as JSON.
+    #[must_use]
+    pub fn to_json(&self) -> String {
+        serde_json::to_string_pretty(self).expect("a test is plain data") + "\n"
+    }
+
+    /// The system's program, where it is not the installed one.
+    #[must_use]
+    pub fn program(&self) -> Option<&Path> {
+        self.options.get(PROGRAM).map(Path::new)
+    }
+
+    /// How the system counts the versions that it reports, where that is said.
+    ///
+    /// # Errors
+    /// [`Failure::Usage`] if this program does not know the system.
+    pub fn versions(&self) -> Result<Option<VersionScope>> {
+        self.system().map(catalog::versions)
+    }
+
+    /// The workload's ops, where these are none of registers.
+    pub fn ops(&self) -> Option<&'static Ops> {
+        Workload::named(&self.workload)?.ops
+    }
+
+    /// How many ops there are of each kind: those without any are not missed.
+    pub fn weights(&self) -> Weights {
+        self.ops().map_or(self.mix.weights, Ops::weights)
+    }
+
+    /// The nodes and read modes among which the client threads are placed.
+    #[must_use]
+    pub fn layout(&self) -> Layout {
+        Layout {
+            voters: self.nodes.len().saturating_sub(self.observers),
+            observers: self.observers,
+            on_observers: self.read_modes.iter().map(|mode| mode.on_observers).collect(),
+        }
+    }
+
+    /// The names of its read modes. A history gives them by their places.
+    #[must_use]
+    pub fn read_mode_names(&self) -> Vec<String> {
+        self.read_modes.iter().map(|mode| mode.name.clone()).collect()
+    }
+
+    /// The names of all nodes: those of the cluster, and those that faults let join it.
+    #[must_use]
+    pub fn all_nodes(&self) -> Vec<String> {
+        let count = self.nodes.len() + self.schedule.spares();
+        let nodes = Node::range(u16::try_from(count).unwrap_or(u16::MAX));
+        nodes.iter().map(Node::to_string).collect()
+    }
+
+    /// The place of each client thread.
+    #[must_use]
+    pub fn placements(&self) -> Vec<Placement> {
+        let layout = self.layout();
+        let mut places = self.mix.place(&layout, self.concurrency);
+        // The observers of a database are standbys, which take no writes.
+        if self
+            .system()
+            .is_ok_and(|system| system.properties().driver.has_isolation_levels())
+        {
+            for place in &mut places {
+                place.reader |= layout.on_observers[place.read_mode];
+            }
+        }
+        places
+    }
+
+    /// Names for the placements of the threads.
+    #[must_use]
+    pub fn name_threads(
+        placements: &[Placement],
+        nodes: &[String],
+        modes: &[JudgedMode],
+    ) -> Vec<ThreadPlace> {
+        let named = placements.iter().enumerate().map(|(thread, place)| ThreadPlace {
+            thread,
+            node: nodes[place.node].clone(),
+            read_mode: modes[place.read_mode].name.clone(),
+        });
+        named.collect()
+    }
+
+    /// Leaves its faults to their schedule alone, which comes from a file: nothing is drawn by what else was said.
+    pub fn forget_how_faults_were_drawn(&mut self) {
+        (self.fault_time, self.fault_gap, self.timing) = (None, None, Timing::default());
+        (self.fault_weights, self.fault_overlap) = (None, None);
+        self.fault_variants.clear();
+        self.failover_time = self.measured_failover_time.take().or(self.failover_time);
+        self.has_derived_time_limit = false;
+    }
+
+    /// The faults as `--nemesis` names them.
+    #[must_use]
+    pub fn fault_names(&self) -> Vec<String> {
+        let of = |kind: &FaultKind| {
+            let chosen = self
+                .fault_variants
+                .iter()
+                .filter(|variant| variant.kind() == *kind);
+            let names: Vec<String> = chosen
+                .map(|variant| format!("{kind}:{}", variant.name()))
+                .collect();
+            match names.is_empty() {
+                true => vec![kind.name().to_owned()],
+                false => names,
+            }
+        };
+        self.nemesis.iter().flat_map(of).collect()
+    }
+
+    /// The kinds of fault, and how they are drawn.
+    fn nemesis_in_words(&self) -> String {
+        if self.nemesis.is_empty() {
+            return "none".to_owned();
+        }
+        let mut words = self.fault_names().join(", ");
+        if let Some(weights) = &self.fault_weights {
+            words += &format!("; weights {weights}");
+        }
+        if let Some(overlap) = self.fault_overlap {
+            words += &format!("; at most {overlap} at once");
+        }
+        if self.timing == Timing::Targeted {
+            words += "; targeted";
+        }
+        if let Some(time) = self.measured_failover_time.or(self.failover_time) {
+            words += &format!("; scaled to a failover time of {time}");
+        }
+        words
+    }
+
+    /// Name and value of what a reader of the page wants to know, in the order to be shown.
+    #[must_use]
+    pub fn configuration(&self) -> Vec<(String, String)> {
+        let pace = match self.rate {
+            Some(rate) => format!("open loop, {rate} ops/s, {} arrivals", self.arrivals),
+            None => "closed loop".to_owned(),
+        };
+        let options = match self.options.is_empty() {
+            true => "defaults".to_owned(),
+            false => self
+                .options
+                .iter()
+                .map(|(name, value)| format!("{name}={value}"))
+                .collect::<Vec<_>>()
+                .join(", "),
+        };
+        let nodes = match (self.layout().voters, self.observers) {
+            (voters, 0) => voters.to_string(),
+            (voters, observers) => format!("{voters}, plus {observers} observers"),
+        };
+        let movement = match self.move_every {
+            Some(every) => format!("switch nodes every {every}, and when a node rejects them"),
+            None => "stay on one node".to_owned(),
+        };
+        let time_limit = match self.stop_on_violation {
+            true => format!("{}, or until a violation is detected", self.time_limit),
+            false => self.time_limit.to_string(),
+        };
+        let mix = &self.mix;
+        let rows = [
+            ("system", self.system.clone()),
+            ("mutant", self.mutant.clone().unwrap_or_else(|| "none".to_owned())),
+            ("options", options),
+            ("nodes", nodes),
+            ("workload", self.workload.clone()),
+            ("mix", mix.weights.to_string()),
+            (
+                "keys",
+                format!(
+                    "{} live, {} ops each, {}",
+                    mix.keys, mix.ops_per_key, mix.key_distribution
+                ),
+            ),
+            (
+                "client threads",
+                format!("{}; {}", self.concurrency, mix.who_writes()),
+            ),
+            ("clients", movement),
+            ("pace", pace),
+            ("op timeout", self.op_timeout.to_string()),
+            ("time limit", time_limit),
+            ("nemesis", self.nemesis_in_words()),
+            ("seed", self.seed.to_string()),
+            (
+                "host",
+                format!("{}, {} CPUs", self.host.kernel, self.host.processors),
+            ),
+            ("command", self.command.clone()),
+        ];
+        let shrunk_from = self.shrunk_from.iter();
+        let shrunk_from = shrunk_from.map(|run| ("shrunk from", run.display().to_string()));
+        let rows = shrunk_from.chain(rows);
+        rows.map(|(name, value)| (name.to_owned(), value)).collect()
+    }
+}
+
+/// Refuses what a newer version has kept: its fields may mean something else.
+fn not_newer(path: &Path, text: &str) -> Result<()> {
+    #[derive(Deserialize)]
+    struct Version {
+        splitbrain: String,
+    }
+    let Ok(Version { splitbrain: theirs }) = serde_json::from_str(text) else {
+        // What is wrong with it is told by who reads the whole of it.
+        return Ok(());
+    };
+    let ours = env!("CARGO_PKG_VERSION");
+    if numbers(&theirs) <= numbers(ours) {
+        return Ok(());
+    }
+    Err(Failure::Input(format!(
+        "{} was written by Splitbrain {theirs}, but this is {ours}; use that version or a newer one",
+        path.parent().unwrap_or(path).display()
+    )))
+}
+
+/// The numbers of a version, `1.20.3`, to be compared.
+fn numbers(version: &str) -> Vec<u64> {
+    let numbers = version.split(|c: char| !c.is_ascii_digit());
+    numbers.filter_map(|number| number.parse().ok()).take(3).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn versions_are_compared_by_their_numbers() {
+        assert!(numbers("0.10.0") > numbers("0.9.9"));
+        assert!(numbers("0.1.0") == numbers("0.1.0-rc") && numbers("1.0.0") > numbers("0.99.0"));
+    }
+
+    /// By whatever command it is read: what is kept of a newer version may mean something else.
+    #[test]
+    fn what_a_newer_version_has_kept_is_refused() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("test.json");
+        let refused = |text: &str| {
+            fs::write(&path, text).unwrap();
+            Test::read(&path).unwrap_err().to_string()
+        };
+        assert!(refused("{\"splitbrain\": \"9.0.0\"}").contains("was written by Splitbrain 9.0.0"));
+        assert!(refused("{\"splitbrain\": \"0.0.1\"}").contains("missing field"));
+    }
+}

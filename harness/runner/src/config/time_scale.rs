@@ -1,0 +1,214 @@
+//! The time scale of a system: how long it takes to fail over, and the fault durations and timeouts that follow from that.
+//!
+//! Schedules are generated for `BASE_FAILOVER` and stretched for slower systems. The failover time is stated by `--failover-time`
+//! or the system file, or else measured during the first fault that removes the leader (`run/holding.rs`).
+
+use std::time::Duration;
+
+use splitbrain_nemesis::schedule::Schedule;
+use splitbrain_systems::System;
+use splitbrain_workloads::ops::Ops;
+
+use super::test_file::Test;
+use crate::failure::{Failure, Result};
+use crate::units::Span;
+
+/// The failover time for which the default fault durations and gaps are chosen.
+const BASE_FAILOVER: Duration = Duration::from_millis(800);
+/// A schedule suits failovers up to this many times slower than it assumes.
+const TOLERANCE: f64 = 2.0;
+/// How long a fault is held for a failover of unknown duration. Stock settings of common systems need up to 40 s.
+pub const FAILOVER_WAIT: Duration = Duration::from_secs(60);
+/// The least of every timeout here, and all that a bundled system with default options gets.
+const TIMEOUT_MIN: Duration = Duration::from_secs(10);
+/// The start-up timeout of a system of unknown speed.
+const START_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Whether another node takes over when the leader fails.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Failover {
+    /// There is no leader, it is fixed, or the other nodes are no quorum.
+    Never,
+    /// The system file does not say.
+    Unstated,
+    /// One does, so a run that removes the leader must see it.
+    Expected,
+}
+
+/// What is known about the speed of the system in a test.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TimeScale {
+    /// Whether it fails over.
+    pub failover: Failover,
+    /// How long that takes, if it was stated or has been measured.
+    pub failover_time: Option<Duration>,
+    /// Whether it is a bundled system with default options, for which the base timing is made.
+    pub is_base: bool,
+    start_timeout: Option<Duration>,
+}
+
+impl TimeScale {
+    /// The time scale of `test`.
+    ///
+    /// # Errors
+    /// [`Failure::Usage`] if the system is unknown, or its file states an invalid time.
+    pub fn of(test: &Test) -> Result<Self> {
+        let system = test.system()?;
+        let own = system.properties().file;
+        let time = |key: &str, text: Option<&String>| {
+            let parsed = text.map(|text| match text.parse::<Span>() {
+                Ok(span) if span.0.is_zero() => Err("it must be more than 0".to_owned()),
+                parsed => parsed.map(|span| span.0),
+            });
+            parsed.transpose().map_err(|problem| {
+                let file = own.map(|own| own.file.display().to_string()).unwrap_or_default();
+                Failure::Usage(format!("invalid `{key}` in {file}: {problem}"))
+            })
+        };
+        let in_file = time("failover-time", own.and_then(|own| own.failover_time.as_ref()))?;
+        let stated = test.failover_time.map(|span| span.0).or(in_file);
+        let failover = match own.map(|own| own.failover) {
+            _ if !system.properties().has_leader || test.nodes.len() < 2 => Failover::Never,
+            Some(Some(false)) => Failover::Never,
+            // A user's system may promote a standby without a majority.
+            Some(Some(true)) => Failover::Expected,
+            Some(None) if in_file.is_some() => Failover::Expected,
+            Some(None) => Failover::Unstated,
+            None if others_are_a_quorum(system, test) => Failover::Expected,
+            None => Failover::Never,
+        };
+        Ok(Self {
+            failover,
+            failover_time: test.measured_failover_time.map(|span| span.0).or(stated),
+            is_base: system.is_bundled() && test.options.is_empty() && stated.is_none(),
+            start_timeout: time("start-timeout", own.and_then(|own| own.start_timeout.as_ref()))?,
+        })
+    }
+
+    /// Whether a run measures the failover time, and adapts a generated schedule to it.
+    #[must_use]
+    pub fn adapts(&self) -> bool {
+        self.failover != Failover::Never && !self.is_base
+    }
+
+    /// The factor by which fault durations and gaps are stretched.
+    #[must_use]
+    pub fn stretch(&self) -> f64 {
+        stretch_for(self.failover_time)
+    }
+
+    /// Whether a failover of this duration is too slow for a schedule of this time scale.
+    #[must_use]
+    pub fn is_exceeded_by(&self, failover_time: Duration) -> bool {
+        failover_time > BASE_FAILOVER.mul_f64(self.stretch() * TOLERANCE)
+    }
+
+    /// How long a fault is held for a failover.
+    #[must_use]
+    pub fn failover_wait(&self) -> Duration {
+        match (self.failover_time, self.is_base) {
+            (Some(time), _) => TIMEOUT_MIN.max(3 * time),
+            (None, true) => TIMEOUT_MIN,
+            (None, false) => FAILOVER_WAIT,
+        }
+    }
+
+    /// How long each step of the start-up may take.
+    #[must_use]
+    pub fn start_timeout(&self) -> Duration {
+        let derived = match self.is_base {
+            true => 2 * TIMEOUT_MIN,
+            false => START_TIMEOUT.max(6 * self.failover_time.unwrap_or_default()),
+        };
+        self.start_timeout.unwrap_or(derived)
+    }
+
+    /// How long a healed cluster that took `start_up` to start may take to recover.
+    #[must_use]
+    pub fn recovery_timeout(&self, start_up: Duration) -> Duration {
+        let timeout = (6 * self.failover_time.unwrap_or_default()).max(4 * start_up);
+        TIMEOUT_MIN.max(Duration::from_secs(timeout.as_secs()))
+    }
+}
+
+/// The factor by which a schedule is stretched for this failover time.
+#[must_use]
+pub fn stretch_for(failover_time: Option<Duration>) -> f64 {
+    let ratio = failover_time.unwrap_or_default().div_duration_f64(BASE_FAILOVER);
+    if ratio > TOLERANCE { ratio } else { 1.0 }
+}
+
+/// Multiplies a time by `factor`.
+#[must_use]
+pub fn stretched_ms(ms: u64, factor: f64) -> u64 {
+    (ms as f64 * factor) as u64
+}
+
+/// Multiplies all times of `schedule` by `factor`, which is at least 1.
+pub fn stretch(schedule: &mut Schedule, factor: f64) {
+    for fault in &mut schedule.events {
+        fault.start_ms = stretched_ms(fault.start_ms, factor);
+        fault.stop_ms = stretched_ms(fault.stop_ms, factor);
+    }
+}
+
+fn others_are_a_quorum(system: &dyn System, test: &Test) -> bool {
+    let voters = test.layout().voters;
+    let spans_objects = test.ops().is_some_and(Ops::span_objects);
+    let quorum = (system.properties().write_quorum)(
+        u16::try_from(voters).unwrap_or(u16::MAX),
+        spans_objects,
+        &test.options,
+    );
+    quorum.unwrap_or(voters / 2 + 1) < voters
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::options::RunOptions;
+    use crate::config::resolve;
+
+    fn scale(options: &str) -> TimeScale {
+        let options = RunOptions::from_command(&format!("splitbrain run {options}")).unwrap();
+        TimeScale::of(&resolve(options).unwrap()).unwrap()
+    }
+
+    #[test]
+    fn a_failover_is_expected_only_if_the_other_nodes_can_elect_a_leader() {
+        for (options, expected) in [
+            ("--nodes 3", Failover::Expected),
+            ("--system etcd --nodes 3", Failover::Expected),
+            ("--nodes 2", Failover::Never),
+            ("--system gossip", Failover::Never),
+            ("--system postgresql --observers 2", Failover::Never),
+        ] {
+            assert_eq!(scale(options).failover, expected, "{options}");
+        }
+    }
+
+    #[test]
+    fn only_a_bundled_system_with_default_options_is_known_to_be_fast() {
+        assert!(!scale("").adapts());
+        assert!(scale("--option election-timeout-ms=6000").adapts());
+        assert!(scale("--system etcd").adapts());
+    }
+
+    #[test]
+    fn timeouts_grow_with_the_failover_and_start_up_times() {
+        let seconds = Duration::from_secs;
+        let (fast, slow) = (scale(""), scale("--failover-time 40s"));
+        assert_eq!((fast.stretch(), slow.stretch()), (1.0, 50.0));
+        assert_eq!(
+            (fast.failover_wait(), slow.failover_wait()),
+            (seconds(10), seconds(120))
+        );
+        assert_eq!(
+            (fast.start_timeout(), slow.start_timeout()),
+            (seconds(20), seconds(240))
+        );
+        assert_eq!(fast.recovery_timeout(seconds(1)), seconds(10));
+        assert_eq!(fast.recovery_timeout(seconds(9)), seconds(36));
+        assert_eq!(slow.recovery_timeout(seconds(9)), seconds(240));
+    }
+}

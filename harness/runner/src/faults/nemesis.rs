@@ -1,0 +1,179 @@
+//! The nemesis of a run: conducts its schedule and writes down what it did.
+
+use std::io::{self};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
+
+use splitbrain_nemesis::conductor::{ConductError, Conducted, Held, Hold, StopRequest, conduct_holding};
+use splitbrain_nemesis::faults::Arena;
+use splitbrain_nemesis::schedule::Schedule;
+
+use super::failovers::Failovers;
+use super::holding::Holder;
+use crate::cluster::membership::Roster;
+use crate::cluster::nodes::Cluster;
+use crate::cluster::view::View;
+use crate::config::defaults::OK_OPS_MIN;
+use crate::config::test_file::Test;
+use crate::config::time_scale::TimeScale;
+use crate::history::{Clock, NemesisLog};
+use crate::load::Load;
+
+/// What the nemesis acts on, and what it watches.
+pub(crate) struct Context {
+    pub(crate) test: Test,
+    pub(crate) scale: TimeScale,
+    pub(crate) cluster: Arc<Cluster>,
+    pub(crate) view: Arc<View>,
+    pub(crate) roster: Arc<Roster>,
+    pub(crate) log: Arc<NemesisLog>,
+    pub(crate) load: Arc<Load>,
+    pub(crate) failovers: Arc<Failovers>,
+    /// When the load began, on the history's clock.
+    pub(crate) origin_ns: u64,
+}
+
+/// What the nemesis did.
+pub(crate) struct Outcome {
+    /// How the last schedule ended.
+    pub(crate) conducted: Result<Conducted, ConductError>,
+    /// The test as it was adapted to the system, and notes about that.
+    pub(crate) test: Test,
+    pub(crate) notes: Vec<String>,
+}
+
+const LOAD_POLL: Duration = Duration::from_millis(20);
+
+impl Context {
+    fn clock(&self) -> Clock {
+        self.load.pen.clock()
+    }
+
+    /// Waits until clients have been served enough for a comparison with their service under faults, which is usually long before
+    /// the first fault is due. Returns by how much that fault is late. Clients that are never served may be what the run is to show,
+    /// so the wait is limited.
+    fn wait_for_load(&self, schedule: &Schedule, stop: &StopRequest) -> Duration {
+        let is_served = || self.load.served.has(OK_OPS_MIN, self.test.weights());
+        let first_ms = schedule.events.iter().map(|fault| fault.start_ms).min();
+        let Some(first_ms) = first_ms.filter(|_| schedule.waits_for_load) else {
+            return Duration::ZERO;
+        };
+        let due_ns = self.origin_ns + first_ms * 1_000_000;
+        let late = || Duration::from_nanos(self.clock().now_ns().saturating_sub(due_ns));
+        while !is_served() && late() < self.scale.start_timeout() / 2 && !stop.wait(LOAD_POLL) {}
+        late()
+    }
+
+    /// Conducts the schedule, and those that replace it.
+    fn conduct(self, stop: &StopRequest) -> Outcome {
+        let (log, clock) = (&*self.log, self.clock());
+        let primaries = || self.view.primaries();
+        let arena = Arena {
+            network: self.cluster.network(),
+            nodes: self.cluster.processes(),
+            primaries: &primaries,
+            has_leader: self.view.has_leader,
+            moments: &*self.view,
+            membership: &*self.roster,
+            cut_off: &[],
+        };
+        let mut schedule = self.test.schedule.clone();
+        self.cluster.processes().note_servers();
+        let postponed = self.wait_for_load(&schedule, stop);
+        self.cluster.processes().note_servers();
+        log.state().postponed = postponed;
+        let origin_ns = self.origin_ns + postponed.as_nanos() as u64;
+        let mut holder = Holder::new(self.test.clone(), self.scale, postponed);
+        let mut held_before = Duration::ZERO;
+        loop {
+            let mut hold = |held: Held<'_>| {
+                let now_ns = clock.now_ns();
+                let succession = self.failovers.succession(held.nodes, held.start_ns);
+                let age = Duration::from_nanos(now_ns - held.start_ns);
+                // After a crash the run cannot pass, and the other nodes may be no quorum.
+                let has_crash = !log.state().crashed.is_empty();
+                let decision = match has_crash {
+                    true => Hold::Release,
+                    false => holder.decide(held, succession, age, (now_ns - origin_ns) / 1_000_000),
+                };
+                let mut state = log.state();
+                (state.held, state.is_holding) = (held_before + held.overtime, decision == Hold::Keep);
+                state.time_limit = Some(holder.test.time_limit.0);
+                if decision != Hold::Keep {
+                    held_before = state.held;
+                }
+                decision
+            };
+            let (now_ns, mut sink) = (|| clock.now_ns(), |event| log.take(event));
+            let conducted = conduct_holding(&schedule, arena, &now_ns, origin_ns, stop, &mut sink, &mut hold);
+            let is_whole = conducted.as_ref().is_ok_and(|it| *it == Conducted::default());
+            let started = log.state().faults.len();
+            match holder.next(started).filter(|_| is_whole) {
+                Some(rest) => schedule = rest,
+                None => {
+                    self.load.served.restart(clock.now_ns());
+                    let Holder { test, notes, .. } = holder;
+                    return Outcome {
+                        conducted,
+                        test,
+                        notes,
+                    };
+                }
+            }
+        }
+    }
+}
+
+/// A conductor at work on a thread of its own, since faults block for milliseconds.
+#[derive(Debug)]
+pub(crate) struct Nemesis {
+    stop: StopRequest,
+    thread: JoinHandle<Outcome>,
+    failed: Arc<AtomicBool>,
+}
+
+impl Nemesis {
+    /// Starts to conduct the test's schedule. From its end on, `Load::served` counts the operations after the last fault.
+    ///
+    /// # Errors
+    /// If there can be no thread.
+    pub(crate) fn start(context: Context) -> io::Result<Self> {
+        let stop = StopRequest::new();
+        let stopped = stop.clone();
+        let failed = Arc::new(AtomicBool::new(false));
+        let failing = Arc::clone(&failed);
+        let thread = thread::Builder::new().name("nemesis".to_owned()).spawn(move || {
+            let outcome = context.conduct(&stopped);
+            failing.store(outcome.conducted.is_err(), Ordering::Relaxed);
+            outcome
+        })?;
+        Ok(Self { stop, thread, failed })
+    }
+
+    /// Heals at once what is in force, and injects no more.
+    pub(crate) fn stop(&self) {
+        self.stop.request();
+    }
+
+    /// Whether every fault of the schedule has come and gone.
+    #[must_use]
+    pub(crate) fn is_finished(&self) -> bool {
+        self.thread.is_finished()
+    }
+
+    /// Whether the conductor gave up.
+    #[must_use]
+    pub(crate) fn has_failed(&self) -> bool {
+        self.failed.load(Ordering::Relaxed)
+    }
+
+    /// Waits for the end.
+    ///
+    /// # Errors
+    /// If the conductor panicked.
+    pub(crate) fn join(self) -> Result<Outcome, String> {
+        self.thread.join().map_err(|_| "the nemesis panicked".to_owned())
+    }
+}

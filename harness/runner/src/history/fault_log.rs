@@ -1,0 +1,248 @@
+//! `nemesis.jsonl`: the faults, roles and clocks of a run.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
+use std::io::{self, Write as _};
+use std::path::Path;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use splitbrain_nemesis::conductor::Event;
+use splitbrain_nemesis::node::Node;
+use splitbrain_reports::results::{Fault, NemesisEvent};
+
+use crate::failure::{Failure, Result};
+
+/// `nemesis.jsonl`, and the faults so far.
+#[derive(Debug)]
+pub(crate) struct NemesisLog {
+    state: Mutex<State>,
+}
+
+#[derive(Debug)]
+pub(crate) struct State {
+    file: File,
+    /// Whether a write failed; nothing is written thereafter.
+    failed: bool,
+    /// The failure, told at the end.
+    failure: Option<io::Error>,
+    pub(crate) faults: BTreeMap<u32, Fault>,
+    /// Those of them that are not healed yet.
+    active: BTreeSet<u32>,
+    /// By how much all faults came later than scheduled, since the first waited for the load.
+    pub(crate) postponed: Duration,
+    /// The nodes that have crashed.
+    pub(crate) crashed: BTreeSet<Node>,
+    /// How long faults have been held for a failover, and whether one is held now.
+    pub(crate) held: Duration,
+    pub(crate) is_holding: bool,
+    /// The time limit that goes with a regenerated schedule.
+    pub(crate) time_limit: Option<Duration>,
+}
+
+impl State {
+    fn active(&self) -> impl Iterator<Item = &Fault> {
+        self.active.iter().map(|id| &self.faults[id])
+    }
+}
+
+impl NemesisLog {
+    /// Creates the file.
+    ///
+    /// # Errors
+    /// If it cannot be created.
+    pub(crate) fn create(path: &Path) -> io::Result<Arc<Self>> {
+        let state = State {
+            file: File::create(path)?,
+            failed: false,
+            failure: None,
+            faults: BTreeMap::new(),
+            active: BTreeSet::new(),
+            postponed: Duration::ZERO,
+            crashed: BTreeSet::new(),
+            held: Duration::ZERO,
+            is_holding: false,
+            time_limit: None,
+        };
+        Ok(Arc::new(Self {
+            state: Mutex::new(state),
+        }))
+    }
+
+    pub(crate) fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Appends an event. There are few: each goes to the file at once.
+    pub(crate) fn write(&self, event: &NemesisEvent) {
+        let mut state = self.state();
+        if state.failed {
+            // The file may end in half a line, to which nothing must be added.
+            return;
+        }
+        let line = serde_json::to_string(event).map_err(io::Error::from);
+        let written = line.and_then(|line| state.file.write_all(format!("{line}\n").as_bytes()));
+        if let Err(error) = written {
+            state.failed = true;
+            state.failure = Some(error);
+        }
+    }
+
+    /// Takes what the conductor did into account.
+    pub(crate) fn take(&self, event: Event) {
+        match event {
+            Event::Started {
+                id,
+                variant,
+                nodes,
+                start_asked_ns,
+                start_ns,
+            } => {
+                let nodes: Vec<String> = nodes.iter().map(ToString::to_string).collect();
+                let fault = Fault {
+                    id,
+                    kind: variant.kind().name().to_owned(),
+                    variant: variant.name().to_owned(),
+                    nodes,
+                    start_asked_ns: Some(start_asked_ns),
+                    start_ns,
+                    stop_asked_ns: None,
+                    stop_ns: None,
+                    proven: false,
+                    evidence: Vec::new(),
+                };
+                self.write(&started(&fault));
+                let mut state = self.state();
+                state.faults.insert(id, fault);
+                state.active.insert(id);
+            }
+            Event::Stopped {
+                id,
+                stop_asked_ns,
+                stop_ns,
+                proven,
+                evidence,
+            } => {
+                self.state().active.remove(&id);
+                if let Some(fault) = self.state().faults.get_mut(&id) {
+                    (fault.stop_asked_ns, fault.stop_ns) = (Some(stop_asked_ns), Some(stop_ns));
+                    fault.proven = proven;
+                    fault.evidence.clone_from(&evidence);
+                }
+                self.write(&NemesisEvent::Stop {
+                    time: stop_ns,
+                    fault: id,
+                    proven,
+                    evidence,
+                });
+            }
+            // Deaths are asked of the cluster at the end, those after the last fault among them.
+            Event::Died { death, .. } => {
+                tracing::error!("{death}");
+                self.state().crashed.insert(death.node);
+            }
+        }
+    }
+
+    /// The faults so far, by their numbers.
+    #[must_use]
+    pub(crate) fn faults(&self) -> Vec<Fault> {
+        self.state().faults.values().cloned().collect()
+    }
+
+    /// By how much all faults came later than scheduled, since the first waited for the load.
+    #[must_use]
+    pub(crate) fn postponed(&self) -> Duration {
+        self.state().postponed
+    }
+
+    /// The time limit, if it has been adapted, and by how much the faults are behind their schedule on purpose.
+    #[must_use]
+    pub(crate) fn timeline(&self) -> (Option<Duration>, Duration) {
+        let state = self.state();
+        (state.time_limit, state.postponed + state.held)
+    }
+
+    /// The faults that are active now, `partition halves`.
+    #[must_use]
+    pub(crate) fn active(&self) -> Vec<String> {
+        let state = self.state();
+        let active = state
+            .active()
+            .map(|fault| format!("{} {}", fault.kind, fault.variant));
+        let holding = state.is_holding.then(|| "awaiting failover".to_owned());
+        let crashed = state.crashed.iter().map(|node| format!("{node} crashed"));
+        active.chain(holding).chain(crashed).collect()
+    }
+
+    /// The nodes that active faults affect.
+    #[must_use]
+    pub(crate) fn faulty_nodes(&self) -> Vec<Node> {
+        let state = self.state();
+        let names = state.active().flat_map(|fault| &fault.nodes);
+        names.filter_map(|name| name.parse().ok()).collect()
+    }
+
+    /// The failure to write, if any. It is told once.
+    pub(crate) fn failure(&self) -> Option<io::Error> {
+        self.state().failure.take()
+    }
+}
+
+fn started(fault: &Fault) -> NemesisEvent {
+    NemesisEvent::Start {
+        time: fault.start_ns,
+        fault: fault.id,
+        kind: fault.kind.clone(),
+        variant: fault.variant.clone(),
+        nodes: fault.nodes.clone(),
+    }
+}
+
+/// Reads `nemesis.jsonl` as far as it has whole lines.
+///
+/// # Errors
+/// [`Failure::Input`], with the line, if one is no event.
+pub fn read_nemesis(path: &Path) -> Result<Vec<NemesisEvent>> {
+    let fail = |place: String, error: &dyn std::fmt::Display| {
+        Failure::Input(format!("{}{place}: {error}", path.display()))
+    };
+    let text = std::fs::read_to_string(path).map_err(|error| fail(String::new(), &error))?;
+    // What follows the last newline is a line that was cut off.
+    let whole = text.rfind('\n').map_or("", |end| &text[..end]);
+    let lines = (1..).zip(whole.lines());
+    lines
+        .map(|(number, line)| serde_json::from_str(line).map_err(|error| fail(format!(":{number}"), &error)))
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn nemesis_file(text: &str) -> Result<Vec<NemesisEvent>> {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("nemesis.jsonl");
+        std::fs::write(&path, text).unwrap();
+        read_nemesis(&path)
+    }
+
+    const LINE: &str = r#"{"type":"node","time":1,"node":"n1","role":"leader","term":2}"#;
+
+    #[test]
+    fn a_line_that_was_cut_off_is_left_out() {
+        assert_eq!(
+            nemesis_file(&format!("{LINE}\n{}", &LINE[..20])).unwrap().len(),
+            1
+        );
+        assert_eq!(nemesis_file("").unwrap().len(), 0);
+    }
+
+    #[test]
+    fn a_line_that_is_no_event_is_named() {
+        let failure = nemesis_file(&format!("{LINE}\nnonsense\n"))
+            .unwrap_err()
+            .to_string();
+        assert!(failure.contains("nemesis.jsonl:2: "), "{failure}");
+    }
+}

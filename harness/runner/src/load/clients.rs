@@ -1,0 +1,180 @@
+//! The load of a run: its clients, from the first op to the last answer.
+
+use std::io;
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Duration;
+
+use splitbrain_checker::consistency::Consistency;
+use splitbrain_checker::history::VersionScope;
+use splitbrain_systems::NodeAddrs;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time;
+
+use super::{
+    Client, Latencies, Load, Movement, NodeSession, Pace, RegisterWorker, Script, ScriptWorker, Served,
+    SessionSetup, SharedGenerator,
+};
+use crate::config::catalog;
+use crate::config::test_file::Test;
+use crate::failure::{Failure, Result};
+use crate::history::Pen;
+use crate::workload::{Arrivals, Thread};
+
+/// How long clients that go from node to node stay with each, where nothing else is asked for.
+const WANDER_INTERVAL: Duration = Duration::from_millis(500);
+/// How long, beyond its op timeouts, a client may take to come to its end.
+const DRAIN_GRACE: Duration = Duration::from_secs(1);
+
+/// Where clients have from what they ask for.
+#[derive(Clone)]
+pub(crate) enum Source {
+    /// Of registers.
+    Registers(SharedGenerator),
+    /// Of anything else.
+    Ops(Arc<Script>),
+}
+
+/// A client that has come to its end, and may go on.
+pub(crate) enum Rested {
+    /// With registers.
+    Registers(Client<RegisterWorker<NodeSession>>),
+    /// With anything else.
+    Ops(Client<ScriptWorker>),
+}
+
+/// Clients at work.
+pub(crate) struct Clients {
+    load: Arc<Load>,
+    source: Source,
+    stop: watch::Sender<bool>,
+    tasks: JoinSet<io::Result<Rested>>,
+    op_timeout: Duration,
+}
+
+impl Clients {
+    /// Starts all clients of `test`. Must be called within a runtime.
+    ///
+    /// # Errors
+    /// [`Failure::Usage`] if there is no such workload.
+    pub(crate) fn start(test: &Test, addrs: &[NodeAddrs], pen: Pen) -> Result<Self> {
+        let workload = catalog::workload(&test.workload)?;
+        let pace = match test.rate {
+            Some(rate) => Pace::open(Arrivals::new(rate, test.arrivals, test.seed), pen.clock()),
+            None => Pace::Closed {
+                reader_interval: test.mix.reader_interval.0,
+            },
+        };
+        let load = Arc::new(Load {
+            pen,
+            pace,
+            latencies: Mutex::new(Latencies::new(test.read_modes.len())),
+            served: Served::new(test.read_modes.len(), addrs.len()),
+            malformed: OnceLock::new(),
+            concurrency: test.concurrency,
+        });
+        let source = match workload.ops {
+            None => Source::Registers(Arc::new(Mutex::new(workload.generator(&test.mix, test.seed)))),
+            Some(ops) => {
+                let modes = test.read_mode_names();
+                let generator = (ops.generator)(&test.mix, test.seed);
+                Source::Ops(Arc::new(Script::new(generator, test.all_nodes(), modes)))
+            }
+        };
+        let (stop, stopped) = watch::channel(false);
+        let mut tasks = JoinSet::new();
+        let system = test.system()?;
+        for (thread, place) in test.placements().into_iter().enumerate() {
+            let asked = test.layout().nodes_asked(place.read_mode);
+            // What is promised to a session wherever it goes is put to the test only by one that goes somewhere. Clients that
+            // only read stay, and hear what a node says that was cut off.
+            let claims_order =
+                test.read_modes[place.read_mode].claim == Consistency::OrderedSequential.name();
+            let wanders = system.has_sessions() && claims_order && !place.reader;
+            let every = (test.move_every.map(|every| every.0)).or(wanders.then_some(WANDER_INTERVAL));
+            let session = NodeSession::new(SessionSetup {
+                client: format!("c{thread}"),
+                nodes: addrs.iter().map(|at| (at.id, at.client)).collect(),
+                first: place.node,
+                movement: every.map(|every| Movement { every, among: asked }),
+                read_mode: test.read_modes[place.read_mode].name.clone(),
+                timeout: test.op_timeout.0,
+                driver: system.properties().driver,
+                has_sessions: system.has_sessions(),
+                has_versions: catalog::versions(system) != Some(VersionScope::None),
+                greeting: workload.ops.and_then(|ops| (ops.greeting)(&test.nodes)),
+            });
+            let (thread, load, stopped) = (Thread(thread), Arc::clone(&load), stopped.clone());
+            match &source {
+                Source::Registers(generator) => {
+                    let worker = RegisterWorker::new(session, Arc::clone(generator));
+                    let client = Client::new(thread, place, worker, load);
+                    tasks.spawn(async { client.run(stopped).await.map(Rested::Registers) });
+                }
+                Source::Ops(script) => {
+                    let worker = ScriptWorker::new(session, Arc::clone(script));
+                    let client = Client::new(thread, place, worker, load);
+                    tasks.spawn(async { client.run(stopped).await.map(Rested::Ops) });
+                }
+            }
+        }
+        Ok(Self {
+            load,
+            source,
+            stop,
+            tasks,
+            op_timeout: test.op_timeout.0,
+        })
+    }
+
+    /// What the clients share.
+    #[must_use]
+    pub(crate) fn load(&self) -> &Arc<Load> {
+        &self.load
+    }
+
+    /// Where they have from what they ask for.
+    #[must_use]
+    pub(crate) fn source(&self) -> &Source {
+        &self.source
+    }
+
+    /// Waits until a client ends before it is told to, which only a failure makes it do.
+    pub(crate) async fn failed(&mut self) -> Failure {
+        match self.tasks.join_next().await {
+            Some(ended) => client(ended)
+                .err()
+                .unwrap_or_else(|| Failure::host("a client exited early")),
+            // A run has at least one client, and this is only awaited while all of them run.
+            None => std::future::pending().await,
+        }
+    }
+
+    /// Asks no more, and waits for the answers that are still to come. An op that even then has none stays open:
+    /// its outcome is unknown. Returns the clients that have come to their end, which may go on to read, and the failure of
+    /// the first that failed.
+    pub(crate) async fn drain(mut self) -> (Vec<Rested>, Result<()>) {
+        self.stop.send_replace(true);
+        // A call may have to connect first, and to take its session along: each has the same time limit as the op.
+        let patience = self.op_timeout * 3 + DRAIN_GRACE;
+        let (mut clients, mut first) = (Vec::new(), Ok(()));
+        let all = async {
+            while let Some(ended) = self.tasks.join_next().await {
+                match client(ended) {
+                    Ok(client) => clients.push(client),
+                    Err(failure) => first = std::mem::replace(&mut first, Ok(())).and(Err(failure)),
+                }
+            }
+        };
+        let _ = time::timeout(patience, all).await;
+        (clients, first)
+    }
+}
+
+fn client(ended: std::result::Result<io::Result<Rested>, tokio::task::JoinError>) -> Result<Rested> {
+    match ended {
+        Ok(Ok(client)) => Ok(client),
+        Ok(Err(error)) => Err(Failure::host(format!("the history cannot be written: {error}"))),
+        Err(error) => Err(Failure::host(format!("a client failed: {error}"))),
+    }
+}

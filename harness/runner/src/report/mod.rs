@@ -1,0 +1,9 @@
+//! The files and explanations that a run produces.
+
+pub mod coverage;
+pub(crate) mod junit;
+pub mod quorums;
+pub mod redraw;
+pub mod responders;
+pub mod voters;
+pub mod write;

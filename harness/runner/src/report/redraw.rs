@@ -1,0 +1,89 @@
+//! The page and plots of a stored run, drawn again.
+
+use std::fs;
+
+use splitbrain_checker::history::{ReadError, ReadModeId};
+use splitbrain_reports::results::Results;
+
+use super::write;
+use crate::check::ops::{self, Told};
+use crate::check::results;
+use crate::config::test_file::Test;
+use crate::failure::{Failure, Result};
+use crate::history::read_nemesis;
+use crate::output;
+use crate::store::RunFolder;
+use crate::store::compaction;
+
+/// Draws `report.html` and the plots from what the run's folder holds. Judges nothing anew.
+///
+/// # Errors
+/// [`Failure::Input`] if a file cannot be read, [`Failure::Host`] if one cannot be written.
+pub fn redraw(folder: &RunFolder) -> Result<()> {
+    let test = Test::read(&folder.test_json())?;
+    let results = results(folder)?;
+    let unreadable = |error: ReadError| Failure::Input(error.to_string());
+    let (history, texts, warnings) = match test.ops() {
+        None => {
+            let parsed = compaction::read_history(&folder.history()).map_err(unreadable)?;
+            let warnings: Vec<String> = parsed.warnings.iter().map(ToString::to_string).collect();
+            (parsed.history, Vec::new(), warnings)
+        }
+        Some(ops) => {
+            let read = ops::read(&folder.history()).map_err(unreadable)?;
+            let told = Told::new(&read, &test, ops);
+            let warnings = told.warnings().collect();
+            (told.history, told.texts, warnings)
+        }
+    };
+    for warning in &warnings {
+        output::note(&format!("note: {}: {warning}", folder.history().display()));
+    }
+    let nemesis = match folder.nemesis().exists() || folder.history().exists() {
+        true => read_nemesis(&folder.nemesis())?,
+        // Earlier versions took it from a run that was made smaller. The faults are in the results as well.
+        false => {
+            output::note(&format!(
+                "note: {} is missing, so the report does not show which node was leader when; `splitbrain \
+                 repro {} --runs 1` creates a complete run with the same seed",
+                folder.nemesis().display(),
+                folder.path().display()
+            ));
+            Vec::new()
+        }
+    };
+    let mut staleness = Vec::new();
+    for index in 0..test.read_modes.len() {
+        staleness.extend(results::stale_reads(
+            &history.for_read_mode(ReadModeId(index as u8)),
+        ));
+    }
+    staleness.sort_by_key(|read| read.op_index);
+    let plots = folder.plots();
+    fs::create_dir_all(&plots).map_err(|error| Failure::not_writable(&plots, &error))?;
+    write::write_report(folder, &test, &results, &history, &texts, &nemesis, &staleness)
+}
+
+/// What a stored run found.
+///
+/// # Errors
+/// [`Failure::Input`] if it was never judged, or its results cannot be read.
+pub fn results(folder: &RunFolder) -> Result<Results> {
+    let path = folder.results();
+    let text = fs::read_to_string(&path).map_err(|error| {
+        Failure::Input(format!(
+            "{}: {error}; the run was never checked: `splitbrain check --read-mode MODE {}` checks its \
+             history",
+            path.display(),
+            folder.history().display()
+        ))
+    })?;
+    serde_json::from_str(&text).map_err(|error| {
+        Failure::Input(format!(
+            "{}:{}:{}: {error}",
+            path.display(),
+            error.line(),
+            error.column()
+        ))
+    })
+}

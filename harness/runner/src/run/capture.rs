@@ -1,0 +1,66 @@
+//! Listening to the nodes of a run, where `--sights` asks for it, and writing down what came of it.
+
+use std::io;
+
+use nix::libc::EAFNOSUPPORT;
+use splitbrain_checker::history::History;
+use splitbrain_nemesis::network::ear::{Ear, Heard};
+use splitbrain_reports::results::{Fault, NemesisEvent};
+
+use super::live::Aftermath;
+use crate::config::test_file::Test;
+use crate::failure::Result;
+use crate::history::Clock;
+use crate::report::coverage::{Scene, Sights};
+use crate::store::RunFolder;
+
+/// Listens from now on, if that is asked for.
+pub(super) fn begin(test: &Test, clock: Clock) -> Option<io::Result<Ear>> {
+    test.sights.then(|| Ear::open(move || clock.now_ns()))
+}
+
+/// Listens no more.
+pub(super) fn end(ear: io::Result<Ear>) -> io::Result<Heard> {
+    ear.and_then(Ear::close)
+}
+
+/// Says why nothing was heard, if that was asked for and failed.
+pub(super) fn note(heard: Option<&io::Result<Heard>>) -> Option<String> {
+    let error = heard?.as_ref().err()?;
+    let mend = match error.raw_os_error() {
+        Some(EAFNOSUPPORT) => "; `sudo modprobe af_packet` loads the missing kernel module",
+        _ => "",
+    };
+    Some(format!(
+        "sights.json has no coverage of messages between nodes, because the host does not permit packet \
+         capture: {error}{mend}"
+    ))
+}
+
+/// Writes `sights.json`, if it is asked for. Where nothing could be heard, it has what is known besides.
+///
+/// # Errors
+/// If it cannot be written.
+pub(super) fn write(
+    folder: &RunFolder,
+    heard: Option<&io::Result<Heard>>,
+    after: &Aftermath,
+    faults: &[Fault],
+    nemesis: &[NemesisEvent],
+    history: &History,
+) -> Result<()> {
+    let Some(heard) = heard else {
+        return Ok(());
+    };
+    let nothing = Heard::default();
+    let load_end_ns = after.load_end_ns;
+    let sights = Sights::of(Scene {
+        heard: heard.as_ref().unwrap_or(&nothing),
+        faults,
+        nemesis,
+        history,
+        load_ns: (after.load_start_ns.unwrap_or(load_end_ns), load_end_ns),
+    });
+    let json = serde_json::to_string(&sights).expect("sights are plain data");
+    RunFolder::write(&folder.sights(), format!("{json}\n").as_bytes())
+}

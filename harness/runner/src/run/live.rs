@@ -1,0 +1,519 @@
+//! The live part of a run: cluster up, load on, faults in, everything healed and drained.
+
+use std::borrow::Cow;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, PoisonError};
+use std::time::Duration;
+
+use splitbrain_checker::history::{Key, VersionScope};
+use splitbrain_nemesis::node::Node;
+use splitbrain_nemesis::schedule::FaultKind;
+use splitbrain_reports::results::SystemError;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::{self, Instant, MissedTickBehavior};
+
+use super::progress::{Progress, Snapshot};
+use crate::cluster::crashes::Symptoms;
+use crate::cluster::membership::{self, Roster};
+use crate::cluster::nodes::Cluster;
+use crate::cluster::recovery::{Limits, Recovery, recover};
+use crate::cluster::replicas::{Comparison, LastReads};
+use crate::cluster::view::View;
+use crate::config::defaults::OK_OPS_MIN;
+use crate::config::test_file::Test;
+use crate::config::time_scale::TimeScale;
+use crate::exit::Exit;
+use crate::failure::Result;
+use crate::faults::clocks::ClockReader;
+use crate::faults::failovers::{Change, Failovers};
+use crate::faults::nemesis::{Context, Nemesis};
+use crate::history::NemesisLog;
+use crate::history::Pen;
+use crate::load::clients::{Clients, Rested, Source};
+use crate::load::final_reads::{self, read_everywhere};
+use crate::load::{Latencies, Load};
+use crate::verdict::early::{Broken, Early};
+use crate::workload::{Layout, Weights};
+
+/// What takes longer than this is said to be waited for.
+pub(super) const UNTOLD: Duration = Duration::from_secs(3);
+/// How often progress is shown and the nodes' processes are looked after.
+const TICK: Duration = Duration::from_millis(200);
+/// How long load may go on beyond its time for faults that came late: a change of members waits for a quorum, and what is due
+/// meanwhile for that change.
+const LATE_FAULTS: Duration = Duration::from_secs(10);
+/// How long clients go on after nodes have come together late, or faults have ended late.
+const AFTERWARDS: Duration = Duration::from_secs(2);
+/// How long the final reads of a fast system may take.
+const FINAL_READS_LIMIT: Duration = Duration::from_secs(4);
+/// How long nodes have to tell each other what only need be there in the end: as long as Maelstrom gives them.
+const SPREADS: Duration = Duration::from_secs(10);
+
+/// What the live part needs.
+pub(super) struct Stage<'a> {
+    /// The test; once its nodes are up, without what they turned out not to serve.
+    pub(super) test: Cow<'a, Test>,
+    /// The system's time scale.
+    pub(super) scale: TimeScale,
+    /// The cluster, not started yet.
+    pub(super) cluster: Arc<Cluster>,
+    /// The history.
+    pub(super) pen: Pen,
+    /// Judges it while it is recorded, where the first violation is to end the run.
+    pub(super) early: Early,
+    /// What the nemesis does.
+    pub(super) log: Arc<NemesisLog>,
+    /// Turns to the exit code of the first signal.
+    pub(super) interrupted: watch::Receiver<Option<Exit>>,
+    /// Shown meanwhile.
+    pub(super) progress: Progress,
+}
+
+/// What is known after the live part, beside the files.
+#[derive(Clone, Debug)]
+pub(super) struct Aftermath {
+    /// When the first node was started.
+    pub(super) cluster_start_ns: u64,
+    /// When load began; none if it never did.
+    pub(super) load_start_ns: Option<u64>,
+    /// When the last op was begun.
+    pub(super) load_end_ns: u64,
+    /// Latencies of ok ops.
+    pub(super) latencies: Latencies,
+    /// Requests of an open loop that no client was free for.
+    pub(super) never_asked: u64,
+    /// The longest time for which a transaction in doubt kept its locks, milliseconds, and where; in a system that has such.
+    pub(super) in_doubt: Option<(u64, String)>,
+    /// What went wrong in the harness or on the host.
+    pub(super) troubles: Vec<String>,
+    /// Set if the first of the troubles is the tested system's.
+    pub(super) system_error: Option<SystemError>,
+    /// What may explain why nodes did not serve.
+    pub(super) symptoms: Vec<Symptoms>,
+    /// The test as it was adapted to the system's failover time, and notes about that.
+    pub(super) adapted: Option<Test>,
+    pub(super) notes: Vec<String>,
+    /// The failovers, if the system has a leader and the load began.
+    pub(super) failovers: Option<Vec<Change>>,
+    /// Whether the cluster recovered in the end; none if that was not awaited.
+    pub(super) recovery: Option<Recovery>,
+    /// The nodes that a fault had to keep down.
+    pub(super) kept_down: Vec<Node>,
+    /// What the final reads failed to read, a sentence each; none if they were not tried.
+    pub(super) final_reads: Option<Vec<String>>,
+    /// Acknowledged writes that the workload never read back.
+    pub(super) unread: Option<String>,
+    /// Whether they held the same, as far as they told it themselves.
+    pub(super) replicas: Comparison,
+    /// What they showed in the end, where they did not.
+    pub(super) last_reads: Option<LastReads>,
+    /// What was asked for: no more than the system serves.
+    pub(super) weights: Weights,
+    /// Whether a signal ended it early.
+    pub(super) interrupted: Option<Exit>,
+    /// The violation that ended it early, if one did.
+    pub(super) broken: Option<Broken>,
+}
+
+impl Stage<'_> {
+    /// Plays the run. Whatever fails on the way is told in the aftermath, since what was recorded until then is
+    /// judged all the same.
+    pub(super) async fn play(mut self) -> Aftermath {
+        let clock = self.pen.clock();
+        let mut after = Aftermath {
+            cluster_start_ns: clock.now_ns(),
+            load_start_ns: None,
+            load_end_ns: 0,
+            latencies: Latencies::new(self.test.read_modes.len()),
+            never_asked: 0,
+            in_doubt: None,
+            troubles: Vec::new(),
+            system_error: None,
+            symptoms: Vec::new(),
+            adapted: None,
+            notes: Vec::new(),
+            failovers: None,
+            recovery: None,
+            kept_down: Vec::new(),
+            final_reads: None,
+            unread: None,
+            replicas: Comparison::default(),
+            last_reads: None,
+            weights: self.test.weights(),
+            interrupted: None,
+            broken: None,
+        };
+        let has_leader = self
+            .test
+            .system()
+            .is_ok_and(|system| system.properties().has_leader);
+        let view = View::new(&self.test.all_nodes(), has_leader);
+        let mut watchers = JoinSet::new();
+        let played = match self.start(&view, &mut watchers, &mut after).await {
+            Ok(true) => {
+                let roster = self.watch_members(&view, &mut watchers);
+                self.load(&view, roster, &mut watchers, &mut after).await
+            }
+            Ok(false) => Ok(()),
+            Err(failure) => Err(failure),
+        };
+        watchers.shutdown().await;
+        after.symptoms = Symptoms::of(&self.cluster, &view);
+        for still in view.take_all_still() {
+            self.log.write(&still);
+        }
+        after.weights = self.test.weights();
+        after.interrupted = *self.interrupted.borrow();
+        after
+            .troubles
+            .extend(played.err().map(|failure| failure.to_string()));
+        self.progress.finish();
+        after
+    }
+
+    /// Lets members come and go where faults ask for it: from now on the nodes are asked who they are.
+    fn watch_members(&self, view: &Arc<View>, watchers: &mut JoinSet<()>) -> Arc<Roster> {
+        let is_asked_for = self.test.schedule.spares() > 0;
+        let system = self.test.system().ok().filter(|_| is_asked_for);
+        let changes = system.map(|system| system.coming_and_going());
+        let roster = Arc::new(Roster::new(&self.cluster, Arc::clone(view), changes));
+        if changes.is_some() {
+            for at in self.cluster.addrs() {
+                watchers.spawn(membership::ask(*at, Arc::clone(&roster)));
+            }
+            watchers.spawn(membership::administer(
+                Arc::clone(&self.cluster),
+                Arc::clone(&roster),
+            ));
+        }
+        roster
+    }
+
+    async fn load(
+        &mut self,
+        view: &Arc<View>,
+        roster: Arc<Roster>,
+        watchers: &mut JoinSet<()>,
+        after: &mut Aftermath,
+    ) -> Result<()> {
+        self.cluster.settle(self.test.system()?)?;
+        let clock = self.pen.clock();
+        // Before the clients: no request may come before the load has begun.
+        let start_ns = clock.now_ns();
+        let mut clients = Clients::start(&self.test, self.cluster.addrs(), self.pen.clone())?;
+        after.load_start_ns = Some(start_ns);
+        let (load, source) = (Arc::clone(clients.load()), clients.source().clone());
+        let failovers = Failovers::new(&self.test, Arc::clone(view), Arc::clone(&load));
+        if view.has_leader {
+            watchers.spawn(Arc::clone(&failovers).watch(Arc::clone(&self.log)));
+        }
+        let nemesis = Nemesis::start(Context {
+            test: self.test.clone().into_owned(),
+            scale: self.scale,
+            cluster: Arc::clone(&self.cluster),
+            view: Arc::clone(view),
+            roster,
+            log: Arc::clone(&self.log),
+            load: Arc::clone(&load),
+            failovers: Arc::clone(&failovers),
+            origin_ns: start_ns,
+        });
+        let nemesis = nemesis.map_err(|error| crate::failure::host("starting the nemesis", &error))?;
+        let clocks = self.read_clocks()?;
+        let played = self.until_time_is_up(view, &mut clients, &nemesis).await;
+        after.broken = self.early.end();
+        // Heal first: what is drained afterwards then has a cluster that can answer.
+        nemesis.stop();
+        let conducted = tokio::task::spawn_blocking(|| {
+            let conducted = nemesis.join();
+            drop(clocks);
+            conducted
+        })
+        .await;
+        let outcome = conducted.unwrap_or_else(|error| Err(error.to_string()));
+        let conducted = outcome.and_then(|outcome| {
+            self.scale = TimeScale::of(&outcome.test).map_err(|failure| failure.to_string())?;
+            self.test = Cow::Owned(outcome.test.clone());
+            (after.adapted, after.notes) = (Some(outcome.test), outcome.notes);
+            outcome.conducted.map_err(|error| crate::failure::causes(&error))
+        });
+        match conducted {
+            Ok(conducted) => after.kept_down = conducted.kept_down,
+            Err(error) => after.troubles.push(format!("the nemesis failed: {error}")),
+        }
+        // A violation or an error needs no further evidence.
+        let is_whole = |after: &Aftermath| {
+            let is_decided = after.broken.is_some() || load.malformed.get().is_some();
+            played.is_ok() && after.troubles.is_empty() && after.kept_down.is_empty() && !is_decided
+        };
+        if is_whole(after) {
+            let start_up = Duration::from_nanos(start_ns - after.cluster_start_ns);
+            after.recovery = self.await_recovery(view, &load, start_up).await;
+        }
+        after.load_end_ns = clock.now_ns();
+        self.progress.phase("waiting for the last responses");
+        let (clients, drained) = clients.drain().await;
+        after.never_asked = load.pace.never_asked(after.load_end_ns);
+        after.latencies = load.latencies().clone();
+        after.replicas = view.compared();
+        after.in_doubt = view.longest_in_doubt();
+        after.failovers = view.has_leader.then(|| failovers.all());
+        let mut looked = Ok(());
+        if is_whole(after) && drained.is_ok() && after.recovery == Some(Recovery::default()) {
+            looked = match &source {
+                Source::Registers(generator) => {
+                    let keys = generator.lock().unwrap_or_else(PoisonError::into_inner).keys();
+                    self.compare_nodes(view, clients, keys, after).await
+                }
+                Source::Ops(script) => {
+                    let ended = self.end(clients, after).await;
+                    after.unread = script.unread();
+                    ended
+                }
+            };
+        }
+        if let Some(malformed) = load.malformed.get() {
+            after.troubles.insert(0, malformed.clone());
+            after.system_error = Some(SystemError::MalformedResponse);
+        }
+        played.and(drained).and(looked)
+    }
+
+    /// Reads everything everywhere, now that nobody writes, and compares what the nodes hold.
+    async fn compare_nodes(
+        &mut self,
+        view: &View,
+        clients: Vec<Rested>,
+        keys: Vec<Key>,
+        after: &mut Aftermath,
+    ) -> Result<()> {
+        let mut interrupted = self.interrupted.clone();
+        if interrupted.borrow().is_some() {
+            return Ok(());
+        }
+        self.progress.phase("running the final reads");
+        let members = self.members();
+        let compared = async {
+            let before = view.rest(members).await;
+            let reads =
+                read_everywhere(clients, keys, &self.test.all_nodes(), self.final_reads_limit()).await;
+            let (reads, missing) = reads.map_err(|error| crate::failure::host("the last reads", &error))?;
+            let rest = view.rest(members).await;
+            let versions = self.test.versions()?;
+            // A system of the user's own may answer from a cache: then nodes that are equally far show different things.
+            let counts_all = versions == Some(VersionScope::AllKeys) && self.test.own_system.is_none();
+            let at_rest = rest.filter(|_| counts_all && rest == before);
+            // Where nobody says what is counted, two nodes may show two values of one version and be right.
+            let is_counted = matches!(versions, Some(VersionScope::AllKeys | VersionScope::PerKey));
+            Ok((
+                view.compared(),
+                is_counted.then_some(LastReads { reads, at_rest }),
+                missing,
+            ))
+        };
+        tokio::select! {
+            compared = compared => {
+                let (told, last_reads, missing) = compared?;
+                after.final_reads = Some(missing);
+                after.last_reads = last_reads.filter(|_| told.compared == 0);
+                after.replicas = told;
+            }
+            _ = interrupted.wait_for(Option::is_some) => {}
+        }
+        Ok(())
+    }
+
+    /// Lets the clients end in the way of their workload. Where all need only be there in the end, every node has time to hear of it
+    /// first. Of a node that does not answer then nobody knows what it has.
+    async fn end(&mut self, clients: Vec<Rested>, after: &mut Aftermath) -> Result<()> {
+        let mut interrupted = self.interrupted.clone();
+        if interrupted.borrow().is_some() {
+            return Ok(());
+        }
+        let is_eventual = self
+            .test
+            .read_modes
+            .iter()
+            .any(|mode| mode.claim == crate::workload::ops::EVENTUAL);
+        let last = async {
+            if is_eventual {
+                self.progress.phase("waiting for updates to reach all nodes");
+                time::sleep(SPREADS).await;
+            }
+            self.progress.phase("running the final reads");
+            final_reads::end(clients, &self.test.all_nodes(), self.final_reads_limit()).await
+        };
+        tokio::select! {
+            silent = last => {
+                let silent = silent.map_err(|error| crate::failure::host("the last ops", &error))?;
+                let missing = |node: &String| format!("{node} did not complete the final reads");
+                after.final_reads = Some(silent.iter().map(missing).collect());
+                Ok(())
+            }
+            _ = interrupted.wait_for(Option::is_some) => Ok(()),
+        }
+    }
+
+    /// How many nodes belong to the cluster where no fault changes that: the first ones.
+    fn members(&self) -> usize {
+        let Layout {
+            voters, observers, ..
+        } = self.test.layout();
+        voters + observers
+    }
+
+    /// How long the final reads may take: at least as long as a few operations may.
+    fn final_reads_limit(&self) -> Duration {
+        let failover_time = self.scale.failover_time.unwrap_or_default();
+        FINAL_READS_LIMIT
+            .max(failover_time)
+            .max(8 * self.test.op_timeout.0)
+    }
+
+    /// Waits, under load, until the cluster has recovered and has served its clients again. Returns `None` if a node crashes or a
+    /// signal comes first.
+    async fn await_recovery(&mut self, view: &View, load: &Load, start_up: Duration) -> Option<Recovery> {
+        let has_deaths = |cluster: &Cluster| !cluster.deaths().is_ok_and(|deaths| deaths.is_empty());
+        if self.interrupted.borrow().is_some() || has_deaths(&self.cluster) {
+            return None;
+        }
+        let system = self.test.system().ok()?;
+        let (members, cluster, weights) = (self.members(), Arc::clone(&self.cluster), self.test.weights());
+        let limits = Limits::new(system, &self.scale, start_up, self.test.time_limit.0);
+        let had_faults = !self.test.schedule.events.is_empty();
+        let recovered = async {
+            let recovery = recover(view, members, &cluster, system, limits).await;
+            if recovery == Recovery::default() {
+                time::sleep(AFTERWARDS.saturating_sub(view.unchanged_for())).await;
+                let deadline = Instant::now() + limits.timeout;
+                while had_faults && !load.served.has(OK_OPS_MIN, weights) && Instant::now() < deadline {
+                    time::sleep(TICK).await;
+                }
+            }
+            recovery
+        };
+        let (mut interrupted, mut looks) = (self.interrupted.clone(), ticks());
+        let untold = time::sleep(UNTOLD);
+        tokio::pin!(recovered, untold);
+        loop {
+            tokio::select! {
+                recovery = &mut recovered => return Some(recovery),
+                _ = interrupted.wait_for(Option::is_some) => return None,
+                _ = looks.tick() => if has_deaths(&cluster) { return None },
+                () = &mut untold, if !untold.is_elapsed() => self.progress.phase("waiting for the cluster to recover"),
+            }
+        }
+    }
+
+    /// Reads the clocks of the nodes, where faults bend them.
+    fn read_clocks(&self) -> Result<Option<ClockReader>> {
+        let kinds = self.test.schedule.kinds();
+        if !kinds.into_iter().any(FaultKind::strikes_clocks) {
+            return Ok(None);
+        }
+        ClockReader::start(Arc::clone(&self.cluster), Arc::clone(&self.log), self.pen.clock())
+            .map(Some)
+            .map_err(|error| crate::failure::host("starting to read clocks", &error))
+    }
+
+    /// Shows progress until load has run its time and the faults theirs, a signal comes, or something fails.
+    async fn until_time_is_up(
+        &mut self,
+        view: &View,
+        clients: &mut Clients,
+        nemesis: &Nemesis,
+    ) -> Result<()> {
+        let started = Instant::now();
+        let era = self.test.system()?.era();
+        let mut interrupted = self.interrupted.clone();
+        let mut ticks = ticks();
+        let mut ok_before = 0;
+        let mut tick_before = started;
+        let mut faults_ended = None;
+        let mut time_limit = self.test.time_limit.0;
+        loop {
+            if faults_ended.is_none() && nemesis.is_finished() {
+                faults_ended = Some(started.elapsed());
+            }
+            let (adapted, postponed) = self.log.timeline();
+            if let Some(adapted) = adapted.filter(|adapted| *adapted != time_limit) {
+                time_limit = adapted;
+                self.progress.phase(&format!(
+                    "faults were rescheduled; the load now lasts {} s",
+                    adapted.as_secs()
+                ));
+            }
+            if started.elapsed() >= load_lasts(time_limit, postponed, faults_ended) {
+                return Ok(());
+            }
+            tokio::select! {
+                _ = interrupted.wait_for(Option::is_some) => return Ok(()),
+                () = self.early.violation() => return Ok(()),
+                failure = clients.failed() => return Err(failure),
+                () = time::sleep_until(started + time_limit), if started.elapsed() < time_limit => {}
+                now = ticks.tick() => {
+                    let tally = self.pen.tally();
+                    // The first tick comes at once: a rate over no time says nothing.
+                    let seconds = now.duration_since(tick_before).max(TICK).as_secs_f64();
+                    let elapsed = started.elapsed();
+                    self.progress.show(&Snapshot {
+                        elapsed,
+                        left: time_limit.saturating_sub(elapsed),
+                        ok_per_second: (tally.ok - ok_before) as f64 / seconds,
+                        ok: tally.ok,
+                        info: tally.info,
+                        leaders: view.has_leader.then(|| view.leaders()),
+                        era,
+                        faults: self.log.active(),
+                    });
+                    (ok_before, tick_before) = (tally.ok, now);
+                    if self.log.faults().is_empty() {
+                        view.fell_silent.store(view.is_silent(), Ordering::Relaxed);
+                    }
+                    if nemesis.has_failed() || clients.load().malformed.get().is_some() {
+                        // Told when the nemesis is joined, or with the last ops: a run without its faults shows nothing, and one
+                        // whose answers nobody understands neither.
+                        return Ok(());
+                    }
+                    if nemesis.is_finished() && self.cluster.deaths()?.len() == self.cluster.addrs().len() {
+                        // Nobody is left who could answer, and nobody will come back.
+                        return Ok(());
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// How long load goes on: for its time, until the faults have ended if they come late, and no longer than they may. By how much
+/// all of them were `postponed` is not their delay.
+fn load_lasts(time_limit: Duration, postponed: Duration, faults_ended: Option<Duration>) -> Duration {
+    let latest = time_limit + postponed + LATE_FAULTS;
+    let end = faults_ended.map_or(latest, |after| after + AFTERWARDS);
+    end.clamp(time_limit, latest)
+}
+
+/// When the nodes' processes are looked after.
+pub(super) fn ticks() -> time::Interval {
+    let mut ticks = time::interval(TICK);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
+    ticks
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn faults_that_waited_for_the_load_have_as_much_time_as_others() {
+        let seconds = Duration::from_secs;
+        let lasts =
+            |postponed, ended: Option<u64>| load_lasts(seconds(20), seconds(postponed), ended.map(seconds));
+        assert_eq!(lasts(0, Some(15)), seconds(20));
+        assert_eq!(lasts(0, Some(24)), seconds(26));
+        assert_eq!(lasts(0, None), seconds(30));
+        assert_eq!(lasts(7, Some(34)), seconds(36));
+        assert_eq!(lasts(7, None), seconds(37));
+    }
+}

@@ -1,0 +1,113 @@
+//! Starts the cluster, runs the load and the faults, and stops everything again.
+
+use std::borrow::Cow;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use splitbrain_checker::history::{DataModel, Header};
+use splitbrain_nemesis::network::ear::Heard;
+use splitbrain_nemesis::process::Death;
+
+use super::live::{Aftermath, Stage};
+use super::progress::Progress;
+use super::{capture, interrupt};
+use crate::cluster::nodes::Cluster;
+use crate::config::test_file::Test;
+use crate::config::time_scale::TimeScale;
+use crate::exit::Exit;
+use crate::failure::{Failure, Result};
+use crate::fetch;
+use crate::history::{Clock, NemesisLog, Recorder, Tally};
+use crate::store::RunFolder;
+use crate::verdict::early::Early;
+
+/// What the live part leaves, beside the files.
+pub(super) struct Recorded {
+    pub(super) after: Aftermath,
+    pub(super) tally: Tally,
+    pub(super) log: Arc<NemesisLog>,
+    pub(super) deaths: Vec<Death>,
+    /// What the nodes said to each other, if somebody was to listen.
+    pub(super) heard: Option<std::io::Result<Heard>>,
+    pub(super) teardown: Duration,
+    /// Which version of the system ran, if its program says so.
+    pub(super) version: Option<String>,
+    pub(super) interrupts: tokio::sync::watch::Receiver<Option<Exit>>,
+}
+
+/// Brings the cluster up, plays the run, and takes everything down again.
+pub(super) async fn record(test: &Test, folder: &RunFolder) -> Result<Recorded> {
+    let interrupts =
+        interrupt::listen().map_err(|error| crate::failure::host("listening for signals", &error))?;
+    let system = test.system()?;
+    let version = fetch::about_to_run(system, test.program())?;
+    let clock = Clock::start();
+    let cannot_write = |path: &Path, error: std::io::Error| Failure::not_writable(path, &error);
+    let recorder = match test.ops() {
+        None => Recorder::create(&folder.history(), &header(test), test.versions()?, clock),
+        Some(_) => Recorder::of_ops(&folder.history(), clock),
+    };
+    let recorder = recorder.map_err(|error| cannot_write(&folder.history(), error))?;
+    let log =
+        NemesisLog::create(&folder.nemesis()).map_err(|error| cannot_write(&folder.nemesis(), error))?;
+    let cluster = Arc::new(Cluster::build(test, system, folder)?);
+    let stage = Stage {
+        test: Cow::Borrowed(test),
+        scale: TimeScale::of(test)?,
+        cluster: Arc::clone(&cluster),
+        pen: recorder.pen(),
+        early: Early::start(test, recorder.pen())?,
+        log: Arc::clone(&log),
+        interrupted: interrupts.clone(),
+        progress: Progress::start(),
+    };
+    let ear = capture::begin(test, clock);
+    let watcher = system
+        .properties()
+        .file
+        .map(|_| cluster.watch_closely())
+        .transpose()?;
+    let mut after = stage.play().await;
+    drop(watcher);
+    let heard = ear.map(capture::end);
+    let tally = recorder_tally(recorder, &mut after);
+    let teardown = Instant::now();
+    let (deaths, killed) = cluster.kill();
+    let teardown = teardown.elapsed();
+    if let Err(failure) = killed.and_then(|()| cluster.keep_data()) {
+        after.troubles.push(failure.to_string());
+    }
+    after.troubles.extend(
+        log.failure()
+            .map(|error| format!("nemesis.jsonl cannot be written: {error}")),
+    );
+    Ok(Recorded {
+        after,
+        tally,
+        log,
+        deaths,
+        heard,
+        teardown,
+        version,
+        interrupts,
+    })
+}
+
+fn recorder_tally(recorder: Recorder, after: &mut Aftermath) -> Tally {
+    let pen = recorder.pen();
+    recorder.finish().unwrap_or_else(|error| {
+        after
+            .troubles
+            .push(format!("the history cannot be written: {error}"));
+        pen.tally()
+    })
+}
+
+fn header(test: &Test) -> Header {
+    Header {
+        model: DataModel::CasRegister,
+        nodes: test.all_nodes(),
+        read_modes: test.read_mode_names(),
+    }
+}

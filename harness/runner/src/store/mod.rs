@@ -1,0 +1,8 @@
+//! The store: the directory of each run, and the limits on what it keeps.
+
+pub mod compaction;
+mod directory;
+pub mod limits;
+pub mod system_files;
+
+pub use directory::*;

@@ -1,0 +1,155 @@
+//! The scripts and configuration files that a system file names. A run stores a copy, because they may have changed by
+//! the time that a bug is reported.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+use splitbrain_systems::SystemFile;
+
+use super::RunFolder;
+use crate::config::test_file::Test;
+use crate::failure::{Failure, Result};
+
+/// The copy, in the run's directory.
+const STORED: &str = "system-files.json";
+/// The size limit of one file, in bytes.
+const FILE_MAX: u64 = 64 * 1024;
+/// The size limit of all files together, in bytes.
+const TOTAL_MAX: u64 = 256 * 1024;
+/// The limit on the number of files.
+const COUNT_MAX: usize = 32;
+
+/// A file that a system uses.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StoredFile {
+    /// Its path, relative to the system's directory.
+    pub path: PathBuf,
+    /// Its size in bytes.
+    pub bytes: u64,
+    /// Its content, unless it is binary or exceeds a size limit.
+    pub text: Option<String>,
+}
+
+/// Stores the files of the run's system, if a file describes it.
+pub(crate) fn store(test: &Test, run: &RunFolder) -> Result<()> {
+    if test.own_system.is_none() {
+        return Ok(());
+    }
+    let json = serde_json::to_vec_pretty(&collect(test)).expect("the paths come from UTF-8 text");
+    RunFolder::write(&run.path().join(STORED), &json)
+}
+
+/// The files as they were at the start of a run. Earlier versions did not store them.
+#[must_use]
+pub fn stored(run: &RunFolder) -> Option<Vec<StoredFile>> {
+    serde_json::from_slice(&fs::read(run.path().join(STORED)).ok()?).ok()
+}
+
+/// The files as they are now: those that the commands name relative to the system's directory, and the neighbors that
+/// these mention in turn. Files named by an absolute path, and hidden neighbors such as `.env`, are left out.
+#[must_use]
+pub fn collect(test: &Test) -> Vec<StoredFile> {
+    let Some(own) = &test.own_system else {
+        return Vec::new();
+    };
+    let options: Vec<_> = test.options.clone().into_iter().collect();
+    let mut files: Vec<StoredFile> = Vec::new();
+    let mut pending = own.named_paths(&options);
+    let mut room = TOTAL_MAX;
+    while !pending.is_empty() && files.len() < COUNT_MAX {
+        let path: PathBuf = pending.remove(0).components().collect();
+        let full = own.folder.join(&path);
+        let Some(about) = fs::metadata(&full).ok().filter(fs::Metadata::is_file) else {
+            continue;
+        };
+        if full == own.file || files.iter().any(|file| file.path == path) {
+            continue;
+        }
+        let bytes = about.len();
+        let text = (bytes <= FILE_MAX.min(room)).then(|| fs::read_to_string(&full).ok());
+        let text = text.flatten().filter(|text| !text.contains('\0'));
+        if let Some(text) = &text {
+            room -= bytes;
+            pending.extend(mentioned(own, &path, text));
+        }
+        files.push(StoredFile { path, bytes, text });
+    }
+    files
+}
+
+/// The files next to `path` that its text names, or imports as Python modules.
+fn mentioned(own: &SystemFile, path: &Path, text: &str) -> Vec<PathBuf> {
+    let mut names = Vec::new();
+    for line in text.lines().map(str::trim_start) {
+        let is_import = line.starts_with("import ") || line.starts_with("from ");
+        for word in line.split(|c: char| !c.is_alphanumeric() && !"._-".contains(c)) {
+            if is_import {
+                names.push(format!("{word}.py"));
+            } else if word.contains('.') {
+                names.push(word.to_owned());
+            }
+        }
+    }
+    names.sort_unstable();
+    names.dedup();
+    let visible = names.iter().filter(|name| !name.starts_with('.'));
+    let paths = visible.map(|name| path.with_file_name(name));
+    paths.filter(|path| own.folder.join(path).is_file()).collect()
+}
+
+/// Puts the file that describes the system into `folder`, as it was when the test was made: the one that it came from may
+/// have changed or gone since.
+///
+/// # Errors
+/// If it cannot be written.
+pub fn keep_system(test: &mut Test, folder: &Path) -> Result<()> {
+    if let Some(own) = &mut test.own_system {
+        let path = folder.join("system.toml");
+        fs::create_dir_all(folder).map_err(|error| Failure::not_writable(folder, &error))?;
+        RunFolder::write(&path, own.to_toml().as_bytes())?;
+        own.file = path;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::options::RunOptions;
+    use crate::config::resolve;
+
+    #[test]
+    fn the_files_that_a_system_names_are_collected_within_the_limits() {
+        let dir = tempfile::tempdir().unwrap();
+        let system = r#"
+            name = "mine"
+            command = ["./node.sh", "--config={dir}/{config}", "{folder}/large", "/etc/passwd", "{data}/x"]
+            options.config = "a.conf"
+            [[read-mode]]
+            name = "any"
+        "#;
+        for (name, text) in [
+            ("system.toml", system),
+            ("node.sh", ". $HERE/.env; python3 $HERE/adapter.py"),
+            ("adapter.py", "import json, proto"),
+            ("proto.py", "import adapter"),
+            ("a.conf", "a"),
+            ("b.conf", "b"),
+            (".env", "secret"),
+            ("large", &"x".repeat(FILE_MAX as usize + 1)),
+        ] {
+            fs::write(dir.path().join(name), text).unwrap();
+        }
+        let line = format!(
+            "splitbrain run --system {}/system.toml --option config=b.conf",
+            dir.path().display()
+        );
+        let files = collect(&resolve(RunOptions::from_command(&line).unwrap()).unwrap());
+        let found: Vec<_> = (files.iter())
+            .map(|file| (file.path.to_str().unwrap(), file.text.is_some()))
+            .collect();
+        let expected = ["node.sh", "b.conf", "large", "adapter.py", "proto.py"];
+        assert_eq!(found, expected.map(|name| (name, name != "large")));
+    }
+}

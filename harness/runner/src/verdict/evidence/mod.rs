@@ -1,0 +1,189 @@
+//! Whether a run could have failed, which a pass requires.
+//!
+//! Each [`Condition`] is reported in `results.json`. A required one that is not met makes the verdict `unknown`, and its advice names
+//! the option that helps. Operations during a fault are not required, because a correct system may be unavailable then.
+
+mod observed;
+mod service;
+
+use splitbrain_checker::history::{Action, Op, Outcome};
+use splitbrain_nemesis::node::names;
+use splitbrain_nemesis::schedule::FaultKind;
+use splitbrain_reports::results::{Condition, Fault};
+
+use crate::config::time_scale::{FAILOVER_WAIT, Failover};
+use crate::units::Span;
+pub(crate) use observed::Observed;
+use observed::{SEE_LOGS, condition};
+pub use service::note;
+
+/// The name of the condition that a fault at the leader caused a failover.
+pub const FAILOVER: &str = "failover";
+
+/// The name of the condition that the final reads succeeded.
+pub const FINAL_READS: &str = "final-reads";
+const RECOVERED: &str = "recovered";
+const READ_BACK: &str = "writes-read-back";
+/// The conditions about the state of the cluster after the load.
+pub const AT_THE_END: [&str; 3] = [RECOVERED, FINAL_READS, READ_BACK];
+
+/// The conditions that apply to the run.
+pub(crate) fn conditions(run: &Observed<'_>) -> Vec<Condition> {
+    let others = [run.faults_took_effect(), run.failover()].into_iter().flatten();
+    let last = [run.recovered(), run.final_reads(), run.read_back()];
+    others
+        .chain(service::conditions(run))
+        .chain(last.into_iter().flatten())
+        .collect()
+}
+
+impl Observed<'_> {
+    fn faults_took_effect(&self) -> Option<Condition> {
+        let (scheduled, injected) = (self.test.schedule.events.len(), self.faults.len());
+        let mut problems = Vec::new();
+        if injected < scheduled {
+            problems.push(format!(
+                "only {injected} of {scheduled} scheduled faults were injected"
+            ));
+        }
+        for fault in self.faults.iter().filter(|fault| !fault.proven) {
+            let name = format!("fault {} ({} {})", fault.id, fault.kind, fault.variant);
+            // Objections come first in a fault's evidence.
+            problems.push(match (fault.stop_ns, fault.evidence.first()) {
+                (None, _) => format!("{name} was never healed"),
+                (_, Some(objection)) => format!("{name} was not verified: {objection}"),
+                (_, None) => format!("{name} was not verified"),
+            });
+        }
+        if !self.kept_down.is_empty() {
+            problems.push(format!(
+                "{} modified a corrupted file, and had to stay down",
+                names(self.kept_down)
+            ));
+        }
+        let advice = || {
+            let mut unverified = self.faults.iter().filter(|fault| !fault.proven);
+            let overlaps = |fault: &Fault| {
+                let (own, mut others) = (fault.felt_ns(), self.faults.iter().filter(|it| it.id != fault.id));
+                others.any(|other| other.felt_ns().start < own.end && own.start < other.felt_ns().end)
+            };
+            if unverified
+                .clone()
+                .any(|fault| fault.kind == FaultKind::CorruptFile.name())
+            {
+                "omit corrupt-file: it is for systems that exit when they find a corrupted file".to_owned()
+            } else if self.test.schedule_file.is_some() {
+                "change the schedule so that these faults overlap no others, and last longer".to_owned()
+            } else if injected < scheduled || unverified.any(overlaps) {
+                "add --fault-overlap 1, so that faults do not interfere with each other".to_owned()
+            } else {
+                "give a longer --fault-time, or omit this fault type; the report lists each fault's evidence"
+                    .to_owned()
+            }
+        };
+        let met = "every fault took effect and was healed";
+        (scheduled > 0).then(|| condition("faults-took-effect", met, &problems, advice))
+    }
+
+    fn failover(&self) -> Option<Condition> {
+        let test = self.test;
+        // A fault that names its nodes need not hit the leader.
+        let mut aimed = test.schedule.events.iter().filter(|fault| fault.nodes.is_empty());
+        if self.scale.failover == Failover::Never || !aimed.any(|fault| fault.removes_leader()) {
+            return None;
+        }
+        let problem =
+            (self.failovers == 0).then(|| "no failover happened when faults removed the leader".to_owned());
+        let advice = || {
+            let wait = test.schedule.failover_wait_ms.map(Span::millis);
+            let more_time = match (&test.schedule_file, wait) {
+                (Some(_), _) => format!(
+                    "set `wait-for-failover = \"{}\"` at the top of the schedule, which holds the fault until a failover",
+                    wait.map_or(Span(FAILOVER_WAIT), |wait| Span(FAILOVER_WAIT.max(2 * wait.0)))
+                ),
+                (None, None) => "omit --fault-time, so that the fault is held until a failover".to_owned(),
+                _ if self.scale.adapts() && !test.has_derived_time_limit => {
+                    "omit --time-limit, so that the run lasts as long as the system's failovers need"
+                        .to_owned()
+                }
+                (None, Some(wait)) => format!(
+                    "if a failover takes more than {wait}, give its duration with --failover-time; otherwise {SEE_LOGS}"
+                ),
+            };
+            match test.own_system {
+                Some(_) => more_time + ". If the leader is fixed, set `failover = false` in the system file",
+                None => more_time,
+            }
+        };
+        let met = "a new leader acknowledged writes";
+        Some(Condition {
+            required: self.scale.failover == Failover::Expected,
+            ..condition(FAILOVER, met, problem.as_slice(), advice)
+        })
+    }
+
+    fn recovered(&self) -> Option<Condition> {
+        let advice = || {
+            format!(
+                "if the system is only slow, give --failover-time: recovery may take six times that. Otherwise {SEE_LOGS}"
+            )
+        };
+        Some(condition(
+            RECOVERED,
+            "the cluster converged at the end",
+            self.recovery?,
+            advice,
+        ))
+    }
+
+    fn final_reads(&self) -> Option<Condition> {
+        let advice = || {
+            let timeout = self.test.op_timeout;
+            format!(
+                "the system stopped serving: {SEE_LOGS}. If it is only slow, raise --op-timeout (now {timeout})"
+            )
+        };
+        Some(condition(
+            FINAL_READS,
+            "the final reads succeeded",
+            self.final_reads?,
+            advice,
+        ))
+    }
+
+    fn read_back(&self) -> Option<Condition> {
+        // Unless the run was complete and the system served it, there may have been nothing to read.
+        self.final_reads.filter(|missing| missing.is_empty())?;
+        let ok = || self.history.ops.iter().filter(|op| op.outcome == Outcome::Ok);
+        ok().find(|op| op.action != Action::Read)?;
+        let problems: Vec<String> = match self.test.ops() {
+            Some(_) => self.unread.cloned().into_iter().collect(),
+            None => {
+                let values = ok().filter(|op| op.action == Action::Read && op.observed.flatten().is_some());
+                let mode = |op: &Op| op.read_mode.map(|mode| usize::from(mode.0));
+                let mut has_read = vec![false; self.test.read_modes.len()];
+                values.filter_map(mode).for_each(|mode| has_read[mode] = true);
+                let blind = self
+                    .test
+                    .read_modes
+                    .iter()
+                    .zip(has_read)
+                    .filter(|(_, has_read)| !has_read);
+                blind
+                    .map(|(mode, _)| format!("no {} read returned a written value", mode.name))
+                    .collect()
+            }
+        };
+        let advice =
+            || format!("the system, or its adapter, does not return what it acknowledged: {SEE_LOGS}");
+        Some(condition(
+            READ_BACK,
+            "acknowledged writes were read back",
+            &problems,
+            advice,
+        ))
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,118 @@
+//! Whether clients were served before the first fault and after the last one.
+
+use std::ops::Range;
+
+use splitbrain_checker::history::{Action, History, Op, Outcome};
+use splitbrain_reports::results::{Condition, Fault};
+
+use super::observed::{Observed, SEE_LOGS, condition};
+use crate::config::defaults::OK_OPS_MIN;
+
+/// The times before the first fault, and after the last one.
+fn quiet_ns(faults: &[Fault]) -> [Range<u64>; 2] {
+    let first_ns = faults.iter().map(|fault| fault.felt_ns().start).min();
+    let last_ns = faults.iter().map(|fault| fault.felt_ns().end).max();
+    [
+        0..first_ns.unwrap_or(u64::MAX),
+        last_ns.unwrap_or(u64::MAX)..u64::MAX,
+    ]
+}
+
+/// The ops that were served within a period, or that were invoked in it and not served.
+fn ops_in<'a>(history: &'a History, period: &'a Range<u64>) -> impl Iterator<Item = &'a Op> {
+    let is_in =
+        |op: &&Op| period.contains(&op.invoked_ns) && (op.outcome != Outcome::Ok || op.end_ns() < period.end);
+    history.ops.iter().filter(is_in)
+}
+
+pub(crate) fn conditions(run: &Observed<'_>) -> Vec<Condition> {
+    let [before, after] = quiet_ns(run.faults);
+    if run.faults.is_empty() {
+        return vec![served(run, "served", "in the whole run", &before)];
+    }
+    vec![
+        served(run, "served-before-faults", "before the faults", &before),
+        served(run, "served-after-faults", "after the faults", &after),
+    ]
+}
+
+fn served(run: &Observed<'_>, name: &str, when: &str, period: &Range<u64>) -> Condition {
+    let (test, weights) = (run.test, run.weights);
+    // Clients that only read do so whatever the weights, and without reads every claim holds.
+    let mut counts: Vec<(String, bool, u64)> = vec![
+        ("writes".to_owned(), weights.write > 0, 0),
+        ("cas".to_owned(), weights.cas > 0, 0),
+    ];
+    counts.extend(
+        test.read_modes
+            .iter()
+            .map(|mode| (format!("{} reads", mode.name), true, 0)),
+    );
+    let (mut all, mut failed) = (0_u64, 0_u64);
+    for op in ops_in(run.history, period) {
+        let kind = match op.action {
+            Action::Write { .. } => Some(0),
+            Action::Cas { .. } => Some(1),
+            Action::Read => op.read_mode.map(|mode| 2 + usize::from(mode.0)),
+        };
+        if let (Outcome::Ok, Some(kind)) = (op.outcome, kind) {
+            counts[kind].2 += 1;
+        }
+        all += 1;
+        // A cas that finds another value was served.
+        failed += u64::from(op.outcome != Outcome::Ok && op.observed.is_none());
+    }
+    let short = counts
+        .iter()
+        .filter(|(_, wanted, count)| *wanted && *count < OK_OPS_MIN);
+    let short: Vec<String> = short
+        .map(|(kind, _, count)| format!("{count} ok {kind}"))
+        .collect();
+    let problem = (!short.is_empty()).then(|| {
+        format!(
+            "only {} {when} (at least {OK_OPS_MIN} of each are needed)",
+            short.join(", ")
+        )
+    });
+    let advice = || {
+        if period.start == 0 && !run.faults.is_empty() && !test.schedule.waits_for_load {
+            "set `wait-for-load = true` at the top of the schedule, which delays the faults until clients have been served".to_owned()
+        } else if 4 * failed > all {
+            let timeout = test.op_timeout;
+            format!(
+                "{failed} of {all} operations {when} failed: {SEE_LOGS}. If they timed out, raise --op-timeout (now {timeout})"
+            )
+        } else {
+            let more = if test.rate.is_some() {
+                "--rate"
+            } else {
+                "--concurrency"
+            };
+            let longer = if run.faults.is_empty() {
+                " or --time-limit"
+            } else {
+                ""
+            };
+            format!("too few of these operations were sent: raise {more}{longer}, or their share with --mix")
+        }
+    };
+    condition(
+        name,
+        &format!("clients were served {when}"),
+        problem.as_slice(),
+        advice,
+    )
+}
+
+/// The numbers of ok ops before, during and after the faults, for the notes of a run.
+#[must_use]
+pub fn note(history: &History, faults: &[Fault]) -> String {
+    let is_ok = |op: &&Op| op.outcome == Outcome::Ok;
+    let all = history.ops.iter().filter(is_ok).count();
+    if faults.is_empty() {
+        return format!("{all} ok ops, without any fault");
+    }
+    let [before, after] = quiet_ns(faults).map(|period| ops_in(history, &period).filter(is_ok).count());
+    let meanwhile = all - before - after;
+    format!("ok ops before the first fault: {before}, after the last: {after}, in between: {meanwhile}")
+}

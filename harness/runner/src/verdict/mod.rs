@@ -1,0 +1,5 @@
+//! The verdict of a run: from the checked claims and the evidence that the run could have failed.
+
+pub mod decision;
+pub(crate) mod early;
+pub mod evidence;
