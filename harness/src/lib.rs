@@ -7,7 +7,7 @@ pub mod cli;
 
 use splitbrain_runner::check::shared_versions;
 use splitbrain_runner::config::{catalog, options, rerun, test_file};
-use splitbrain_runner::{check, config, exit, failure, load, names, output, report, run, store, utc};
+use splitbrain_runner::{check, config, exit, failure, names, output, report, run, store, utc};
 use splitbrain_studies::{
     bug_report, campaign, compare, hunt, known_bugs, mutants, repro, serve, shrink, simulate,
 };

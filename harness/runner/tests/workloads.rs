@@ -4,11 +4,12 @@ use std::path::Path;
 
 use serde_json::{Map, Value};
 use splitbrain_checker::codec::{Content, Format, read_bytes};
+use splitbrain_checker::history::{Header, Outcome, ProcessId};
 use splitbrain_consensus::Version;
 use splitbrain_reports::results::ClaimVerdict;
 use splitbrain_runner::check::{JudgeOptions, judge_calls};
 use splitbrain_runner::config::defaults::CHECK_TIME_LIMIT_DEFAULT;
-use splitbrain_runner::history::{Moment, OpEvent, OpWriter};
+use splitbrain_runner::history::{Buffer, Event, Response};
 use splitbrain_service::forms::{Asked, asked};
 use splitbrain_service::objects::Refused;
 use splitbrain_service::{Answer, Command, Registers};
@@ -28,8 +29,13 @@ fn serve(state: &mut Registers, version: u64, request: &Map<String, Value>) -> O
 /// Three threads, one op after the other, and the last ops of each: the history in JSON.
 fn play(workload: &Workload, ops: &Ops, seed: u64) -> String {
     let mut generator = (ops.generator)(&(workload.mix)(), seed);
-    let (mut state, mut writer) = (Registers::new(), OpWriter::new(Vec::new()));
-    let (mut now, mut before) = (0, vec![None; 3]);
+    let header = Header {
+        nodes: vec!["n1".into()],
+        read_modes: vec!["log".into()],
+        ..Header::default()
+    };
+    let (mut state, mut buffer) = (Registers::new(), Buffer::new(&header));
+    let mut before = vec![None; 3];
     for turn in 0..600 {
         let thread = Thread(turn % 3);
         let op = match turn < 300 {
@@ -39,37 +45,34 @@ fn play(workload: &Workload, ops: &Ops, seed: u64) -> String {
                 None => continue,
             },
         };
-        let mut write = |moment, value: &Value| {
-            now += 1;
-            let process = thread.0 as u64;
-            let event = OpEvent {
-                process,
-                moment,
-                op: &op,
-                value,
-                error: None,
-                node: "n1",
-                read_mode: "log",
-            };
-            writer.write(now, &event).unwrap();
+        let event = Event {
+            process: ProcessId(thread.0 as u64),
+            op: &op,
+            node: 0,
+            read_mode: 0,
+            response: None,
         };
-        write(Moment::Invoke, &op.value);
+        buffer.push(2 * turn as u64, &event);
         let value = match &op.request {
-            Some(request) => match serve(&mut state, turn as u64 + 1, request) {
-                Some(answer) => generator.complete(thread, &op, &answer).unwrap(),
-                None => {
-                    write(Moment::Fail, &op.value);
-                    continue;
-                }
-            },
-            None => generator.act(thread, &op).unwrap(),
+            Some(request) => serve(&mut state, turn as u64 + 1, request)
+                .map(|answer| generator.complete(thread, &op, &answer).unwrap()),
+            None => Some(generator.act(thread, &op).unwrap()),
         };
-        write(Moment::Ok, &value);
-        if turn >= 300 {
-            before[thread.0] = Some(value);
+        let response = Response {
+            outcome: if value.is_some() {
+                Outcome::Ok
+            } else {
+                Outcome::Fail
+            },
+            answer: Default::default(),
+            value: value.clone().ok_or_else(|| "held".to_owned()),
+        };
+        buffer.push(2 * turn as u64 + 1, &event.completed(&response));
+        if turn >= 300 && value.is_some() {
+            before[thread.0] = value;
         }
     }
-    String::from_utf8(writer.finish().unwrap()).unwrap()
+    String::from_utf8(buffer.take().1).unwrap()
 }
 
 #[test]

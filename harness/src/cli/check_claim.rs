@@ -1,5 +1,6 @@
 //! Calls of a run against what its read modes claim of them: as `check` judges them by `--model` and `--consistency`.
 
+use std::borrow::Cow;
 use std::fs;
 use std::path::Path;
 
@@ -8,11 +9,11 @@ use splitbrain_checker::model::BuiltIn;
 use splitbrain_reports::results::ClaimVerdict;
 
 use super::check_modes::OWN_CLAIMS;
-use crate::check::ops::{self, Told};
+use crate::check::RunHistory;
+use crate::check::claims::{check_claims, in_short};
 use crate::check::{JudgeOptions, Judged};
 use crate::config::unpromised_by;
 use crate::failure::Result;
-use crate::load::Latencies;
 use crate::names;
 use crate::test_file::Test;
 
@@ -32,20 +33,19 @@ pub(super) fn judge_run(
     let Some(ops) = test.ops() else {
         return Ok(None);
     };
-    let told = Told::new(read, &test, ops);
-    let latencies = Latencies::new(test.read_modes.len());
-    let mut judgement = ops::judge(&test, ops, &told, file, &latencies, by)?;
+    let run = RunHistory::of_run(Cow::Borrowed(read), &test, ops, file);
+    let mut checked = check_claims(&test, &run, by)?;
     if let Some(name) = by.read_mode() {
         let known: Vec<&str> = test.read_modes.iter().map(|mode| mode.name.as_str()).collect();
         let name = *names::find("read mode of the run", name, &known, |mode| mode)?;
-        judgement.claims.retain(|claim| claim.read_mode == name);
-        judgement.counterexample = judgement.counterexample.filter(|found| found.read_mode == name);
+        checked.claims.retain(|claim| claim.read_mode == name);
+        checked.counterexample = checked.counterexample.filter(|found| found.read_mode == name);
     }
-    let (verdict, reason) = ops::in_short(&judgement, told.history.ops.len());
+    let (verdict, reason) = in_short(&checked, run.history.ops.len());
     let judged = Judged {
         reason,
-        counterexample: judgement.counterexample,
-        ..Judged::empty(told.history.ops.len(), verdict)
+        counterexample: checked.counterexample,
+        ..Judged::empty(run.history.ops.len(), verdict)
     };
     Ok(Some((ops.model, OWN_CLAIMS, judged)))
 }

@@ -14,7 +14,7 @@ pub mod units;
 
 pub use arrivals::{Arrivals, Spacing};
 pub use mix::{KeyDistribution, Mix, MixError, Weights};
-pub use ops::Ops;
+pub use ops::{OpGenerator, Ops};
 pub use placement::{Layout, Placement};
 pub use random::{Random, mix_seed};
 pub use register::Register;
@@ -44,18 +44,6 @@ pub struct Completion {
     pub outcome: Outcome,
     /// What the op saw of its register, as in [`splitbrain_checker::history::Op::observed`].
     pub observed: Option<Option<Value>>,
-}
-
-/// A source of requests.
-pub trait Generator: Send {
-    /// The next request of `thread`, asked for at `now_ns` on the run's clock. A reader only reads.
-    fn next(&mut self, thread: Thread, reader: bool, now_ns: u64) -> Request;
-
-    /// Learns what became of a request of `thread`.
-    fn observe(&mut self, thread: Thread, completion: &Completion);
-
-    /// The keys in use, those that are asked for least first.
-    fn keys(&self) -> Vec<Key>;
 }
 
 /// A workload that can be chosen by name.
@@ -198,9 +186,12 @@ impl Workload {
         WORKLOADS.iter().find(has)
     }
 
-    /// The generator for one run of a workload of registers.
+    /// The generator for one run.
     #[must_use]
-    pub fn generator(&self, mix: &Mix, seed: u64) -> Box<dyn Generator> {
-        Box::new(Register::new(mix.clone(), seed))
+    pub fn generator(&self, mix: &Mix, seed: u64) -> Box<dyn OpGenerator> {
+        match self.ops {
+            Some(ops) => (ops.generator)(mix, seed),
+            None => Box::new(Register::new(mix.clone(), seed)),
+        }
     }
 }

@@ -2,9 +2,11 @@
 
 use std::collections::HashMap;
 
+use serde_json::{Map, Value as Json};
 use splitbrain_checker::history::{Action, Key, Outcome, Value};
 
-use super::{Completion, Generator, KeyDistribution, Mix, Random, Request, Thread};
+use super::ops::{Op, OpGenerator};
+use super::{Completion, KeyDistribution, Mix, Random, Request, Thread};
 
 /// Generates register requests. Every value it writes is new in the whole run, which is what lets the checker
 /// tell every write from every other and stay polynomial (Gibbons and Korach 1997, section 4).
@@ -65,6 +67,32 @@ impl Register {
         }
     }
 
+    fn request(&mut self, reader: bool) -> Request {
+        let mut slot = self.choose_slot();
+        let choice = match reader {
+            true => Choice::Read,
+            false => self.choose_action(),
+        };
+        if choice == Choice::Cas {
+            slot = self.comparable(slot);
+        }
+        let LiveKey { key, seen, .. } = self.live[slot];
+        let action = match (choice, seen) {
+            (Choice::Read, _) => Action::Read,
+            (Choice::Cas, Some(from)) => Action::Cas {
+                from,
+                to: self.new_value(),
+            },
+            // It gives the next compare-and-set something to compare with.
+            (Choice::Write | Choice::Cas, _) => Action::Write {
+                value: self.new_value(),
+            },
+        };
+        self.live[slot].requests += 1;
+        self.replace_if_spent(slot);
+        Request { key, action }
+    }
+
     fn choose_slot(&mut self) -> usize {
         let total = self.popularity[self.popularity.len() - 1];
         let point = self.random.unit() * total;
@@ -121,34 +149,20 @@ impl LiveKey {
     }
 }
 
-impl Generator for Register {
-    fn next(&mut self, _thread: Thread, reader: bool, _now_ns: u64) -> Request {
-        let mut slot = self.choose_slot();
-        let choice = match reader {
-            true => Choice::Read,
-            false => self.choose_action(),
-        };
-        if choice == Choice::Cas {
-            slot = self.comparable(slot);
-        }
-        let LiveKey { key, seen, .. } = self.live[slot];
-        let action = match (choice, seen) {
-            (Choice::Read, _) => Action::Read,
-            (Choice::Cas, Some(from)) => Action::Cas {
-                from,
-                to: self.new_value(),
-            },
-            // It gives the next compare-and-set something to compare with.
-            (Choice::Write | Choice::Cas, _) => Action::Write {
-                value: self.new_value(),
-            },
-        };
-        self.live[slot].requests += 1;
-        self.replace_if_spent(slot);
-        Request { key, action }
+impl OpGenerator for Register {
+    fn next(&mut self, _thread: Thread, reader: bool) -> Op {
+        Op::register(self.request(reader))
     }
 
-    fn observe(&mut self, _thread: Thread, completion: &Completion) {
+    fn complete(&mut self, _thread: Thread, _op: &Op, _answer: &Map<String, Json>) -> Result<Json, String> {
+        Err("the response to a register operation".to_owned())
+    }
+
+    fn last(&mut self, _thread: Thread, _before: Option<&Json>) -> Option<Op> {
+        None
+    }
+
+    fn observe(&mut self, completion: &Completion) {
         let seen = match (completion.outcome, completion.request.action, completion.observed) {
             (_, _, Some(Some(value))) => value,
             (Outcome::Ok, Action::Write { value } | Action::Cas { to: value, .. }, _) => value,
@@ -161,7 +175,7 @@ impl Generator for Register {
         }
     }
 
-    fn keys(&self) -> Vec<Key> {
+    fn final_keys(&self) -> Vec<Key> {
         self.live.iter().rev().map(|live| live.key).collect()
     }
 }
@@ -194,9 +208,8 @@ mod tests {
         let mut generator = Register::new(mix, seed);
         let mut store: BTreeMap<Key, Value> = BTreeMap::new();
         (0..requests)
-            .map(|n| {
-                let thread = Thread(n % 10);
-                let request = generator.next(thread, false, n as u64);
+            .map(|_| {
+                let request = generator.request(false);
                 let held = store.get(&request.key).copied();
                 let (outcome, observed, stored) = match request.action {
                     Action::Read => (Outcome::Ok, Some(held), None),
@@ -205,14 +218,11 @@ mod tests {
                     Action::Cas { .. } => (Outcome::Fail, Some(held), None),
                 };
                 store.extend(stored.map(|value| (request.key, value)));
-                generator.observe(
-                    thread,
-                    &Completion {
-                        request,
-                        outcome,
-                        observed,
-                    },
-                );
+                generator.observe(&Completion {
+                    request,
+                    outcome,
+                    observed,
+                });
                 (request, outcome)
             })
             .collect()
@@ -221,7 +231,7 @@ mod tests {
     #[test]
     fn a_reader_only_reads() {
         let mut generator = Register::new(Mix::default(), 1);
-        assert!((0..1000).all(|n| generator.next(Thread(0), true, n).action == Action::Read));
+        assert!((0..1000).all(|_| generator.request(true).action == Action::Read));
     }
 
     #[test]
@@ -319,7 +329,7 @@ mod tests {
             ..Mix::default()
         };
         let mut generator = Register::new(mix, 1);
-        let request = generator.next(Thread(0), false, 0);
+        let request = generator.request(false);
         assert!(matches!(request.action, Action::Write { .. }));
         // From then on there is a key to compare, whichever would have been its turn.
         let completion = Completion {
@@ -327,8 +337,8 @@ mod tests {
             outcome: Outcome::Ok,
             observed: None,
         };
-        generator.observe(Thread(0), &completion);
-        let next = generator.next(Thread(0), false, 1);
+        generator.observe(&completion);
+        let next = generator.request(false);
         assert_eq!(next.key, request.key);
         assert!(matches!(next.action, Action::Cas { .. }));
     }

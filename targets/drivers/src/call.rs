@@ -63,7 +63,9 @@ impl Completion {
         )
     }
 
-    pub(crate) fn without_reply(code: ErrorCode, is_read: bool, text: String) -> Self {
+    /// The completion of a call without a response.
+    #[must_use]
+    pub fn without_reply(code: ErrorCode, is_read: bool, text: String) -> Self {
         Self {
             outcome: outcome_of(code, is_read),
             reply: None,
@@ -73,7 +75,9 @@ impl Completion {
         }
     }
 
-    pub(crate) fn of(reply: Reply, is_read: bool) -> Self {
+    /// The completion of a call with this response.
+    #[must_use]
+    pub fn of(reply: Reply, is_read: bool) -> Self {
         let (outcome, error, text) = match &reply.body {
             ReplyBody::Error { code, text, .. } => (outcome_of(*code, is_read), Some(*code), text.clone()),
             _ => (Outcome::Ok, None, String::new()),

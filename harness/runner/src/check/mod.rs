@@ -2,7 +2,10 @@
 
 mod abbreviate;
 pub mod anomaly_names;
+mod call_claims;
 pub mod calls;
+pub mod claim_checker;
+pub mod claims;
 pub mod counterexample;
 pub mod explanation;
 pub mod flat;
@@ -11,16 +14,17 @@ pub mod isolation;
 pub mod lost;
 pub mod memory;
 mod observations;
-pub mod ops;
 pub mod options;
 mod outcome;
+mod register_claims;
 pub mod registers;
 pub mod results;
 pub mod rules;
+mod run_history;
 pub mod shared_versions;
-pub mod together;
 mod transactions;
 
 pub use calls::judge_calls;
 pub use options::JudgeOptions;
 pub use outcome::{Certified, Judged, JudgedCalls, Left};
+pub use run_history::{Place, RunHistory};

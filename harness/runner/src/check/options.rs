@@ -177,6 +177,21 @@ impl JudgeOptions {
         }
     }
 
+    /// The limits of one check that does not share its time with others.
+    pub(super) fn undivided(&self) -> Options {
+        Options {
+            time_limit: Some(self.check_time_limit.0),
+            memory_limit_bytes: self.memory_limit,
+            ..Options::default()
+        }
+    }
+
+    /// The same, with this memory limit in bytes.
+    #[must_use]
+    pub fn with_memory_limit(self, memory_limit: usize) -> Self {
+        Self { memory_limit, ..self }
+    }
+
     /// The data model asked for.
     #[must_use]
     pub fn model(&self) -> Option<BuiltIn> {

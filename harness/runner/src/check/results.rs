@@ -1,152 +1,19 @@
-//! Judging a run: each read mode on its own sub-history against its claim, and those that claim linearizability also
-//! together.
+//! The findings of the register checkers, in the terms of `results.json`.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use splitbrain_checker::atomicity::{Atomicity, DeltaAtomicity, KAtomicity, atomicity};
-use splitbrain_checker::consistency::{Consistency, Models};
+use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::counterexample::{self, Weakening};
 use splitbrain_checker::history::{Action, History, Op, OpIndex, Outcome, ReadModeId};
 use splitbrain_checker::linearizable::{Options, Verdict};
 use splitbrain_checker::staleness::{ReadStaleness, Staleness, staleness};
 use splitbrain_reports::results::{
-    Claim, ClaimVerdict, Counterexample, CounterexampleOp, LatencyMs, StalenessFigures,
+    ClaimVerdict, Counterexample, CounterexampleOp, LatencyMs, StalenessFigures,
 };
 
-use super::anomaly_names::Naming;
-use super::invariants::judge_numbering;
-use super::shared_versions::Ordered;
-use super::together::judge_together;
-use crate::config::catalog;
-use crate::config::defaults::OK_OPS_MIN;
-use crate::config::test_file::Test;
-use crate::failure::Result;
-use crate::load::{Latencies, Quantiles};
+use crate::load::Quantiles;
 use crate::output;
-
-/// What the checkers found.
-#[derive(Clone, Debug)]
-pub struct Judgement {
-    /// One for each read mode; and one more for all that is broken beside them: the linearizability that several claim, kept
-    /// one by one and not together, and what every system promises.
-    pub claims: Vec<Claim>,
-    /// How many read modes were judged together.
-    pub judged_together: usize,
-    /// The counterexample of the first broken claim.
-    pub counterexample: Option<Counterexample>,
-    /// The stale reads of all modes, by their positions in the whole history.
-    pub stale_reads: Vec<splitbrain_reports::ReadStaleness>,
-    /// How long it took.
-    pub check_time: Duration,
-}
-
-/// Judges every read mode of `test` on its part of `history`: all updates, and the reads of that mode alone.
-/// Leaving reads out is sound, since a linearization of all ops is one of any of them that keep the updates. A mode
-/// with too few reads is not judged to have held: it had no occasion to break its claim.
-///
-/// # Errors
-/// [`crate::failure::Failure::Usage`] if a claim is no known model.
-pub fn judge(test: &Test, history: &History, latencies: &Latencies) -> Result<Judgement> {
-    let started = Instant::now();
-    let (recorded, told) = (history, test.versions()?);
-    let own = test.own_system.is_some();
-    let ordered = Ordered::new(recorded, told, !own);
-    let (history, versions) = (&*ordered.history, ordered.versions);
-    let mut judgement = Judgement {
-        claims: Vec::new(),
-        judged_together: 0,
-        counterexample: None,
-        stale_reads: Vec::new(),
-        check_time: Duration::ZERO,
-    };
-    let naming = Naming::new(history, versions, &test.read_modes);
-    for (index, mode) in test.read_modes.iter().enumerate() {
-        let part = history.for_read_mode(ReadModeId(index as u8));
-        let model = catalog::model(&mode.claim)?;
-        let models = Models::new(
-            &part,
-            versions.unwrap_or_default(),
-            &options(test.check_time_limit.0),
-        );
-        let verdict = naming.name(models.check(model));
-        let reads = ok_reads(&part);
-        let is_enough = reads >= OK_OPS_MIN;
-        let strongest = is_enough.then(|| strongest(&models, model, &verdict)).flatten();
-        let staleness = staleness(&part);
-        judgement.stale_reads.extend(stale(&staleness));
-        let found = verdict
-            .counterexample()
-            .map(|found| counterexample(found, &mode.name, model));
-        let shown_by = found.as_ref().map_or_else(Vec::new, |found| found.ops.clone());
-        judgement.counterexample = judgement.counterexample.or(found);
-        judgement.claims.push(Claim {
-            system: test.system.clone(),
-            read_mode: mode.name.clone(),
-            claim: mode.claim.clone(),
-            claim_overridden: mode.claim_overridden,
-            promise: mode.promise.clone(),
-            verdict: match verdict.is_valid() && !is_enough {
-                true => ClaimVerdict::Unknown,
-                false => claim_verdict(&verdict),
-            },
-            reason: match verdict.is_valid() && !is_enough {
-                true => format!("too few reads to check: {reads}"),
-                false => ordered.explained(model, claim_verdict(&verdict), reason(&verdict, &part)),
-            },
-            anomaly: anomaly(&verdict),
-            shape: verdict
-                .counterexample()
-                .map(counterexample::Counterexample::shape),
-            shown_by,
-            strongest_model: strongest.map(|model| model.name().to_owned()),
-            staleness: with_atomicity(figures(&staleness), &part),
-            read_latency_ms: latency_ms(latencies.reads(index)),
-        });
-    }
-    let joint = judge_together(
-        history,
-        &naming,
-        &judgement.claims,
-        versions.unwrap_or_default(),
-        &options(test.check_time_limit.0),
-    );
-    judgement.judged_together = joint.modes;
-    judgement.claims.extend(joint.claim);
-    judgement.counterexample = judgement.counterexample.or(joint.counterexample);
-    if let Some((claim, counterexample)) = judge_numbering(&test.system, own, recorded, told) {
-        judgement.claims.push(claim);
-        judgement.counterexample.get_or_insert(counterexample);
-    }
-    judgement.stale_reads.sort_by_key(|read| read.op_index);
-    judgement.check_time = started.elapsed();
-    Ok(judgement)
-}
-
-/// The kind of violation that a verdict found.
-pub(crate) fn anomaly(verdict: &Verdict) -> Option<String> {
-    verdict
-        .counterexample()
-        .map(|found| found.class.name().to_owned())
-}
-
-/// The strongest model that holds, if that can be told, where `model` has the given verdict.
-pub(crate) fn strongest(models: &Models<'_>, model: Consistency, verdict: &Verdict) -> Option<Consistency> {
-    for candidate in Consistency::ALL {
-        let holds = match candidate == model {
-            true => match verdict {
-                Verdict::Valid => Some(true),
-                Verdict::Invalid(_) => Some(false),
-                Verdict::Unknown(_) => None,
-            },
-            false => models.holds(candidate),
-        };
-        // Where nobody can tell, a stronger one may have held: which is the strongest is then not known.
-        if holds? {
-            return Some(candidate);
-        }
-    }
-    None
-}
 
 /// What a check of this long may cost.
 pub fn options(time_limit: Duration) -> Options {
@@ -218,7 +85,7 @@ pub fn figures(staleness: &Staleness) -> StalenessFigures {
 const K_SEARCH_LIMIT: Duration = Duration::from_millis(500);
 
 /// Adds Δ and k (Golab, Li and Shah, PODC 2011) to the figures of a part of a history.
-fn with_atomicity(mut figures: StalenessFigures, part: &History) -> StalenessFigures {
+pub(super) fn with_atomicity(mut figures: StalenessFigures, part: &History) -> StalenessFigures {
     let Atomicity { delta, k } = atomicity(part, &options(K_SEARCH_LIMIT));
     (figures.k_at_least, figures.k_at_most) = match k {
         KAtomicity::Least(k) => (Some(k), Some(k)),
@@ -232,10 +99,15 @@ fn with_atomicity(mut figures: StalenessFigures, part: &History) -> StalenessFig
     figures
 }
 
-/// The stale reads of a part of a history, by their positions in the whole.
+/// The stale reads of all read modes, in the order of the history.
 #[must_use]
-pub fn stale_reads(part: &History) -> Vec<splitbrain_reports::ReadStaleness> {
-    stale(&staleness(part)).collect()
+pub fn stale_reads(history: &History) -> Vec<splitbrain_reports::ReadStaleness> {
+    let mut reads = Vec::new();
+    for mode in 0..history.read_modes.len() {
+        reads.extend(stale(&staleness(&history.for_read_mode(ReadModeId(mode as u8)))));
+    }
+    reads.sort_by_key(|read| read.op_index);
+    reads
 }
 
 /// The checker gives each read the index that it has in the whole history.
@@ -325,103 +197,5 @@ pub fn outcome_name(outcome: Outcome) -> &'static str {
         Outcome::Ok => "ok",
         Outcome::Fail => "fail",
         Outcome::Info => "info",
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use splitbrain_checker::history::{Key, NodeName, ProcessId, Value, Version};
-
-    use super::*;
-    use crate::config::options::RunOptions;
-
-    use ClaimVerdict::{Invalid, Unknown, Valid};
-
-    /// A write of 1, then by each of two modes some reads: `log` sees the 1, `leader-local` still nil.
-    fn history_with_stale_reads(reads: u64) -> History {
-        let op = |process, action, mode, invoked_ns, observed| Op {
-            process: ProcessId(process),
-            key: Key(0),
-            action,
-            outcome: Outcome::Ok,
-            invoked_ns,
-            completed_ns: Some(invoked_ns + 5),
-            observed,
-            version: Some(Version(u64::from(observed != Some(None)))),
-            read_mode: Some(ReadModeId(mode)),
-            node: Some(NodeName(0)),
-            // The stale read is answered by another node, which led in an earlier term.
-            served_by: Some(NodeName(u16::from(mode))),
-            term: Some(2 - u64::from(mode)),
-            error: None,
-        };
-        let value = Value(1);
-        let mut ops = vec![op(0, Action::Write { value }, 0, 10, None)];
-        for at in (1..=reads).map(|read| read * 20) {
-            ops.push(op(1, Action::Read, 0, at, Some(Some(value))));
-            ops.push(op(2, Action::Read, 1, at + 10, Some(None)));
-        }
-        History {
-            ops,
-            read_modes: vec!["log".into(), "leader-local".into()],
-            nodes: vec!["n1".into(), "n2".into()],
-            ..History::default()
-        }
-    }
-
-    fn judged(history: &History, claim: &str) -> Judgement {
-        let line = format!("splitbrain run --read-mode log,leader-local {claim}");
-        let test = crate::config::resolve(RunOptions::from_command(&line).unwrap()).unwrap();
-        judge(&test, history, &Latencies::new(2)).unwrap()
-    }
-
-    fn verdicts(judgement: &Judgement) -> Vec<ClaimVerdict> {
-        judgement.claims.iter().map(|claim| claim.verdict).collect()
-    }
-
-    #[test]
-    fn each_read_mode_is_judged_on_its_own_reads_against_its_own_claim() {
-        let history = history_with_stale_reads(OK_OPS_MIN);
-        let own = judged(&history, "");
-        assert_eq!(verdicts(&own), [Valid, Valid]);
-        assert_eq!(own.claims[0].staleness.stale_reads, 0);
-        assert_eq!(own.claims[1].staleness.stale_reads, OK_OPS_MIN);
-        // One write was overlooked; by the other mode, none.
-        let k = |claim: &Claim| (claim.staleness.k_at_least, claim.staleness.k_at_most);
-        assert_eq!(k(&own.claims[0]), (Some(1), Some(1)));
-        assert_eq!(k(&own.claims[1]), (Some(2), Some(2)));
-        assert_eq!(own.claims[0].staleness.delta_ms, Some(0.0));
-        assert!(own.claims[1].staleness.delta_ms > Some(0.0));
-        // The positions in the whole history, every other of them in its part.
-        let expected: Vec<u32> = (1..=OK_OPS_MIN as u32).map(|read| 2 * read).collect();
-        let stale: Vec<u32> = own.stale_reads.iter().map(|read| read.op_index.0).collect();
-        assert_eq!(stale, expected);
-
-        let overridden = judged(&history, "--claim linearizable");
-        assert_eq!(verdicts(&overridden), [Valid, Invalid]);
-        let counterexample = overridden.counterexample.unwrap();
-        assert_eq!(
-            (counterexample.read_mode.as_str(), counterexample.key),
-            ("leader-local", 0)
-        );
-        let indices: Vec<u64> = counterexample.ops.iter().map(|op| op.index).collect();
-        // The write, and one of the stale reads, which have the even places.
-        assert!(
-            matches!(indices[..], [0, read] if read > 0 && read % 2 == 0),
-            "{indices:?}"
-        );
-    }
-
-    #[test]
-    fn a_mode_with_too_few_reads_has_not_held_but_may_be_broken() {
-        let history = history_with_stale_reads(OK_OPS_MIN - 1);
-        let own = judged(&history, "");
-        assert_eq!(verdicts(&own), [Unknown, Unknown]);
-        assert_eq!(own.claims[0].reason, "too few reads to check: 9");
-        assert_eq!(own.claims[0].strongest_model, None);
-        assert_eq!(
-            verdicts(&judged(&history, "--claim linearizable")),
-            [Unknown, Invalid]
-        );
     }
 }

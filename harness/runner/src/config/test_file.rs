@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
-use splitbrain_checker::history::VersionScope;
+use splitbrain_checker::history::{DataModel, Header, VersionScope};
 use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::schedule::{FaultKind, FaultVariant, Schedule};
 use splitbrain_systems::{PROGRAM, System, SystemFile, register};
@@ -226,6 +226,16 @@ impl Test {
         let count = self.nodes.len() + self.schedule.spares();
         let nodes = Node::range(u16::try_from(count).unwrap_or(u16::MAX));
         nodes.iter().map(Node::to_string).collect()
+    }
+
+    /// The header of its history.
+    #[must_use]
+    pub fn header(&self) -> Header {
+        Header {
+            model: DataModel::CasRegister,
+            nodes: self.all_nodes(),
+            read_modes: self.read_mode_names(),
+        }
     }
 
     /// The place of each client thread.

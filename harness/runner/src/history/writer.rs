@@ -1,53 +1,104 @@
-//! Writes ops that are no registers: a line of JSON for each event, as `check` reads them, and elle-cli too.
+//! Encodes events: register operations in the native format, all others as the JSON lines that `check` and elle-cli read.
 
-use std::io::{self, Write};
+use std::io::{self, BufWriter, Write};
 
 use serde::Serialize;
 use serde_json::Value;
+use splitbrain_checker::history::{self, Header, NativeWriter, Outcome, VersionScope};
 
-use crate::workload::ops::{Mark, Op};
+use super::event::Event;
+use crate::workload::ops::Mark;
 
 /// How much is collected before it goes to the sink.
 const BUFFER_BYTES: usize = 64 * 1024;
 
-/// What an event says of its op.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Moment {
-    /// It begins.
-    Invoke,
-    /// It happened.
-    Ok,
-    /// It definitely did not happen.
-    Fail,
-    /// Nobody knows whether it happened.
-    Info,
+/// The format of a history file.
+#[derive(Clone, Copy, Debug)]
+pub enum Encoding {
+    /// The native format, for registers whose versions have this scope.
+    Native(Option<VersionScope>),
+    /// JSON lines.
+    Json,
 }
 
-/// An event of an op.
-#[derive(Clone, Copy, Debug)]
-pub struct OpEvent<'a> {
-    /// Who asks.
-    pub process: u64,
-    /// What happens to the op.
-    pub moment: Moment,
-    /// The op.
-    pub op: &'a Op,
-    /// What it is invoked or completes with.
-    pub value: &'a Value,
-    /// Why it did not happen, or may not have.
-    pub error: Option<&'a str>,
-    /// The node that the client talks to.
-    pub node: &'a str,
-    /// The read mode of the client.
-    pub read_mode: &'a str,
+/// Writes a history file.
+#[derive(Debug)]
+pub(super) enum Writer<W: Write> {
+    Native(NativeWriter<W>),
+    Json(JsonLines<BufWriter<W>>),
+}
+
+impl<W: Write> Writer<W> {
+    pub(super) fn new(sink: W, header: &Header, encoding: Encoding) -> io::Result<Self> {
+        Ok(match encoding {
+            Encoding::Native(versions) => Self::Native(NativeWriter::in_scope(sink, header, versions)?),
+            Encoding::Json => Self::Json(JsonLines::new(
+                BufWriter::with_capacity(BUFFER_BYTES, sink),
+                header,
+            )),
+        })
+    }
+
+    pub(super) fn write(&mut self, time_ns: u64, event: &Event<'_>) -> io::Result<()> {
+        match (self, event.compact(time_ns)) {
+            (Self::Native(writer), Some(event)) => writer.write(&event),
+            (Self::Json(writer), None) => writer.write(time_ns, event),
+            _ => Err(io::Error::other(
+                "the workload mixes register operations with others; generate only one kind",
+            )),
+        }
+    }
+
+    pub(super) fn flush(&mut self) -> io::Result<()> {
+        match self {
+            Self::Native(writer) => writer.flush(),
+            Self::Json(writer) => writer.sink.flush(),
+        }
+    }
+}
+
+/// Events in memory, for a check before the end of a run and for the simulator.
+#[derive(Debug)]
+pub struct Buffer {
+    compact: Vec<history::Event>,
+    json: JsonLines<Vec<u8>>,
+}
+
+impl Buffer {
+    /// An empty buffer.
+    #[must_use]
+    pub fn new(header: &Header) -> Self {
+        Self {
+            compact: Vec::new(),
+            json: JsonLines::new(Vec::new(), header),
+        }
+    }
+
+    /// Appends an event.
+    pub fn push(&mut self, time_ns: u64, event: &Event<'_>) {
+        match event.compact(time_ns) {
+            Some(event) => self.compact.push(event),
+            None => self
+                .json
+                .write(time_ns, event)
+                .expect("writing to memory succeeds"),
+        }
+    }
+
+    /// Removes and returns the events so far: those of registers, and the JSON lines of all others.
+    pub fn take(&mut self) -> (Vec<history::Event>, Vec<u8>) {
+        (
+            std::mem::take(&mut self.compact),
+            std::mem::take(&mut self.json.sink),
+        )
+    }
 }
 
 #[derive(Serialize)]
 struct Line<'a> {
     index: u64,
     time: u64,
-    r#type: Moment,
+    r#type: &'static str,
     process: u64,
     f: &'a str,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -63,90 +114,53 @@ struct Line<'a> {
     read_mode: &'a str,
 }
 
-/// A streaming writer, as [`NativeWriter`](splitbrain_checker::history::NativeWriter) is one for registers.
 #[derive(Debug)]
-pub struct OpWriter<W: Write> {
+pub(super) struct JsonLines<W> {
     sink: W,
-    buffer: Vec<u8>,
+    header: Header,
     next_index: u64,
-    /// The lines since somebody last asked for them; none if nobody listens.
-    heard: Option<Vec<u8>>,
+    /// One line, so that the sink receives only whole lines.
+    line: Vec<u8>,
 }
 
-impl<W: Write> OpWriter<W> {
-    /// A writer that has written nothing yet.
-    pub fn new(sink: W) -> Self {
+impl<W: Write> JsonLines<W> {
+    fn new(sink: W, header: &Header) -> Self {
         Self {
             sink,
-            buffer: Vec::new(),
+            header: header.clone(),
             next_index: 0,
-            heard: None,
+            line: Vec::new(),
         }
     }
 
-    /// Keeps a copy of what is written from now on, for [`OpWriter::hear`]; or, where nobody `listens` any more, keeps none.
-    pub(super) fn listen(&mut self, listens: bool) {
-        self.heard = listens.then(Vec::new);
-    }
-
-    /// Adds the lines since the last time to `lines`.
-    pub(super) fn hear(&mut self, lines: &mut Vec<u8>) {
-        if let Some(heard) = &mut self.heard {
-            lines.append(heard);
-        }
-    }
-
-    /// Appends one event.
-    ///
-    /// # Errors
-    /// When the sink fails.
-    pub fn write(&mut self, time_ns: u64, event: &OpEvent<'_>) -> io::Result<()> {
+    fn write(&mut self, time_ns: u64, event: &Event<'_>) -> io::Result<()> {
+        let (op, value) = (event.op, event.response.map(|response| response.value.as_ref()));
         let line = Line {
             index: self.next_index,
             time: time_ns,
-            r#type: event.moment,
-            process: event.process,
-            f: event.op.f,
-            key: match event.op.mark {
+            r#type: match event.response.map(|response| response.outcome) {
+                None => "invoke",
+                Some(Outcome::Ok) => "ok",
+                Some(Outcome::Fail) => "fail",
+                Some(Outcome::Info) => "info",
+            },
+            process: event.process.0,
+            f: op.f,
+            key: match op.mark {
                 Some(Mark::Of(key)) => Some(key),
                 _ => None,
             },
-            value: event.value,
-            error: event.error,
-            is_final: event.op.mark == Some(Mark::Final),
-            from_beginning: event.op.mark == Some(Mark::FromBeginning),
-            node: event.node,
-            read_mode: event.read_mode,
+            value: value.and_then(Result::ok).unwrap_or(&op.value),
+            error: value.and_then(Result::err).map(String::as_str),
+            is_final: op.mark == Some(Mark::Final),
+            from_beginning: op.mark == Some(Mark::FromBeginning),
+            node: &self.header.nodes[event.node],
+            read_mode: &self.header.read_modes[event.read_mode],
         };
-        let before = self.buffer.len();
-        serde_json::to_writer(&mut self.buffer, &line)?;
-        self.buffer.push(b'\n');
-        if let Some(heard) = &mut self.heard {
-            heard.extend_from_slice(&self.buffer[before..]);
-        }
+        self.line.clear();
+        serde_json::to_writer(&mut self.line, &line)?;
+        self.line.push(b'\n');
         self.next_index += 1;
-        match self.buffer.len() >= BUFFER_BYTES {
-            true => self.flush(),
-            false => Ok(()),
-        }
-    }
-
-    /// Hands everything to the sink, and flushes that.
-    ///
-    /// # Errors
-    /// When the sink fails.
-    pub fn flush(&mut self) -> io::Result<()> {
-        self.sink.write_all(&self.buffer)?;
-        self.buffer.clear();
-        self.sink.flush()
-    }
-
-    /// Flushes, and gives the sink back.
-    ///
-    /// # Errors
-    /// When the sink fails.
-    pub fn finish(mut self) -> io::Result<W> {
-        self.flush()?;
-        Ok(self.sink)
+        self.sink.write_all(&self.line)
     }
 }

@@ -1,6 +1,5 @@
-//! The clients: closed or open loops that ask one node each, and record what became of it.
+//! A client: a closed or open loop that invokes operations at one node and records them.
 
-use std::future::Future;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
@@ -9,155 +8,195 @@ use splitbrain_checker::history::{Action, Outcome, ProcessId};
 use tokio::sync::watch;
 use tokio::time;
 
-use super::{Latencies, Pace, Served};
-use crate::history::Pen;
+use super::response::{interpret, perform};
+use super::{Latencies, NodeSession, Pace, Served};
+use crate::history::{Event, Pen, Response};
+use crate::workload::ops::{Op, OpGenerator};
 use crate::workload::{Placement, Thread};
 
-/// How long a client rests after its node refused it or was not there. Without a rest a node that refuses in
-/// microseconds would fill the history with fails.
-const REST_MIN: Duration = Duration::from_millis(25);
-/// Rests double up to this, so that a node that is back is noticed soon.
-pub(super) const REST_MAX: Duration = Duration::from_millis(200);
+/// How long a client pauses after its node rejected it or was unreachable. Without a pause, a node that rejects requests in
+/// microseconds would fill the history with failures.
+const PAUSE_MIN: Duration = Duration::from_millis(25);
+/// Pauses double up to this, so that a recovered node is noticed soon.
+const PAUSE_MAX: Duration = Duration::from_millis(200);
 
 /// What all clients of a run share.
 pub struct Load {
+    generator: Mutex<Box<dyn OpGenerator>>,
+    latencies: Mutex<Latencies>,
+    nodes: Vec<String>,
+    /// The number of clients, by which the number of a retired process grows.
+    concurrency: usize,
     /// Where events go.
     pub pen: Pen,
-    /// When to ask.
+    /// When to invoke operations.
     pub pace: Pace,
-    /// How long it took.
-    pub latencies: Mutex<Latencies>,
-    /// How much was ok so far.
+    /// The counts of ok operations.
     pub served: Served,
     /// The first malformed response, described in a sentence.
     pub malformed: OnceLock<String>,
-    /// How many client threads there are: what a retired process's number grows by.
-    pub concurrency: usize,
 }
 
 impl Load {
+    /// The load of `concurrency` clients on these nodes, with so many read modes.
+    #[must_use]
+    pub fn new(
+        generator: Box<dyn OpGenerator>,
+        pen: Pen,
+        pace: Pace,
+        nodes: Vec<String>,
+        read_modes: usize,
+        concurrency: usize,
+    ) -> Self {
+        Self {
+            generator: Mutex::new(generator),
+            latencies: Mutex::new(Latencies::new(read_modes)),
+            served: Served::new(read_modes, nodes.len()),
+            malformed: OnceLock::new(),
+            nodes,
+            concurrency,
+            pen,
+            pace,
+        }
+    }
+
+    /// The generator.
+    pub fn generator(&self) -> MutexGuard<'_, Box<dyn OpGenerator>> {
+        self.generator.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// The latencies so far.
     pub fn latencies(&self) -> MutexGuard<'_, Latencies> {
         self.latencies.lock().unwrap_or_else(PoisonError::into_inner)
     }
-
-    /// Takes an op into account that was ok.
-    pub(super) fn took(&self, action: Action, turn: Turn, node: usize, invoked_ns: u64, completed_ns: u64) {
-        let read_mode = turn.placement.read_mode;
-        self.served.count(action, read_mode, node, invoked_ns);
-        let read_mode = (action == Action::Read).then_some(read_mode);
-        let from_ns = turn.due_ns.unwrap_or(invoked_ns);
-        self.latencies()
-            .record(read_mode, from_ns, invoked_ns, completed_ns);
-    }
 }
 
-/// What a client does at its turn, by the kind of its ops.
-pub trait Worker: Send {
-    /// The node that it asks next, as an index into the run's nodes.
-    fn node(&self) -> usize;
-
-    /// Chooses an op, asks for it, and records what became of it.
-    fn work(&mut self, load: &Load, turn: Turn) -> impl Future<Output = io::Result<Worked>> + Send;
-}
-
-/// Whose turn it is.
-#[derive(Clone, Copy, Debug)]
-pub struct Turn {
-    /// The client's thread.
-    pub thread: Thread,
-    /// Its place.
-    pub placement: Placement,
-    /// The process that it is at present.
-    pub process: ProcessId,
-    /// When the op arrived in the open loop, from where its latency counts.
-    pub due_ns: Option<u64>,
-}
-
-/// What became of a turn.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Worked {
-    /// How the op ended.
-    pub outcome: Outcome,
-    /// Whether the node refused or could not be reached: a rest before the next call is due.
-    pub refused: bool,
-    /// Whether the session is over. What a node promises to a session, it promises for its present life only, so
-    /// the next op belongs to another process.
-    pub session_over: bool,
+/// What became of an invocation.
+pub(super) struct Invoked {
+    pub(super) response: Response,
+    /// Whether the node rejected the request or was unreachable.
+    refused: bool,
+    /// Whether the same process invokes its next operation at once.
+    continues: bool,
 }
 
 /// One thread of load.
-pub struct Client<W> {
+pub struct Client {
     pub(super) thread: Thread,
+    pub(super) load: Arc<Load>,
     placement: Placement,
     process: ProcessId,
-    pub(super) worker: W,
-    pub(super) load: Arc<Load>,
-    rest: Duration,
+    session: NodeSession,
 }
 
-impl<W: Worker> Client<W> {
-    /// A client that has asked nothing yet.
-    pub fn new(thread: Thread, placement: Placement, worker: W, load: Arc<Load>) -> Self {
+impl Client {
+    /// A client that has invoked nothing yet.
+    #[must_use]
+    pub fn new(thread: Thread, placement: Placement, session: NodeSession, load: Arc<Load>) -> Self {
         Self {
             thread,
+            load,
             placement,
             process: ProcessId(thread.0 as u64),
-            worker,
-            load,
-            rest: REST_MIN,
+            session,
         }
     }
 
-    /// Asks until `stop` says true. An op that is open then is awaited, so that it gets its outcome. Returns the client, which
-    /// may go on to read.
+    /// Invokes operations until `stop` is true. An operation in progress then is awaited, so that it gets its outcome. Returns
+    /// the client, for the final reads.
     ///
     /// # Errors
     /// If the history can no longer be written.
     pub async fn run(mut self, mut stop: watch::Receiver<bool>) -> io::Result<Self> {
+        let mut pause = PAUSE_MIN;
         loop {
-            let asked_at = time::Instant::now();
-            let due_ns = tokio::select! {
+            let started = time::Instant::now();
+            let mut due_ns = tokio::select! {
                 biased;
                 _ = stop.wait_for(|stop| *stop) => return Ok(self),
                 due_ns = self.load.pace.next_due() => due_ns,
             };
-            let turn = self.turn(due_ns);
-            let worked = self.worker.work(&self.load, turn).await?;
-            self.retire(worked);
-            if worked.refused {
-                // Whether the rest ends by itself or by the stop, the loop looks at the stop next.
-                let _ = time::timeout(self.rest, stop.wait_for(|stop| *stop)).await;
-                self.rest = (self.rest * 2).min(REST_MAX);
+            let refused = loop {
+                let op = self.load.generator().next(self.thread, self.placement.reader);
+                let invoked = self.invoke(&op, due_ns.take()).await?;
+                if !invoked.continues {
+                    break invoked.refused;
+                }
+            };
+            if refused {
+                // Whether the pause ends by itself or by the stop, the loop checks the stop next.
+                let _ = time::timeout(pause, stop.wait_for(|stop| *stop)).await;
+                pause = (pause * 2).min(PAUSE_MAX);
             } else {
-                self.rest = REST_MIN;
+                pause = PAUSE_MIN;
                 if let (true, Pace::Closed { reader_interval }) = (self.placement.reader, &self.load.pace) {
-                    let next = asked_at + *reader_interval;
-                    let _ = time::timeout_at(next, stop.wait_for(|stop| *stop)).await;
+                    let _ = time::timeout_at(started + *reader_interval, stop.wait_for(|stop| *stop)).await;
                 }
             }
         }
     }
 
-    /// The node that it asks next, as an index into the run's nodes.
-    pub fn node(&self) -> usize {
-        self.worker.node()
+    /// The node that its next request goes to, as an index into the run's nodes.
+    pub(super) fn node(&self) -> usize {
+        self.session.node()
     }
 
-    pub(super) fn turn(&self, due_ns: Option<u64>) -> Turn {
-        Turn {
-            thread: self.thread,
-            placement: self.placement,
+    /// Invokes and records one operation. In an open loop, its latency counts from `due_ns`.
+    pub(super) async fn invoke(&mut self, op: &Op, due_ns: Option<u64>) -> io::Result<Invoked> {
+        let (load, node, read_mode) = (&*self.load, self.node(), self.placement.read_mode);
+        let event = Event {
             process: self.process,
-            due_ns,
+            op,
+            node,
+            read_mode,
+            response: None,
+        };
+        let invoked_ns = load.pen.record(&event)?;
+        let exchanged = match op.is_local() {
+            true => {
+                let duration = load.generator().takes(op);
+                time::sleep(duration).await;
+                None
+            }
+            false => Some(self.session.call(op).await),
+        };
+        let (refused, session_over) = exchanged
+            .as_ref()
+            .map_or((false, false), |it| (it.refused, it.session_over));
+        let mut generator = load.generator();
+        let (mut response, malformed) = match exchanged {
+            None => (perform(&mut **generator, self.thread, op), None),
+            Some(exchanged) => interpret(
+                &mut **generator,
+                (self.thread, op),
+                exchanged.completion,
+                load.nodes.len(),
+            ),
+        };
+        let goes_on = generator.goes_on(self.thread);
+        drop(generator);
+        response.answer.version = self.session.note_version(response.answer.version);
+        let completed_ns = load.pen.record(&event.completed(&response))?;
+        if let Some(problem) = malformed {
+            let sentence = || format!("{}'s response to `{}` {problem}", load.nodes[node], op.f);
+            load.malformed.get_or_init(sentence);
         }
-    }
-
-    /// Makes the client another process where the present one may not go on.
-    pub(super) fn retire(&mut self, worked: Worked) {
-        if worked.outcome == Outcome::Info || worked.session_over {
-            self.process.0 += self.load.concurrency as u64;
+        if response.outcome == Outcome::Ok && !op.is_local() {
+            load.served.count(op.action(), read_mode, node, invoked_ns);
+            let read_mode = (op.action() == Action::Read).then_some(read_mode);
+            load.latencies()
+                .record(read_mode, due_ns.unwrap_or(invoked_ns), invoked_ns, completed_ns);
         }
+        // An operation of unknown outcome may still take effect, so its process cannot invoke another.
+        let is_retired = response.outcome == Outcome::Info || session_over;
+        if is_retired {
+            self.process.0 += load.concurrency as u64;
+        }
+        Ok(Invoked {
+            response,
+            refused,
+            continues: goes_on && !is_retired,
+        })
     }
 }
 
@@ -165,113 +204,132 @@ impl<W: Worker> Client<W> {
 mod tests {
     use std::collections::VecDeque;
 
-    use splitbrain_checker::history::{Answer, Header, History, Op, read_native_file};
+    use splitbrain_checker::history::{Header, History, read_native_file};
+    use splitbrain_drivers::wire::{ErrorCode, ReplyBody};
+    use splitbrain_drivers::{
+        Call, Completion, Connection, Driver, Endpoint, NodeId, NodeStatus, StatusError, Version, async_trait,
+    };
 
     use super::*;
-    use crate::history::{Clock, Recorder};
-    use crate::load::{Called, Caller, RegisterWorker};
-    use crate::workload::{Mix, Request, Workload};
+    use crate::history::{Clock, Encoding, Recorder};
+    use crate::load::SessionSetup;
+    use crate::workload::{Mix, Register, Weights};
 
-    /// Answers by a script, and asks the client to stop with its last line.
-    struct Scripted {
-        script: VecDeque<(Outcome, bool)>,
-        stop: watch::Sender<bool>,
-    }
+    /// Completes writes with these outcomes, each keeping the connection or not. It stops the client with the last one.
+    struct Script(Mutex<VecDeque<(Outcome, bool)>>, watch::Sender<bool>);
 
-    impl Caller for Scripted {
-        fn node(&self) -> usize {
-            0
+    struct Scripted(&'static Script, bool);
+
+    #[async_trait]
+    impl Driver for &'static Script {
+        fn name(&self) -> &'static str {
+            "script"
         }
 
-        async fn call(&mut self, request: &Request) -> Called {
-            let (outcome, session_over) = self.script.pop_front().expect("a client that stopped in time");
-            if self.script.is_empty() {
-                self.stop.send_replace(true);
+        async fn connect(&self, _: Endpoint, _: &str) -> io::Result<Box<dyn Connection>> {
+            Ok(Box::new(Scripted(self, true)))
+        }
+
+        async fn status(&self, _: Endpoint) -> Result<NodeStatus, StatusError> {
+            unreachable!("clients do not ask for the status")
+        }
+    }
+
+    #[async_trait]
+    impl Connection for Scripted {
+        async fn call(&mut self, call: &Call<'_>) -> Completion {
+            let mut script = self.0.0.lock().unwrap();
+            let outcome;
+            (outcome, self.1) = script.pop_front().expect("the client stops in time");
+            self.0.1.send_replace(script.is_empty());
+            match outcome {
+                Outcome::Ok => call.respond(ReplyBody::WriteOk { version: Version(1) }),
+                Outcome::Fail => call.error(ErrorCode::ABORT, "aborted"),
+                Outcome::Info => call.error(ErrorCode::TIMEOUT, "timed out"),
             }
-            let is_ok_read = outcome == Outcome::Ok && request.action == Action::Read;
-            let answer = Answer {
-                observed: is_ok_read.then_some(None),
-                ..Answer::default()
-            };
-            Called {
-                outcome,
-                answer,
-                malformed: None,
-                refused: false,
-                session_over,
-            }
+        }
+
+        fn is_usable(&self) -> bool {
+            self.1
         }
     }
 
     async fn play(script: &[(Outcome, bool)]) -> History {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("history.jsonl");
+        let file = tempfile::NamedTempFile::new().unwrap();
         let header = Header {
             nodes: vec!["n1".into()],
             read_modes: vec!["log".into()],
             ..Header::default()
         };
-        let recorder = Recorder::create(&path, &header, None, Clock::start()).unwrap();
-        let workload = Workload::named("register").unwrap();
-        let load = Arc::new(Load {
-            pen: recorder.pen(),
-            pace: Pace::Closed {
-                reader_interval: Duration::ZERO,
+        let recorder =
+            Recorder::create(file.path(), &header, Encoding::Native(None), Clock::start()).unwrap();
+        let mix = Mix {
+            weights: Weights {
+                read: 0,
+                write: 1,
+                cas: 0,
             },
-            latencies: Mutex::new(Latencies::new(1)),
-            served: Served::new(1, 1),
-            malformed: OnceLock::new(),
-            concurrency: 10,
-        });
-        let (stop, stopped) = watch::channel(false);
-        let caller = Scripted {
-            script: script.iter().copied().collect(),
-            stop,
+            ..Mix::default()
         };
-        let generator = Arc::new(Mutex::new(workload.generator(&Mix::default(), 1)));
-        let worker = RegisterWorker::new(caller, generator);
+        let pace = Pace::Closed {
+            reader_interval: Duration::ZERO,
+        };
+        let load = Load::new(
+            Box::new(Register::new(mix, 1)),
+            recorder.pen(),
+            pace,
+            header.nodes,
+            1,
+            10,
+        );
+        let (stop, stopped) = watch::channel(false);
+        let script: &Script = Box::leak(Box::new(Script(
+            Mutex::new(script.iter().copied().collect()),
+            stop,
+        )));
+        let session = NodeSession::new(SessionSetup {
+            client: "c3".into(),
+            nodes: vec![(NodeId(1), ([127, 0, 0, 1], 0).into())],
+            first: 0,
+            movement: None,
+            read_mode: "log".into(),
+            timeout: Duration::ZERO,
+            driver: Box::leak(Box::new(script)),
+            has_sessions: false,
+            has_versions: true,
+            greeting: None,
+        });
         let place = Placement {
             node: 0,
             read_mode: 0,
             reader: false,
         };
-        Client::new(Thread(3), place, worker, load)
-            .run(stopped)
-            .await
-            .unwrap();
+        let client = Client::new(Thread(3), place, session, Arc::new(load));
+        client.run(stopped).await.unwrap();
         recorder.finish().unwrap();
-        read_native_file(&path).unwrap().history
-    }
-
-    fn processes(history: &History) -> Vec<u64> {
-        history.ops.iter().map(|op: &Op| op.process.0).collect()
+        read_native_file(file.path()).unwrap().history
     }
 
     #[tokio::test]
-    async fn an_op_of_unknown_outcome_retires_its_process() {
+    async fn an_unknown_outcome_or_a_lost_connection_retires_the_process() {
         use Outcome::{Fail, Info, Ok};
-        let history = play(&[
-            (Ok, false),
+        let script = [
+            (Ok, true),
+            (Info, true),
+            (Fail, true),
             (Info, false),
             (Fail, false),
-            (Info, true),
             (Ok, false),
-        ])
-        .await;
-        assert_eq!(processes(&history), [3, 3, 13, 13, 23]);
-    }
-
-    #[tokio::test]
-    async fn the_end_of_a_session_retires_its_process_whatever_the_outcome() {
-        use Outcome::{Fail, Ok};
-        let history = play(&[(Fail, true), (Ok, false), (Ok, true), (Ok, false)]).await;
-        assert_eq!(processes(&history), [3, 13, 13, 23]);
-    }
-
-    #[tokio::test]
-    async fn the_op_that_is_open_at_the_stop_gets_its_outcome() {
-        let history = play(&[(Outcome::Ok, false)]).await;
-        assert_eq!(history.ops.len(), 1);
-        assert_eq!(history.ops[0].outcome, Outcome::Ok);
+            (Ok, true),
+        ];
+        let ops = play(&script).await.ops;
+        let processes: Vec<u64> = ops.iter().map(|op| op.process.0).collect();
+        assert_eq!(processes, [3, 3, 13, 13, 23, 33, 43]);
+        // This includes the operation that was in progress at the stop.
+        assert!(
+            ops.iter()
+                .map(|op| op.outcome)
+                .eq(script.map(|(outcome, _)| outcome))
+        );
     }
 }

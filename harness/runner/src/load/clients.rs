@@ -1,7 +1,7 @@
 //! The load of a run: its clients, from the first op to the last answer.
 
 use std::io;
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use splitbrain_checker::consistency::Consistency;
@@ -11,10 +11,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time;
 
-use super::{
-    Client, Latencies, Load, Movement, NodeSession, Pace, RegisterWorker, Script, ScriptWorker, Served,
-    SessionSetup, SharedGenerator,
-};
+use super::{Client, Load, Movement, NodeSession, Pace, SessionSetup};
 use crate::config::catalog;
 use crate::config::test_file::Test;
 use crate::failure::{Failure, Result};
@@ -26,29 +23,11 @@ const WANDER_INTERVAL: Duration = Duration::from_millis(500);
 /// How long, beyond its op timeouts, a client may take to come to its end.
 const DRAIN_GRACE: Duration = Duration::from_secs(1);
 
-/// Where clients have from what they ask for.
-#[derive(Clone)]
-pub(crate) enum Source {
-    /// Of registers.
-    Registers(SharedGenerator),
-    /// Of anything else.
-    Ops(Arc<Script>),
-}
-
-/// A client that has come to its end, and may go on.
-pub(crate) enum Rested {
-    /// With registers.
-    Registers(Client<RegisterWorker<NodeSession>>),
-    /// With anything else.
-    Ops(Client<ScriptWorker>),
-}
-
 /// Clients at work.
 pub(crate) struct Clients {
     load: Arc<Load>,
-    source: Source,
     stop: watch::Sender<bool>,
-    tasks: JoinSet<io::Result<Rested>>,
+    tasks: JoinSet<io::Result<Client>>,
     op_timeout: Duration,
 }
 
@@ -65,22 +44,16 @@ impl Clients {
                 reader_interval: test.mix.reader_interval.0,
             },
         };
-        let load = Arc::new(Load {
+        let generator = workload.generator(&test.mix, test.seed);
+        let (nodes, read_modes) = (test.all_nodes(), test.read_modes.len());
+        let load = Arc::new(Load::new(
+            generator,
             pen,
             pace,
-            latencies: Mutex::new(Latencies::new(test.read_modes.len())),
-            served: Served::new(test.read_modes.len(), addrs.len()),
-            malformed: OnceLock::new(),
-            concurrency: test.concurrency,
-        });
-        let source = match workload.ops {
-            None => Source::Registers(Arc::new(Mutex::new(workload.generator(&test.mix, test.seed)))),
-            Some(ops) => {
-                let modes = test.read_mode_names();
-                let generator = (ops.generator)(&test.mix, test.seed);
-                Source::Ops(Arc::new(Script::new(generator, test.all_nodes(), modes)))
-            }
-        };
+            nodes,
+            read_modes,
+            test.concurrency,
+        ));
         let (stop, stopped) = watch::channel(false);
         let mut tasks = JoinSet::new();
         let system = test.system()?;
@@ -104,23 +77,11 @@ impl Clients {
                 has_versions: catalog::versions(system) != Some(VersionScope::None),
                 greeting: workload.ops.and_then(|ops| (ops.greeting)(&test.nodes)),
             });
-            let (thread, load, stopped) = (Thread(thread), Arc::clone(&load), stopped.clone());
-            match &source {
-                Source::Registers(generator) => {
-                    let worker = RegisterWorker::new(session, Arc::clone(generator));
-                    let client = Client::new(thread, place, worker, load);
-                    tasks.spawn(async { client.run(stopped).await.map(Rested::Registers) });
-                }
-                Source::Ops(script) => {
-                    let worker = ScriptWorker::new(session, Arc::clone(script));
-                    let client = Client::new(thread, place, worker, load);
-                    tasks.spawn(async { client.run(stopped).await.map(Rested::Ops) });
-                }
-            }
+            let client = Client::new(Thread(thread), place, session, Arc::clone(&load));
+            tasks.spawn(client.run(stopped.clone()));
         }
         Ok(Self {
             load,
-            source,
             stop,
             tasks,
             op_timeout: test.op_timeout.0,
@@ -131,12 +92,6 @@ impl Clients {
     #[must_use]
     pub(crate) fn load(&self) -> &Arc<Load> {
         &self.load
-    }
-
-    /// Where they have from what they ask for.
-    #[must_use]
-    pub(crate) fn source(&self) -> &Source {
-        &self.source
     }
 
     /// Waits until a client ends before it is told to, which only a failure makes it do.
@@ -153,7 +108,7 @@ impl Clients {
     /// Asks no more, and waits for the answers that are still to come. An op that even then has none stays open:
     /// its outcome is unknown. Returns the clients that have come to their end, which may go on to read, and the failure of
     /// the first that failed.
-    pub(crate) async fn drain(mut self) -> (Vec<Rested>, Result<()>) {
+    pub(crate) async fn drain(mut self) -> (Vec<Client>, Result<()>) {
         self.stop.send_replace(true);
         // A call may have to connect first, and to take its session along: each has the same time limit as the op.
         let patience = self.op_timeout * 3 + DRAIN_GRACE;
@@ -171,7 +126,7 @@ impl Clients {
     }
 }
 
-fn client(ended: std::result::Result<io::Result<Rested>, tokio::task::JoinError>) -> Result<Rested> {
+fn client(ended: std::result::Result<io::Result<Client>, tokio::task::JoinError>) -> Result<Client> {
     match ended {
         Ok(Ok(client)) => Ok(client),
         Ok(Err(error)) => Err(Failure::host(format!("the history cannot be written: {error}"))),

@@ -1,6 +1,5 @@
-//! What clients ask for at last: when nobody writes any more, every key in use is read at every node. So what was lost is missed,
-//! also where nobody had come to read it, and nodes that hold different things are seen to. Other workloads end with ops of their
-//! own.
+//! The final reads, when nobody writes any more: every key in use is read at every node, and each client invokes the last operations
+//! of its workload. They reveal lost writes that nobody had read, and nodes that hold different data.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -8,85 +7,122 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use splitbrain_checker::history::{Key, Outcome};
+use splitbrain_checker::history::{Action, Answer, Key, Outcome};
 use splitbrain_service::wire::ErrorCode;
 use tokio::task::JoinSet;
 use tokio::time::{self, Instant};
 
-use super::Called;
-use super::clients::Rested;
+use super::Client;
 use crate::cluster::replicas::LastRead;
+use crate::workload::Request;
+use crate::workload::ops::Op;
 
-/// How long a client rests whose node refused it.
-const REST: Duration = Duration::from_millis(50);
+/// How long a client pauses before it repeats an operation that failed.
+const PAUSE: Duration = Duration::from_millis(50);
 
 /// One attempt to read a key at a node.
 struct Attempt {
     node: usize,
     key: Key,
-    called: Called,
+    outcome: Outcome,
+    answer: Answer,
 }
 
-/// Reads each key once at every node that has clients, until `limit` has passed; the keys that are used most come first. A read
-/// that fails is repeated. Returns what was read, and what could not be, a sentence each.
+/// The keys, and how many of them the clients of each node have taken.
+struct Keys(Vec<Key>, Vec<AtomicUsize>);
+
+/// Runs the final reads for `limit` at most. Returns the registers that were read, and what could not be read, a sentence each.
 ///
 /// # Errors
 /// If the history can no longer be written.
-pub(crate) async fn read_everywhere(
-    clients: Vec<Rested>,
+pub(crate) async fn run(
+    clients: Vec<Client>,
     keys: Vec<Key>,
     nodes: &[String],
     limit: Duration,
 ) -> io::Result<(Vec<LastRead>, Vec<String>)> {
     let deadline = Instant::now() + limit;
-    let keys = Arc::new(keys);
-    // How many of the keys the clients of each node have taken.
-    let taken: Arc<Vec<AtomicUsize>> = Arc::new(nodes.iter().map(|_| AtomicUsize::new(0)).collect());
+    let keys = Arc::new(Keys(keys, nodes.iter().map(|_| AtomicUsize::new(0)).collect()));
     let mut tasks = JoinSet::new();
     for client in clients {
-        let Rested::Registers(mut client) = client else {
-            continue;
-        };
-        let (keys, taken) = (Arc::clone(&keys), Arc::clone(&taken));
-        tasks.spawn(async move {
-            let (mut attempts, mut failed) = (Vec::new(), None);
-            while Instant::now() < deadline {
-                let node = client.node();
-                let next = || keys.get(taken[node].fetch_add(1, Ordering::Relaxed)).copied();
-                let Some(key) = failed.or_else(next) else {
-                    break;
-                };
-                let called = client.read(key).await?;
-                failed = (called.outcome != Outcome::Ok).then_some(key);
-                attempts.push(Attempt { node, key, called });
-                if failed.is_some() {
-                    time::sleep(REST).await;
-                }
-            }
-            Ok::<_, io::Error>(attempts)
-        });
+        tasks.spawn(finish(client, Arc::clone(&keys), deadline));
     }
-    let mut attempts = Vec::new();
+    let (mut attempts, mut completed) = (Vec::new(), BTreeMap::<usize, bool>::new());
     while let Some(ended) = tasks.join_next().await {
-        attempts.extend(ended.map_err(io::Error::other)??);
+        let (of_client, last_ops) = ended.map_err(io::Error::other)??;
+        attempts.extend(of_client);
+        if let Some((node, is_complete)) = last_ops {
+            *completed.entry(node).or_default() |= is_complete;
+        }
     }
     let read = |attempt: &Attempt| {
         Some(LastRead {
             node: nodes[attempt.node].clone(),
             key: attempt.key,
-            value: attempt.called.answer.observed?,
-            version: attempt.called.answer.version?.0,
+            value: attempt.answer.observed?,
+            version: attempt.answer.version?.0,
         })
     };
     let mut reads: Vec<LastRead> = attempts.iter().filter_map(read).collect();
-    // In the order of the nodes, whoever was first.
+    // In the order of the nodes, whichever responded first.
     reads.sort_by(|a, b| (a.key, &a.node).cmp(&(b.key, &b.node)));
-    Ok((reads, missing(&attempts, nodes)))
+    let mut problems = if keys.0.is_empty() {
+        Vec::new()
+    } else {
+        missing(&attempts, nodes)
+    };
+    let incomplete = completed.into_iter().filter(|(_, is_complete)| !is_complete);
+    problems.extend(incomplete.map(|(node, _)| format!("{} did not complete the final reads", nodes[node])));
+    Ok((reads, problems))
+}
+
+/// Reads the client's share of the keys, and then invokes the workload's last operations. What fails is repeated until the deadline.
+/// Returns the reads of keys and, if the workload has last operations, the client's node and whether all of them succeeded.
+async fn finish(
+    mut client: Client,
+    keys: Arc<Keys>,
+    deadline: Instant,
+) -> io::Result<(Vec<Attempt>, Option<(usize, bool)>)> {
+    let (mut attempts, mut failed) = (Vec::new(), None);
+    let (mut previous, mut has_last_ops) = (None, false);
+    while Instant::now() < deadline {
+        let node = client.node();
+        let key = failed.or_else(|| keys.0.get(keys.1[node].fetch_add(1, Ordering::Relaxed)).copied());
+        let op = match key {
+            Some(key) => Some(Op::register(Request {
+                key,
+                action: Action::Read,
+            })),
+            None => client.load.generator().last(client.thread, previous.as_ref()),
+        };
+        let Some(op) = op else {
+            return Ok((attempts, has_last_ops.then_some((node, true))));
+        };
+        let response = client.invoke(&op, None).await?.response;
+        let (outcome, answer) = (response.outcome, response.answer);
+        match key {
+            Some(key) => attempts.push(Attempt {
+                node,
+                key,
+                outcome,
+                answer,
+            }),
+            None => has_last_ops = true,
+        }
+        failed = key.filter(|_| outcome != Outcome::Ok);
+        match outcome {
+            Outcome::Ok if key.is_none() => previous = response.value.ok(),
+            Outcome::Ok => {}
+            Outcome::Fail | Outcome::Info => time::sleep(PAUSE).await,
+        }
+    }
+    let is_incomplete = has_last_ops || keys.0.is_empty();
+    Ok((attempts, is_incomplete.then(|| (client.node(), false))))
 }
 
 /// What the final reads failed to read. A node may reject them, as followers of many systems do, but some node must serve each key.
 fn missing(attempts: &[Attempt], nodes: &[String]) -> Vec<String> {
-    let is_ok = |attempt: &&Attempt| attempt.called.outcome == Outcome::Ok;
+    let is_ok = |attempt: &&Attempt| attempt.outcome == Outcome::Ok;
     let read: BTreeSet<Key> = attempts.iter().filter(is_ok).map(|attempt| attempt.key).collect();
     if read.is_empty() {
         return vec!["no final read succeeded".to_owned()];
@@ -94,8 +130,7 @@ fn missing(attempts: &[Attempt], nodes: &[String]) -> Vec<String> {
     let mut failures: BTreeMap<Key, usize> = BTreeMap::new();
     let mut responds: BTreeMap<usize, bool> = BTreeMap::new();
     for attempt in attempts {
-        *responds.entry(attempt.node).or_default() |=
-            attempt.called.answer.error != Some(ErrorCode::TIMEOUT.0);
+        *responds.entry(attempt.node).or_default() |= attempt.answer.error != Some(ErrorCode::TIMEOUT.0);
         if !read.contains(&attempt.key) {
             *failures.entry(attempt.key).or_default() += 1;
         }
@@ -109,32 +144,8 @@ fn missing(attempts: &[Attempt], nodes: &[String]) -> Vec<String> {
         .collect()
 }
 
-/// Lets the clients end in the way of their workload. Returns the nodes of which no client had an answer to all that it asked.
-///
-/// # Errors
-/// If the history can no longer be written.
-pub(crate) async fn end(clients: Vec<Rested>, nodes: &[String], limit: Duration) -> io::Result<Vec<String>> {
-    let deadline = Instant::now() + limit;
-    let mut tasks = JoinSet::new();
-    for client in clients {
-        if let Rested::Ops(client) = client {
-            tasks.spawn(client.end(deadline));
-        }
-    }
-    let mut answered: BTreeMap<usize, bool> = BTreeMap::new();
-    while let Some(ended) = tasks.join_next().await {
-        if let Some((node, has_all)) = ended.map_err(io::Error::other)?? {
-            *answered.entry(node).or_default() |= has_all;
-        }
-    }
-    let silent = answered.into_iter().filter(|(_, has_all)| !has_all);
-    Ok(silent.map(|(node, _)| nodes[node].clone()).collect())
-}
-
 #[cfg(test)]
 mod tests {
-    use splitbrain_checker::history::Answer;
-
     use super::*;
 
     /// What is missing after attempts at `(node, key)` that ended with these errors.
@@ -142,15 +153,10 @@ mod tests {
         let attempt = |&(node, key, error): &(usize, u64, Option<ErrorCode>)| Attempt {
             node,
             key: Key(key),
-            called: Called {
-                outcome: error.map_or(Outcome::Ok, |_| Outcome::Fail),
-                answer: Answer {
-                    error: error.map(|code| code.0),
-                    ..Answer::default()
-                },
-                malformed: None,
-                refused: false,
-                session_over: false,
+            outcome: error.map_or(Outcome::Ok, |_| Outcome::Fail),
+            answer: Answer {
+                error: error.map(|code| code.0),
+                ..Answer::default()
             },
         };
         missing(

@@ -5,14 +5,14 @@ use std::ops::Range;
 use std::time::Duration;
 
 use serde_json::{Map, Value as Json};
-use splitbrain_checker::history::{Action, Answer, NodeName, Outcome, Value, Version};
+use splitbrain_checker::history::{Action, Version};
 use splitbrain_consensus::{NodeId, Version as WireVersion};
 use splitbrain_drivers::{Call, Completion, Connection, Driver, Endpoint};
-use splitbrain_service::wire::{self, Era, ErrorCode, ReplyBody, RequestBody};
+use splitbrain_service::wire::{self, ErrorCode, RequestBody};
 use tokio::time::Instant;
 
-use super::{Called, Caller};
 use crate::workload::Request;
+use crate::workload::ops::{Effect, Op};
 
 /// Errors after which asking again at once is useless: the node is not there, or will not serve yet.
 const REFUSALS: [ErrorCode; 5] = [
@@ -57,21 +57,14 @@ pub struct SessionSetup {
     pub greeting: Option<Map<String, Json>>,
 }
 
-/// What is asked of a node.
-enum Asked<'a> {
-    Register(&'a Request),
-    /// The fields of a request of another workload, and whether it only reads.
-    Other(&'a Map<String, Json>, bool),
-}
-
 /// How an exchange with a node ended.
 #[derive(Debug)]
 pub struct Exchanged {
     /// The answer, or why there is none.
     pub completion: Completion,
-    /// As in [`Called`].
+    /// Whether the node rejected the request or was unreachable, so that the client should pause.
     pub refused: bool,
-    /// As in [`Called`].
+    /// Whether the session has ended. A node's guarantees hold within a session, so the next operation needs a new process.
     pub session_over: bool,
 }
 
@@ -98,16 +91,24 @@ impl NodeSession {
         }
     }
 
-    /// Asks for what is none of the registers' ops; `is_read` says that it has no effect, whatever becomes of it. The answers do not
-    /// say what a client has seen by then, so no session goes on at another node.
-    pub async fn ask(&mut self, request: &Map<String, Json>, is_read: bool) -> Exchanged {
-        self.exchange(Asked::Other(request, is_read)).await
+    /// The node that the next call goes to, as an index into the run's nodes.
+    #[must_use]
+    pub fn node(&self) -> usize {
+        self.at
     }
 
-    /// Asks, and then sees to the connection and to where the client goes next.
-    async fn exchange(&mut self, asked: Asked<'_>) -> Exchanged {
-        let goes_on = self.setup.has_sessions && matches!(asked, Asked::Register(_));
-        let completion = self.complete(asked).await;
+    /// Notes the version of a response, and returns it unless the system's versions mean nothing.
+    pub(super) fn note_version(&mut self, version: Option<Version>) -> Option<Version> {
+        let version = version.filter(|_| self.setup.has_versions)?;
+        self.last_seen = self.last_seen.max(WireVersion(version.0));
+        Some(version)
+    }
+
+    /// Sends the request of `op`. Then drops a broken connection, and moves to another node if that is due.
+    pub async fn call(&mut self, op: &Op) -> Exchanged {
+        // Only the responses for registers have versions, without which a session cannot continue at another node.
+        let goes_on = self.setup.has_sessions && op.as_register().is_some();
+        let completion = self.complete(op).await;
         let out = self.conn.is_none();
         let refused = out || completion.error.is_some_and(|code| REFUSALS.contains(&code));
         let lost = self.give_up(&completion);
@@ -119,7 +120,7 @@ impl NodeSession {
         }
     }
 
-    async fn complete(&mut self, asked: Asked<'_>) -> Completion {
+    async fn complete(&mut self, op: &Op) -> Completion {
         let conn = match self.conn.take() {
             Some(conn) => conn,
             None => match self.connect().await {
@@ -128,12 +129,14 @@ impl NodeSession {
             },
         };
         let call = Call {
-            body: match asked {
-                Asked::Register(request) => body(request, &self.setup.read_mode),
-                Asked::Other(request, is_read) => {
+            body: match op.as_register() {
+                Some(request) => body(&request, &self.setup.read_mode),
+                None => {
+                    let is_read = op.effect == Effect::Reads;
                     let names_mode = is_read || self.setup.driver.has_isolation_levels();
+                    let fields = op.request.clone().unwrap_or_default();
                     other(
-                        request,
+                        fields,
                         is_read,
                         names_mode.then_some(self.setup.read_mode.as_str()),
                     )
@@ -162,7 +165,7 @@ impl NodeSession {
             }
         }
         if let Some(greeting) = &self.setup.greeting {
-            let body = other(greeting, true, Some(self.setup.read_mode.as_str()));
+            let body = other(greeting.clone(), true, Some(self.setup.read_mode.as_str()));
             let completion = conn.call(&Call { body, timeout }).await;
             if completion.outcome != wire::Outcome::Ok {
                 return Err(completion);
@@ -197,38 +200,6 @@ impl NodeSession {
     }
 }
 
-impl Caller for NodeSession {
-    fn node(&self) -> usize {
-        self.at
-    }
-
-    async fn call(&mut self, request: &Request) -> Called {
-        let (node, _) = self.setup.nodes[self.at];
-        let Exchanged {
-            completion,
-            refused,
-            session_over,
-        } = self.exchange(Asked::Register(request)).await;
-        let mut answer = answer(request.action, &completion, self.setup.nodes.len());
-        answer.version = answer.version.filter(|_| self.setup.has_versions);
-        if let Some(Version(seen)) = answer.version {
-            self.last_seen = self.last_seen.max(WireVersion(seen));
-        }
-        Called {
-            outcome: outcome(completion.outcome),
-            answer,
-            malformed: (completion.is_unreadable).then(|| {
-                format!(
-                    "{node}'s response to `{}` cannot be parsed: {}",
-                    request.action, completion.text
-                )
-            }),
-            refused,
-            session_over,
-        }
-    }
-}
-
 fn body<'a>(request: &Request, read_mode: &'a str) -> RequestBody<'a> {
     let key = request.key.0;
     match request.action {
@@ -247,151 +218,21 @@ fn body<'a>(request: &Request, read_mode: &'a str) -> RequestBody<'a> {
 
 /// The request, with the read mode where it only reads, or where that is an isolation level: else what has an effect is judged with the
 /// reads of all modes.
-fn other(request: &Map<String, Json>, is_read: bool, read_mode: Option<&str>) -> RequestBody<'static> {
-    let mut body = request.clone();
+fn other(mut body: Map<String, Json>, is_read: bool, read_mode: Option<&str>) -> RequestBody<'static> {
     if let Some(read_mode) = read_mode {
         body.insert("read_mode".to_owned(), read_mode.into());
     }
     RequestBody::Other { body, is_read }
 }
 
-pub(super) fn outcome(outcome: wire::Outcome) -> Outcome {
-    match outcome {
-        wire::Outcome::Ok => Outcome::Ok,
-        wire::Outcome::Fail => Outcome::Fail,
-        wire::Outcome::Info => Outcome::Info,
-    }
-}
-
-/// What a completion says of its op, in the history's words.
-fn answer(action: Action, completion: &Completion, nodes: usize) -> Answer {
-    let mut answer = Answer {
-        error: completion.error.map(|code| code.0),
-        ..Answer::default()
-    };
-    let Some(reply) = &completion.reply else {
-        return answer;
-    };
-    let is_cas = matches!(action, Action::Cas { .. });
-    answer.term = reply.served.era.map(Era::number);
-    answer.served_by = reply.served.node.and_then(|node| node_name(node, nodes));
-    match &reply.body {
-        ReplyBody::ReadOk { value, version } => {
-            answer.observed = Some(value.map(Value));
-            answer.version = Some(Version(version.0));
-        }
-        ReplyBody::WriteOk { version } | ReplyBody::CasOk { version } => {
-            answer.version = Some(Version(version.0));
-        }
-        // A failed compare that carries the value found is as good as a read; an error of another op is not.
-        ReplyBody::Error {
-            code: ErrorCode::PRECONDITION_FAILED,
-            found: Some((value, version)),
-            ..
-        } if is_cas => {
-            answer.observed = Some(Some(Value(*value)));
-            answer.version = Some(Version(version.0));
-        }
-        // It found nil: a register that was never written is of version 0.
-        ReplyBody::Error {
-            code: ErrorCode::KEY_DOES_NOT_EXIST,
-            ..
-        } if is_cas => {
-            answer.observed = Some(None);
-            answer.version = Some(Version(0));
-        }
-        _ => {}
-    }
-    answer
-}
-
-/// The history's name of a node; none for a node that the run does not have, whatever the reply says.
-fn node_name(node: NodeId, nodes: usize) -> Option<NodeName> {
-    let index = node.0.checked_sub(1)?;
-    (usize::from(index) < nodes).then_some(NodeName(index))
-}
-
 #[cfg(test)]
 mod tests {
-    use splitbrain_checker::history::Key;
-    use splitbrain_consensus::Role;
-    use splitbrain_service::wire::{Reply, Served, decode_request, encode_reply};
+    use splitbrain_checker::history::{Key, Value};
+    use splitbrain_service::wire::{Outcome, Reply, ReplyBody, Served, decode_request, encode_reply};
     use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
     use tokio::net::TcpListener;
 
     use super::*;
-
-    fn completion(body: ReplyBody, outcome: wire::Outcome, error: Option<ErrorCode>) -> Completion {
-        let served = Served {
-            node: Some(NodeId(2)),
-            incarnation: None,
-            role: Some(Role::Leader),
-            era: Some(Era::Term(7)),
-        };
-        let reply = Some(Reply {
-            in_reply_to: Some(1),
-            served,
-            body,
-        });
-        Completion {
-            outcome,
-            reply,
-            error,
-            text: String::new(),
-            is_unreadable: false,
-        }
-    }
-
-    const CAS: Action = Action::Cas {
-        from: Value(1),
-        to: Value(2),
-    };
-
-    #[test]
-    fn a_compare_on_a_register_never_written_observes_nil() {
-        let code = ErrorCode::KEY_DOES_NOT_EXIST;
-        let completion = completion(
-            ReplyBody::error(code, "never written"),
-            wire::Outcome::Fail,
-            Some(code),
-        );
-        let answer = answer(CAS, &completion, 3);
-        assert_eq!((answer.observed, answer.version), (Some(None), Some(Version(0))));
-    }
-
-    #[test]
-    fn a_failed_compare_observes_what_it_found() {
-        let code = ErrorCode::PRECONDITION_FAILED;
-        let body = ReplyBody::Error {
-            code,
-            text: String::new(),
-            found: Some((5, WireVersion(9))),
-        };
-        let completion = completion(body, wire::Outcome::Fail, Some(code));
-        let write = Action::Write { value: Value(1) };
-        assert_eq!(answer(write, &completion, 3).observed, None);
-        let answer = answer(CAS, &completion, 3);
-        assert_eq!(answer.observed, Some(Some(Value(5))));
-        assert_eq!((answer.version, answer.error), (Some(Version(9)), Some(22)));
-        assert_eq!((answer.served_by, answer.term), (Some(NodeName(1)), Some(7)));
-    }
-
-    #[test]
-    fn a_read_of_nil_is_an_observation() {
-        let body = ReplyBody::ReadOk {
-            value: None,
-            version: WireVersion(0),
-        };
-        let answer = answer(Action::Read, &completion(body, wire::Outcome::Ok, None), 3);
-        assert_eq!((answer.observed, answer.error), (Some(None), None));
-    }
-
-    #[test]
-    fn a_node_that_does_not_exist_has_no_name() {
-        assert_eq!(node_name(NodeId(4), 3), None);
-        assert_eq!(node_name(NodeId(0), 3), None);
-        assert_eq!(node_name(NodeId(3), 3), Some(NodeName(2)));
-    }
 
     fn session(
         addrs: &[SocketAddr],
@@ -414,10 +255,18 @@ mod tests {
         })
     }
 
-    const READ: Request = Request {
-        key: Key(1),
-        action: Action::Read,
-    };
+    const WRITE: Action = Action::Write { value: Value(1) };
+
+    /// The outcome of a call, the version of a read, and the rest of the result.
+    async fn call(session: &mut NodeSession, action: Action) -> (Outcome, Option<u64>, Exchanged) {
+        let exchanged = session.call(&Op::register(Request { key: Key(1), action })).await;
+        let version = match exchanged.completion.reply.as_ref().map(|reply| &reply.body) {
+            Some(ReplyBody::ReadOk { version, .. }) => Some(version.0),
+            _ => None,
+        };
+        session.note_version(version.map(Version));
+        (exchanged.completion.outcome, version, exchanged)
+    }
 
     /// A server that takes in clients that have seen no more than `applied`, and shows each read that version.
     async fn serves_up_to(node: u16, applied: u64) -> SocketAddr {
@@ -465,13 +314,9 @@ mod tests {
         let mut seen = Vec::new();
         for _ in 0..3 {
             let node = session.node();
-            let called = session.call(&READ).await;
-            assert!(!called.session_over);
-            seen.push((
-                node,
-                called.outcome,
-                called.answer.version.map(|version| version.0),
-            ));
+            let (outcome, version, exchanged) = call(&mut session, Action::Read).await;
+            assert!(!exchanged.session_over);
+            seen.push((node, outcome, version));
         }
         let expected = [
             (0, Outcome::Ok, Some(7)),
@@ -485,9 +330,8 @@ mod tests {
     async fn without_sessions_a_client_that_moves_is_another_process() {
         let addrs = [serves_up_to(1, 7).await, serves_up_to(2, 5).await];
         let mut session = session(&addrs, Duration::from_secs(20), Some(Duration::ZERO), false);
-        assert!(session.call(&READ).await.session_over);
-        let called = session.call(&READ).await;
-        assert_eq!(called.answer.version, Some(Version(5)));
+        assert!(call(&mut session, Action::Read).await.2.session_over);
+        assert_eq!(call(&mut session, Action::Read).await.1, Some(5));
     }
 
     /// A server that answers the first request of each connection, and closes on the second.
@@ -522,17 +366,15 @@ mod tests {
         let addr = one_answer_a_connection().await;
         let timeout = Duration::from_secs(20);
         let mut session = session(&[addr], timeout, None, false);
-        let write = Request {
-            key: Key(1),
-            action: Action::Write { value: Value(1) },
-        };
-        let first = session.call(&write).await;
-        assert_eq!((first.outcome, first.session_over), (Outcome::Ok, false));
-        let second = session.call(&write).await;
-        assert_eq!((second.outcome, second.session_over), (Outcome::Info, true));
-        assert_eq!(session.call(&write).await.outcome, Outcome::Ok);
-        let fourth = session.call(&READ).await;
-        assert_eq!((fourth.outcome, fourth.session_over), (Outcome::Fail, true));
+        for (action, outcome, session_over) in [
+            (WRITE, Outcome::Ok, false),
+            (WRITE, Outcome::Info, true),
+            (WRITE, Outcome::Ok, false),
+            (Action::Read, Outcome::Fail, true),
+        ] {
+            let called = call(&mut session, action).await;
+            assert_eq!((called.0, called.2.session_over), (outcome, session_over));
+        }
     }
 
     #[tokio::test]
@@ -541,15 +383,11 @@ mod tests {
         let addr = listener.local_addr().unwrap();
         drop(listener);
         let mut session = session(&[addr], Duration::from_secs(20), None, false);
-        let write = Request {
-            key: Key(1),
-            action: Action::Write { value: Value(1) },
-        };
-        let called = session.call(&write).await;
+        let (outcome, _, exchanged) = call(&mut session, WRITE).await;
         assert_eq!(
-            (called.outcome, called.refused, called.session_over),
+            (outcome, exchanged.refused, exchanged.session_over),
             (Outcome::Fail, true, false)
         );
-        assert_eq!(called.answer.error, Some(1));
+        assert_eq!(exchanged.completion.error, Some(ErrorCode::NODE_NOT_FOUND));
     }
 }

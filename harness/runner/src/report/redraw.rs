@@ -2,18 +2,15 @@
 
 use std::fs;
 
-use splitbrain_checker::history::{ReadError, ReadModeId};
 use splitbrain_reports::results::Results;
 
 use super::write;
-use crate::check::ops::{self, Told};
-use crate::check::results;
+use crate::check::RunHistory;
 use crate::config::test_file::Test;
 use crate::failure::{Failure, Result};
 use crate::history::read_nemesis;
 use crate::output;
 use crate::store::RunFolder;
-use crate::store::compaction;
 
 /// Draws `report.html` and the plots from what the run's folder holds. Judges nothing anew.
 ///
@@ -22,21 +19,9 @@ use crate::store::compaction;
 pub fn redraw(folder: &RunFolder) -> Result<()> {
     let test = Test::read(&folder.test_json())?;
     let results = results(folder)?;
-    let unreadable = |error: ReadError| Failure::Input(error.to_string());
-    let (history, texts, warnings) = match test.ops() {
-        None => {
-            let parsed = compaction::read_history(&folder.history()).map_err(unreadable)?;
-            let warnings: Vec<String> = parsed.warnings.iter().map(ToString::to_string).collect();
-            (parsed.history, Vec::new(), warnings)
-        }
-        Some(ops) => {
-            let read = ops::read(&folder.history()).map_err(unreadable)?;
-            let told = Told::new(&read, &test, ops);
-            let warnings = told.warnings().collect();
-            (told.history, told.texts, warnings)
-        }
-    };
-    for warning in &warnings {
+    let run =
+        RunHistory::read(&test, &folder.history()).map_err(|error| Failure::Input(error.to_string()))?;
+    for warning in &run.warnings {
         output::note(&format!("note: {}: {warning}", folder.history().display()));
     }
     let nemesis = match folder.nemesis().exists() || folder.history().exists() {
@@ -52,16 +37,9 @@ pub fn redraw(folder: &RunFolder) -> Result<()> {
             Vec::new()
         }
     };
-    let mut staleness = Vec::new();
-    for index in 0..test.read_modes.len() {
-        staleness.extend(results::stale_reads(
-            &history.for_read_mode(ReadModeId(index as u8)),
-        ));
-    }
-    staleness.sort_by_key(|read| read.op_index);
     let plots = folder.plots();
     fs::create_dir_all(&plots).map_err(|error| Failure::not_writable(&plots, &error))?;
-    write::write_report(folder, &test, &results, &history, &texts, &nemesis, &staleness)
+    write::write_report(folder, &test, &results, &run, &nemesis)
 }
 
 /// What a stored run found.

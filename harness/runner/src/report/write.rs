@@ -2,8 +2,11 @@
 
 use splitbrain_checker::history::{Action, History, Op, Outcome};
 use splitbrain_reports::results::{NemesisEvent, OpCounts, Results};
-use splitbrain_reports::{ReadStaleness, RunReport, plots, run_page};
+use splitbrain_reports::{RunReport, plots, run_page};
 
+use crate::check::RunHistory;
+use crate::check::results::stale_reads;
+use crate::check::shared_versions::Ordered;
 use crate::config::test_file::Test;
 use crate::failure::Result;
 use crate::store::RunFolder;
@@ -48,7 +51,7 @@ pub fn write_results(folder: &RunFolder, results: &Results) -> Result<()> {
     RunFolder::write(&folder.results(), format!("{json}\n").as_bytes())
 }
 
-/// Draws `report.html` and the plots. `texts` say what each op is, where these are none of registers.
+/// Writes `report.html` and the plots.
 ///
 /// # Errors
 /// If one cannot be written.
@@ -56,21 +59,22 @@ pub fn write_report(
     folder: &RunFolder,
     test: &Test,
     results: &Results,
-    history: &History,
-    texts: &[String],
+    run: &RunHistory<'_>,
     nemesis: &[NemesisEvent],
-    staleness: &[ReadStaleness],
 ) -> Result<()> {
     let configuration = test.configuration();
+    let ordered = Ordered::new(&run.history, test.versions()?, test.own_system.is_none());
+    // Staleness is defined only for registers.
+    let staleness = test.ops().is_none().then(|| stale_reads(&ordered.history));
     let report = RunReport {
         title: &test.name,
         started: &test.started,
         version: &test.splitbrain,
         results,
-        history,
-        texts,
+        history: &run.history,
+        texts: &run.texts(),
         nemesis,
-        staleness,
+        staleness: &staleness.unwrap_or_default(),
         concurrency: test.concurrency as u64,
         configuration: &configuration,
         logs: &folder.node_logs(&test.all_nodes()),

@@ -1,18 +1,20 @@
 //! From what a run recorded to its verdict and its files.
 
+use std::time::Instant;
+
 use splitbrain_checker::history::{History, Op, VersionScope};
 use splitbrain_reports::results::{
     ClaimVerdict, Condition, EndedNode, Fault, Results, RunVerdict, SystemError,
 };
 
-use super::recite::{Recited, recite};
 use super::record::Recorded;
 use super::{capture, notes};
 use crate::check::anomaly_names::claims_the_newest;
+use crate::check::claims::{Checked, check_claims};
 use crate::check::invariants::{RECOVERY, REPLICATION};
 use crate::check::lost::lost;
-use crate::check::results;
 use crate::check::shared_versions::{Ordered, Writes};
+use crate::check::{JudgeOptions, RunHistory, results};
 use crate::cluster::crashes::{self, Symptoms};
 use crate::config::schedule_file;
 use crate::config::test_file::Test;
@@ -40,15 +42,12 @@ pub(super) fn conclude(
     let Recorded { after, log, .. } = recorded;
     let system = test.system()?;
     let mut troubles = after.troubles.clone();
-    let Recited {
-        history,
-        texts,
-        warnings,
-        mut judgement,
-    } = recite(test, folder, recorded, &mut troubles)?;
-    let history = &history;
+    let run = read_back(test, folder, recorded, &mut troubles);
+    let (history, check_started) = (&run.history, Instant::now());
+    let mut checked = check(test, &run, recorded, &mut troubles);
+    let check_time = check_started.elapsed();
     let broken = after.broken.as_ref();
-    troubles.extend(broken.and_then(|broken| broken.unconfirmed_by(&judgement.claims)));
+    troubles.extend(broken.and_then(|broken| broken.unconfirmed_by(&checked.claims)));
     let faults = log.faults();
     let replicas = after.last_reads.as_ref().map(|reads| {
         // A user's system may give one version to concurrent writes.
@@ -65,7 +64,7 @@ pub(super) fn conclude(
         (RECOVERY, unrecovered),
     ] {
         let broken = |reason: &String| rule.broken(&test.system, reason.clone(), Vec::new());
-        judgement.claims.extend(found.map(broken));
+        checked.claims.extend(found.map(broken));
     }
     let evidence = conditions(test, recorded, history, &faults)?;
     let unmet = evidence
@@ -73,9 +72,9 @@ pub(super) fn conclude(
         .filter(|condition| condition.required && !condition.met);
     let mut shortfalls: Vec<String> = unmet.map(|condition| condition.detail.clone()).collect();
     let (system_error, ended) = system_error(recorded, &mut troubles);
-    shortfalls.extend(broken.and_then(|broken| broken.undecided_by(&judgement.claims)));
+    shortfalls.extend(broken.and_then(|broken| broken.undecided_by(&checked.claims)));
     let (verdict, mut reason) = decision::run_verdict(
-        &judgement.claims,
+        &checked.claims,
         &troubles,
         &shortfalls,
         Stakes::of(system, faults.len()),
@@ -89,7 +88,7 @@ pub(super) fn conclude(
     }
     let (verdict, reason) = match unpromised(system, decision::liars(&faults), test.layout().voters) {
         Some(why) => {
-            decision::excuse(&mut judgement.claims, &why);
+            decision::excuse(&mut checked.claims, &why);
             decision::without_promise(verdict, &reason, &why, !recorded.deaths.is_empty())
         }
         None => (verdict, reason),
@@ -116,15 +115,8 @@ pub(super) fn conclude(
         load_seconds,
         ops: write::op_counts(history, load_seconds, after.load_end_ns),
         latency_ms: results::latency_ms(after.latencies.all()),
-        notes: notes::notes(
-            test,
-            recorded,
-            history,
-            &warnings,
-            judgement.judged_together,
-            replicas.compared,
-        ),
-        claims: judgement.claims,
+        notes: notes::notes(test, recorded, history, &run.warnings, replicas.compared),
+        claims: checked.claims,
         // After a violation that ended the load, the remaining faults were not to be injected.
         faults_scheduled: broken.map_or(test.schedule.events.len(), |_| faults.len()),
         failovers: changes.map(|changes| changes.len() as u64),
@@ -132,9 +124,9 @@ pub(super) fn conclude(
         faults,
         evidence,
         system_error: system_error.filter(|_| verdict == RunVerdict::HarnessError),
-        counterexample: judgement.counterexample,
+        counterexample: checked.counterexample,
         ended,
-        check_ms: judgement.check_time.as_secs_f64() * 1e3,
+        check_ms: check_time.as_secs_f64() * 1e3,
     };
     if verdict == RunVerdict::Unknown && after.interrupted.is_none() {
         results
@@ -169,15 +161,7 @@ pub(super) fn conclude(
             &nemesis,
             history,
         ),
-        write::write_report(
-            folder,
-            test,
-            &results,
-            history,
-            &texts,
-            &nemesis,
-            &judgement.stale_reads,
-        ),
+        write::write_report(folder, test, &results, &run, &nemesis),
     ];
     if !test.schedule.events.is_empty() {
         let recorded = schedule_file::recorded(&test.schedule, &results.faults);
@@ -196,6 +180,44 @@ pub(super) fn conclude(
         unwritten.push(failure);
     }
     Ok((results, unwritten))
+}
+
+/// The history as its file has it. If it cannot be read, that is one of the `troubles`.
+fn read_back(
+    test: &Test,
+    folder: &RunFolder,
+    recorded: &Recorded,
+    troubles: &mut Vec<String>,
+) -> RunHistory<'static> {
+    // An empty file of JSON lines is not a history.
+    let read = (recorded.tally.invoked > 0).then(|| RunHistory::read(test, &folder.history()));
+    let read = read.and_then(|read| {
+        read.map_err(|error| troubles.push(format!("the history cannot be read back: {error}")))
+            .ok()
+    });
+    read.unwrap_or_else(|| {
+        RunHistory::of_registers(History {
+            nodes: test.all_nodes(),
+            read_modes: test.read_mode_names(),
+            ..History::default()
+        })
+    })
+}
+
+/// The claims and their verdicts. If they cannot be checked, that is one of the `troubles`.
+fn check(test: &Test, run: &RunHistory<'_>, recorded: &Recorded, troubles: &mut Vec<String>) -> Checked {
+    if run.history.ops.is_empty() {
+        return Checked::empty(test);
+    }
+    let checked = check_claims(test, run, &JudgeOptions::of_run(test.check_time_limit));
+    let mut checked = checked.unwrap_or_else(|failure| {
+        troubles.push(format!("the history cannot be checked: {failure}"));
+        Checked::empty(test)
+    });
+    for (mode, claim) in (0..test.read_modes.len()).zip(&mut checked.claims) {
+        claim.read_latency_ms = results::latency_ms(recorded.after.latencies.reads(mode));
+    }
+    checked
 }
 
 /// A sentence about lost writes, or nothing. The first anomaly that a checker finds is often only a symptom of the loss.

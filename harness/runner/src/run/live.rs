@@ -1,8 +1,8 @@
 //! The live part of a run: cluster up, load on, faults in, everything healed and drained.
 
 use std::borrow::Cow;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use splitbrain_checker::history::{Key, VersionScope};
@@ -30,10 +30,11 @@ use crate::faults::failovers::{Change, Failovers};
 use crate::faults::nemesis::{Context, Nemesis};
 use crate::history::NemesisLog;
 use crate::history::Pen;
-use crate::load::clients::{Clients, Rested, Source};
-use crate::load::final_reads::{self, read_everywhere};
-use crate::load::{Latencies, Load};
+use crate::load::clients::Clients;
+use crate::load::final_reads::{self};
+use crate::load::{Client, Latencies, Load};
 use crate::verdict::early::{Broken, Early};
+use crate::workload::ops::EVENTUAL;
 use crate::workload::{Layout, Weights};
 
 /// What takes longer than this is said to be waited for.
@@ -203,7 +204,7 @@ impl Stage<'_> {
         let start_ns = clock.now_ns();
         let mut clients = Clients::start(&self.test, self.cluster.addrs(), self.pen.clone())?;
         after.load_start_ns = Some(start_ns);
-        let (load, source) = (Arc::clone(clients.load()), clients.source().clone());
+        let load = Arc::clone(clients.load());
         let failovers = Failovers::new(&self.test, Arc::clone(view), Arc::clone(&load));
         if view.has_leader {
             watchers.spawn(Arc::clone(&failovers).watch(Arc::clone(&self.log)));
@@ -261,17 +262,9 @@ impl Stage<'_> {
         after.failovers = view.has_leader.then(|| failovers.all());
         let mut looked = Ok(());
         if is_whole(after) && drained.is_ok() && after.recovery == Some(Recovery::default()) {
-            looked = match &source {
-                Source::Registers(generator) => {
-                    let keys = generator.lock().unwrap_or_else(PoisonError::into_inner).keys();
-                    self.compare_nodes(view, clients, keys, after).await
-                }
-                Source::Ops(script) => {
-                    let ended = self.end(clients, after).await;
-                    after.unread = script.unread();
-                    ended
-                }
-            };
+            let keys = load.generator().final_keys();
+            looked = self.final_reads(view, clients, keys, after).await;
+            after.unread = load.generator().unread();
         }
         if let Some(malformed) = load.malformed.get() {
             after.troubles.insert(0, malformed.clone());
@@ -281,10 +274,10 @@ impl Stage<'_> {
     }
 
     /// Reads everything everywhere, now that nobody writes, and compares what the nodes hold.
-    async fn compare_nodes(
+    async fn final_reads(
         &mut self,
         view: &View,
-        clients: Vec<Rested>,
+        clients: Vec<Client>,
         keys: Vec<Key>,
         after: &mut Aftermath,
     ) -> Result<()> {
@@ -292,14 +285,20 @@ impl Stage<'_> {
         if interrupted.borrow().is_some() {
             return Ok(());
         }
-        self.progress.phase("running the final reads");
-        let members = self.members();
+        let (members, has_keys) = (self.members(), !keys.is_empty());
         let compared = async {
-            let before = view.rest(members).await;
+            if self.test.read_modes.iter().any(|mode| mode.claim == EVENTUAL) {
+                self.progress.phase("waiting for updates to reach all nodes");
+                time::sleep(SPREADS).await;
+            }
+            self.progress.phase("running the final reads");
+            // Only registers are compared by version.
+            let applied = async || if has_keys { view.rest(members).await } else { None };
+            let before = applied().await;
             let reads =
-                read_everywhere(clients, keys, &self.test.all_nodes(), self.final_reads_limit()).await;
-            let (reads, missing) = reads.map_err(|error| crate::failure::host("the last reads", &error))?;
-            let rest = view.rest(members).await;
+                final_reads::run(clients, keys, &self.test.all_nodes(), self.final_reads_limit()).await;
+            let (reads, missing) = reads.map_err(|error| crate::failure::host("the final reads", &error))?;
+            let rest = applied().await;
             let versions = self.test.versions()?;
             // A system of the user's own may answer from a cache: then nodes that are equally far show different things.
             let counts_all = versions == Some(VersionScope::AllKeys) && self.test.own_system.is_none();
@@ -308,7 +307,7 @@ impl Stage<'_> {
             let is_counted = matches!(versions, Some(VersionScope::AllKeys | VersionScope::PerKey));
             Ok((
                 view.compared(),
-                is_counted.then_some(LastReads { reads, at_rest }),
+                (has_keys && is_counted).then_some(LastReads { reads, at_rest }),
                 missing,
             ))
         };
@@ -322,37 +321,6 @@ impl Stage<'_> {
             _ = interrupted.wait_for(Option::is_some) => {}
         }
         Ok(())
-    }
-
-    /// Lets the clients end in the way of their workload. Where all need only be there in the end, every node has time to hear of it
-    /// first. Of a node that does not answer then nobody knows what it has.
-    async fn end(&mut self, clients: Vec<Rested>, after: &mut Aftermath) -> Result<()> {
-        let mut interrupted = self.interrupted.clone();
-        if interrupted.borrow().is_some() {
-            return Ok(());
-        }
-        let is_eventual = self
-            .test
-            .read_modes
-            .iter()
-            .any(|mode| mode.claim == crate::workload::ops::EVENTUAL);
-        let last = async {
-            if is_eventual {
-                self.progress.phase("waiting for updates to reach all nodes");
-                time::sleep(SPREADS).await;
-            }
-            self.progress.phase("running the final reads");
-            final_reads::end(clients, &self.test.all_nodes(), self.final_reads_limit()).await
-        };
-        tokio::select! {
-            silent = last => {
-                let silent = silent.map_err(|error| crate::failure::host("the last ops", &error))?;
-                let missing = |node: &String| format!("{node} did not complete the final reads");
-                after.final_reads = Some(silent.iter().map(missing).collect());
-                Ok(())
-            }
-            _ = interrupted.wait_for(Option::is_some) => Ok(()),
-        }
     }
 
     /// How many nodes belong to the cluster where no fault changes that: the first ones.

@@ -18,7 +18,6 @@ mod conclude;
 mod live;
 mod notes;
 mod preflight;
-mod recite;
 mod record;
 mod start_up;
 

@@ -19,7 +19,6 @@ pub(super) fn notes(
     recorded: &Recorded,
     history: &History,
     warnings: &[String],
-    judged_together: usize,
     nodes_compared: u64,
 ) -> Vec<String> {
     let Recorded {
@@ -33,12 +32,6 @@ pub(super) fn notes(
     notes.extend(after.notes.iter().cloned());
     let broken = after.broken.as_ref().zip(after.load_start_ns);
     notes.extend(broken.map(|(broken, start_ns)| broken.told(start_ns)));
-    if judged_together > 0 {
-        notes.push(format!(
-            "the {judged_together} read modes that claim linearizability and passed separately were also \
-             checked together"
-        ));
-    }
     let has_rule = test.read_modes.iter().any(|mode| mode.claim == OWN_RULE);
     let rule = test.ops().and_then(Ops::rule).filter(|_| has_rule);
     notes.extend(rule.map(|rule| {

@@ -5,7 +5,6 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use splitbrain_checker::history::{DataModel, Header};
 use splitbrain_nemesis::network::ear::Heard;
 use splitbrain_nemesis::process::Death;
 
@@ -18,7 +17,7 @@ use crate::config::time_scale::TimeScale;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::fetch;
-use crate::history::{Clock, NemesisLog, Recorder, Tally};
+use crate::history::{Clock, Encoding, NemesisLog, Recorder, Tally};
 use crate::store::RunFolder;
 use crate::verdict::early::Early;
 
@@ -44,10 +43,11 @@ pub(super) async fn record(test: &Test, folder: &RunFolder) -> Result<Recorded> 
     let version = fetch::about_to_run(system, test.program())?;
     let clock = Clock::start();
     let cannot_write = |path: &Path, error: std::io::Error| Failure::not_writable(path, &error);
-    let recorder = match test.ops() {
-        None => Recorder::create(&folder.history(), &header(test), test.versions()?, clock),
-        Some(_) => Recorder::of_ops(&folder.history(), clock),
+    let encoding = match test.ops() {
+        None => Encoding::Native(test.versions()?),
+        Some(_) => Encoding::Json,
     };
+    let recorder = Recorder::create(&folder.history(), &test.header(), encoding, clock);
     let recorder = recorder.map_err(|error| cannot_write(&folder.history(), error))?;
     let log =
         NemesisLog::create(&folder.nemesis()).map_err(|error| cannot_write(&folder.nemesis(), error))?;
@@ -102,12 +102,4 @@ fn recorder_tally(recorder: Recorder, after: &mut Aftermath) -> Tally {
             .push(format!("the history cannot be written: {error}"));
         pen.tally()
     })
-}
-
-fn header(test: &Test) -> Header {
-    Header {
-        model: DataModel::CasRegister,
-        nodes: test.all_nodes(),
-        read_modes: test.read_mode_names(),
-    }
 }

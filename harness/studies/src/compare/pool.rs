@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use splitbrain_checker::consistency::{Consistency, Models};
-use splitbrain_checker::history::{Action, History, Op, Outcome, ReadError, ReadModeId, VersionScope};
+use splitbrain_checker::history::{Action, History, Op, Outcome, ReadModeId, VersionScope};
 use splitbrain_checker::linearizable::Options;
 use splitbrain_checker::staleness::{Staleness, staleness};
 use splitbrain_reports::comparison::{Example, Row, Updates};
@@ -11,9 +11,9 @@ use splitbrain_reports::results::{Claim, ClaimVerdict, LatencyMs, Results};
 
 use super::available::Counts;
 use super::example;
+use crate::check::RunHistory;
 use crate::check::anomaly_names::claims_the_newest;
 use crate::check::lost::{Lost, lost};
-use crate::check::ops::{self, Told};
 use crate::check::results;
 use crate::config::defaults::OK_OPS_MIN;
 use crate::failure::{Failure, Result};
@@ -95,7 +95,8 @@ impl Pool {
         results: &Results,
         report: &str,
     ) -> Result<()> {
-        let recorded = recorded(test, folder)?;
+        let run = RunHistory::read(test, &folder.history());
+        let recorded = run.map_err(|error| Failure::host(error.to_string()))?.history;
         let is_of_registers = self.is_of_registers;
         let must_differ = test.own_system.is_none();
         let Ordered { history, versions } = Ordered::new(&recorded, test.versions()?, must_differ);
@@ -230,20 +231,6 @@ impl Pool {
 
     fn latency(&self, kind: usize) -> LatencyMs {
         results::latency_ms(self.latencies.reads(kind))
-    }
-}
-
-/// The history of a run; of other ops than those of registers, what is like them.
-fn recorded(test: &Test, folder: &RunFolder) -> Result<History> {
-    let unreadable = |error: ReadError| Failure::host(error.to_string());
-    match test.ops() {
-        None => compaction::read_history(&folder.history())
-            .map(|parsed| parsed.history)
-            .map_err(unreadable),
-        Some(ops) => {
-            let read = ops::read(&folder.history()).map_err(unreadable)?;
-            Ok(Told::new(&read, test, ops).history)
-        }
     }
 }
 

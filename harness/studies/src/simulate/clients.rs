@@ -1,257 +1,363 @@
-//! The workload's clients in the simulator: they ask what the generator says, or what is written down, and write down what they
-//! see.
+//! The simulated clients. They drive the workload's generator until everything has healed and every client has been served again, and
+//! then invoke the workload's last operations. A replay takes its operations from a scene instead.
 
-use splitbrain_checker::history::{
-    Action, Answer as Said, Event, EventKind, Header, History, HistoryBuilder, NodeName, Outcome, ReadModeId,
-    Value, Version,
-};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde_json::Value;
+use splitbrain_checker::history::{Action, Header, Outcome};
 use splitbrain_consensus::sim::{ANSWERS_AFTER_HEALING, ClientOutcome, ClientRequest, Clients, Next};
-use splitbrain_consensus::{NodeId, Refusal};
-use splitbrain_service::wire::{self, ErrorCode, outcome_of};
-use splitbrain_service::{Answer, Command, Query};
+use splitbrain_consensus::{NodeId, Refusal, Time, Version};
+use splitbrain_drivers::Completion;
+use splitbrain_service::forms::{Asked, Form, asked};
+use splitbrain_service::objects::{Object, Refused, Step};
+use splitbrain_service::wire::{Era, ErrorCode, Reply, ReplyBody, Served};
+use splitbrain_service::{Answer, Command, Leases, Query};
 
-use super::crew::Crew;
+use super::crew::{Crew, Member};
+use super::recording::{Drawn, Recording, Times, Turn};
 use super::scene::{Ask, Scene};
 use super::workbench::Workbench;
-use crate::workload::{Completion, Generator, Request, Thread};
+use crate::history::{Buffer, Event, Response};
+use crate::load::response::{interpret, perform};
+use crate::workload::ops::{Effect, Op, OpGenerator};
+use crate::workload::{Placement, Request, Thread};
 
-/// What a client's session knows.
-#[derive(Clone, Copy, Debug, Default)]
-struct Session {
-    asked: Option<Request>,
-    /// The greatest version that it has seen.
-    last_seen: u64,
-}
+/// The last ops of a client follow each other this closely: there may be much to read.
+const LAST_PAUSE_US: u64 = 1_000;
+/// Who reads so slowly in the end stops so long before the cluster is given up.
+const MARGIN_US: u64 = 1_000_000;
 
-/// Where requests come from.
+/// Where ops come from.
 enum Source {
     /// They are generated.
-    Drawn(Box<dyn Generator>),
-    /// They are written down, by thread.
-    Written {
-        asks: Vec<Vec<Ask>>,
-        /// Whether a client repeats its last request until it is served for good.
-        persists: bool,
-    },
+    Drawn,
+    /// They are written down.
+    Written { turns: Arc<[Turn]>, persists: bool },
 }
 
-/// The clients of one simulated run on registers.
+/// What a client is about.
+#[derive(Default)]
+struct Asker {
+    /// Who it is to the generator.
+    thread: usize,
+    /// What is written down for it.
+    asks: Vec<Ask>,
+    /// Where it ends in the way of the workload, if it does.
+    ends: Option<Placement>,
+    waiting: Option<(Op, Option<Form>)>,
+    /// The highest version that it has seen.
+    last_seen: u64,
+    /// An op of its own, and when that acts.
+    acting: Option<(Op, u64)>,
+    /// How often it was answered after everything had healed.
+    answers: u32,
+    was_refused: bool,
+    /// Whether it waits for the others to have what they need, and then for the end.
+    rests: bool,
+    /// What the last of its last ops completed with.
+    before: Option<Value>,
+    is_done: bool,
+}
+
+/// The clients of one simulated run.
 pub(super) struct SimClients<M> {
     source: Source,
+    generator: Box<dyn OpGenerator>,
     modes: Vec<M>,
     crew: Crew,
-    sessions: Vec<Session>,
+    askers: Vec<Asker>,
+    times: Times,
+    /// How long what was written may take to reach every node.
+    spreads_us: u64,
+    now_us: u64,
+    /// When the last ops begin. Unknown until every client has what it needs.
+    end_us: Option<u64>,
+    /// Whether the clients stop once they have been served, for the last operations. Register clients go on to the end.
+    has_last_ops: bool,
+    /// Whether a session continues at another node, which needs the versions of register responses.
     has_sessions: bool,
-    builder: HistoryBuilder,
+    header: Header,
+    buffer: Buffer,
+    turns: Vec<Turn>,
+    doubt: Option<String>,
+    /// The tokens that held the locks when somebody was refused them, with their leases, and what ends these.
+    held: BTreeMap<String, (i64, u64)>,
+    leases: Leases,
 }
 
 impl<M> SimClients<M> {
     /// Clients that ask what the workload generates.
-    pub(super) fn new(workbench: &Workbench, modes: Vec<M>, seed: u64) -> Self {
+    pub(super) fn new(workbench: &Workbench, modes: Vec<M>, seed: u64, times: Times) -> Self {
+        let crew = Crew::drawn(workbench);
+        let asker = |(thread, member): (usize, &Member)| Asker {
+            thread,
+            ends: Some(member.place),
+            ..Asker::default()
+        };
+        let askers = crew.members.iter().enumerate().map(asker).collect();
         let generator = workbench.workload.generator(&workbench.mix, seed);
         let nodes = workbench.nodes + workbench.observers;
-        let crew = Crew::drawn(workbench);
-        Self::with(Source::Drawn(generator), crew, nodes, workbench, modes)
+        Self::with(
+            (Source::Drawn, generator),
+            (crew, askers),
+            nodes,
+            workbench,
+            modes,
+            times,
+        )
     }
 
-    /// Clients that ask what a scene has written down.
-    pub(super) fn of(scene: &Scene, workbench: &Workbench, modes: Vec<M>) -> Self {
-        let asks = scene.asks_by_client();
-        let crew = Crew::at(asks.iter().map(|asks| asks[0].place()).collect());
+    /// Clients that ask what a scene has kept of what was `drawn`.
+    pub(super) fn of(
+        (scene, drawn): (&Scene, &Drawn),
+        workbench: &Workbench,
+        modes: Vec<M>,
+        times: Times,
+    ) -> Self {
+        let mut generator = workbench.workload.generator(&workbench.mix, drawn.seed);
+        // What is new, and what the workload ends with, depends on what was asked for before.
+        let goes_on = scene.persists || scene.asks.iter().any(|ask| ask.ends);
+        for turn in drawn.turns.iter().filter(|turn| goes_on && !turn.is_last) {
+            let _ = generator.next(Thread(turn.thread), turn.place.reader);
+        }
+        let clients = scene.asks_by_client();
+        let crew = Crew::at(clients.iter().map(|asks| asks[0].place()).collect());
+        let asker = |asks: Vec<Ask>| {
+            let thread = asks[0].client;
+            let (ends, asks): (Vec<Ask>, Vec<Ask>) = asks.into_iter().partition(|ask| ask.ends);
+            Asker {
+                thread,
+                ends: ends.first().map(Ask::place),
+                asks,
+                ..Asker::default()
+            }
+        };
+        let askers = clients.into_iter().map(asker).collect();
         let source = Source::Written {
-            asks,
+            turns: Arc::clone(&drawn.turns),
             persists: scene.persists,
         };
         let nodes = scene.nodes + scene.observers;
-        Self::with(source, crew, nodes, workbench, modes)
+        let mut clients = Self::with(
+            (source, generator),
+            (crew, askers),
+            nodes,
+            workbench,
+            modes,
+            times,
+        );
+        (0..clients.askers.len()).for_each(|thread| clients.settle(thread));
+        clients
     }
 
-    fn with(source: Source, crew: Crew, nodes: u16, workbench: &Workbench, modes: Vec<M>) -> Self {
+    fn with(
+        (source, generator): (Source, Box<dyn OpGenerator>),
+        (crew, askers): (Crew, Vec<Asker>),
+        nodes: u16,
+        workbench: &Workbench,
+        modes: Vec<M>,
+        times: Times,
+    ) -> Self {
         let header = Header {
-            nodes: node_names(nodes),
+            nodes: (1..=nodes).map(|id| NodeId(id).to_string()).collect(),
             read_modes: workbench.read_mode_names(),
             ..Header::default()
         };
+        let has_last_ops = workbench.workload.ops.is_some();
         Self {
             source,
+            generator,
             modes,
-            sessions: vec![Session::default(); crew.members.len()],
             crew,
-            has_sessions: workbench.has_sessions,
-            builder: HistoryBuilder::new(&header),
+            askers,
+            times,
+            spreads_us: workbench.spreads_us(),
+            now_us: 0,
+            end_us: None,
+            has_last_ops,
+            has_sessions: workbench.has_sessions && !has_last_ops,
+            buffer: Buffer::new(&header),
+            header,
+            turns: Vec::new(),
+            doubt: None,
+            held: BTreeMap::new(),
+            leases: Leases::default(),
         }
     }
 
-    /// What the clients saw.
-    pub(super) fn into_history(self) -> History {
-        self.builder.finish()
+    /// What the clients asked for and heard.
+    pub(super) fn into_recording(mut self) -> Recording {
+        Recording {
+            turns: self.turns,
+            header: self.header,
+            events: self.buffer.take(),
+            doubt: self.doubt,
+        }
     }
 
-    fn record(&mut self, thread: usize, time_ns: u64, request: Request, kind: EventKind) {
-        let Request { key, action } = request;
-        let process = self.crew.members[thread].process;
-        let event = Event {
-            time_ns,
-            process,
-            key,
-            action,
-            kind,
-        };
-        self.builder
-            .push(&event)
-            .expect("the simulator tells each client what happened in its order");
-    }
-}
-
-/// The names of so many nodes.
-pub(super) fn node_names(nodes: u16) -> Vec<String> {
-    (1..=nodes).map(|id| NodeId(id).to_string()).collect()
-}
-
-impl<M: Copy> Clients<M> for SimClients<M> {
-    fn threads(&self) -> usize {
-        self.crew.members.len()
-    }
-
-    fn node(&self, thread: usize, _nodes: usize) -> usize {
-        self.crew.members[thread].place.node
-    }
-
-    fn last_seen(&self, thread: usize) -> Option<splitbrain_consensus::Version> {
-        let seen = splitbrain_consensus::Version(self.sessions[thread].last_seen);
-        self.has_sessions.then_some(seen)
-    }
-
-    fn next(&self, thread: usize) -> Next {
-        match &self.source {
-            Source::Drawn(_) => Next::AfterAPause,
-            Source::Written { asks, persists } => {
-                match next_ask(&asks[thread], self.crew.members[thread].ops) {
-                    Some(ask) => Next::At(ask.at_us),
-                    None if *persists => Next::AfterAPause,
-                    None => Next::Never,
-                }
+    /// What a client asks for next, if anything.
+    fn next_op(&mut self, at: usize) -> Option<Op> {
+        let asker = &mut self.askers[at];
+        let thread = Thread(asker.thread);
+        if let Some(end_us) = self.end_us {
+            if self.now_us < end_us || asker.is_done {
+                return None;
             }
-        }
-    }
-
-    fn is_served(&self, thread: usize, answers_after_healing: u32) -> bool {
-        match self.source {
-            Source::Written { persists: false, .. } => self.next(thread) == Next::Never,
-            _ => answers_after_healing >= ANSWERS_AFTER_HEALING,
-        }
-    }
-
-    fn invoke(&mut self, thread: usize, now_us: u64) -> Option<ClientRequest<M>> {
-        let time_ns = self.crew.moment(now_us);
-        let place = self.crew.members[thread].place;
-        let (place, request) = match &mut self.source {
-            Source::Drawn(generator) => (place, generator.next(Thread(thread), place.reader, time_ns)),
-            Source::Written { asks, .. } => {
-                let ask = next_ask(&asks[thread], self.crew.members[thread].ops)
-                    .or_else(|| asks[thread].last())
-                    .expect("a client has something to ask");
-                (ask.place(), ask.request())
+            let mut op = self.generator.last(thread, asker.before.as_ref());
+            let is_late = self.now_us + MARGIN_US > self.times.give_up_us && asker.before.is_some();
+            if op.is_some() && is_late {
+                op = None;
+                let doubt = "the time ran out before the final client operations completed";
+                self.doubt.get_or_insert_with(|| doubt.to_owned());
             }
+            asker.is_done = op.is_none();
+            return op;
+        }
+        if asker.rests {
+            return None;
+        }
+        let member = &mut self.crew.members[at];
+        let Source::Written { turns, .. } = &self.source else {
+            return Some(self.generator.next(thread, member.place.reader));
         };
-        self.crew.members[thread].place = place;
-        let read_mode = u8::try_from(place.read_mode).ok().map(ReadModeId);
-        let node = u16::try_from(place.node).ok().map(NodeName);
-        self.sessions[thread].asked = Some(request);
-        self.record(thread, time_ns, request, EventKind::Invoke { read_mode, node });
-        let key = request.key.0;
-        Some(match request.action {
-            Action::Read => ClientRequest::Read {
-                mode: self.modes[place.read_mode],
-                query: Query::Read { key }.encode(),
-            },
-            Action::Write { value } => ClientRequest::Write(Command::Write { key, value: value.0 }.encode()),
-            Action::Cas { from, to } => ClientRequest::Write(
-                Command::Cas {
-                    key,
-                    from: from.0,
-                    to: to.0,
-                }
-                .encode(),
-            ),
+        // A client that persists repeats its last register operation. Other operations must not write a value twice.
+        let repeated = || asker.asks.last().filter(|ask| ask.drawn.is_none());
+        let Some(ask) = next_ask(&asker.asks, member.ops).or_else(repeated) else {
+            return Some(self.generator.next(thread, false));
+        };
+        member.place = ask.place();
+        Some(match ask.drawn {
+            Some(drawn) => self.generator.again(thread, &turns[drawn].op),
+            None => Op::register(ask.request()),
         })
     }
 
-    fn complete(&mut self, thread: usize, now_us: u64, outcome: ClientOutcome) {
-        let Some(request) = self.sessions[thread].asked.take() else {
+    /// What a driver would return for this outcome.
+    fn completion(&mut self, op: &Op, form: Option<&Form>, outcome: ClientOutcome) -> Completion {
+        let is_read = op.effect == Effect::Reads;
+        let (result, served_by, term) = match outcome {
+            ClientOutcome::Refused(refusal) => {
+                return Completion::without_reply(code_of(refusal), is_read, String::new());
+            }
+            ClientOutcome::Result {
+                result,
+                served_by,
+                term,
+            } => (result, served_by, term),
+        };
+        let answer = Answer::decode(&result).expect("the service's own answer");
+        if let (Answer::Refused(Refused::Held(token)), Some(request)) = (&answer, &op.request) {
+            let lease_ms = request["lease_ms"].as_u64().unwrap_or_default();
+            self.held.insert(request["key"].to_string(), (*token, lease_ms));
+        }
+        let body = match (answer, form, op.action()) {
+            (Answer::Steps(results), Some(form), _) => ReplyBody::Other(form.answer(results)),
+            (answer @ Answer::Malformed, ..)
+            | (answer @ Answer::Refused(_), Some(_), _)
+            | (answer @ Answer::Value { .. }, None, Action::Read)
+            | (answer @ Answer::Written { .. }, None, Action::Write { .. })
+            | (
+                answer @ (Answer::Swapped { .. } | Answer::Mismatch { .. } | Answer::Missing),
+                None,
+                Action::Cas { .. },
+            ) => answer.into(),
+            // A Byzantine node sent the response to another request, so the outcome is unknown.
+            _ => {
+                return Completion::without_reply(
+                    ErrorCode::TIMEOUT,
+                    is_read,
+                    "the response to another request".to_owned(),
+                );
+            }
+        };
+        let served = Served {
+            node: Some(served_by),
+            era: Some(Era::Term(term)),
+            ..Served::default()
+        };
+        Completion::of(
+            Reply {
+                in_reply_to: None,
+                served,
+                body,
+            },
+            is_read,
+        )
+    }
+
+    fn record(&mut self, at: usize, op: &Op, response: Option<&Response>) {
+        let time_ns = self.crew.moment(self.now_us);
+        let Member { process, place, .. } = self.crew.members[at];
+        let event = Event {
+            process,
+            op,
+            node: place.node,
+            read_mode: place.read_mode,
+            response,
+        };
+        self.buffer.push(time_ns, &event);
+    }
+
+    /// Records how an operation ended, and lets its client go on.
+    fn finish(&mut self, at: usize, op: &Op, response: Response) {
+        self.record(at, op, Some(&response));
+        let has_moved = self.crew.ended(at, response.outcome);
+        if has_moved && response.outcome != Outcome::Info && op.as_register().is_none() {
+            // The response has no version, so the session cannot continue at another node.
+            self.crew.members[at].process.0 += self.crew.members.len() as u64;
+        }
+        let asker = &mut self.askers[at];
+        asker.last_seen = asker
+            .last_seen
+            .max(response.answer.version.map_or(0, |version| version.0));
+        asker.was_refused = response.outcome != Outcome::Ok;
+        if let (Ok(value), true) = (response.value, self.end_us.is_some()) {
+            asker.before = Some(value);
+        }
+        self.settle(at);
+    }
+
+    /// Lets a client rest that has what it needs. When all do and everything has healed, the end comes.
+    fn settle(&mut self, at: usize) {
+        if !self.has_last_ops {
             return;
-        };
-        let time_ns = self.crew.moment(now_us);
-        let kind = event_of(request.action, outcome);
-        self.record(thread, time_ns, request, kind);
-        if let EventKind::Ok(said) | EventKind::Fail(said) = kind {
-            let session = &mut self.sessions[thread];
-            session.last_seen = session.last_seen.max(said.version.map_or(0, |version| version.0));
         }
-        let (outcome, observed) = match kind {
-            EventKind::Ok(said) => (Outcome::Ok, said.observed),
-            EventKind::Fail(said) => (Outcome::Fail, said.observed),
-            EventKind::Info(_) | EventKind::Invoke { .. } => (Outcome::Info, None),
+        let asker = &mut self.askers[at];
+        let was_served = asker.answers >= ANSWERS_AFTER_HEALING;
+        asker.rests |= match self.source {
+            Source::Drawn => was_served,
+            Source::Written { persists, .. } => {
+                next_ask(&asker.asks, self.crew.members[at].ops).is_none() && (was_served || !persists)
+            }
         };
-        self.crew.ended(thread, outcome);
-        if let Source::Drawn(generator) = &mut self.source {
-            generator.observe(
-                Thread(thread),
-                &Completion {
-                    request,
-                    outcome,
-                    observed,
-                },
-            );
+        if self.end_us.is_none() && self.askers.iter().all(|asker| asker.rests) {
+            self.end_us = Some(self.now_us.max(self.times.heal_us) + self.spreads_us);
+            self.begin_end();
+        }
+    }
+
+    /// Everybody goes where it ends, and stays there: so every node is asked.
+    fn begin_end(&mut self) {
+        let others = self.crew.members.len() as u64;
+        self.crew.moves = false;
+        for (asker, member) in self.askers.iter_mut().zip(&mut self.crew.members) {
+            asker.is_done = asker.ends.is_none();
+            if let Some(place) = asker.ends.filter(|place| place.node != member.place.node) {
+                member.place = place;
+                member.process.0 += others;
+            }
         }
     }
 }
 
-/// What a client asks that was answered or refused so often.
+/// The next request of a client that has completed so many.
 fn next_ask(asks: &[Ask], ops: u64) -> Option<&Ask> {
-    asks.get(usize::try_from(ops).unwrap_or(usize::MAX))
-}
-
-/// What the history says of an outcome.
-fn event_of(action: Action, outcome: ClientOutcome) -> EventKind {
-    let (result, served_by, term) = match outcome {
-        ClientOutcome::Result {
-            result,
-            served_by,
-            term,
-        } => (result, served_by, term),
-        ClientOutcome::Refused(refusal) => return refused(action, code_of(refusal)),
-    };
-    let said = |observed: Option<Option<i64>>, version: u64, error: Option<ErrorCode>| Said {
-        observed: observed.map(|value| value.map(Value)),
-        version: Some(Version(version)),
-        served_by: Some(NodeName(served_by.0 - 1)),
-        term: Some(term),
-        error: error.map(|code| code.0),
-    };
-    match (Answer::decode(&result).expect("the service's own answer"), action) {
-        (Answer::Value { value, version }, Action::Read) => EventKind::Ok(said(Some(value), version.0, None)),
-        (Answer::Written { version }, Action::Write { .. })
-        | (Answer::Swapped { version }, Action::Cas { .. }) => EventKind::Ok(said(None, version.0, None)),
-        (Answer::Mismatch { found, version }, Action::Cas { .. }) => EventKind::Fail(said(
-            Some(Some(found)),
-            version.0,
-            Some(ErrorCode::PRECONDITION_FAILED),
-        )),
-        (Answer::Missing, Action::Cas { .. }) => {
-            EventKind::Fail(said(Some(None), 0, Some(ErrorCode::KEY_DOES_NOT_EXIST)))
-        }
-        // The last two answer what these clients never ask for.
-        (Answer::Malformed | Answer::Steps(_) | Answer::Refused(_), _) => {
-            refused(action, ErrorCode::MALFORMED_REQUEST)
-        }
-        // The answer to another question, since a node lied: the outcome is unknown.
-        _ => refused(action, ErrorCode::TIMEOUT),
-    }
+    asks.get(usize::try_from(ops).ok()?)
 }
 
 /// The code that a node sends for a refusal.
-pub(super) fn code_of(refusal: Refusal) -> ErrorCode {
+fn code_of(refusal: Refusal) -> ErrorCode {
     match refusal {
         Refusal::Unknown => ErrorCode::TIMEOUT,
         Refusal::Unavailable => ErrorCode::TEMPORARILY_UNAVAILABLE,
@@ -259,14 +365,138 @@ pub(super) fn code_of(refusal: Refusal) -> ErrorCode {
     }
 }
 
-/// What an error means, by the one table of codes.
-fn refused(action: Action, code: ErrorCode) -> EventKind {
-    let said = Said {
-        error: Some(code.0),
-        ..Said::default()
+/// The simulator's request for a register operation.
+fn register_request<M>(Request { key, action }: Request, mode: M) -> ClientRequest<M> {
+    let key = key.0;
+    let command = match action {
+        Action::Read => {
+            return ClientRequest::Read {
+                mode,
+                query: Query::Read { key }.encode(),
+            };
+        }
+        Action::Write { value } => Command::Write { key, value: value.0 },
+        Action::Cas { from, to } => Command::Cas {
+            key,
+            from: from.0,
+            to: to.0,
+        },
     };
-    match outcome_of(code, action == Action::Read) {
-        wire::Outcome::Fail => EventKind::Fail(said),
-        wire::Outcome::Ok | wire::Outcome::Info => EventKind::Info(said),
+    ClientRequest::Write(command.encode())
+}
+
+impl<M: Copy> Clients<M> for SimClients<M> {
+    fn threads(&self) -> usize {
+        self.askers.len()
+    }
+
+    fn node(&self, thread: usize, _nodes: usize) -> usize {
+        self.crew.members[thread].place.node
+    }
+
+    fn last_seen(&self, thread: usize) -> Option<Version> {
+        self.has_sessions
+            .then_some(Version(self.askers[thread].last_seen))
+    }
+
+    fn next(&self, thread: usize) -> Next {
+        let asker = &self.askers[thread];
+        if let Some((_, until_us)) = asker.acting {
+            return Next::At(until_us);
+        }
+        let is_asking = self.end_us.is_none() && !asker.rests && !asker.was_refused;
+        if is_asking && self.generator.goes_on(Thread(asker.thread)) {
+            return Next::At(self.now_us);
+        }
+        match self.end_us {
+            _ if asker.is_done => Next::Never,
+            Some(end_us) if self.now_us < end_us => Next::At(end_us),
+            Some(_) if !asker.was_refused => Next::At(self.now_us + LAST_PAUSE_US),
+            None if !asker.rests => {
+                match (next_ask(&asker.asks, self.crew.members[thread].ops), &self.source) {
+                    (Some(ask), _) => Next::At(ask.at_us),
+                    (None, Source::Written { persists: false, .. }) => Next::Never,
+                    (None, _) => Next::AfterAPause,
+                }
+            }
+            _ => Next::AfterAPause,
+        }
+    }
+
+    /// Before the end, who rests has all that it needs, though the run is not over.
+    fn is_served(&self, thread: usize, answers_after_healing: u32) -> bool {
+        let asker = &self.askers[thread];
+        match (self.end_us, &self.source) {
+            (Some(_), _) => asker.is_done,
+            (None, _) if self.has_last_ops => asker.rests,
+            (None, Source::Written { persists: false, .. }) => self.next(thread) == Next::Never,
+            (None, _) => answers_after_healing >= ANSWERS_AFTER_HEALING,
+        }
+    }
+
+    fn needs(&self) -> String {
+        match self.end_us {
+            Some(_) => "a response to the workload's final operations".to_owned(),
+            None => format!("{ANSWERS_AFTER_HEALING} responses"),
+        }
+    }
+
+    fn invoke(&mut self, thread: usize, now_us: u64) -> Option<ClientRequest<M>> {
+        self.now_us = now_us;
+        if let Some((op, _)) = self.askers[thread].acting.take() {
+            let response = perform(&mut *self.generator, Thread(self.askers[thread].thread), &op);
+            self.finish(thread, &op, response);
+            return None;
+        }
+        let op = self.next_op(thread)?;
+        let place = self.crew.members[thread].place;
+        self.record(thread, &op, None);
+        if let Some(request) = op.as_register() {
+            self.askers[thread].waiting = Some((op, None));
+            return Some(register_request(request, self.modes[place.read_mode]));
+        }
+        self.turns.push(Turn {
+            at_us: now_us,
+            thread,
+            place,
+            op: op.clone(),
+            is_last: self.end_us.is_some(),
+        });
+        let Some(request) = &op.request else {
+            // It is the client's own affair.
+            let takes_us = self.generator.takes(&op).as_micros() as u64;
+            self.askers[thread].acting = Some((op, now_us + takes_us));
+            return None;
+        };
+        let Asked { mut steps, form } =
+            asked(request).expect("the service knows what every workload asks for");
+        let holder = |lock: &Object| self.held.get(&lock.key).copied();
+        self.leases.complete(&mut steps, holder, Time(now_us));
+        self.askers[thread].waiting = Some((op, Some(form)));
+        Some(match steps.iter().all(Step::is_read) {
+            true => ClientRequest::Read {
+                mode: self.modes[place.read_mode],
+                query: Query::Steps(steps).encode(),
+            },
+            false => ClientRequest::Write(Command::Steps(steps).encode()),
+        })
+    }
+
+    fn complete(&mut self, thread: usize, now_us: u64, outcome: ClientOutcome) {
+        let Some((op, form)) = self.askers[thread].waiting.take() else {
+            return;
+        };
+        self.now_us = now_us;
+        let is_answer = matches!(outcome, ClientOutcome::Result { .. });
+        self.askers[thread].answers += u32::from(is_answer && now_us >= self.times.heal_us);
+        let completion = self.completion(&op, form.as_ref(), outcome);
+        let invoked = (Thread(self.askers[thread].thread), &op);
+        let (response, malformed) =
+            interpret(&mut *self.generator, invoked, completion, self.header.nodes.len());
+        if let Some(problem) = malformed {
+            self.doubt
+                .get_or_insert_with(|| format!("the response to `{}` {problem}", op.f));
+        }
+        self.finish(thread, &op, response);
     }
 }

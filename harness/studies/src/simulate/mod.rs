@@ -4,18 +4,17 @@
 mod clients;
 mod crew;
 mod guided;
-mod heard;
-mod judge;
 mod minimise;
-mod ops;
 mod options;
 mod protocols;
+mod recording;
 mod reduce;
 mod report;
 mod scene;
 mod seeds;
 mod services;
 mod story;
+mod verdict;
 mod workbench;
 
 pub use options::{SimulateOptions, families};

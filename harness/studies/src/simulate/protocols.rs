@@ -12,9 +12,7 @@ use splitbrain_zab::Zab;
 use splitbrain_znodes::Znodes;
 
 use super::clients::SimClients;
-use super::heard::{Drawn, Times};
-use super::judge::Seen;
-use super::ops::OpClients;
+use super::recording::{Drawn, Recording, Times};
 use super::scene::Scene;
 use super::services::{KeptIn, Replicated};
 use super::workbench::Workbench;
@@ -43,10 +41,10 @@ pub struct SimulatedSystem {
 type DrawOptions = fn(&mut Random, u32) -> Vec<(String, String)>;
 
 /// Runs one seed: with the planted bug of that name, for the clients that the workbench describes.
-type RunSeed = fn(u64, &SimConfig, Option<&str>, &Workbench) -> (Outcome, Seen);
+type RunSeed = fn(u64, &SimConfig, Option<&str>, &Workbench) -> (Outcome, Recording);
 
 /// Plays a scene of what was drawn by its script, likewise.
-type PlayScene = fn(&Script, (&Scene, &Drawn), &SimConfig, Option<&str>, &Workbench) -> (Outcome, Seen);
+type PlayScene = fn(&Script, (&Scene, &Drawn), &SimConfig, Option<&str>, &Workbench) -> (Outcome, Recording);
 
 /// Simulates a system whose nodes replicate `S`.
 struct Simulate<S>(&'static dyn System, PhantomData<S>);
@@ -104,21 +102,11 @@ fn run_seed<P: Simulated + Hosted, S: Replicated>(
     config: &SimConfig,
     mutant: Option<&str>,
     workbench: &Workbench,
-) -> (Outcome, Seen) {
+) -> (Outcome, Recording) {
     let (options, modes, blank) = settings::<P, S>(mutant, workbench);
-    let run =
-        |clients: &mut dyn Clients<P::ReadMode>| simulate::<P, _, _>(seed, config, options, &blank, clients);
-    match workbench.workload.ops {
-        None => {
-            let mut clients = SimClients::new(workbench, modes, seed);
-            (run(&mut clients), Seen::Registers(clients.into_history()))
-        }
-        Some(ops) => {
-            let times = Times::of(config.safety_us, config);
-            let mut clients = OpClients::new(workbench, ops, modes, seed, times);
-            (run(&mut clients), Seen::Ops(ops, clients.into_heard()))
-        }
-    }
+    let mut clients = SimClients::new(workbench, modes, seed, Times::of(config.safety_us, config));
+    let outcome = simulate::<P, _, _>(seed, config, options, &blank, &mut clients as &mut dyn Clients<_>);
+    (outcome, clients.into_recording())
 }
 
 fn play_scene<P: Simulated + Hosted, S: Replicated>(
@@ -127,21 +115,17 @@ fn play_scene<P: Simulated + Hosted, S: Replicated>(
     config: &SimConfig,
     mutant: Option<&str>,
     workbench: &Workbench,
-) -> (Outcome, Seen) {
+) -> (Outcome, Recording) {
     let (options, modes, blank) = settings::<P, S>(mutant, workbench);
-    let run =
-        |clients: &mut dyn Clients<P::ReadMode>| play::<P, _, _>(script, config, options, &blank, clients);
-    match workbench.workload.ops {
-        None => {
-            let mut clients = SimClients::of(scene, workbench, modes);
-            (run(&mut clients), Seen::Registers(clients.into_history()))
-        }
-        Some(ops) => {
-            let times = Times::of(scene.heal_us, config);
-            let mut clients = OpClients::of((scene, drawn), workbench, ops, modes, times);
-            (run(&mut clients), Seen::Ops(ops, clients.into_heard()))
-        }
-    }
+    let mut clients = SimClients::of((scene, drawn), workbench, modes, Times::of(scene.heal_us, config));
+    let outcome = play::<P, _, _>(
+        script,
+        config,
+        options,
+        &blank,
+        &mut clients as &mut dyn Clients<_>,
+    );
+    (outcome, clients.into_recording())
 }
 
 /// The settings of the protocol, its read modes, and what the state machine of a node begins with. A planted bug is the protocol's, or

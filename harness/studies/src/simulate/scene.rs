@@ -8,7 +8,7 @@ use splitbrain_checker::history::{Action, History, Key, Op, Value};
 use splitbrain_consensus::NodeId;
 use splitbrain_consensus::sim::{Blow, Chance, Failure, Script, SimConfig, Struck};
 
-use super::heard::{Drawn, Turn};
+use super::recording::{Drawn, Turn};
 use super::seeds::{Campaign, Played, SeedFailure};
 use super::workbench::Workbench;
 use crate::workload::{Placement, Request};

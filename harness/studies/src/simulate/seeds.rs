@@ -12,9 +12,10 @@ use splitbrain_consensus::sim::{Failure, Nemesis, Outcome, SimConfig, features};
 use splitbrain_reports::results::Counterexample;
 
 use super::guided::Guide;
-use super::heard::Turn;
-use super::judge::{Judgement, Seen, Story};
 use super::protocols::{CLOCK_DRIFT_PPM, SimulatedSystem};
+use super::recording::Recording;
+use super::recording::Turn;
+use super::verdict::{Judgement, Story, check};
 use super::workbench::{RATE_DEFAULT, Wanted, Workbench};
 use crate::config::unpromised;
 
@@ -268,9 +269,9 @@ impl Campaign {
     }
 
     /// Runs something on this thread, and judges it.
-    pub(super) fn judged(&self, workbench: &Workbench, run: impl FnOnce() -> (Outcome, Seen)) -> Played {
+    pub(super) fn judged(&self, workbench: &Workbench, run: impl FnOnce() -> (Outcome, Recording)) -> Played {
         SIMULATES.set(true);
-        let (mut outcome, seen) = run();
+        let (mut outcome, recording) = run();
         SIMULATES.set(false);
         if let (Some(Failure::Panicked(what)), Some(place)) = (&mut outcome.failure, LAST_PANIC.take()) {
             *what = format!("{what} ({place})");
@@ -280,7 +281,7 @@ impl Campaign {
             texts,
             turns,
             judgement,
-        } = seen.tell(workbench, self.wanted.claim, outcome.failure.is_none());
+        } = check(recording, workbench, self.wanted.claim, outcome.failure.is_none());
         let failure = match (&outcome.failure, judgement) {
             (Some(failure), _) => Ok(Some(SeedFailure::Protocol(failure.clone()))),
             (None, Judgement::Kept) => Ok(None),

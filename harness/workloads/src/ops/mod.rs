@@ -19,11 +19,11 @@ use std::time::Duration;
 use serde_json::{Map, Value};
 use splitbrain_checker::call::Call;
 use splitbrain_checker::consistency::Consistency;
-use splitbrain_checker::history::{Action, Value as RegisterValue};
+use splitbrain_checker::history::{Action, Key, Value as RegisterValue};
 use splitbrain_checker::model::BuiltIn;
 use splitbrain_isolation::Level;
 
-use super::{KeyDistribution, Mix, Thread, Weights};
+use super::{Completion, KeyDistribution, Mix, Request, Thread, Weights};
 
 pub use bank::BANK;
 pub use counter::{COUNTER, PN_COUNTER};
@@ -109,9 +109,53 @@ pub enum Mark {
     FromBeginning,
     /// It is about this one of several objects.
     Of(u64),
+    /// It is this register operation. A run performs hundreds of thousands of these, so they have this compact form instead of a
+    /// JSON value and request.
+    Register(Request),
 }
 
-/// A source of ops. Pure, as [`Generator`](super::Generator) is.
+impl Op {
+    /// A register operation.
+    #[must_use]
+    pub fn register(request: Request) -> Self {
+        let (f, effect) = match request.action {
+            Action::Read => ("read", Effect::Reads),
+            Action::Write { .. } => ("write", Effect::Writes),
+            Action::Cas { .. } => ("cas", Effect::Both),
+        };
+        Self {
+            f,
+            value: Value::Null,
+            request: None,
+            effect,
+            mark: Some(Mark::Register(request)),
+        }
+    }
+
+    /// Its compact form, if it is a register operation.
+    #[must_use]
+    pub fn as_register(&self) -> Option<Request> {
+        match self.mark {
+            Some(Mark::Register(request)) => Some(request),
+            _ => None,
+        }
+    }
+
+    /// Whether the client performs it without a request.
+    #[must_use]
+    pub fn is_local(&self) -> bool {
+        self.request.is_none() && self.as_register().is_none()
+    }
+
+    /// What it counts as in statistics and evidence.
+    #[must_use]
+    pub fn action(&self) -> Action {
+        self.as_register()
+            .map_or(self.effect.as_action(), |request| request.action)
+    }
+}
+
+/// A source of ops. It depends only on its seed and on the responses.
 pub trait OpGenerator: Send {
     /// The next op of `thread`. A reader only reads, where the workload has ops that do.
     fn next(&mut self, thread: Thread, reader: bool) -> Op;
@@ -121,6 +165,14 @@ pub trait OpGenerator: Send {
     /// # Errors
     /// What kind of answer is expected instead.
     fn complete(&mut self, thread: Thread, op: &Op, answer: &Map<String, Value>) -> Result<Value, String>;
+
+    /// Learns how a [register operation](Op::register) ended. It is called instead of [`complete`](Self::complete).
+    fn observe(&mut self, _completion: &Completion) {}
+
+    /// The registers to read at every node at the end of a run, the least used first.
+    fn final_keys(&self) -> Vec<Key> {
+        Vec::new()
+    }
 
     /// What an op of the client alone completes with, or why it fails.
     ///

@@ -1,11 +1,11 @@
-//! What clients of workloads whose ops are data asked for and heard.
+//! What the simulated clients invoked and received.
 
 use std::sync::Arc;
 
-use splitbrain_checker::history::{NodeName, ReadModeId};
+use splitbrain_checker::history::{Event, Header, NodeName, ReadModeId};
 use splitbrain_consensus::sim::SimConfig;
 
-use crate::check::ops::Place;
+use crate::check::Place;
 use crate::workload::Placement;
 use crate::workload::ops::Op;
 
@@ -28,11 +28,12 @@ pub(super) struct Drawn {
 }
 
 /// What the clients of a run asked for and heard.
-pub(super) struct Heard {
+pub(super) struct Recording {
+    /// The operations with JSON values. A scene spells out register operations, but refers to these by number.
     pub(super) turns: Vec<Turn>,
-    pub(super) nodes: Vec<String>,
-    /// The history, as runs write it.
-    pub(super) lines: Vec<u8>,
+    pub(super) header: Header,
+    /// The events of registers, and the JSON lines of all other operations.
+    pub(super) events: (Vec<Event>, Vec<u8>),
     /// Why it may not show everything, if that is so.
     pub(super) doubt: Option<String>,
 }
@@ -54,7 +55,7 @@ impl Times {
     }
 }
 
-impl Heard {
+impl Recording {
     /// Where each op was asked for, in their order.
     pub(super) fn places(&self) -> Vec<Place> {
         let place = |turn: &Turn| {

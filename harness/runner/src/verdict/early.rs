@@ -1,35 +1,37 @@
-//! `--stop-on-violation`: a verdict while the run goes on.
+//! `--stop-on-violation`: checks the claims while the run goes on.
 //!
-//! ```text
-//! clients ─▶ recorder ─▶ what changed since ─▶ the judges of the end ─▶ the conductor ends the load
-//! ```
-//!
-//! A thread of its own judges what was recorded so far, over and over, each time only what is new. It does so at a low priority, and
-//! rests in proportion to the time that it took: the nodes need the processors. What it finds only ends the load; the run is judged
-//! as a whole all the same. Which claims can be judged so early is told by [`claims`].
+//! A thread checks what has been recorded, again and again. It has a low priority and pauses in proportion to the time that it took,
+//! because the nodes need the processors. A violation only ends the load: the whole history is checked afterwards all the same. Only
+//! claims that a later operation cannot repair are checked early.
 
-mod claims;
-mod ops;
-mod registers;
-
+use std::borrow::Cow;
 use std::fmt;
 use std::future;
+use std::path::Path;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::thread;
 use std::time::Duration;
 
 use nix::time::{ClockId, clock_gettime};
+use splitbrain_checker::codec::{Format, read_bytes};
+use splitbrain_checker::consistency::Consistency;
+use splitbrain_checker::model::BuiltIn;
+use splitbrain_checker::ongoing::Ongoing;
 use splitbrain_reports::results::{Claim, ClaimVerdict};
 use tokio::sync::watch;
 
+use crate::check::claim_checker::{ClaimChecker, Context};
+use crate::check::claims::{context, groups};
+use crate::check::{JudgeOptions, RunHistory};
 use crate::config::test_file::Test;
 use crate::config::unpromised_by;
 use crate::failure::Result;
+use crate::history::Buffer;
 use crate::history::Pen;
 use crate::history::seconds_between;
 use crate::output;
-use ops::Recorded;
-use registers::Registers;
+use crate::units::Span;
+use crate::workload::ops::OWN_RULE;
 
 /// How long the thread rests at least: what breaks a claim is to be found within a second.
 const REST_MIN: Duration = Duration::from_millis(200);
@@ -37,6 +39,11 @@ const REST_MIN: Duration = Duration::from_millis(200);
 const REST_FACTOR: u32 = 4;
 /// How much the thread gives way to others, as `nice` counts.
 const NICENESS: i32 = 5;
+/// The limits of one check. What is undecided within them is left to the end of the run.
+const TIME_LIMIT: Span = Span(Duration::from_secs(1));
+const MEMORY_LIMIT_BYTES: usize = 256 << 20;
+/// The name of the history in error messages.
+const NAME: &str = "the history so far";
 
 /// A claim that was seen broken while the run went on.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -75,24 +82,29 @@ impl Early {
             ));
             return Ok(early);
         }
-        let Some(mut look) = look(test, pen.clone())? else {
+        if !test
+            .read_modes
+            .iter()
+            .any(|mode| is_prefix_closed(test, &mode.claim))
+        {
             output::note(&format!(
                 "note: --stop-on-violation has no effect: the claims of the workload {} can be checked only \
                  after the run",
                 test.workload
             ));
             return Ok(early);
-        };
+        }
         let (stop, stopped) = mpsc::channel();
-        pen.listen(true);
+        let mut prefix = Prefix::new(test);
+        pen.copy_to(Some(Buffer::new(&test.header())));
         let thread = thread::Builder::new().name("early-verdict".to_owned());
         let watching = thread.spawn(move || {
-            let broken = judge(&mut *look, &stopped);
+            let broken = repeat(&mut || prefix.violation(&pen), &stopped);
             let broken = broken.map(|what| Broken {
                 what,
                 at_ns: pen.clock().now_ns(),
             });
-            pen.listen(false);
+            pen.copy_to(None);
             finder.send_replace(broken);
         });
         watching.map_err(|error| crate::failure::host("starting the checker", &error))?;
@@ -115,25 +127,77 @@ impl Early {
     }
 }
 
-/// Tells the first claim that is broken by what was recorded, each time that it is asked.
-type Look = Box<dyn FnMut() -> Option<String> + Send>;
+/// What has been recorded so far.
+struct Prefix {
+    test: Test,
+    /// Of registers, only the keys that changed are checked again.
+    registers: Ongoing,
+    lines: Vec<u8>,
+}
 
-/// What looks at a run of `test`; `None` if none of its claims can be judged early.
-fn look(test: &Test, pen: Pen) -> Result<Option<Look>> {
-    Ok(match test.ops() {
-        None => {
-            let mut registers = Registers::new(test)?;
-            Some(Box::new(move || registers.broken(&pen)) as Look)
+impl Prefix {
+    fn new(test: &Test) -> Self {
+        Self {
+            test: test.clone(),
+            registers: Ongoing::default(),
+            lines: Vec::new(),
         }
-        Some(ops) => {
-            let recorded = Recorded::new(test, ops);
-            recorded.map(|mut recorded| Box::new(move || recorded.broken(&pen)) as Look)
+    }
+
+    /// The first claim that is violated by what was recorded since the last call, in a clause. Errors are left to the final check.
+    fn violation(&mut self, pen: &Pen) -> Option<String> {
+        let (events, lines) = pen.take_copied();
+        if events.is_empty() && lines.is_empty() {
+            return None;
         }
-    })
+        events.iter().for_each(|event| self.registers.push(event));
+        self.lines.extend(lines);
+        let run = match self.test.ops() {
+            None => RunHistory::of_registers(self.registers.part()),
+            Some(ops) => {
+                let imported = read_bytes(&self.lines, Format::ElleJson, NAME).ok()?;
+                RunHistory::of_run(Cow::Owned(imported), &self.test, ops, Path::new(NAME))
+            }
+        };
+        let context = Context {
+            is_complete: false,
+            ..context(&self.test).ok()?
+        };
+        first_violation(&self.test, &*run.checker(context))
+    }
+}
+
+/// Whether a prefix of a run that violates this claim proves that the whole run does.
+fn is_prefix_closed(test: &Test, claim: &str) -> bool {
+    match test.ops() {
+        _ if claim == Consistency::Linearizable.name() => true,
+        // The weaker models are checked by versions, and those of a user's system may turn out to define no order.
+        None => test.own_system.is_none(),
+        // Most isolation levels ignore real time, so a later write may explain an earlier read. `eventual` is about the end.
+        Some(ops) => claim == OWN_RULE && ops.model != BuiltIn::Kafka,
+    }
+}
+
+fn first_violation(test: &Test, checker: &dyn ClaimChecker) -> Option<String> {
+    let limits = || JudgeOptions::of_run(TIME_LIMIT).with_memory_limit(MEMORY_LIMIT_BYTES);
+    for (claim, modes) in groups(checker, test.read_modes.iter().map(|mode| mode.claim.as_str())) {
+        if is_prefix_closed(test, claim) && checker.is_violated(claim, &modes, &limits()) {
+            let alone = modes
+                .chunks(1)
+                .find(|mode| checker.is_violated(claim, mode, &limits()));
+            let names = alone
+                .unwrap_or(&modes)
+                .iter()
+                .map(|mode| test.read_modes[*mode].name.as_str());
+            return Some(output::breaks(&names.collect::<Vec<_>>().join(" + "), claim));
+        }
+    }
+    let (claim, _) = checker.invariant_violation(&test.system)?;
+    Some(output::breaks(&claim.read_mode, &claim.claim))
 }
 
 /// Looks again and again, until something is found or nobody wants to know.
-fn judge(look: &mut dyn FnMut() -> Option<String>, stopped: &Receiver<()>) -> Option<String> {
+fn repeat(look: &mut dyn FnMut() -> Option<String>, stopped: &Receiver<()>) -> Option<String> {
     // If either fails, this thread only takes more processor time.
     let _ = rustix::process::nice(NICENESS);
     let alone = rayon::ThreadPoolBuilder::new()
@@ -197,8 +261,14 @@ impl fmt::Display for Broken {
 
 #[cfg(test)]
 mod tests {
+    use splitbrain_checker::history::{Action, Answer, Key, Outcome, ProcessId, Value};
+
     use super::*;
     use crate::check::invariants::NUMBERING;
+    use crate::config::options::RunOptions;
+    use crate::history::{Clock, Encoding, Event, Recorder, Response};
+    use crate::workload::Request;
+    use crate::workload::ops::Op;
 
     #[test]
     fn what_the_judgement_of_the_whole_run_does_not_confirm_is_told() {
@@ -220,5 +290,53 @@ mod tests {
         claim.verdict = ClaimVerdict::Valid;
         let told = broken.unconfirmed_by(&[claim]).unwrap();
         assert!(told.contains("this is a bug in Splitbrain"), "{told}");
+    }
+
+    /// One mode reads a write in progress, and the other then reads the previous value.
+    #[test]
+    fn modes_that_violate_their_claim_only_together_are_found_together() {
+        let options = RunOptions::from_command("splitbrain run --read-mode log,lease").unwrap();
+        let test = crate::config::resolve(options).unwrap();
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let recorder = Recorder::create(
+            file.path(),
+            &test.header(),
+            Encoding::Native(None),
+            Clock::start(),
+        )
+        .unwrap();
+        let (pen, mut prefix) = (recorder.pen(), Prefix::new(&test));
+        pen.copy_to(Some(Buffer::new(&test.header())));
+        let op = |action| Op::register(Request { key: Key(1), action });
+        let (read, write) = (op(Action::Read), op(Action::Write { value: Value(7) }));
+        let invocation = |process, op, read_mode| Event {
+            process: ProcessId(process),
+            op,
+            node: 0,
+            read_mode,
+            response: None,
+        };
+        let read = |mode, seen| {
+            let answer = Answer {
+                observed: Some(seen),
+                ..Answer::default()
+            };
+            let response = Response {
+                outcome: Outcome::Ok,
+                answer,
+                value: Ok(().into()),
+            };
+            pen.record(&invocation(1, &read, mode)).unwrap();
+            pen.record(&invocation(1, &read, mode).completed(&response))
+                .unwrap();
+        };
+        pen.record(&invocation(0, &write, 0)).unwrap();
+        read(0, Some(Value(7)));
+        assert_eq!(prefix.violation(&pen), None);
+        read(1, None);
+        assert_eq!(prefix.violation(&pen).unwrap(), "log + lease is not linearizable");
+        assert_eq!(prefix.violation(&pen), None);
+        read(0, None);
+        assert_eq!(prefix.violation(&pen).unwrap(), "log is not linearizable");
     }
 }

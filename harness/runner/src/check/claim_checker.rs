@@ -1,0 +1,68 @@
+//! What checking a claim needs to know about the representation of a history.
+
+use splitbrain_checker::history::VersionScope;
+use splitbrain_reports::results::{Claim, ClaimVerdict, Counterexample};
+
+use super::JudgeOptions;
+use crate::config::test_file::JudgedMode;
+use crate::failure::Result;
+
+/// What is known about the run of a history.
+#[derive(Clone, Copy, Debug)]
+pub struct Context<'a> {
+    /// Its read modes and their claims. Without them, no violation is named a lost write.
+    pub modes: &'a [JudgedMode],
+    /// The scope of the system's versions, if that is known.
+    pub versions: Option<VersionScope>,
+    /// Whether a file describes the system. It may then give one version to concurrent writes.
+    pub is_user_system: bool,
+    /// Whether a fault skewed the clocks of nodes.
+    pub has_clock_faults: bool,
+    /// Whether the run has ended.
+    pub is_complete: bool,
+}
+
+/// The result of checking one claim.
+#[derive(Clone, Debug)]
+pub struct Finding {
+    /// The verdict.
+    pub verdict: ClaimVerdict,
+    /// Why, in a sentence.
+    pub reason: String,
+    /// The name of the anomaly.
+    pub anomaly: Option<String>,
+    /// The shape of the counterexample, for failure signatures.
+    pub shape: Option<String>,
+    /// The operations that show a violation.
+    pub counterexample: Option<Counterexample>,
+}
+
+/// Checks claims on one history. `modes` selects the reads of these read modes, and all updates. Omitting reads is sound, because an
+/// order that explains all operations explains any subset that keeps the updates.
+pub trait ClaimChecker {
+    /// Checks a claim, and explains a violation.
+    ///
+    /// # Errors
+    /// If the claim is unknown, or an operation is not one of the workload.
+    fn check(&self, claim: &str, modes: &[usize], limits: &JudgeOptions) -> Result<Finding>;
+
+    /// Whether the claim is certainly violated, where no explanation is needed.
+    fn is_violated(&self, claim: &str, modes: &[usize], limits: &JudgeOptions) -> bool {
+        let finding = self.check(claim, modes, limits);
+        finding.is_ok_and(|finding| finding.verdict == ClaimVerdict::Invalid)
+    }
+
+    /// Whether read modes that all make this claim must also satisfy it together.
+    fn is_joint(&self, claim: &str) -> bool;
+
+    /// Why so few successful reads are not enough for a verdict.
+    fn too_few_reads(&self, reads: u64) -> String;
+
+    /// Adds what else is known about these modes, such as staleness and the strongest model that held.
+    fn describe(&self, claim: &mut Claim, modes: &[usize], has_enough_reads: bool, limits: &JudgeOptions);
+
+    /// A violation of what every system guarantees, whatever its read modes claim.
+    fn invariant_violation(&self, _system: &str) -> Option<(Claim, Counterexample)> {
+        None
+    }
+}

@@ -1,0 +1,119 @@
+//! Checks claims on the compact history of registers.
+
+use splitbrain_checker::consistency::{Consistency, Models};
+use splitbrain_checker::history::{Action, History};
+use splitbrain_checker::linearizable::Verdict;
+use splitbrain_checker::staleness::staleness;
+use splitbrain_reports::results::{Claim, ClaimVerdict, Counterexample};
+
+use super::anomaly_names::Naming;
+use super::claim_checker::{ClaimChecker, Context, Finding};
+use super::invariants::judge_numbering;
+use super::shared_versions::Ordered;
+use super::{JudgeOptions, results};
+use crate::config::catalog;
+use crate::failure::Result;
+
+pub(super) struct RegisterClaims<'a> {
+    recorded: &'a History,
+    ordered: Ordered<'a>,
+    context: Context<'a>,
+}
+
+impl<'a> RegisterClaims<'a> {
+    pub(super) fn new(recorded: &'a History, context: Context<'a>) -> Self {
+        Self {
+            recorded,
+            ordered: Ordered::new(recorded, context.versions, !context.is_user_system),
+            context,
+        }
+    }
+
+    fn part(&self, modes: &[usize]) -> History {
+        self.ordered.history.filter(|op| {
+            op.action != Action::Read || op.read_mode.is_some_and(|mode| modes.contains(&mode.0.into()))
+        })
+    }
+
+    /// Each check of registers has the whole time limit.
+    fn models<'p>(&self, part: &'p History, limits: &JudgeOptions) -> Models<'p> {
+        Models::new(
+            part,
+            self.ordered.versions.unwrap_or_default(),
+            &limits.undivided(),
+        )
+    }
+}
+
+impl ClaimChecker for RegisterClaims<'_> {
+    fn check(&self, claim: &str, modes: &[usize], limits: &JudgeOptions) -> Result<Finding> {
+        let (model, part) = (catalog::model(claim)?, self.part(modes));
+        let naming = Naming::new(&self.ordered.history, self.ordered.versions, self.context.modes);
+        let checked = naming.name(self.models(&part, limits).check(model));
+        let (verdict, found) = (results::claim_verdict(&checked), checked.counterexample());
+        Ok(Finding {
+            verdict,
+            reason: self
+                .ordered
+                .explained(model, verdict, results::reason(&checked, &part)),
+            anomaly: found.map(|found| found.class.name().to_owned()),
+            shape: found.map(|found| found.shape()),
+            counterexample: found.map(|found| results::counterexample(found, "", model)),
+        })
+    }
+
+    fn is_violated(&self, claim: &str, modes: &[usize], limits: &JudgeOptions) -> bool {
+        let part = self.part(modes);
+        catalog::model(claim).is_ok_and(|model| self.models(&part, limits).holds(model) == Some(false))
+    }
+
+    /// Linearizable read modes expose one register, so one order must explain the reads of all. The weaker models say nothing across
+    /// modes.
+    fn is_joint(&self, claim: &str) -> bool {
+        claim == Consistency::Linearizable.name()
+    }
+
+    fn too_few_reads(&self, reads: u64) -> String {
+        format!("too few reads to check: {reads}")
+    }
+
+    fn describe(&self, claim: &mut Claim, modes: &[usize], has_enough_reads: bool, limits: &JudgeOptions) {
+        let part = self.part(modes);
+        if claim.verdict == ClaimVerdict::Valid {
+            claim.reason = results::reason(&Verdict::Valid, &part);
+        }
+        if has_enough_reads {
+            let strongest = strongest(&self.models(&part, limits), claim);
+            claim.strongest_model = strongest.map(|model| model.name().to_owned());
+        }
+        claim.staleness = results::figures(&staleness(&part));
+        if modes.len() == 1 {
+            claim.staleness = results::with_atomicity(std::mem::take(&mut claim.staleness), &part);
+        }
+    }
+
+    fn invariant_violation(&self, system: &str) -> Option<(Claim, Counterexample)> {
+        judge_numbering(
+            system,
+            self.context.is_user_system,
+            self.recorded,
+            self.context.versions,
+        )
+    }
+}
+
+/// The strongest model that holds. It is unknown if a stronger one cannot be decided.
+fn strongest(models: &Models<'_>, checked: &Claim) -> Option<Consistency> {
+    for candidate in Consistency::ALL {
+        let holds = match checked.verdict {
+            _ if candidate.name() != checked.claim => models.holds(candidate)?,
+            ClaimVerdict::Valid => true,
+            ClaimVerdict::Invalid => false,
+            ClaimVerdict::Unknown => return None,
+        };
+        if holds {
+            return Some(candidate);
+        }
+    }
+    None
+}

@@ -1,0 +1,169 @@
+//! The history of a run, in either encoding.
+
+use std::borrow::Cow;
+use std::path::{Path, PathBuf};
+
+use splitbrain_checker::call::{Call, Datum};
+use splitbrain_checker::codec::{self, Content, Format, Imported};
+use splitbrain_checker::history::{Header, History, Key, NodeName, Op, ProcessId, ReadError, ReadModeId};
+
+use super::abbreviate::shortened;
+use super::call_claims::CallClaims;
+use super::claim_checker::{ClaimChecker, Context};
+use super::register_claims::RegisterClaims;
+use crate::config::test_file::Test;
+use crate::store::compaction;
+use crate::workload::Ops;
+
+/// The read mode and the node of an operation, as far as they are known.
+pub type Place = (Option<ReadModeId>, Option<NodeName>);
+
+/// The history of a run.
+#[derive(Default)]
+pub struct RunHistory<'a> {
+    /// Its operations. Of those with JSON values, this has the process, times, outcome, node and read mode.
+    pub history: History,
+    /// What was wrong with its file, a sentence each.
+    pub warnings: Vec<String>,
+    /// The operations with JSON values, their workload, and the name of their file.
+    imported: Option<(Cow<'a, Imported>, &'static Ops, PathBuf)>,
+}
+
+impl<'a> RunHistory<'a> {
+    /// Reads the history of a run of `test`, which may have been compressed.
+    ///
+    /// # Errors
+    /// If the file cannot be read or parsed.
+    pub fn read(test: &Test, file: &Path) -> Result<Self, ReadError> {
+        let Some(ops) = test.ops() else {
+            let parsed = compaction::read_history(file)?;
+            return Ok(Self {
+                warnings: parsed.warnings.iter().map(ToString::to_string).collect(),
+                ..Self::of_registers(parsed.history)
+            });
+        };
+        let imported = match compaction::compressed(file) {
+            Some((packed, name)) => codec::read_from(packed, Some(Format::ElleJson), &name)?,
+            None => codec::read_file(file, Some(Format::ElleJson))?,
+        };
+        Ok(Self::of_run(Cow::Owned(imported), test, ops, file))
+    }
+
+    /// A history of registers.
+    #[must_use]
+    pub fn of_registers(history: History) -> Self {
+        Self {
+            history,
+            ..Self::default()
+        }
+    }
+
+    /// Operations with JSON values, from a run of `test`.
+    #[must_use]
+    pub fn of_run(imported: Cow<'a, Imported>, test: &Test, ops: &'static Ops, file: &Path) -> Self {
+        let places: Vec<Place> = calls(&imported).iter().map(|call| place(call, test)).collect();
+        Self::of_calls(imported, ops, test.header(), &places, file)
+    }
+
+    /// Operations with JSON values, which were invoked at these places.
+    #[must_use]
+    pub fn of_calls(
+        imported: Cow<'a, Imported>,
+        ops: &'static Ops,
+        header: Header,
+        places: &[Place],
+        file: &Path,
+    ) -> Self {
+        let all = calls(&imported).iter().zip(places);
+        Self {
+            history: History {
+                ops: all.map(|(call, place)| as_op(call, *place, ops)).collect(),
+                nodes: header.nodes,
+                read_modes: header.read_modes,
+                ..History::default()
+            },
+            warnings: imported.warnings.iter().map(ToString::to_string).collect(),
+            imported: Some((imported, ops, file.to_owned())),
+        }
+    }
+
+    /// A description of each operation that has a JSON value.
+    #[must_use]
+    pub fn texts(&self) -> Vec<String> {
+        let all = self.imported.iter().flat_map(|(imported, ..)| calls(imported));
+        all.map(|call| shortened(call, &[]).unwrap_or_else(|| call.to_string()))
+            .collect()
+    }
+
+    /// What checks claims on it.
+    #[must_use]
+    pub fn checker<'s>(&'s self, context: Context<'s>) -> Box<dyn ClaimChecker + 's> {
+        match &self.imported {
+            None => Box::new(RegisterClaims::new(&self.history, context)),
+            Some((imported, ops, file)) => Box::new(CallClaims {
+                imported,
+                calls: calls(imported),
+                history: &self.history,
+                ops,
+                file,
+                context,
+            }),
+        }
+    }
+}
+
+fn calls(read: &Imported) -> &[Call] {
+    match &read.content {
+        Content::Calls(calls) => &calls.calls,
+        // A run that recorded no op at all.
+        Content::Native(_) => &[],
+    }
+}
+
+/// Where a call of a run was asked for. The client of a thread has one read mode for ever, and one node unless clients move on.
+fn place(call: &Call, test: &Test) -> Place {
+    let place = test.threads.get(process(call) as usize % test.concurrency.max(1));
+    let node = place.filter(|_| test.move_every.is_none());
+    let node = node.and_then(|place| test.nodes.iter().position(|node| *node == place.node));
+    let mode = place.and_then(|place| {
+        test.read_modes
+            .iter()
+            .position(|mode| mode.name == place.read_mode)
+    });
+    (
+        mode.map(|mode| ReadModeId(mode as u8)),
+        node.map(|node| NodeName(node as u16)),
+    )
+}
+
+fn process(call: &Call) -> u64 {
+    let process = call.process.as_int();
+    process
+        .and_then(|process| u64::try_from(process).ok())
+        .unwrap_or(0)
+}
+
+/// What evidence, figures and plots need of an op.
+fn as_op(call: &Call, (read_mode, node): Place, ops: &Ops) -> Op {
+    let action = (ops.effect)(call).as_action();
+    Op {
+        process: ProcessId(process(call)),
+        key: Key(call
+            .key
+            .as_ref()
+            .and_then(Datum::as_int)
+            .and_then(|key| u64::try_from(key).ok())
+            .unwrap_or(0)),
+        action,
+        outcome: call.outcome,
+        invoked_ns: call.invoked_ns,
+        completed_ns: call.completed_ns,
+        observed: None,
+        version: None,
+        read_mode,
+        node,
+        served_by: None,
+        term: None,
+        error: None,
+    }
+}

@@ -1,0 +1,238 @@
+//! The verdict on the history of one simulated run.
+
+use std::borrow::Cow;
+use std::path::Path;
+use std::time::Duration;
+
+use splitbrain_checker::codec::{Format, read_bytes};
+use splitbrain_checker::consistency::Consistency;
+use splitbrain_checker::history::{History, HistoryBuilder, VersionScope};
+use splitbrain_reports::results::{ClaimVerdict, Counterexample};
+
+use super::recording::{Recording, Turn};
+use super::workbench::Workbench;
+use crate::check::claim_checker::{Context, Finding};
+use crate::check::claims::groups;
+use crate::check::{JudgeOptions, RunHistory};
+use crate::units::Span;
+
+/// Simulated histories are short: a check that takes so long is stuck.
+const CHECK_TIME_LIMIT: Duration = Duration::from_secs(60);
+
+/// What the checker says of a simulated run.
+#[derive(Clone, Debug)]
+pub(super) enum Judgement {
+    /// Every claim held.
+    Kept,
+    /// A claim was broken.
+    Broken(Box<Counterexample>),
+    /// Nobody can tell.
+    Unknown(String),
+}
+
+/// What the clients of a run saw, as it is told.
+pub(super) struct Story {
+    /// Their ops, as far as they are like those of registers.
+    pub(super) history: History,
+    /// Each op in words, and where it came from, if they are others.
+    pub(super) texts: Vec<String>,
+    pub(super) turns: Vec<Turn>,
+    pub(super) judgement: Judgement,
+}
+
+/// The name of the history in error messages.
+const NAME: &str = "the simulated history";
+
+/// The history of a recording. If it `is_checked`, that is against the claims of the read modes, or else against this `claim`.
+pub(super) fn check(
+    recording: Recording,
+    workbench: &Workbench,
+    claim: Option<&str>,
+    is_checked: bool,
+) -> Story {
+    let (events, lines) = &recording.events;
+    let run = match workbench.workload.ops.filter(|_| !lines.is_empty()) {
+        Some(ops) => {
+            let imported = read_bytes(lines, Format::ElleJson, NAME).expect("what was written can be read");
+            let (header, places) = (recording.header.clone(), recording.places());
+            let run = RunHistory::of_calls(Cow::Owned(imported), ops, header, &places, Path::new(NAME));
+            assert_eq!(
+                run.history.ops.len(),
+                places.len(),
+                "every operation is recorded once"
+            );
+            run
+        }
+        None => {
+            let mut builder = HistoryBuilder::new(&recording.header);
+            for event in events {
+                builder
+                    .push(event)
+                    .expect("the events of each client are in order");
+            }
+            RunHistory::of_registers(builder.finish())
+        }
+    };
+    let judgement = match is_checked && !run.history.ops.is_empty() {
+        true => first_violation(&run, workbench, claim),
+        false => Judgement::Kept,
+    };
+    Story {
+        judgement: match (judgement, recording.doubt) {
+            (Judgement::Kept, Some(doubt)) => Judgement::Unknown(doubt),
+            (judgement, _) => judgement,
+        },
+        texts: run.texts(),
+        history: run.history,
+        turns: recording.turns,
+    }
+}
+
+/// Checks the read modes in the same groups as a real run.
+fn first_violation(run: &RunHistory<'_>, workbench: &Workbench, claim: Option<&str>) -> Judgement {
+    let checker = run.checker(Context {
+        modes: &[],
+        versions: Some(workbench.versions),
+        is_user_system: false,
+        has_clock_faults: false,
+        is_complete: true,
+    });
+    let (modes, linearizable) = (&workbench.read_modes, Consistency::Linearizable.name());
+    let mut groups = match workbench.workload.ops {
+        Some(_) => groups(&*checker, workbench.claims.iter().map(String::as_str)),
+        None => groups(&*checker, modes.iter().map(|mode| claim.unwrap_or(mode.claim))),
+    };
+    // Versioned writes are linearizable even if no read mode is.
+    let has_ordered_writes = workbench.workload.ops.is_none() && workbench.versions != VersionScope::None;
+    if has_ordered_writes && groups.iter().all(|(claim, _)| *claim != linearizable) {
+        groups.insert(0, (linearizable, Vec::new()));
+    }
+    let mut unknown = None;
+    for (claim, group) in groups {
+        let names = group
+            .iter()
+            .map(|mode| modes[*mode].name)
+            .collect::<Vec<_>>()
+            .join(" + ");
+        match checker.check(claim, &group, &JudgeOptions::of_run(Span(CHECK_TIME_LIMIT))) {
+            Ok(finding) => match finding.verdict {
+                ClaimVerdict::Valid => {}
+                ClaimVerdict::Invalid => return Judgement::Broken(Box::new(broken(finding, names, claim))),
+                ClaimVerdict::Unknown => unknown = Some(format!("{names}: {}", finding.reason)),
+            },
+            Err(failure) => unknown = Some(format!("{names}: {failure}")),
+        }
+    }
+    unknown.map_or(Judgement::Kept, Judgement::Unknown)
+}
+
+fn broken(finding: Finding, read_mode: String, claim: &str) -> Counterexample {
+    let model = claim.to_owned();
+    match finding.counterexample {
+        Some(found) => Counterexample {
+            read_mode,
+            model,
+            ..found
+        },
+        None => Counterexample {
+            read_mode,
+            model,
+            key: 0,
+            key_name: Some(String::new()),
+            untimed: false,
+            reason: finding.reason,
+            ops: Vec::new(),
+            answered: Vec::new(),
+            cycle: Vec::new(),
+        },
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use splitbrain_checker::history::{Answer, Event, EventKind, Header, Outcome};
+    use splitbrain_checker::ongoing::Ongoing;
+
+    use super::super::{Campaign, named};
+    use super::*;
+
+    /// So many events are judged at once.
+    const AT_ONCE: usize = 150;
+
+    fn events(history: &History) -> Vec<Event> {
+        let mut events: Vec<(u64, usize, bool, Event)> = Vec::new();
+        for (at, op) in history.ops.iter().enumerate() {
+            let event = |time_ns, kind| Event {
+                time_ns,
+                process: op.process,
+                key: op.key,
+                action: op.action,
+                kind,
+            };
+            let (read_mode, node) = (op.read_mode, op.node);
+            let invoked = event(op.invoked_ns, EventKind::Invoke { read_mode, node });
+            events.push((op.invoked_ns, at, false, invoked));
+            let answer = Answer {
+                observed: op.observed,
+                version: op.version,
+                served_by: op.served_by,
+                term: op.term,
+                error: op.error,
+            };
+            let kind = match op.outcome {
+                Outcome::Ok => EventKind::Ok(answer),
+                Outcome::Fail => EventKind::Fail(answer),
+                Outcome::Info => EventKind::Info(answer),
+            };
+            events.extend(
+                op.completed_ns
+                    .map(|end_ns| (end_ns, at, true, event(end_ns, kind))),
+            );
+        }
+        events.sort_by_key(|(time_ns, at, is_end, _)| (*time_ns, *at, *is_end));
+        events.into_iter().map(|(.., event)| event).collect()
+    }
+
+    /// `run --stop-on-violation` judges a run while it goes on.
+    #[test]
+    fn no_part_of_a_run_is_broken_unless_the_whole_is() {
+        let (mut broken, mut early) = (0, 0);
+        for (system, mutant) in [
+            ("raft", None),
+            ("zab", None),
+            ("quorum", None),
+            ("raft", Some("answer-before-commit")),
+            ("raft", Some("follower-read-without-wait")),
+            ("zab", Some("diff-skips-one")),
+        ] {
+            let campaign = Campaign::new(named(system).unwrap(), mutant);
+            for seed in 0..60 {
+                let (workbench, _) = campaign.drawn(seed);
+                let events = events(&campaign.run(seed).history);
+                let mut whole = HistoryBuilder::new(&Header::default());
+                events.iter().for_each(|event| whole.push(event).unwrap());
+                let found = |history: History| match first_violation(
+                    &RunHistory::of_registers(history),
+                    &workbench,
+                    None,
+                ) {
+                    Judgement::Broken(found) => Some(found.reason),
+                    Judgement::Kept | Judgement::Unknown(_) => None,
+                };
+                let in_the_end = found(whole.finish());
+                let mut ongoing = Ongoing::default();
+                let in_a_part = events.chunks(AT_ONCE).find_map(|events| {
+                    events.iter().for_each(|event| ongoing.push(event));
+                    found(ongoing.part())
+                });
+                assert!(
+                    in_a_part.is_none() || in_the_end.is_some(),
+                    "{system} {mutant:?} {seed}: {in_a_part:?}"
+                );
+                broken += u64::from(in_the_end.is_some());
+                early += u64::from(in_a_part.is_some());
+            }
+        }
+        assert!(broken > 20 && early * 4 > broken * 3, "{early} of {broken}");
+    }
+}
