@@ -1,9 +1,23 @@
-//! The `splitbrain` program: its command line and its exit codes.
+//! Splitbrain as a library: extend the `splitbrain` program, or start runs from your own tests.
 //!
-//! What a command does is found in the crates below: `splitbrain-workloads` says what clients ask for, `splitbrain-runner`
-//! carries out one run and judges it, and `splitbrain-studies` makes something of many.
+//! A program that calls [`main`] has every command of `splitbrain`, for its own systems, drivers, workloads, checkers and faults as
+//! well as the built-in ones. [`Run`] starts a run of any such program and returns its results. `examples/extension` in the
+//! repository shows both.
 
 pub mod cli;
+mod test_run;
+
+use std::process::ExitCode;
+
+pub use splitbrain_checker as checker;
+pub use splitbrain_drivers as drivers;
+pub use splitbrain_nemesis as nemesis;
+pub use splitbrain_reports::results;
+pub use splitbrain_runner::config::registry::Registry;
+pub use splitbrain_runner::failure::Failure;
+pub use splitbrain_systems as systems;
+pub use splitbrain_workloads as workloads;
+pub use test_run::{Finished, Run};
 
 use splitbrain_runner::check::shared_versions;
 use splitbrain_runner::config::{catalog, options, rerun, test_file};
@@ -13,6 +27,21 @@ use splitbrain_studies::{
 };
 use splitbrain_workloads as workload;
 use splitbrain_workloads::units;
+
+/// Runs the command line of this process with everything in `registry`.
+///
+/// Call it before starting any thread, because a run must enter its namespaces first. Commands such as `hunt` start this program
+/// again, so it must always register the same things.
+#[must_use]
+pub fn main(registry: Registry) -> ExitCode {
+    match registry.install() {
+        Ok(()) => cli::main(&[]),
+        Err(failure) => {
+            output::note(&format!("error: {failure}"));
+            failure.exit().into()
+        }
+    }
+}
 
 /// Compiles the examples for those who add something.
 #[cfg(doctest)]

@@ -8,7 +8,6 @@ use splitbrain_checker::call::Datum;
 use splitbrain_checker::codec::{Content, Format, Imported};
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::Warning;
-use splitbrain_checker::model::BuiltIn;
 use splitbrain_isolation::Level;
 use splitbrain_reports::results::ClaimVerdict;
 
@@ -23,6 +22,7 @@ use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output;
 use crate::report::responders;
+use crate::workload::Model;
 
 /// What `check --help` ends with.
 pub(super) const MORE: &str = "\
@@ -138,7 +138,7 @@ fn check_file(file: &Path, asked: Option<Consistency>, args: &CheckArgs) -> Resu
             if let Some(found) = &mut judged.counterexample {
                 found.answered = responders::in_folder(file, &parsed.history, found);
             }
-            (model, consistency, judged)
+            (model.into(), consistency, judged)
         }
         Content::Calls(calls) => match check_claim::judge_run(&read, file, by)? {
             Some(judged) => judged,
@@ -159,7 +159,9 @@ fn check_file(file: &Path, asked: Option<Consistency>, args: &CheckArgs) -> Resu
             Some(level) => level.name(),
             None => consistency,
         },
-        isolation: IsolationReport::of(&read, model, judged.verdict, by),
+        isolation: model
+            .built_in()
+            .and_then(|model| IsolationReport::of(&read, model, judged.verdict, by)),
         initial: by.initial().map(Datum::to_string),
         verdict: judged.verdict,
         reason: judged.reason + &caveats(&read),
@@ -221,7 +223,7 @@ fn check_flat(file: &Path, asked: Option<Consistency>, args: &CheckArgs) -> Opti
     Some(Checked {
         report,
         read: None,
-        model,
+        model: model.into(),
         certificate: None,
     })
 }
@@ -231,7 +233,7 @@ struct Checked {
     report: FileReport,
     /// What was read, for a page of it.
     read: Option<Imported>,
-    model: BuiltIn,
+    model: Model,
     /// What shows the verdict, where a witness is wanted.
     certificate: Option<Certified>,
 }

@@ -5,7 +5,6 @@ use std::fs;
 use std::path::Path;
 
 use splitbrain_checker::codec::Imported;
-use splitbrain_checker::model::BuiltIn;
 use splitbrain_reports::results::ClaimVerdict;
 
 use super::check_modes::OWN_CLAIMS;
@@ -16,6 +15,7 @@ use crate::config::unpromised_by;
 use crate::failure::Result;
 use crate::names;
 use crate::test_file::Test;
+use crate::workload::Model;
 
 /// Judges what was `read` of the run whose folder `file` is, by what its read modes claim; `None` if it is no such folder, or something
 /// else is asked for. Says what was judged against.
@@ -26,11 +26,11 @@ pub(super) fn judge_run(
     read: &Imported,
     file: &Path,
     by: &JudgeOptions,
-) -> Result<Option<(BuiltIn, &'static str, Judged)>> {
+) -> Result<Option<(Model, &'static str, Judged)>> {
     let Some(test) = test_of(file, by)? else {
         return Ok(None);
     };
-    let Some(ops) = test.ops() else {
+    let Some(ops) = test.workload()?.ops else {
         return Ok(None);
     };
     let run = RunHistory::of_run(Cow::Borrowed(read), &test, ops, file);

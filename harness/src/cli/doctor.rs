@@ -4,8 +4,9 @@ use clap::Args;
 use serde::Serialize;
 use splitbrain_nemesis::sandbox::{self, Probe};
 use splitbrain_nemesis::schedule::FaultKind;
-use splitbrain_systems::{System, systems};
+use splitbrain_systems::System;
 
+use crate::config::registry::registry;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output::{self, Table};
@@ -106,13 +107,15 @@ fn checks(probe: &Probe) -> Vec<Check> {
             mend: mend.map(str::to_owned),
         },
     };
-    let faults = FaultKind::ALL.map(|kind| check(kind.name(), fault(kind)));
+    let faults = FaultKind::all()
+        .into_iter()
+        .map(|kind| check(kind.name(), fault(kind)));
     [check("sandbox", world)].into_iter().chain(faults).collect()
 }
 
 /// Whether the systems are installed that are no part of this program.
 fn foreign_systems() -> Vec<Check> {
-    let foreign = systems().iter().filter(|system| !system.is_bundled());
+    let foreign = registry().systems().iter().filter(|system| !system.is_bundled());
     let check = |system: &&dyn System| {
         let missing = system.properties().program.missing(None);
         Check {

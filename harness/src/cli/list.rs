@@ -5,12 +5,13 @@ use serde_json::{Value, json};
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_isolation::Level;
 use splitbrain_nemesis::schedule::FaultKind;
-use splitbrain_systems::{MutantInfo, System, Venue, systems};
+use splitbrain_systems::{MutantInfo, System, Venue};
 
 use crate::catalog;
+use crate::config::registry::registry;
 use crate::output::{self, Table};
+use crate::workload::Workload;
 use crate::workload::ops::{EVENTUAL, OWN_RULE};
-use crate::workload::{WORKLOADS, Workload};
 
 /// The arguments of `list`.
 #[derive(Args, Debug)]
@@ -126,7 +127,8 @@ fn row(cells: &[&str]) -> Vec<String> {
 }
 
 fn all_systems() -> Listing {
-    let rows = systems()
+    let rows = registry()
+        .systems()
         .iter()
         .map(|system| row(&[system.name(), system.summary()]))
         .collect();
@@ -137,7 +139,8 @@ fn all_systems() -> Listing {
 }
 
 fn read_modes() -> Listing {
-    let modes = systems()
+    let modes = registry()
+        .systems()
         .iter()
         .flat_map(|system| system.read_modes().iter().map(move |mode| (system, mode)));
     let rows = modes
@@ -160,14 +163,15 @@ fn workloads() -> Listing {
                 .iter()
                 .any(|served| served.name == workload.name)
         };
-        let names: Vec<&str> = systems()
+        let names: Vec<&str> = registry()
+            .systems()
             .iter()
             .filter(serves)
             .map(|system| system.name())
             .collect();
         names.join(", ")
     };
-    let rows = WORKLOADS.iter().map(|workload| {
+    let rows = registry().workloads().iter().copied().map(|workload| {
         row(&[
             workload.name,
             workload.about,
@@ -194,7 +198,7 @@ fn default_mix(workload: &Workload) -> String {
     let weights = ops
         .has_mix
         .then(|| format!("read={},write={}", mix.weights.read, mix.weights.write));
-    let keys = ops.have_keys().then(|| match ops.replace_keys() {
+    let keys = ops.model.has_keys().then(|| match ops.model.replaces_keys() {
         true => format!("{} keys, {} writes each", mix.keys, mix.ops_per_key),
         false => format!("{} keys", mix.keys),
     });
@@ -211,9 +215,9 @@ fn faults() -> Listing {
             .collect::<Vec<_>>()
             .join(", ")
     };
-    let rows = FaultKind::ALL
-        .iter()
-        .map(|kind| row(&[kind.name(), kind.summary(), &variants(*kind)]));
+    let rows = FaultKind::all()
+        .into_iter()
+        .map(|kind| row(&[kind.name(), kind.summary(), &variants(kind)]));
     Listing {
         columns: &["name", "about", "variants"],
         rows: rows.collect(),
@@ -230,7 +234,7 @@ fn models() -> Listing {
         "sets, counters and queues: every acknowledged update appears in the final reads",
     ]);
     let has_rule = |workload: &&Workload| workload.ops.is_some_and(|ops| ops.claims().contains(&OWN_RULE));
-    let with_rule: Vec<&str> = (WORKLOADS.iter().filter(has_rule))
+    let with_rule: Vec<&str> = (registry().workloads().iter().copied().filter(has_rule))
         .map(|workload| workload.name)
         .collect();
     let own_rule = row(&[
@@ -250,7 +254,8 @@ fn models() -> Listing {
 }
 
 fn mutants() -> Listing {
-    let all = systems()
+    let all = registry()
+        .systems()
         .iter()
         .flat_map(|system| system.mutants().iter().map(move |mutant| (system, mutant)));
     let rows = all.map(|(system, mutant)| {

@@ -25,6 +25,11 @@ pub(super) struct UnpackArgs {
 /// # Errors
 /// [`Failure::Usage`] if there is such a folder or file, [`Failure::Host`] if it cannot be written.
 pub(super) fn unpack(args: &UnpackArgs, files: &[Bundled]) -> Result<Exit> {
+    if files.is_empty() {
+        return Err(Failure::Usage(
+            "this program does not include the manual; run `splitbrain unpack`".to_owned(),
+        ));
+    }
     let folder = &args.folder;
     if folder.symlink_metadata().is_ok() {
         return Err(Failure::Usage(format!(

@@ -21,6 +21,7 @@ use crate::check::calls;
 use crate::check::explanation::Explanation;
 use crate::failure::{Failure, Result};
 use crate::output;
+use crate::workload::Model;
 
 /// How long linearizations are searched for, at most: the verdict does not depend on them.
 const ORDERS_TIME_MAX: Duration = Duration::from_secs(30);
@@ -54,14 +55,14 @@ pub(super) fn admits(args: &CheckArgs) -> Result<()> {
 pub(super) fn write(
     html: &Path,
     read: &Imported,
-    model: BuiltIn,
+    model: Model,
     report: &FileReport,
     args: &CheckArgs,
 ) -> Result<()> {
     let consistency = report.consistency;
     let mut orders_note = "";
     let mut orders = Vec::new();
-    if consistency == Consistency::Linearizable.name() {
+    if let (Some(model), true) = (model.built_in(), consistency == Consistency::Linearizable.name()) {
         match found_orders(read, model, report, &args.by.limits()) {
             Some(found) => orders = found,
             None => {

@@ -186,7 +186,12 @@ fn verify_witness(path: &Path, file: &Path, args: &CheckArgs) -> Result<Exit> {
     let format: Format = (witness.format.parse()).map_err(|error| refused(format!("{error}")))?;
     let model: BuiltIn = (witness.model.parse()).map_err(|error| refused(format!("{error}")))?;
     agree("format", args.format().map(Format::name), format.name()).map_err(&refused)?;
-    agree("model", args.by.model().map(BuiltIn::name), model.name()).map_err(&refused)?;
+    agree(
+        "model",
+        args.by.model().map(crate::workload::Model::name),
+        model.name(),
+    )
+    .map_err(&refused)?;
     let about = witness.read_mode.unwrap_or("all modes together");
     agree("read mode", args.by.read_mode(), about).map_err(&refused)?;
     // Of transactions the two names mean the same.
@@ -351,7 +356,7 @@ fn hold_against(
         Content::Native(parsed) if parsed.history.ops.is_empty() => return nothing(),
         Content::Calls(calls) if calls.calls.is_empty() => return nothing(),
         Content::Native(parsed) => {
-            calls::native_model(parsed, Some(model), file)?;
+            calls::native_model(parsed, Some(model.into()), file)?;
             &parsed.history
         }
         Content::Calls(calls) => match calls::registers(read, model) {

@@ -20,7 +20,6 @@ use crate::schedule_file;
 use crate::store::RunFolder;
 use crate::system_files::{self, StoredFile};
 use crate::test_file::Test;
-use crate::workload::Ops;
 use crate::workload::ops::OWN_RULE;
 
 const NS_PER_S: f64 = 1e9;
@@ -116,7 +115,11 @@ fn first_sentence(reason: &str) -> &str {
 }
 
 fn promised(test: &Test, claim: &Claim) -> String {
-    if let Some(rule) = test.ops().and_then(Ops::rule).filter(|_| claim.claim == OWN_RULE) {
+    if let Some(rule) = test
+        .ops()
+        .and_then(|ops| ops.model.rule())
+        .filter(|_| claim.claim == OWN_RULE)
+    {
         return format!("The invariant of the workload `{}`: {rule}.", test.workload);
     }
     let model = Consistency::ALL
@@ -184,7 +187,7 @@ fn faults(faults: &[Fault], example: Option<&Counterexample>) -> String {
     let origin = example.map_or("the start of the run", |_| "the first operation above");
     let mut text = format!("Times are in seconds since {origin}.\n\n");
     for fault in near {
-        let kind = FaultKind::ALL.into_iter().find(|kind| kind.name() == fault.kind);
+        let kind = fault.kind.parse::<FaultKind>().ok();
         let what = kind.map_or(fault.kind.as_str(), |kind| kind.summary());
         let until = match fault.stop_ns {
             Some(stop) => format!("until {:.2}", seconds(stop)),

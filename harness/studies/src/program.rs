@@ -3,7 +3,7 @@
 
 use std::io;
 use std::os::unix::process::CommandExt as _;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
 use nix::sys::prctl::set_pdeathsig;
@@ -35,6 +35,12 @@ const INHERITED: &[&str] = &[CACHE, ALLOW_UNPINNED, MAX_LOG, MAX_DATA];
 pub fn this_program() -> Result<Command> {
     let program = std::env::current_exe()
         .map_err(|error| Failure::host(format!("cannot determine the path of this program: {error}")))?;
+    Ok(command_of(&program))
+}
+
+/// The same for `splitbrain`, or a program that extends it, at this path.
+#[must_use]
+pub fn command_of(program: &Path) -> Command {
     let mut command = Command::new(program);
     command
         .stdin(Stdio::null())
@@ -48,7 +54,7 @@ pub fn this_program() -> Result<Command> {
     let ask = || set_pdeathsig(Signal::SIGKILL).map_err(io::Error::from);
     // SAFETY: between fork and exec only prctl(2) is called, which is async-signal-safe; nothing is allocated.
     unsafe { command.pre_exec(ask) };
-    Ok(command)
+    command
 }
 
 /// Waits for a child, and passes the first signal on to it. Returns what it said, and whether a signal was passed on: what it

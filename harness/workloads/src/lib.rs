@@ -5,7 +5,9 @@
 //! simulator under virtual time.
 
 mod arrivals;
+pub mod checker;
 mod mix;
+mod model;
 pub mod ops;
 mod placement;
 mod random;
@@ -14,7 +16,8 @@ pub mod units;
 
 pub use arrivals::{Arrivals, Spacing};
 pub use mix::{KeyDistribution, Mix, MixError, Weights};
-pub use ops::{OpGenerator, Ops};
+pub use model::Model;
+pub use ops::{OpGenerator, Operations, Ops};
 pub use placement::{Layout, Placement};
 pub use random::{Random, mix_seed};
 pub use register::Register;
@@ -58,10 +61,14 @@ pub struct Workload {
     /// The mix where nothing else is asked for.
     pub mix: fn() -> Mix,
     /// Its ops, where they are others than those of registers.
-    pub ops: Option<&'static Ops>,
+    pub ops: Option<&'static Operations>,
+    /// A built-in workload whose requests it sends. Every system that serves that workload serves this one too.
+    pub requests_of: Option<&'static str>,
+    /// Whether it fails on correct systems by design. `hunt` runs it only if asked to.
+    pub is_unsafe: bool,
 }
 
-/// Every workload, in the order of `list workloads`.
+/// The built-in workloads, in the order of `list workloads`.
 pub const WORKLOADS: &[Workload] = &[
     Workload {
         name: "register",
@@ -69,6 +76,8 @@ pub const WORKLOADS: &[Workload] = &[
         maelstrom: Some("lin-kv"),
         mix: Mix::default,
         ops: None,
+        requests_of: None,
+        is_unsafe: false,
     },
     workload(
         "list-append",
@@ -130,12 +139,15 @@ pub const WORKLOADS: &[Workload] = &[
         None,
         &ops::LOCK,
     ),
-    workload(
-        "unfenced-lock",
-        "a leased lock without fencing tokens; loses updates, because a lock alone is not enough",
-        None,
-        &ops::UNFENCED_LOCK,
-    ),
+    Workload {
+        is_unsafe: true,
+        ..workload(
+            "unfenced-lock",
+            "a leased lock without fencing tokens; loses updates, because a lock alone is not enough",
+            None,
+            &ops::UNFENCED_LOCK,
+        )
+    },
     workload(
         "watch",
         "writes and watches keys; every watcher must receive every change once, in order",
@@ -162,28 +174,38 @@ pub const WORKLOADS: &[Workload] = &[
     ),
 ];
 
-/// A workload of a few keys with these ops.
+/// A workload that Maelstrom may know by another name.
 const fn workload(
     name: &'static str,
     about: &'static str,
     maelstrom: Option<&'static str>,
-    ops: &'static Ops,
+    ops: &'static Operations,
 ) -> Workload {
     Workload {
-        name,
-        about,
         maelstrom,
-        mix: ops::mix,
-        ops: Some(ops),
+        ..Workload::new(name, about, ops)
     }
 }
 
 impl Workload {
-    /// The workload of this name.
+    /// A workload with these operations, on a few keys.
     #[must_use]
-    pub fn named(name: &str) -> Option<&'static Self> {
-        let has = |workload: &&Self| workload.name == name || workload.maelstrom == Some(name);
-        WORKLOADS.iter().find(has)
+    pub const fn new(name: &'static str, about: &'static str, ops: &'static Operations) -> Self {
+        Self {
+            name,
+            about,
+            maelstrom: None,
+            mix: ops::mix,
+            ops: Some(ops),
+            requests_of: None,
+            is_unsafe: false,
+        }
+    }
+
+    /// Whether this is its name, or Maelstrom's name for it.
+    #[must_use]
+    pub fn is_named(&self, name: &str) -> bool {
+        self.name == name || self.maelstrom == Some(name)
     }
 
     /// The generator for one run.

@@ -17,7 +17,7 @@ const LEADER_PATIENCE: Duration = Duration::from_secs(1);
 const LEADER_POLL: Duration = Duration::from_millis(20);
 
 /// How the nodes to strike are chosen.
-pub(super) struct Aim {
+pub struct Aim {
     set: NodeSet,
     /// The nodes that the schedule names, if any: then the set does not matter.
     named: Vec<Node>,
@@ -42,7 +42,10 @@ impl Aim {
     }
 
     /// Chooses from the nodes that fit, by their state; in ascending order.
-    pub(super) fn choose(
+    ///
+    /// # Errors
+    /// If the state of a node cannot be determined.
+    pub fn choose(
         &mut self,
         arena: Arena<'_>,
         mut fits: impl FnMut(Node, &NodeState) -> bool,
@@ -79,7 +82,7 @@ impl Aim {
     }
 
     /// Says where nodes were struck (killed, paused, ...) only because no leader was known, and who was left alone.
-    pub(super) fn tell(&self, struck: &[Node], done: &str, evidence: &mut Evidence) {
+    pub fn tell(&self, struck: &[Node], done: &str, evidence: &mut Evidence) {
         if !self.cut_off.is_empty() {
             let cut_off = names(&self.cut_off);
             evidence.sentences.push(format!(

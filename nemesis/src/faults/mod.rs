@@ -43,7 +43,7 @@ mod whole;
 
 use std::io;
 
-use aim::Aim;
+pub use aim::Aim;
 pub(crate) use right_clock::check_clocks_are_right;
 pub(crate) use traitor::check_nobody_lies;
 pub(crate) use whole::check_network_is_whole;
@@ -163,6 +163,9 @@ pub enum FaultError {
     /// A thread could not be started.
     #[error("starting a thread failed")]
     Thread(#[source] io::Error),
+    /// A custom fault failed, as this message says.
+    #[error("{0}")]
+    Custom(String),
 }
 
 /// A fault of a schedule. See the [module](self) for the protocol.
@@ -279,6 +282,7 @@ pub fn build(scheduled: &ScheduledFault) -> Box<dyn Fault> {
         }
         FaultVariant::Traitor(variant) => Box::new(traitor::Betrayal::new(variant, scheduled)),
         FaultVariant::Membership(variant) => Box::new(membership::Membership::new(variant, scheduled)),
+        FaultVariant::Custom(fault, set) => (fault.build)(aim(set)),
         FaultVariant::Memory(set) => Box::new(memory::NoMemory::new(aim(set))),
         FaultVariant::SlowCpu(set) => Box::new(slow_cpu::SlowCpu::new(aim(set))),
     }

@@ -3,8 +3,9 @@
 use std::fmt;
 use std::str::FromStr;
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
+use super::custom::CustomFault;
 use super::links::{DelayVariant, LinksVariant};
 use super::variants::{
     ClockVariant, DriftVariant, FaultVariant, FileCorruption, LossVariant, MembershipVariant, TraitorVariant,
@@ -14,8 +15,7 @@ use crate::grudge::{CutShape, PartitionShape};
 use crate::node::NodeSet;
 
 /// The kinds of fault.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum FaultKind {
     /// Nodes drop packets from other nodes.
     Partition,
@@ -65,6 +65,22 @@ pub enum FaultKind {
     Membership,
     /// Nodes tell each other node something else.
     Traitor,
+    /// A fault from another crate.
+    Custom(&'static CustomFault),
+}
+
+impl Serialize for FaultKind {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(self.name())
+    }
+}
+
+impl<'de> Deserialize<'de> for FaultKind {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        String::deserialize(deserializer)?
+            .parse()
+            .map_err(de::Error::custom)
+    }
 }
 
 /// A name that is no kind of fault.
@@ -73,11 +89,12 @@ pub enum FaultKind {
 pub struct FaultKindError(String);
 
 fn known() -> String {
-    FaultKind::ALL.map(FaultKind::name).join(", ")
+    let names: Vec<&str> = FaultKind::all().into_iter().map(FaultKind::name).collect();
+    names.join(", ")
 }
 
 impl FaultKind {
-    /// Every kind.
+    /// The built-in kinds.
     pub const ALL: [Self; 24] = [
         Self::Partition,
         Self::Kill,
@@ -104,6 +121,13 @@ impl FaultKind {
         Self::Membership,
         Self::Traitor,
     ];
+
+    /// The built-in kinds, and those that have been [installed](CustomFault::install).
+    #[must_use]
+    pub fn all() -> Vec<Self> {
+        let custom = CustomFault::installed().iter().copied().map(Self::Custom);
+        Self::ALL.into_iter().chain(custom).collect()
+    }
 
     /// Its name on the command line, in schedules and in reports.
     #[must_use]
@@ -133,6 +157,7 @@ impl FaultKind {
             Self::CorruptFile => "corrupt-file",
             Self::Membership => "membership",
             Self::Traitor => "traitor",
+            Self::Custom(fault) => fault.name,
         }
     }
 
@@ -163,6 +188,7 @@ impl FaultKind {
             Self::CorruptFile => 30,
             Self::Membership => 32,
             Self::Traitor => 33,
+            Self::Custom(fault) => fault.stream(),
         }
     }
 
@@ -198,6 +224,7 @@ impl FaultKind {
                 "membership changes: a spare node joins, a member leaves, or a spare replaces a member"
             }
             Self::Traitor => "Byzantine nodes send conflicting messages to their peers",
+            Self::Custom(fault) => fault.summary,
             Self::Memory => "processes cannot allocate more memory",
             Self::SlowCpu => {
                 "processes get 20 % of the CPU time: they are paused and resumed several times a second"
@@ -254,6 +281,7 @@ impl FaultKind {
     #[must_use]
     pub fn needs(self) -> &'static [Facility] {
         match self {
+            Self::Custom(fault) => fault.needs,
             Self::Partition => &[Facility::Cuts],
             Self::Loss => &[Facility::Losses],
             Self::Cut => &[Facility::Cuts, Facility::Resets],
@@ -279,6 +307,10 @@ impl FaultKind {
             .filter(|shape| shape.exists(count));
         let sets = NodeSet::ALL.into_iter().filter(|set| set.exists(count));
         match self {
+            Self::Custom(fault) => {
+                let targets = sets.filter(|set| fault.targets.contains(set));
+                targets.map(|set| FaultVariant::Custom(fault, set)).collect()
+            }
             Self::Partition => shapes.map(FaultVariant::Partition).collect(),
             Self::Kill => sets.map(FaultVariant::Kill).collect(),
             Self::Pause => sets.map(FaultVariant::Pause).collect(),
@@ -342,7 +374,7 @@ impl FromStr for FaultKind {
     type Err = FaultKindError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        Self::ALL
+        Self::all()
             .into_iter()
             .find(|kind| kind.name() == text)
             .ok_or_else(|| FaultKindError(text.to_owned()))

@@ -7,6 +7,7 @@
 //! tail begins.
 
 mod bursts;
+mod custom;
 mod generate;
 mod kinds;
 mod links;
@@ -22,6 +23,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 pub use bursts::{Bursts, Feature};
+pub use custom::CustomFault;
 pub use generate::Intervals;
 pub use kinds::{FaultKind, FaultKindError};
 pub use links::{DelayVariant, LinksVariant};

@@ -4,8 +4,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::FaultKind;
 use super::links::{DelayVariant, LinksVariant};
+use super::{CustomFault, FaultKind};
 use crate::grudge::{CutShape, PartitionShape};
 use crate::node::NodeSet;
 
@@ -65,6 +65,8 @@ pub enum FaultVariant {
     StrictPower(NodeSet),
     /// [`TornWrite`](Self::TornWrite) under the strict disk model.
     StrictTornWrite(NodeSet),
+    /// A fault from another crate, at these nodes.
+    Custom(&'static CustomFault, NodeSet),
 }
 
 /// The serialized form of a [`FaultVariant`].
@@ -122,6 +124,7 @@ impl FaultVariant {
             Self::CorruptFile(_) => FaultKind::CorruptFile,
             Self::Membership(_) => FaultKind::Membership,
             Self::Traitor(_) => FaultKind::Traitor,
+            Self::Custom(fault, _) => FaultKind::Custom(fault),
         }
     }
 
@@ -141,7 +144,7 @@ impl FaultVariant {
             | Self::Corrupt(variant)
             | Self::Slow(variant) => variant.name(),
             Self::Terminate(nodes) | Self::CrashLoop(nodes) | Self::SlowCpu(nodes) => nodes.name(),
-            Self::Memory(nodes) => nodes.name(),
+            Self::Memory(nodes) | Self::Custom(_, nodes) => nodes.name(),
             Self::Power(nodes) | Self::TornWrite(nodes) | Self::SlowDisk(nodes) => nodes.name(),
             Self::DiskFull(nodes) | Self::DiskError(nodes) => nodes.name(),
             Self::CorruptFile(variant) => variant.name(),
@@ -201,7 +204,7 @@ impl FaultVariant {
             Self::Kill(set) | Self::Pause(set) | Self::Terminate(set) | Self::CrashLoop(set) => Some(set),
             Self::SlowCpu(set) | Self::Memory(set) | Self::Power(set) | Self::TornWrite(set) => Some(set),
             Self::DiskFull(set) | Self::DiskError(set) | Self::SlowDisk(set) => Some(set),
-            Self::StrictPower(set) | Self::StrictTornWrite(set) => Some(set),
+            Self::StrictPower(set) | Self::StrictTornWrite(set) | Self::Custom(_, set) => Some(set),
             _ => None,
         }
     }
@@ -222,6 +225,7 @@ impl FaultVariant {
             Self::SlowDisk(_) => Self::SlowDisk(set),
             Self::StrictPower(_) => Self::StrictPower(set),
             Self::StrictTornWrite(_) => Self::StrictTornWrite(set),
+            Self::Custom(fault, _) => Self::Custom(fault, set),
             other => other,
         }
     }
@@ -231,6 +235,7 @@ impl FaultVariant {
     pub fn stops(self) -> Option<NodeSet> {
         match self {
             Self::SlowCpu(_) | Self::SlowDisk(_) => None,
+            Self::Custom(fault, _) if !fault.stops_nodes => None,
             Self::CorruptFile(_) => Some(NodeSet::One),
             _ => self.node_set(),
         }
@@ -243,6 +248,7 @@ impl FaultVariant {
             self,
             Self::Kill(_) | Self::Pause(_) | Self::Terminate(_) | Self::Power(_) | Self::TornWrite(_)
         ) || self.is_strict()
+            || matches!(self, Self::Custom(fault, _) if fault.stops_nodes)
     }
 
     /// Every variant of a kind, whatever the cluster; also those that only a schedule can ask for.

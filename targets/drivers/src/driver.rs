@@ -60,6 +60,11 @@ pub trait Driver: Send + Sync {
         Ok(())
     }
 
+    /// Whether the first call on each connection must be `Connect`, which opens or resumes a session.
+    fn has_sessions(&self) -> bool {
+        false
+    }
+
     /// Whether a read mode is the isolation level of whole transactions, including their writes. A level holds only if all
     /// transactions use it, so a run then has a single one.
     fn has_isolation_levels(&self) -> bool {

@@ -13,7 +13,7 @@ mod system;
 
 pub use bundled::*;
 pub use external::*;
-pub use file::{FileReadMode, PLACEHOLDERS, Protocol, SystemFile, SystemFileError, register};
+pub use file::{FileClient, FileReadMode, PLACEHOLDERS, Protocol, SystemFile, SystemFileError, register};
 pub use installation::{Missing, PROGRAM, is_in_path};
 pub use released::{Release, Released, Source, newest_carried, released, version_numbers};
 pub use system::*;

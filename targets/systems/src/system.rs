@@ -232,7 +232,7 @@ pub trait Program {
         None
     }
 
-    /// The versions that can be downloaded.
+    /// The versions that can be downloaded, for a built-in system.
     fn releases(&self) -> &'static [Release] {
         &[]
     }
@@ -401,7 +401,7 @@ pub struct NodeSpec<'a> {
     pub members: &'a [NodeId],
     /// Its members without a vote. Nodes that are neither wait to be added.
     pub observers: &'a [NodeId],
-    /// The folder for what must survive a restart: this node's alone.
+    /// This node's directory for what must survive a restart. The node must create it.
     pub data: &'a Path,
     /// The seed of the cluster; nodes and restarts draw different numbers from the same seed.
     pub seed: u64,

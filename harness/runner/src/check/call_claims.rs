@@ -14,7 +14,7 @@ use super::claim_checker::{ClaimChecker, Context, Finding};
 use super::{JudgeOptions, isolation, judge_calls};
 use crate::failure::Result;
 use crate::output;
-use crate::workload::Ops;
+use crate::workload::Operations;
 use crate::workload::ops::{EVENTUAL, Effect};
 
 pub(super) struct CallClaims<'a> {
@@ -22,7 +22,7 @@ pub(super) struct CallClaims<'a> {
     pub(super) calls: &'a [Call],
     /// The same operations in the same order, with their read modes.
     pub(super) history: &'a History,
-    pub(super) ops: &'a Ops,
+    pub(super) ops: &'a Operations,
     /// The name of the history in error messages.
     pub(super) file: &'a Path,
     pub(super) context: Context<'a>,
@@ -40,9 +40,7 @@ impl CallClaims<'_> {
             .filter(|(_, both)| is_included(both));
         let (indices, mut calls): (_, Vec<Call>) = kept.map(|(at, (call, _))| (at, call.clone())).unzip();
         if self.context.has_clock_faults {
-            // How long a lease lasts is not known then.
-            let leases = calls.iter_mut().filter(|call| &*call.f == "acquire");
-            leases.for_each(|call| call.argument = Datum::Nil);
+            self.ops.model.ignore_durations(&mut calls);
         }
         let part = Calls {
             calls,
@@ -112,8 +110,8 @@ impl ClaimChecker for CallClaims<'_> {
         match claim.verdict {
             ClaimVerdict::Valid => claim.strongest_model = Some(claim.claim.clone()),
             ClaimVerdict::Invalid => {
-                claim.strongest_model =
-                    isolation::strongest_held(&self.part(modes).0, self.ops.model, limits);
+                let strongest = |model| isolation::strongest_held(&self.part(modes).0, model, limits);
+                claim.strongest_model = self.ops.model.built_in().and_then(strongest);
             }
             ClaimVerdict::Unknown if has_enough_reads => {
                 claim.reason += "; lower --rate so that there is less to check"

@@ -18,6 +18,7 @@ use super::registers::judge_registers;
 use super::{Certified, JudgeOptions, Judged, JudgedCalls, Left, isolation, observations, rules};
 use crate::failure::{Failure, Result};
 use crate::output;
+use crate::workload::Model;
 
 /// Makes of a history what is judged: without drains of queues, and with registers or counters that begin with `initial`, if
 /// that is given.
@@ -40,7 +41,7 @@ pub fn begin(read: &mut Imported, initial: Option<&Datum>, file: &Path) -> Resul
 }
 
 /// The model of a native history: that of its header, or the other kind of register if it suits.
-pub fn native_model(parsed: &Parsed, asked: Option<BuiltIn>, file: &Path) -> Result<BuiltIn> {
+pub fn native_model(parsed: &Parsed, asked: Option<Model>, file: &Path) -> Result<BuiltIn> {
     let is_cas = |op: &Op| matches!(op.action, Action::Cas { .. });
     let has_cas = parsed.history.ops.iter().any(is_cas);
     let of_header = match parsed.header.model {
@@ -49,8 +50,8 @@ pub fn native_model(parsed: &Parsed, asked: Option<BuiltIn>, file: &Path) -> Res
     };
     match asked {
         None => Ok(of_header),
-        Some(BuiltIn::CasRegister) => Ok(BuiltIn::CasRegister),
-        Some(BuiltIn::Register) if !has_cas => Ok(BuiltIn::Register),
+        Some(Model::BuiltIn(BuiltIn::CasRegister)) => Ok(BuiltIn::CasRegister),
+        Some(Model::BuiltIn(BuiltIn::Register)) if !has_cas => Ok(BuiltIn::Register),
         Some(model) => Err(Failure::Usage(format!(
             "contradiction: {} contains registers{} and cannot be checked as `{model}`",
             file.display(),
@@ -66,7 +67,7 @@ pub fn judge(
     file: &Path,
     consistency: Consistency,
     options: &JudgeOptions,
-) -> Result<(BuiltIn, Judged)> {
+) -> Result<(Model, Judged)> {
     if let Some(mode) = options.read_mode() {
         let message = format!(
             "{} has no read modes, so `{mode}` does not exist; omit --read-mode",
@@ -75,9 +76,9 @@ pub fn judge(
         return Err(Failure::Usage(message));
     }
     // Of no ops at all none tells, nor does it matter.
-    let of_nothing = calls.calls.is_empty().then_some(BuiltIn::Register);
+    let of_nothing = calls.calls.is_empty().then_some(BuiltIn::Register.into());
     let named = options.model().or(of_nothing);
-    let model = named.map_or_else(|| BuiltIn::suggested(calls), Ok);
+    let model = named.map_or_else(|| BuiltIn::suggested(calls).map(Model::from), Ok);
     let model = model.map_err(|what_to_do| {
         Failure::Usage(format!(
             "cannot infer the model from the ops in {}; {what_to_do}",
@@ -85,9 +86,11 @@ pub fn judge(
         ))
     })?;
     if let Some(initial) = options.initial() {
-        model
-            .admits_initial(initial)
-            .map_err(|why| Failure::Usage(format!("--initial {initial}: {why}")))?;
+        let custom = || Err(format!("the model `{model}` has no configurable initial value"));
+        (model
+            .built_in()
+            .map_or_else(custom, |model| model.admits_initial(initial)))
+        .map_err(|why| Failure::Usage(format!("--initial {initial}: {why}")))?;
     }
     if !calls.has_times {
         output::note(&no_times(file));
@@ -103,11 +106,26 @@ pub fn judge(
             },
         ));
     }
+    let judged = match model {
+        Model::BuiltIn(model) => by_built_in(read, calls, file, model, consistency, options),
+        Model::Custom(checker) => rules::by_custom(read, calls, file, checker, options),
+    };
+    Ok((model, judged?))
+}
+
+fn by_built_in(
+    read: &Imported,
+    calls: &Calls,
+    file: &Path,
+    model: BuiltIn,
+    consistency: Consistency,
+    options: &JudgeOptions,
+) -> Result<Judged> {
     if let Some(level) = options.level() {
-        return Ok((model, isolation::judge(read, calls, file, model, level, options)?));
+        return isolation::judge(read, calls, file, model, level, options);
     }
     if let Some(judged) = rules::judge(read, calls, model, file, consistency, options)? {
-        return Ok((model, judged));
+        return Ok(judged);
     }
     if let Some(history) = registers(read, model) {
         let mut judged = judge_registers(
@@ -127,7 +145,7 @@ pub fn judge(
         if consistency == Consistency::Linearizable {
             tell_beginning(&mut judged, calls, model, options);
         }
-        return Ok((model, judged));
+        return Ok(judged);
     }
     if let (Some(initial), true) = (&calls.initial, consistency != Consistency::Linearizable) {
         return Err(Failure::Usage(format!(
@@ -150,7 +168,7 @@ pub fn judge(
     let strict = isolation::Strict::of(calls, model, options);
     if let Some(mut judged) = strict.as_ref().and_then(|strict| strict.held(calls)) {
         tell_beginning(&mut judged, calls, model, options);
-        return Ok((model, judged));
+        return Ok(judged);
     }
     // Of transactions the levels that they kept are looked for as well.
     let searching = match strict {
@@ -161,14 +179,11 @@ pub fn judge(
         Ok(report) => report,
         // The search takes no sets, counters or versions, and no registers beside lists.
         Err(_) if isolation::has_transactions(model) => {
-            return Ok((
-                model,
-                isolation::judge(read, calls, file, model, Level::STRICT, options)?,
-            ));
+            return isolation::judge(read, calls, file, model, Level::STRICT, options);
         }
         Err(bad) => return Err(bad_call(read, file, &bad)),
     };
-    let mut judged = of_calls(calls, &report.verdict, report.objects);
+    let mut judged = of_calls(calls, model, &report.verdict, report.objects);
     if let (CallVerdict::Unknown(_), Some(strict)) = (&report.verdict, &strict) {
         judged = strict.broken(calls).unwrap_or(judged);
     }
@@ -179,7 +194,7 @@ pub fn judge(
             .map(|certificate| Certified::Linearizability(Ok(certificate)));
     }
     tell_beginning(&mut judged, calls, model, options);
-    Ok((model, judged))
+    Ok(judged)
 }
 
 /// That a history has no times.
@@ -255,12 +270,12 @@ pub fn registers(read: &Imported, model: BuiltIn) -> Option<History> {
         .filter(|history| is_register && !(model == BuiltIn::Register && has_cas(history)))
 }
 
-fn of_calls(calls: &Calls, verdict: &CallVerdict, objects: usize) -> Judged {
+fn of_calls(calls: &Calls, model: BuiltIn, verdict: &CallVerdict, objects: usize) -> Judged {
     let ops = calls.calls.len();
     let judged = Judged::empty(ops, ClaimVerdict::Unknown);
     match verdict {
         CallVerdict::Valid(_) => Judged {
-            warnings: observations::of_calls(calls)
+            warnings: observations::of_calls(calls, model.into())
                 .into_iter()
                 .map(str::to_owned)
                 .collect(),
@@ -303,7 +318,7 @@ pub fn judge_calls(
     read: &Imported,
     calls: &Calls,
     file: &Path,
-    model: BuiltIn,
+    model: Model,
     claim: &str,
     options: &JudgeOptions,
 ) -> Result<JudgedCalls> {

@@ -32,6 +32,8 @@ pub struct Explanation {
     dead: Vec<Dead>,
     /// What a rule over the whole history counted, by name, also where it holds.
     counts: BTreeMap<&'static str, u64>,
+    #[serde(skip)]
+    is_custom: bool,
 }
 
 /// One step of the cycle, or a reason of one.
@@ -105,6 +107,7 @@ impl Explanation {
             steps: found.cycle_in_words(history).into_iter().map(step).collect(),
             dead: dead.collect(),
             counts: BTreeMap::new(),
+            is_custom: false,
         }
     }
 
@@ -126,6 +129,7 @@ impl Explanation {
             steps: Vec::new(),
             dead: dead.collect(),
             counts: BTreeMap::new(),
+            is_custom: false,
         }
     }
 
@@ -139,7 +143,13 @@ impl Explanation {
             steps: Vec::new(),
             dead: Vec::new(),
             counts: counts.into_iter().collect(),
+            is_custom: false,
         }
+    }
+
+    /// For a checker that does not say whether its counterexample is minimal.
+    pub(super) fn forget_minimality(&mut self) {
+        (self.minimal, self.is_custom) = (false, true);
     }
 
     /// The steps of the cycle and their reasons, in words.
@@ -159,6 +169,9 @@ impl Explanation {
         let mut text = self
             .class
             .map_or(String::new(), |class| format!("Anomaly type: {class}. "));
+        if self.is_custom {
+            return text.trim_end().to_owned();
+        }
         text.push_str(match self.minimal {
             true => "None of these ops can be removed.",
             false => "Shrinking ran out of time, so some of these ops may be unnecessary.",

@@ -143,7 +143,7 @@ pub(super) fn judged_by(
 }
 
 /// Whether transactions are strictly serializable, as far as their reads show it without a search.
-pub(crate) struct Strict(Report);
+pub(crate) struct Strict(Report, BuiltIn);
 
 impl Strict {
     /// `None` where nothing is known, or a witness is wanted, which needs a search.
@@ -153,16 +153,16 @@ impl Strict {
         }
         // The search, which comes next, needs time as well.
         let report = check_level(calls, Level::STRICT, &limits(&options.for_part(2)));
-        report.ok().map(Self)
+        report.ok().map(|report| Self(report, model))
     }
 
     /// That they are: then they are linearizable, which is the same of transactions.
     pub(crate) fn held(&self, calls: &Calls) -> Option<Judged> {
-        let Self(report) = self;
+        let Self(report, _) = self;
         if report.standing(Level::STRICT) != Some(Standing::Held) {
             return None;
         }
-        let warnings = observations::of_calls(calls).or(report.unused.as_deref());
+        let warnings = observations::of_calls(calls, self.1.into()).or(report.unused.as_deref());
         Some(held(calls.calls.len(), report.groups, warnings))
     }
 

@@ -1,7 +1,9 @@
 //! Whether a history that holds together tells anything: where nothing was read, no answer could have been wrong.
 
-use splitbrain_checker::call::{Call, Calls, Datum};
+use splitbrain_checker::call::Calls;
 use splitbrain_checker::history::{Action, History, Op, Outcome};
+
+use crate::workload::Model;
 
 /// What is wrong with a verdict on a history in which no op saw anything.
 const NOTHING_READ: &str =
@@ -22,28 +24,9 @@ pub(super) fn of_registers(history: &History) -> Option<&'static str> {
     Some(if has_cas { ONLY_CAS } else { NOTHING_READ })
 }
 
-/// What is wrong with a verdict on calls that hold together; `None` where something was read.
-pub(super) fn of_calls(calls: &Calls) -> Option<&'static str> {
-    let is_read = |step: &&Datum| {
-        let f = step.elements().and_then(|step| step.first()?.as_name());
-        f.is_some_and(|f| f.starts_with(['r', 'p']))
-    };
-    let sees = |call: &Call| match &*call.f {
-        // Without a value nobody was told what was read.
-        "txn" => {
-            let steps = call.answer.as_ref().and_then(Datum::elements);
-            steps.unwrap_or_default().iter().any(is_read)
-        }
-        "write" | "w" | "put" | "append" | "add" | "remove" | "enqueue" | "push" => false,
-        "inc" | "increment" | "dec" | "decrement" | "broadcast" | "transfer" | "send" => false,
-        "assign" | "subscribe" | "crash" => false,
-        _ => true,
-    };
-    let mut returned = calls.calls.iter().filter(|call| match &*call.f {
-        "cas" => call.outcome != Outcome::Info,
-        _ => call.outcome == Outcome::Ok,
-    });
-    unless(returned.any(sees))
+/// What is wrong with a verdict on calls that are valid; `None` if something was read.
+pub(super) fn of_calls(calls: &Calls, model: Model) -> Option<&'static str> {
+    unless(calls.calls.iter().any(|call| model.observes(call)))
 }
 
 /// What is wrong with a verdict, unless somebody was told something.

@@ -13,7 +13,9 @@ use splitbrain_isolation::Level;
 use super::memory;
 use crate::config::completion;
 use crate::config::defaults::CHECK_TIME_LIMIT_DEFAULT;
+use crate::config::registry::registry;
 use crate::units::Span;
+use crate::workload::Model;
 use crate::workload::ops::{EVENTUAL, OWN_RULE};
 
 /// What a search may take where nothing else is said.
@@ -26,8 +28,8 @@ pub struct JudgeOptions {
     /// fenced-lock or list-append; or a workload with its own invariant: bank, overdraft-bank, unique-ids, kafka,
     /// broadcast, long-fork, causal-reverse, adya-g2, leased-lock, watch or echo [default: inferred from the
     /// operations]
-    #[arg(long)]
-    model: Option<BuiltIn>,
+    #[arg(long, value_parser = model)]
+    model: Option<Model>,
     /// Initial value of registers or counters, in EDN [default: nil; counters: 0]. For a bank, the balances, such
     /// as '{0 10, 1 10}', or their total [default: inferred from the reads]
     #[arg(long, value_name = "VALUE", value_parser = value, allow_negative_numbers = true)]
@@ -79,7 +81,7 @@ impl JudgeOptions {
     }
 
     /// The same limits, for calls of `model` by a claim of a run.
-    pub(super) fn by_claim(&self, model: BuiltIn, claim: &str) -> Self {
+    pub(super) fn by_claim(&self, model: Model, claim: &str) -> Self {
         // Neither is a name for `--consistency`: the one is meant without it, and so is the other.
         let is_usual = [OWN_RULE, Consistency::Linearizable.name()].contains(&claim);
         Self {
@@ -194,7 +196,7 @@ impl JudgeOptions {
 
     /// The data model asked for.
     #[must_use]
-    pub fn model(&self) -> Option<BuiltIn> {
+    pub fn model(&self) -> Option<Model> {
         self.model
     }
 
@@ -209,6 +211,19 @@ impl JudgeOptions {
     pub fn read_mode(&self) -> Option<&str> {
         self.read_mode.as_deref()
     }
+}
+
+/// A built-in model, or a registered checker.
+fn model(name: &str) -> Result<Model, String> {
+    let checkers = registry().checkers();
+    if let Some(checker) = checkers.iter().find(|checker| checker.name() == name) {
+        return Ok(Model::Custom(*checker));
+    }
+    name.parse::<BuiltIn>().map(Model::from).map_err(|error| {
+        checkers.iter().fold(error.to_string(), |known, checker| {
+            format!("{known}, {}", checker.name())
+        })
+    })
 }
 
 /// A value in EDN.

@@ -1,12 +1,16 @@
 //! `check` of what is no linearizable object: workloads that have a rule of their own, such as that all ids differ, and sets and
 //! counters that need only show in the end what was added.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use splitbrain_checker::call::Calls;
 use splitbrain_checker::codec::{Content, Imported};
 use splitbrain_checker::consistency::Consistency;
-use splitbrain_checker::model::{BuiltIn, RuleReport, RuleVerdict, check_eventual, check_rule};
+use splitbrain_checker::history::Outcome;
+use splitbrain_checker::model::{
+    BuiltIn, CallsCounterexample, RuleReport, RuleVerdict, Violation, check_eventual, check_rule,
+};
 use splitbrain_reports::results::ClaimVerdict;
 
 use super::counterexample::{bad_call, counterexample};
@@ -14,10 +18,12 @@ use super::explanation::Explanation;
 use super::{JudgeOptions, Judged, observations};
 use crate::failure::{Failure, Result};
 use crate::output;
+use crate::workload::Model;
+use crate::workload::checker::{Checker, Verdict};
 use crate::workload::ops::{EVENTUAL, OWN_RULE};
 
 /// What `model` is held to, by name: `consistency`, or what it has instead.
-pub fn held_to(model: BuiltIn, consistency: &'static str, options: &JudgeOptions) -> &'static str {
+pub fn held_to(model: Model, consistency: &'static str, options: &JudgeOptions) -> &'static str {
     match model.has_rule() {
         _ if options.is_eventual() => EVENTUAL,
         true => OWN_RULE,
@@ -77,17 +83,17 @@ pub fn judge(
             "only linearizable objects have witnesses, but {} is checked as `{model}` for `{}`, where the \
              counterexample is the evidence; omit --witness",
             file.display(),
-            held_to(model, consistency.name(), options)
+            held_to(model.into(), consistency.name(), options)
         ));
     }
     let report =
         check(calls, read.marks(), model, &options.limits()).map_err(|bad| bad_call(read, file, &bad))?;
-    let rule = held_to(model, consistency.name(), options);
+    let rule = held_to(model.into(), consistency.name(), options);
     Ok(Some(judged(
         calls,
         report,
         rule,
-        model,
+        model.into(),
         options.model().is_some(),
     )))
 }
@@ -97,10 +103,69 @@ pub(super) fn of_bank(read: &Imported, calls: &Calls, file: &Path, options: &Jud
     let report = check_rule(calls, read.marks(), BuiltIn::Bank, &options.limits());
     let report = report.map_err(|bad| bad_call(read, file, &bad))?;
     let is_named = options.model().is_some();
-    Ok(judged(calls, report, OWN_RULE, BuiltIn::Bank, is_named))
+    Ok(judged(calls, report, OWN_RULE, BuiltIn::Bank.into(), is_named))
 }
 
-fn judged(calls: &Calls, report: RuleReport, rule: &str, model: BuiltIn, is_named: bool) -> Judged {
+/// Checks calls with a checker from another crate.
+pub(super) fn by_custom(
+    read: &Imported,
+    calls: &Calls,
+    file: &Path,
+    checker: &'static dyn Checker,
+    options: &JudgeOptions,
+) -> Result<Judged> {
+    let name = checker.name();
+    if options.consistency().is_some() || options.certifies() {
+        return Err(Failure::Usage(format!(
+            "the model `{name}` has its own rule and no witnesses; omit --consistency and --witness"
+        )));
+    }
+    let exists = |call: &u32| (*call as usize) < calls.calls.len();
+    let checked = checker.check(&calls.calls, &options.limits());
+    let verdict = match checked.map_err(|bad| bad_call(read, file, &bad))? {
+        Verdict::Valid => RuleVerdict::Valid,
+        Verdict::Unknown(why) => RuleVerdict::Unknown(why),
+        Verdict::Invalid(found) if exists(&found.culprit) && found.calls.iter().all(exists) => {
+            let shown: BTreeSet<u32> = found.calls.into_iter().chain([found.culprit]).collect();
+            RuleVerdict::Invalid(Box::new(Violation {
+                kind: found.kind,
+                counterexample: CallsCounterexample {
+                    object: None,
+                    culprit: found.culprit,
+                    reason: found.reason,
+                    calls: shown.into_iter().collect(),
+                    minimal: false,
+                    verified: false,
+                    dead: Vec::new(),
+                },
+                allowed_by: None,
+            }))
+        }
+        Verdict::Invalid(_) => RuleVerdict::Unknown(format!(
+            "the counterexample of the checker `{name}` names a call that does not exist; correct the checker"
+        )),
+    };
+    let keys: BTreeSet<_> = calls.calls.iter().map(|call| &call.key).collect();
+    let ok = calls
+        .calls
+        .iter()
+        .filter(|call| call.outcome == Outcome::Ok)
+        .count();
+    let report = RuleReport {
+        verdict,
+        objects: keys.len(),
+        counts: vec![("ok", ok as u64)],
+        warnings: Vec::new(),
+    };
+    let mut judged = judged(calls, report, OWN_RULE, Model::Custom(checker), true);
+    judged
+        .explanation
+        .iter_mut()
+        .for_each(Explanation::forget_minimality);
+    Ok(judged)
+}
+
+fn judged(calls: &Calls, report: RuleReport, rule: &str, model: Model, is_named: bool) -> Judged {
     let ops = calls.calls.len();
     let RuleReport {
         verdict,
@@ -136,7 +201,7 @@ fn judged(calls: &Calls, report: RuleReport, rule: &str, model: BuiltIn, is_name
             judged.warnings = warnings;
             judged
                 .warnings
-                .extend(observations::of_calls(calls).map(str::to_owned));
+                .extend(observations::of_calls(calls, model).map(str::to_owned));
         }
         RuleVerdict::Unknown(why) => (judged.verdict, judged.reason) = (ClaimVerdict::Unknown, why),
         RuleVerdict::Invalid(violation) => {

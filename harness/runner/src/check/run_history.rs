@@ -13,7 +13,7 @@ use super::claim_checker::{ClaimChecker, Context};
 use super::register_claims::RegisterClaims;
 use crate::config::test_file::Test;
 use crate::store::compaction;
-use crate::workload::Ops;
+use crate::workload::Operations;
 
 /// The read mode and the node of an operation, as far as they are known.
 pub type Place = (Option<ReadModeId>, Option<NodeName>);
@@ -26,7 +26,7 @@ pub struct RunHistory<'a> {
     /// What was wrong with its file, a sentence each.
     pub warnings: Vec<String>,
     /// The operations with JSON values, their workload, and the name of their file.
-    imported: Option<(Cow<'a, Imported>, &'static Ops, PathBuf)>,
+    imported: Option<(Cow<'a, Imported>, &'static Operations, PathBuf)>,
 }
 
 impl<'a> RunHistory<'a> {
@@ -60,7 +60,7 @@ impl<'a> RunHistory<'a> {
 
     /// Operations with JSON values, from a run of `test`.
     #[must_use]
-    pub fn of_run(imported: Cow<'a, Imported>, test: &Test, ops: &'static Ops, file: &Path) -> Self {
+    pub fn of_run(imported: Cow<'a, Imported>, test: &Test, ops: &'static Operations, file: &Path) -> Self {
         let places: Vec<Place> = calls(&imported).iter().map(|call| place(call, test)).collect();
         Self::of_calls(imported, ops, test.header(), &places, file)
     }
@@ -69,7 +69,7 @@ impl<'a> RunHistory<'a> {
     #[must_use]
     pub fn of_calls(
         imported: Cow<'a, Imported>,
-        ops: &'static Ops,
+        ops: &'static Operations,
         header: Header,
         places: &[Place],
         file: &Path,
@@ -144,7 +144,7 @@ fn process(call: &Call) -> u64 {
 }
 
 /// What evidence, figures and plots need of an op.
-fn as_op(call: &Call, (read_mode, node): Place, ops: &Ops) -> Op {
+fn as_op(call: &Call, (read_mode, node): Place, ops: &Operations) -> Op {
     let action = (ops.effect)(call).as_action();
     Op {
         process: ProcessId(process(call)),

@@ -7,9 +7,10 @@ use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::VersionScope;
 use splitbrain_nemesis::schedule::{FaultKind, FaultVariant};
 use splitbrain_systems::{
-    MutantInfo, REGISTER, ReadModeInfo, System, SystemFile, register, released, systems,
+    MutantInfo, Properties, REGISTER, ReadModeInfo, System, SystemFile, register, released,
 };
 
+use super::registry::registry;
 use crate::failure::{Failure, Result};
 use crate::fetch;
 use crate::fetch::newest;
@@ -41,7 +42,7 @@ pub fn system(name: &str) -> Result<&'static dyn System> {
     if let Some(released) = released(name, &fetch::cache()).map_err(Failure::Usage)? {
         return Ok(released);
     }
-    names::find("system", name, systems(), |system| system.name())
+    names::find("system", name, registry().systems(), |system| system.name())
         .copied()
         .map_err(|failure| Failure::Usage(format!("{failure}\n  {OTHERS}")))
 }
@@ -56,8 +57,11 @@ pub fn reference(system: &dyn System) -> String {
 
 /// `label`, with a suffix if it stands for a system file that has the name of a built-in system.
 pub fn distinct(system: &dyn System, label: &str) -> String {
-    let is_namesake =
-        system.properties().file.is_some() && systems().iter().any(|other| other.name() == system.name());
+    let is_namesake = system.properties().file.is_some()
+        && registry()
+            .systems()
+            .iter()
+            .any(|other| other.name() == system.name());
     match is_namesake {
         true => format!("{label}{FILE_SUFFIX}"),
         false => label.to_owned(),
@@ -122,7 +126,21 @@ fn own_system(file: &Path) -> Result<&'static dyn System> {
     if let Some(versions) = &own.versions {
         versions.parse::<VersionScope>().map_err(|error| fail(&error))?;
     }
-    Ok(register(&own))
+    of_file(&own).map_err(|error| fail(&error))
+}
+
+/// The system that the content of a system file describes.
+///
+/// # Errors
+/// [`Failure::Usage`] if its driver is unknown.
+pub fn of_file(file: &SystemFile) -> Result<&'static dyn System> {
+    let driver = match &file.client {
+        Some(client) => *names::find("driver", &client.driver, registry().drivers(), |driver| {
+            driver.name()
+        })?,
+        None => Properties::DEFAULT.driver,
+    };
+    Ok(register(file, driver))
 }
 
 /// The read modes of these names, each once, in the order given; all where none is named.
@@ -148,7 +166,7 @@ pub fn read_modes(system: &dyn System, wanted: &[String]) -> Result<Vec<&'static
 /// Says so where a read mode is one of another system.
 fn with_owner(failure: Failure, name: &str) -> Failure {
     let has = |system: &&&dyn System| system.read_modes().iter().any(|mode| mode.name == name);
-    match systems().iter().find(has) {
+    match registry().systems().iter().find(has) {
         Some(owner) => Failure::Usage(format!(
             "{failure}\n  `{name}` is a read mode of {}",
             owner.name()
@@ -181,7 +199,7 @@ pub fn model(name: &str) -> Result<Consistency> {
 pub fn mutant(system: &dyn System, text: &str) -> Result<&'static MutantInfo> {
     let (owner, name) = match text.split_once('/') {
         Some((owner, name)) if owner != system.name() => (
-            *names::find("system", owner, systems(), |system| system.name())?,
+            *names::find("system", owner, registry().systems(), |system| system.name())?,
             name,
         ),
         Some((_, name)) => (system, name),
@@ -225,18 +243,28 @@ pub fn asked_for<'a>(system: Option<&'a str>, mutant: Option<&'a str>) -> &'a st
 /// # Errors
 /// [`Failure::Usage`] if there is none, with the known ones.
 pub fn workload(name: &str) -> Result<&'static Workload> {
-    match Workload::named(name) {
+    match registry().workload(name) {
         Some(workload) => Ok(workload),
-        None => names::find("workload", name, WORKLOADS, |workload| workload.name),
+        None => names::find("workload", name, registry().workloads(), |workload| workload.name).copied(),
     }
 }
 
-/// The workloads that a system serves, the usual one first.
+/// The workloads that a system serves, its default first.
 pub fn served(system: &dyn System) -> Vec<&'static Workload> {
-    match system.properties().workloads {
+    let mut served: Vec<&Workload> = match system.properties().workloads {
         None => WORKLOADS.iter().collect(),
-        Some(names) => names.iter().copied().filter_map(Workload::named).collect(),
+        Some(names) => names
+            .iter()
+            .filter_map(|name| registry().workload(name))
+            .collect(),
+    };
+    for workload in registry().workloads() {
+        let is_served = |name| served.iter().any(|served| served.is_named(name));
+        if workload.requests_of.is_some_and(is_served) && !is_served(workload.name) {
+            served.push(workload);
+        }
     }
+    served
 }
 
 /// The workload of this name, or the usual one of the system.
@@ -293,7 +321,7 @@ pub fn faults(wanted: &[String]) -> Result<ChosenFaults> {
             Some((kind, variant)) => (kind, Some(variant)),
             None => (text, None),
         };
-        let kind = *names::find("fault", kind, &FaultKind::ALL, |kind| kind.name())?;
+        let kind = *names::find("fault", kind, &FaultKind::all(), |kind| kind.name())?;
         let Some(variant) = variant else {
             whole.insert(kind);
             continue;
@@ -306,7 +334,7 @@ pub fn faults(wanted: &[String]) -> Result<ChosenFaults> {
     let is_chosen =
         |kind: &FaultKind| whole.contains(kind) || variants.iter().any(|variant| variant.kind() == *kind);
     Ok(ChosenFaults {
-        kinds: FaultKind::ALL.into_iter().filter(is_chosen).collect(),
+        kinds: FaultKind::all().into_iter().filter(is_chosen).collect(),
         variants,
     })
 }

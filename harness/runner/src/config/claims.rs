@@ -7,7 +7,7 @@ use super::test_file::JudgedMode;
 use crate::failure::{Failure, Result};
 use crate::names;
 use crate::output;
-use crate::workload::{Ops, Workload};
+use crate::workload::{Operations, Workload};
 
 /// The read modes with their claims; `claim` is one of the user's, in place of all. A mode whose claim the workload says nothing
 /// of is left out, unless it `was_asked_for`.
@@ -44,7 +44,7 @@ pub fn judged(
         return Ok(judged);
     };
     if was_asked_for || judged.is_empty() {
-        let claims = workload.ops.map_or_else(Vec::new, Ops::claims);
+        let claims = workload.ops.map_or_else(Vec::new, Operations::claims);
         return Err(Failure::Usage(format!(
             "contradiction: the read mode {} claims `{}`, which the workload {} cannot check; omit the read \
              mode, or choose a model with --consistency: {}",
@@ -85,7 +85,7 @@ pub fn can_judge(system: &dyn System, workload: &Workload) -> bool {
 }
 
 /// What a read mode is held to with these ops. Where the file of a user's own system does not say, that is what Maelstrom asks.
-fn of_ops(system: &dyn System, mode: &ReadModeInfo, ops: &Ops) -> Option<&'static str> {
+fn of_ops(system: &dyn System, mode: &ReadModeInfo, ops: &Operations) -> Option<&'static str> {
     let own = system
         .properties()
         .file

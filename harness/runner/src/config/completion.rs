@@ -8,9 +8,8 @@ use clap_complete::engine::{
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_isolation::Level;
 use splitbrain_nemesis::schedule::FaultKind;
-use splitbrain_systems::systems;
 
-use crate::workload::WORKLOADS;
+use super::registry::registry;
 
 fn candidate(name: &str, about: &str) -> CompletionCandidate {
     CompletionCandidate::new(name).help(Some(about.to_owned().into()))
@@ -19,7 +18,8 @@ fn candidate(name: &str, about: &str) -> CompletionCandidate {
 /// The systems, and files that may describe one.
 pub fn system() -> ArgValueCompleter {
     ArgValueCompleter::new(|typed: &OsStr| {
-        let known = systems()
+        let known = registry()
+            .systems()
             .iter()
             .map(|system| candidate(system.name(), system.summary()));
         let mut candidates = beginning_with(typed, known);
@@ -33,7 +33,7 @@ pub fn system() -> ArgValueCompleter {
 /// The kinds of fault; after `KIND:` its variants.
 pub fn fault() -> ArgValueCompleter {
     ArgValueCompleter::new(|typed: &OsStr| {
-        let kinds = FaultKind::ALL.into_iter();
+        let kinds = FaultKind::all().into_iter();
         match typed.to_string_lossy().split_once(':') {
             None => beginning_with(typed, kinds.map(|kind| candidate(kind.name(), kind.summary()))),
             Some((named, _)) => {
@@ -62,7 +62,7 @@ fn beginning_with(
 /// The ways to read, of all systems.
 pub fn read_mode() -> ArgValueCandidates {
     ArgValueCandidates::new(|| {
-        let modes = systems().iter().flat_map(|system| system.read_modes());
+        let modes = registry().systems().iter().flat_map(|system| system.read_modes());
         modes.map(|mode| candidate(mode.name, mode.how)).collect()
     })
 }
@@ -77,7 +77,7 @@ pub fn mutant() -> ArgValueCandidates {
                 .iter()
                 .map(move |mutant| candidate(&format!("{name}/{}", mutant.name), mutant.breaks))
         };
-        systems().iter().flat_map(of).collect()
+        registry().systems().iter().flat_map(of).collect()
     })
 }
 
@@ -101,7 +101,8 @@ fn models() -> impl Iterator<Item = CompletionCandidate> {
 /// The workloads.
 pub fn workload() -> ArgValueCandidates {
     ArgValueCandidates::new(|| {
-        WORKLOADS
+        registry()
+            .workloads()
             .iter()
             .map(|workload| candidate(workload.name, workload.about))
             .collect()

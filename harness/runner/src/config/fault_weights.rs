@@ -23,7 +23,8 @@ impl FromStr for FaultWeights {
             let syntax = || format!("`{part}` is not FAULT=WEIGHT with a whole number, such as partition=3");
             let (name, weight) = part.split_once('=').ok_or_else(syntax)?;
             let weight: u32 = weight.trim().parse().map_err(|_| syntax())?;
-            let kind = names::find("fault", name.trim(), &FaultKind::ALL, |kind| kind.name());
+            let kinds = FaultKind::all();
+            let kind = names::find("fault", name.trim(), &kinds, |kind| kind.name());
             let kind = *kind.map_err(|failure| failure.to_string())?;
             if weights.insert(kind, weight).is_some() {
                 return Err(format!("the fault {kind} has two weights"));

@@ -10,6 +10,7 @@ pub mod fault_weights;
 mod faults;
 mod levels;
 pub mod options;
+pub mod registry;
 pub mod rerun;
 mod resolve;
 pub mod schedule_file;

@@ -6,7 +6,7 @@ use super::defaults::{CHECK_TIME_LIMIT_DEFAULT, OP_TIMEOUT_DEFAULT, STORE_DEFAUL
 use super::test_file::Test;
 use crate::output::is_unprintable;
 use crate::units::Timing;
-use crate::workload::{Mix, Workload};
+use crate::workload::Mix;
 
 /// A flag that may stand alone.
 const STOP_ON_VIOLATION: &str = "stop-on-violation";
@@ -62,7 +62,9 @@ pub fn arguments(test: &Test, all_read_modes: bool) -> Vec<(&'static str, String
         add("rate", rate.to_string());
         add("arrivals", test.arrivals.to_string());
     }
-    let default = Workload::named(&test.workload).map_or_else(Mix::default, |workload| (workload.mix)());
+    let default = test
+        .workload()
+        .map_or_else(|_| Mix::default(), |workload| (workload.mix)());
     if test.mix.weights != default.weights {
         add("mix", test.mix.weights.to_string());
     }

@@ -21,7 +21,7 @@ use super::defaults::{
 use super::levels::one_level;
 use super::options::RunOptions;
 use super::rerun;
-use super::test_file::{JudgedMode, Test};
+use super::test_file::{JudgedMode, Resolved, Test};
 use super::unused::hidden;
 use crate::failure::{Failure, Result, contradiction};
 use crate::host::HostFacts;
@@ -156,6 +156,10 @@ pub fn resolve(options: RunOptions) -> Result<Test> {
         shrunk_from: None,
         store: options.store.unwrap_or_else(|| STORE_DEFAULT.into()),
         host: HostFacts::gather(),
+        resolved: Resolved {
+            system: system.into(),
+            workload: workload.into(),
+        },
     };
     super::faults::complete(&mut test, options.time_limit)?;
     members_can_change(system, &test.schedule, voters, observers)?;

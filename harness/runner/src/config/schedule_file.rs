@@ -261,7 +261,7 @@ mod tests {
         let cases = [
             ("", "it has no [[fault]]"),
             ("[[fault]]", "missing field `kind`"),
-            ("[[fault]]\nkind = \"earthquake\"", "unknown variant `earthquake`"),
+            ("[[fault]]\nkind = \"earthquake\"", "unknown fault `earthquake`"),
             ("fault", "line 1, column"),
             (&*fault("node = \"n1\""), "unknown field `node`"),
             (&*fault("").replace("one", "onee"), "did you mean `one`?"),

@@ -1,21 +1,22 @@
 //! `test.json`: the whole configuration of a run, as it is used and as it is kept.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
+use std::{fmt, fs};
 
 use serde::{Deserialize, Serialize};
 use splitbrain_checker::history::{DataModel, Header, VersionScope};
 use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::schedule::{FaultKind, FaultVariant, Schedule};
-use splitbrain_systems::{PROGRAM, System, SystemFile, register};
+use splitbrain_systems::{PROGRAM, System, SystemFile};
 
 use super::catalog;
 use super::fault_weights::FaultWeights;
 use crate::failure::{Failure, Result};
 use crate::host::HostFacts;
 use crate::units::{Span, SpanRange, Timing};
-use crate::workload::{Layout, Mix, Ops, Placement, Spacing, Weights, Workload};
+use crate::workload::{Layout, Mix, Operations, Placement, Spacing, Weights, Workload};
 
 /// The configuration of one run, everything looked up and nothing left to default.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -116,6 +117,30 @@ pub struct Test {
     pub store: PathBuf,
     /// The host.
     pub host: HostFacts,
+    /// The system and the workload themselves.
+    #[serde(skip)]
+    pub(super) resolved: Resolved,
+}
+
+/// What the names of a test refer to. A new test has both from the start. A stored one resolves them on first use, because its results
+/// must stay readable by a program that does not know them.
+#[derive(Clone, Default)]
+pub(super) struct Resolved {
+    pub(super) system: OnceLock<&'static dyn System>,
+    pub(super) workload: OnceLock<&'static Workload>,
+}
+
+impl fmt::Debug for Resolved {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("..")
+    }
+}
+
+/// Tests are compared by their names.
+impl PartialEq for Resolved {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
 }
 
 /// A read mode and what it is judged against.
@@ -151,7 +176,7 @@ impl Test {
     /// # Errors
     /// [`Failure::Input`], with line and column, if it is cut off or no test; or if a newer version has kept it.
     pub fn read(path: &Path) -> Result<Self> {
-        let fail = |place: String, error: &dyn std::fmt::Display| {
+        let fail = |place: String, error: &dyn fmt::Display| {
             Failure::Input(format!("{}{place}: {error}", path.display()))
         };
         let text = fs::read_to_string(path).map_err(|error| fail(String::new(), &error))?;
@@ -165,10 +190,26 @@ impl Test {
     /// # Errors
     /// [`Failure::Usage`] if this program does not know the system.
     pub fn system(&self) -> Result<&'static dyn System> {
-        match &self.own_system {
-            Some(own) => Ok(register(own)),
-            None => catalog::system(&self.system),
+        if let Some(system) = self.resolved.system.get() {
+            return Ok(*system);
         }
+        let system = match &self.own_system {
+            Some(file) => catalog::of_file(file)?,
+            None => catalog::system(&self.system)?,
+        };
+        Ok(*self.resolved.system.get_or_init(|| system))
+    }
+
+    /// The workload.
+    ///
+    /// # Errors
+    /// [`Failure::Usage`] if this program does not know the workload.
+    pub fn workload(&self) -> Result<&'static Workload> {
+        if let Some(workload) = self.resolved.workload.get() {
+            return Ok(workload);
+        }
+        let workload = catalog::workload(&self.workload)?;
+        Ok(self.resolved.workload.get_or_init(|| workload))
     }
 
     /// The file's text.
@@ -195,13 +236,13 @@ impl Test {
     }
 
     /// The workload's ops, where these are none of registers.
-    pub fn ops(&self) -> Option<&'static Ops> {
-        Workload::named(&self.workload)?.ops
+    pub fn ops(&self) -> Option<&'static Operations> {
+        self.workload().ok()?.ops
     }
 
     /// How many ops there are of each kind: those without any are not missed.
     pub fn weights(&self) -> Weights {
-        self.ops().map_or(self.mix.weights, Ops::weights)
+        self.ops().map_or(self.mix.weights, Operations::weights)
     }
 
     /// The nodes and read modes among which the client threads are placed.

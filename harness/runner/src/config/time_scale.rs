@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use splitbrain_nemesis::schedule::Schedule;
 use splitbrain_systems::System;
-use splitbrain_workloads::ops::Ops;
 
 use super::test_file::Test;
 use crate::failure::{Failure, Result};
@@ -154,7 +153,7 @@ pub fn stretch(schedule: &mut Schedule, factor: f64) {
 
 fn others_are_a_quorum(system: &dyn System, test: &Test) -> bool {
     let voters = test.layout().voters;
-    let spans_objects = test.ops().is_some_and(Ops::span_objects);
+    let spans_objects = test.ops().is_some_and(|ops| ops.model.spans_objects());
     let quorum = (system.properties().write_quorum)(
         u16::try_from(voters).unwrap_or(u16::MAX),
         spans_objects,

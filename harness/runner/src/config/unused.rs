@@ -11,7 +11,7 @@ use crate::workload::Workload;
 pub(super) fn notes(options: &RunOptions, workload: &Workload) -> Vec<String> {
     let name = workload.name;
     let ops = workload.ops;
-    let has_keys = ops.is_none_or(|ops| ops.have_keys());
+    let has_keys = ops.is_none_or(|ops| ops.model.has_keys());
     let has_readers = ops.is_none_or(|ops| ops.have_readers());
     let keeps_keys = match has_keys {
         true => "never replaces a key",
@@ -21,7 +21,7 @@ pub(super) fn notes(options: &RunOptions, workload: &Workload) -> Vec<String> {
         ("keys", options.keys.is_some() && !has_keys, "has no keys"),
         (
             "ops-per-key",
-            options.ops_per_key.is_some() && ops.is_some_and(|ops| !ops.replace_keys()),
+            options.ops_per_key.is_some() && ops.is_some_and(|ops| !ops.model.replaces_keys()),
             keeps_keys,
         ),
         (

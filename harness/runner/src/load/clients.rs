@@ -37,7 +37,7 @@ impl Clients {
     /// # Errors
     /// [`Failure::Usage`] if there is no such workload.
     pub(crate) fn start(test: &Test, addrs: &[NodeAddrs], pen: Pen) -> Result<Self> {
-        let workload = catalog::workload(&test.workload)?;
+        let workload = test.workload()?;
         let pace = match test.rate {
             Some(rate) => Pace::open(Arrivals::new(rate, test.arrivals, test.seed), pen.clock()),
             None => Pace::Closed {

@@ -18,6 +18,7 @@ use crate::store::RunFolder;
 /// [`Failure::Input`] if a file cannot be read, [`Failure::Host`] if one cannot be written.
 pub fn redraw(folder: &RunFolder) -> Result<()> {
     let test = Test::read(&folder.test_json())?;
+    test.workload()?;
     let results = results(folder)?;
     let run =
         RunHistory::read(&test, &folder.history()).map_err(|error| Failure::Input(error.to_string()))?;

@@ -63,7 +63,11 @@ pub fn write_report(
     nemesis: &[NemesisEvent],
 ) -> Result<()> {
     let configuration = test.configuration();
-    let ordered = Ordered::new(&run.history, test.versions()?, test.own_system.is_none());
+    let ordered = Ordered::new(
+        &run.history,
+        test.versions().unwrap_or(None),
+        test.own_system.is_none(),
+    );
     // Staleness is defined only for registers.
     let staleness = test.ops().is_none().then(|| stale_reads(&ordered.history));
     let report = RunReport {

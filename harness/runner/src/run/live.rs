@@ -9,6 +9,7 @@ use splitbrain_checker::history::{Key, VersionScope};
 use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_reports::results::SystemError;
+use splitbrain_systems::System;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{self, Instant, MissedTickBehavior};
@@ -55,6 +56,8 @@ const SPREADS: Duration = Duration::from_secs(10);
 pub(super) struct Stage<'a> {
     /// The test; once its nodes are up, without what they turned out not to serve.
     pub(super) test: Cow<'a, Test>,
+    /// Its system.
+    pub(super) system: &'static dyn System,
     /// The system's time scale.
     pub(super) scale: TimeScale,
     /// The cluster, not started yet.
@@ -145,10 +148,7 @@ impl Stage<'_> {
             interrupted: None,
             broken: None,
         };
-        let has_leader = self
-            .test
-            .system()
-            .is_ok_and(|system| system.properties().has_leader);
+        let has_leader = self.system.properties().has_leader;
         let view = View::new(&self.test.all_nodes(), has_leader);
         let mut watchers = JoinSet::new();
         let played = match self.start(&view, &mut watchers, &mut after).await {
@@ -176,8 +176,7 @@ impl Stage<'_> {
     /// Lets members come and go where faults ask for it: from now on the nodes are asked who they are.
     fn watch_members(&self, view: &Arc<View>, watchers: &mut JoinSet<()>) -> Arc<Roster> {
         let is_asked_for = self.test.schedule.spares() > 0;
-        let system = self.test.system().ok().filter(|_| is_asked_for);
-        let changes = system.map(|system| system.coming_and_going());
+        let changes = is_asked_for.then(|| self.system.coming_and_going());
         let roster = Arc::new(Roster::new(&self.cluster, Arc::clone(view), changes));
         if changes.is_some() {
             for at in self.cluster.addrs() {
@@ -198,7 +197,7 @@ impl Stage<'_> {
         watchers: &mut JoinSet<()>,
         after: &mut Aftermath,
     ) -> Result<()> {
-        self.cluster.settle(self.test.system()?)?;
+        self.cluster.settle(self.system)?;
         let clock = self.pen.clock();
         // Before the clients: no request may come before the load has begun.
         let start_ns = clock.now_ns();
@@ -346,7 +345,7 @@ impl Stage<'_> {
         if self.interrupted.borrow().is_some() || has_deaths(&self.cluster) {
             return None;
         }
-        let system = self.test.system().ok()?;
+        let system = self.system;
         let (members, cluster, weights) = (self.members(), Arc::clone(&self.cluster), self.test.weights());
         let limits = Limits::new(system, &self.scale, start_up, self.test.time_limit.0);
         let had_faults = !self.test.schedule.events.is_empty();
@@ -393,7 +392,7 @@ impl Stage<'_> {
         nemesis: &Nemesis,
     ) -> Result<()> {
         let started = Instant::now();
-        let era = self.test.system()?.era();
+        let era = self.system.era();
         let mut interrupted = self.interrupted.clone();
         let mut ticks = ticks();
         let mut ok_before = 0;

@@ -6,7 +6,6 @@ use super::capture;
 use super::record::Recorded;
 use crate::config::test_file::Test;
 use crate::verdict::evidence;
-use crate::workload::Ops;
 use crate::workload::ops::OWN_RULE;
 
 /// The advice for a history that the checker could not decide.
@@ -33,7 +32,7 @@ pub(super) fn notes(
     let broken = after.broken.as_ref().zip(after.load_start_ns);
     notes.extend(broken.map(|(broken, start_ns)| broken.told(start_ns)));
     let has_rule = test.read_modes.iter().any(|mode| mode.claim == OWN_RULE);
-    let rule = test.ops().and_then(Ops::rule).filter(|_| has_rule);
+    let rule = test.ops().and_then(|ops| ops.model.rule()).filter(|_| has_rule);
     notes.extend(rule.map(|rule| {
         format!(
             "{OWN_RULE}, the invariant of the workload {}: {rule}",

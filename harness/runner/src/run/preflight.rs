@@ -35,6 +35,8 @@ struct Rehearsal {
     timeout: Duration,
     /// Whether the versions in its answers mean anything.
     has_versions: bool,
+    /// Whether a connection must open a session first.
+    has_sessions: bool,
     /// What clients will ask for.
     weights: Weights,
 }
@@ -64,6 +66,7 @@ impl Stage<'_> {
             at: *at,
             timeout: self.test.op_timeout.0,
             has_versions: self.test.versions()? != Some(VersionScope::None),
+            has_sessions: system.has_sessions(),
             weights: self.test.mix.weights,
         };
         let played = rehearsal.play(&self.test.read_mode_names()).await;
@@ -172,6 +175,14 @@ impl Rehearsal {
             };
             let connected = self.driver.connect(at.endpoint(self.timeout), "rehearsal").await;
             if let Ok(mut connection) = connected {
+                if self.has_sessions {
+                    let body = RequestBody::Connect {
+                        last_seen: Version(0),
+                    };
+                    if connection.call(&Call { body, ..call }).await.error.is_some() {
+                        return Err(End::Unable);
+                    }
+                }
                 let completion = connection.call(&call).await;
                 match completion.reply {
                     Some(reply) if fits(&reply.body) => return Ok(reply.body),

@@ -54,6 +54,7 @@ pub(super) async fn record(test: &Test, folder: &RunFolder) -> Result<Recorded> 
     let cluster = Arc::new(Cluster::build(test, system, folder)?);
     let stage = Stage {
         test: Cow::Borrowed(test),
+        system,
         scale: TimeScale::of(test)?,
         cluster: Arc::clone(&cluster),
         pen: recorder.pen(),

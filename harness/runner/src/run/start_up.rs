@@ -31,7 +31,7 @@ impl Stage<'_> {
             output::plural(self.test.nodes.len() as u64, "node"),
             self.test.system
         ));
-        let system = self.test.system()?;
+        let system = self.system;
         maelstrom_services::start(system, self.test.seed, watchers).await?;
         self.cluster.start()?;
         let ready = self.become_ready(system, view, watchers).await;

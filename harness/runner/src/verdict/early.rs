@@ -15,7 +15,6 @@ use std::time::Duration;
 use nix::time::{ClockId, clock_gettime};
 use splitbrain_checker::codec::{Format, read_bytes};
 use splitbrain_checker::consistency::Consistency;
-use splitbrain_checker::model::BuiltIn;
 use splitbrain_checker::ongoing::Ongoing;
 use splitbrain_reports::results::{Claim, ClaimVerdict};
 use tokio::sync::watch;
@@ -174,7 +173,7 @@ fn is_prefix_closed(test: &Test, claim: &str) -> bool {
         // The weaker models are checked by versions, and those of a user's system may turn out to define no order.
         None => test.own_system.is_none(),
         // Most isolation levels ignore real time, so a later write may explain an earlier read. `eventual` is about the end.
-        Some(ops) => claim == OWN_RULE && ops.model != BuiltIn::Kafka,
+        Some(ops) => claim == OWN_RULE && ops.model.is_rule_prefix_closed(),
     }
 }
 

@@ -165,10 +165,8 @@ fn recipe(info: &MutantInfo) -> Result<RunOptions> {
 /// The unit that runs a test with another seed.
 fn unit(test: &Test, described_by: Option<&PlannedFile>, all_read_modes: bool, seed: u64) -> Unit {
     // The id includes the time limit also if the run derives its own, as the ids in released databases do.
-    let with_limit = Test {
-        has_derived_time_limit: false,
-        ..test.clone()
-    };
+    let mut with_limit = test.clone();
+    with_limit.has_derived_time_limit = false;
     let of_cell: Vec<(&str, String)> = rerun::arguments(&with_limit, all_read_modes)
         .into_iter()
         .filter(|(flag, _)| !["seed", "store", "name"].contains(flag))

@@ -58,7 +58,7 @@ impl Field {
     pub(super) fn new(system: &'static dyn System, wanted: &Wanted<'_>) -> Result<Self> {
         let asked_for = catalog::faults(wanted.faults)?;
         let probe = sandbox::probe().map_err(|error| Failure::host(format!("no sandbox: {error}")))?;
-        let possible = FaultKind::ALL
+        let possible = FaultKind::all()
             .into_iter()
             .filter(|kind| is_possible(*kind, system, &probe));
         let kinds: Vec<(FaultKind, u32)> = match wanted.faults.is_empty() {
@@ -84,9 +84,7 @@ impl Field {
         }
         if workloads.is_empty() {
             workloads = catalog::served(system);
-            // That is there to be broken.
-            workloads
-                .retain(|workload| workload.name != "unfenced-lock" && claims::can_judge(system, workload));
+            workloads.retain(|workload| !workload.is_unsafe && claims::can_judge(system, workload));
         }
         Ok(Self {
             system,
@@ -297,7 +295,7 @@ fn usual_weight(kind: FaultKind) -> u32 {
         FaultKind::Partition => 8,
         FaultKind::Kill => 6,
         FaultKind::Pause => 5,
-        FaultKind::Power | FaultKind::Cut | FaultKind::Membership => 3,
+        FaultKind::Power | FaultKind::Cut | FaultKind::Membership | FaultKind::Custom(_) => 3,
         FaultKind::Delay | FaultKind::Loss | FaultKind::Traitor => 2,
         FaultKind::Reorder
         | FaultKind::Duplicate

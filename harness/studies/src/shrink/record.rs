@@ -13,7 +13,6 @@ use crate::campaign::roughly;
 use crate::output::{self, Table, wrap};
 use crate::store::RunFolder;
 use crate::test_file::Test;
-use crate::workload::Ops;
 
 /// How large a run is.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -59,7 +58,7 @@ impl Size {
                 .sum(),
             time_limit_ms: test.time_limit.as_millis(),
             keys,
-            keys_at_once: match test.ops().is_none_or(Ops::have_keys) {
+            keys_at_once: match test.ops().is_none_or(|ops| ops.model.has_keys()) {
                 true => test.mix.keys,
                 false => 0,
             },

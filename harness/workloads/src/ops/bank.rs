@@ -4,14 +4,14 @@ use serde_json::{Map, Value, json};
 use splitbrain_checker::model::BuiltIn;
 
 use super::set::{by_name, reads};
-use super::{Effect, OWN_RULE, Op, OpGenerator, Ops, expect, field, no_greeting, of, request};
-use crate::{Mix, Random, Thread};
+use super::{Effect, OWN_RULE, Op, OpGenerator, Operations, expect, field, no_greeting, of, request};
+use crate::{Mix, Model, Random, Thread};
 
 /// The most that is moved at once.
 const MOST: u64 = 5;
 
 /// Accounts that begin with nothing, and may be overdrawn.
-pub const BANK: Ops = Ops {
+pub const BANK: Operations = Operations {
     generator: |mix, seed| {
         Box::new(Bank {
             random: Random::new(seed, "workload"),
@@ -19,7 +19,7 @@ pub const BANK: Ops = Ops {
             has_read_back: false,
         })
     },
-    model: BuiltIn::OverdraftBank,
+    model: Model::BuiltIn(BuiltIn::OverdraftBank),
     claim: OWN_RULE,
     effect: by_name,
     has_mix: true,

@@ -4,13 +4,13 @@ use serde_json::{Map, Value};
 use splitbrain_checker::model::BuiltIn;
 
 use super::set::{by_name, reads};
-use super::{Effect, Mark, Op, OpGenerator, Ops, expect, field, no_greeting, of, request};
-use crate::{Mix, Random, Thread};
+use super::{Effect, Mark, Op, OpGenerator, Operations, expect, field, no_greeting, of, request};
+use crate::{Mix, Model, Random, Thread};
 
 /// A counter that only grows.
-pub const COUNTER: Ops = Ops {
+pub const COUNTER: Operations = Operations {
     generator: |mix, seed| Box::new(Counter::new(mix, seed, false)),
-    model: BuiltIn::Counter,
+    model: Model::BuiltIn(BuiltIn::Counter),
     claim: "eventual",
     effect: by_name,
     has_mix: true,
@@ -20,7 +20,7 @@ pub const COUNTER: Ops = Ops {
 };
 
 /// A counter from which is also taken.
-pub const PN_COUNTER: Ops = Ops {
+pub const PN_COUNTER: Operations = Operations {
     generator: |mix, seed| Box::new(Counter::new(mix, seed, true)),
     ..COUNTER
 };

@@ -3,13 +3,13 @@
 use serde_json::{Map, Value};
 use splitbrain_checker::model::BuiltIn;
 
-use super::{Effect, OWN_RULE, Op, OpGenerator, Ops, field, no_greeting, request};
-use crate::{Random, Thread};
+use super::{Effect, OWN_RULE, Op, OpGenerator, Operations, field, no_greeting, request};
+use crate::{Model, Random, Thread};
 
 /// Ids, each of which is given to nobody else.
-pub const UNIQUE_IDS: Ops = Ops {
+pub const UNIQUE_IDS: Operations = Operations {
     generator: |_, _| Box::new(Ids),
-    model: BuiltIn::UniqueIds,
+    model: Model::BuiltIn(BuiltIn::UniqueIds),
     claim: OWN_RULE,
     effect: |_| Effect::Both,
     has_mix: false,
@@ -19,9 +19,9 @@ pub const UNIQUE_IDS: Ops = Ops {
 };
 
 /// What is sent comes back.
-pub const ECHO: Ops = Ops {
+pub const ECHO: Operations = Operations {
     generator: |_, seed| Box::new(Echo(Random::new(seed, "workload"))),
-    model: BuiltIn::Echo,
+    model: Model::BuiltIn(BuiltIn::Echo),
     ..UNIQUE_IDS
 };
 

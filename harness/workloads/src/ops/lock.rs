@@ -8,13 +8,13 @@ use std::time::Duration;
 use serde_json::{Map, Value};
 use splitbrain_checker::model::BuiltIn;
 
-use super::{Effect, Mark, OWN_RULE, Op, OpGenerator, Ops, expect, field, no_greeting, request};
-use crate::{Mix, Random, Thread};
+use super::{Effect, Mark, OWN_RULE, Op, OpGenerator, Operations, expect, field, no_greeting, request};
+use crate::{Mix, Model, Random, Thread};
 
 /// A register takes nothing from who holds an older token than it has seen.
-pub const LOCK: Ops = Ops {
+pub const LOCK: Operations = Operations {
     generator: |mix, seed| Box::new(Locks::new(mix, seed, true)),
-    model: BuiltIn::LeasedLock,
+    model: Model::BuiltIn(BuiltIn::LeasedLock),
     claim: OWN_RULE,
     effect: |call| effect(&call.f),
     has_mix: false,
@@ -24,7 +24,7 @@ pub const LOCK: Ops = Ops {
 };
 
 /// The registers do not ask for tokens, and so show what a lock alone protects.
-pub const UNFENCED_LOCK: Ops = Ops {
+pub const UNFENCED_LOCK: Operations = Operations {
     generator: |mix, seed| Box::new(Locks::new(mix, seed, false)),
     ..LOCK
 };

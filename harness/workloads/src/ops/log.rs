@@ -7,11 +7,11 @@ use splitbrain_checker::call::Call;
 use splitbrain_checker::model::BuiltIn;
 
 use super::set::reads;
-use super::{Effect, Mark, OWN_RULE, Op, OpGenerator, Ops, field, no_greeting, request};
-use crate::{Mix, Random, Thread};
+use super::{Effect, Mark, OWN_RULE, Op, OpGenerator, Operations, field, no_greeting, request};
+use crate::{Mix, Model, Random, Thread};
 
 /// Messages keep their place, and nobody misses one.
-pub const LOG: Ops = Ops {
+pub const LOG: Operations = Operations {
     generator: |mix, seed| {
         Box::new(Logs {
             random: Random::new(seed, "workload"),
@@ -22,7 +22,7 @@ pub const LOG: Ops = Ops {
             polled: HashSet::new(),
         })
     },
-    model: BuiltIn::Kafka,
+    model: Model::BuiltIn(BuiltIn::Kafka),
     claim: OWN_RULE,
     effect,
     has_mix: true,

@@ -23,7 +23,7 @@ use splitbrain_checker::history::{Action, Key, Value as RegisterValue};
 use splitbrain_checker::model::BuiltIn;
 use splitbrain_isolation::Level;
 
-use super::{Completion, KeyDistribution, Mix, Request, Thread, Weights};
+use super::{Completion, KeyDistribution, Mix, Model, Request, Thread, Weights};
 
 pub use bank::BANK;
 pub use counter::{COUNTER, PN_COUNTER};
@@ -42,11 +42,11 @@ pub const EVENTUAL: &str = "eventual";
 
 /// The ops of a workload, and what must hold of them.
 #[derive(Debug)]
-pub struct Ops {
+pub struct Ops<M = BuiltIn> {
     /// Makes them, for one run.
     pub generator: fn(&Mix, u64) -> Box<dyn OpGenerator>,
     /// What they act on.
-    pub model: BuiltIn,
+    pub model: M,
     /// What Maelstrom asks of the programs that serve it.
     pub claim: &'static str,
     /// What an op does, as a history tells it.
@@ -59,6 +59,26 @@ pub struct Ops {
     pub initial: Option<i64>,
     /// What a client tells a node first, of these names of all, if it must know something.
     pub greeting: fn(&[String]) -> Option<Map<String, Value>>,
+}
+
+/// The operations of a workload with any model. Plain [`Ops`] name a built-in one.
+pub type Operations = Ops<Model>;
+
+impl Ops {
+    /// The same in the form that a [`Workload`](super::Workload) takes.
+    #[must_use]
+    pub const fn into_operations(self) -> Operations {
+        Ops {
+            generator: self.generator,
+            model: Model::BuiltIn(self.model),
+            claim: self.claim,
+            effect: self.effect,
+            has_mix: self.has_mix,
+            rate: self.rate,
+            initial: self.initial,
+            greeting: self.greeting,
+        }
+    }
 }
 
 /// What an op does.
@@ -227,16 +247,17 @@ pub fn mix() -> Mix {
     }
 }
 
-impl Ops {
+impl Operations {
     /// What its ops can be held to; first what is held to who claims linearizability.
     #[must_use]
     pub fn claims(&self) -> Vec<&'static str> {
-        let are_transactions = matches!(self.model, BuiltIn::ListAppend | BuiltIn::MultiRegister);
         let whole = match self.model.has_rule() {
             true => OWN_RULE,
             false => Consistency::Linearizable.name(),
         };
-        let levels = Level::all().filter(|_| are_transactions).map(Level::name);
+        let levels = Level::all()
+            .filter(|_| self.model.has_transactions())
+            .map(Level::name);
         let eventual = self.model.is_eventual().then_some(EVENTUAL);
         [whole].into_iter().chain(levels).chain(eventual).collect()
     }
@@ -251,59 +272,10 @@ impl Ops {
         }
     }
 
-    /// Whether one of them may need several objects at once.
-    #[must_use]
-    pub fn span_objects(&self) -> bool {
-        let spanning = [
-            BuiltIn::ListAppend,
-            BuiltIn::MultiRegister,
-            BuiltIn::OverdraftBank,
-            BuiltIn::Kafka,
-        ];
-        spanning.contains(&self.model)
-    }
-
-    /// Whether they are on several objects at once, each with a key of its own.
-    #[must_use]
-    pub fn have_keys(&self) -> bool {
-        let keyed = [
-            BuiltIn::ListAppend,
-            BuiltIn::MultiRegister,
-            BuiltIn::Kafka,
-            BuiltIn::OverdraftBank,
-            BuiltIn::LeasedLock,
-            BuiltIn::Watch,
-        ];
-        keyed.contains(&self.model)
-    }
-
-    /// Whether a key that was written often enough makes room for a new one.
-    #[must_use]
-    pub fn replace_keys(&self) -> bool {
-        matches!(self.model, BuiltIn::ListAppend | BuiltIn::MultiRegister)
-    }
-
     /// Whether a client can do nothing but read. What it would take out of a queue, it would take away.
     #[must_use]
     pub fn have_readers(&self) -> bool {
-        self.has_mix && !matches!(self.model, BuiltIn::Queue | BuiltIn::FifoQueue)
-    }
-
-    /// What [`OWN_RULE`] demands of them, in a clause, where they have such a rule.
-    #[must_use]
-    pub fn rule(&self) -> Option<&'static str> {
-        Some(match self.model {
-            BuiltIn::Kafka => "every message keeps its offset, and consumers skip no messages",
-            BuiltIn::OverdraftBank => "every read of all accounts returns the same total",
-            BuiltIn::LeasedLock => {
-                "each holder gets a greater token than the previous one, and no update under the lock is \
-                 lost"
-            }
-            BuiltIn::Watch => "every watcher receives every change once, in order",
-            BuiltIn::UniqueIds => "no id is issued twice",
-            BuiltIn::Echo => "every payload is returned unchanged",
-            _ => return None,
-        })
+        self.has_mix && self.model.has_reads()
     }
 
     /// The kinds of ops that a run must have seen succeed.

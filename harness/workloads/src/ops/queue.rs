@@ -4,11 +4,11 @@ use serde_json::{Map, Value};
 use splitbrain_checker::call::Call;
 use splitbrain_checker::model::BuiltIn;
 
-use super::{Effect, Op, OpGenerator, Ops, expect, field, no_greeting, request};
-use crate::{Mix, Random, Thread};
+use super::{Effect, Op, OpGenerator, Operations, expect, field, no_greeting, request};
+use crate::{Mix, Model, Random, Thread};
 
 /// Elements are put in and taken out.
-pub const QUEUE: Ops = Ops {
+pub const QUEUE: Operations = Operations {
     generator: |mix, seed| {
         Box::new(Queue {
             random: Random::new(seed, "workload"),
@@ -16,7 +16,7 @@ pub const QUEUE: Ops = Ops {
             next: 0,
         })
     },
-    model: BuiltIn::Queue,
+    model: Model::BuiltIn(BuiltIn::Queue),
     claim: "linearizable",
     effect,
     has_mix: true,
@@ -26,8 +26,8 @@ pub const QUEUE: Ops = Ops {
 };
 
 /// They come out in the order in which they were put in.
-pub const FIFO_QUEUE: Ops = Ops {
-    model: BuiltIn::FifoQueue,
+pub const FIFO_QUEUE: Operations = Operations {
+    model: Model::BuiltIn(BuiltIn::FifoQueue),
     ..QUEUE
 };
 

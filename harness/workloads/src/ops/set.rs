@@ -5,12 +5,12 @@ use splitbrain_checker::call::Call;
 use splitbrain_checker::model::BuiltIn;
 
 use super::{
-    Effect, Mark, Op, OpGenerator, Ops, expect, field, is_list_of_integers, no_greeting, of, request,
+    Effect, Mark, Op, OpGenerator, Operations, expect, field, is_list_of_integers, no_greeting, of, request,
 };
-use crate::{Mix, Random, Thread};
+use crate::{Mix, Model, Random, Thread};
 
 /// Elements are added.
-pub const SET: Ops = Ops {
+pub const SET: Operations = Operations {
     generator: |mix, seed| {
         Box::new(Set {
             random: Random::new(seed, "workload"),
@@ -19,7 +19,7 @@ pub const SET: Ops = Ops {
             next: 0,
         })
     },
-    model: BuiltIn::Set,
+    model: Model::BuiltIn(BuiltIn::Set),
     claim: "eventual",
     effect: by_name,
     has_mix: true,
@@ -29,7 +29,7 @@ pub const SET: Ops = Ops {
 };
 
 /// Messages are told to one node, and shall reach all.
-pub const BROADCAST: Ops = Ops {
+pub const BROADCAST: Operations = Operations {
     generator: |mix, seed| {
         Box::new(Set {
             random: Random::new(seed, "workload"),
@@ -38,7 +38,7 @@ pub const BROADCAST: Ops = Ops {
             next: 0,
         })
     },
-    model: BuiltIn::Broadcast,
+    model: Model::BuiltIn(BuiltIn::Broadcast),
     greeting: |nodes| request("topology", [("topology", everybody(nodes))]),
     ..SET
 };

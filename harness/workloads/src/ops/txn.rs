@@ -5,16 +5,16 @@ use serde_json::{Map, Value, json};
 use splitbrain_checker::call::{Call, Datum};
 use splitbrain_checker::model::BuiltIn;
 
-use super::{Effect, Op, OpGenerator, Ops, field, is_list_of_integers, no_greeting, request};
-use crate::{Mix, Random, Thread};
+use super::{Effect, Op, OpGenerator, Operations, field, is_list_of_integers, no_greeting, request};
+use crate::{Mix, Model, Random, Thread};
 
 /// How many steps a transaction has at most.
 const STEPS_MAX: u64 = 4;
 
 /// Transactions that append to lists, and read them.
-pub const LIST_APPEND: Ops = Ops {
+pub const LIST_APPEND: Operations = Operations {
     generator: |mix, seed| Box::new(Transactions::new(mix, seed, "append")),
-    model: BuiltIn::ListAppend,
+    model: Model::BuiltIn(BuiltIn::ListAppend),
     claim: "linearizable",
     effect,
     has_mix: true,
@@ -24,9 +24,9 @@ pub const LIST_APPEND: Ops = Ops {
 };
 
 /// Transactions that write registers, and read them.
-pub const RW_REGISTER: Ops = Ops {
+pub const RW_REGISTER: Operations = Operations {
     generator: |mix, seed| Box::new(Transactions::new(mix, seed, "w")),
-    model: BuiltIn::MultiRegister,
+    model: Model::BuiltIn(BuiltIn::MultiRegister),
     ..LIST_APPEND
 };
 

@@ -7,11 +7,11 @@ use splitbrain_checker::call::Call;
 use splitbrain_checker::model::BuiltIn;
 
 use super::set::reads;
-use super::{Effect, OWN_RULE, Op, OpGenerator, Ops, field, no_greeting, request};
-use crate::{Mix, Random, Thread};
+use super::{Effect, OWN_RULE, Op, OpGenerator, Operations, field, no_greeting, request};
+use crate::{Mix, Model, Random, Thread};
 
 /// Values are put under keys, and all keys are watched.
-pub const WATCH: Ops = Ops {
+pub const WATCH: Operations = Operations {
     generator: |mix, seed| {
         Box::new(Watch {
             random: Random::new(seed, "workload"),
@@ -21,7 +21,7 @@ pub const WATCH: Ops = Ops {
             greatest: 0,
         })
     },
-    model: BuiltIn::Watch,
+    model: Model::BuiltIn(BuiltIn::Watch),
     claim: OWN_RULE,
     effect,
     has_mix: true,

@@ -42,4 +42,8 @@ impl Driver for ZooKeeper {
     async fn status(&self, of: Endpoint) -> Result<NodeStatus, StatusError> {
         status::status(of.addr, of.node, of.timeout).await
     }
+
+    fn has_sessions(&self) -> bool {
+        true
+    }
 }

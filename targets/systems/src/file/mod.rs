@@ -68,9 +68,20 @@ pub struct SystemFile {
     /// The workloads that it serves, by this program's names or Maelstrom's: registers, unless said otherwise.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub workloads: Vec<String>,
+    /// The driver of its clients, if they do not use the JSON client protocol.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub client: Option<FileClient>,
     /// The ways in which it serves reads.
     #[serde(rename = "read-mode", default)]
     pub read_modes: Vec<FileReadMode>,
+}
+
+/// The `[client]` table of a system file.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct FileClient {
+    /// The name of a driver.
+    pub driver: String,
 }
 
 fn is_empty(path: &Path) -> bool {
@@ -173,6 +184,9 @@ impl SystemFile {
             .is_some_and(|versions| versions != "none")
         {
             return Err("responses of Maelstrom programs have no versions; remove `versions`".to_owned());
+        }
+        if self.client.is_some() {
+            return Err("a Maelstrom program needs no driver; remove [client]".to_owned());
         }
         self.versions = Some("none".to_owned());
         if self.read_modes.is_empty() {
@@ -395,7 +409,7 @@ mod tests {
         );
         let ip = |last| IpAddr::from([10, 77, 0, last]);
         let nodes = [NodeAddrs::at(NodeId(1), ip(1)), NodeAddrs::at(NodeId(2), ip(2))];
-        let command = register(&own).node_command(&NodeSpec {
+        let command = register(&own, crate::Properties::DEFAULT.driver).node_command(&NodeSpec {
             binary: Path::new("splitbrain"),
             id: NodeId(2),
             nodes: &nodes,
@@ -432,7 +446,7 @@ mod tests {
         assert_eq!(read(&own.to_toml()).unwrap().read_modes, own.read_modes);
         let program = own.folder.join("./echo");
         let nodes = [NodeAddrs::at(NodeId(1), IpAddr::from([10, 77, 0, 1]))];
-        let command = register(&own).node_command(&NodeSpec {
+        let command = register(&own, crate::Properties::DEFAULT.driver).node_command(&NodeSpec {
             binary: Path::new("splitbrain"),
             id: NodeId(1),
             nodes: &nodes,
@@ -490,7 +504,11 @@ mod tests {
             [own.value("dir", &[]), own.value("folder", &[])].map(Option::unwrap),
             ["/srv"; 2]
         );
-        let version = register(&own).properties().program.version_command(None).unwrap();
+        let version = register(&own, crate::Properties::DEFAULT.driver)
+            .properties()
+            .program
+            .version_command(None)
+            .unwrap();
         assert_eq!(version.get_args().collect::<Vec<_>>(), ["/srv/VERSION"]);
         let own = read(&file.replace("sync", "dir")).unwrap();
         assert_eq!(own.value("dir", &[]).unwrap(), "true");

@@ -4,6 +4,8 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::{Mutex, PoisonError};
 
+use splitbrain_drivers::Driver;
+
 use super::{FileReadMode, Protocol, SystemFile, fill};
 use crate::installation::{Missing, is_in_path};
 use crate::system::{
@@ -18,12 +20,13 @@ struct Registered {
     own: &'static SystemFile,
     read_modes: &'static [ReadModeInfo],
     workloads: Vec<&'static str>,
+    driver: &'static dyn Driver,
 }
 
 static REGISTERED: Mutex<Vec<&'static Registered>> = Mutex::new(Vec::new());
 
 /// The system that a description defines. It is never looked up by name, so it cannot displace another system.
-pub fn register(own: &SystemFile) -> &'static dyn System {
+pub fn register(own: &SystemFile, driver: &'static dyn Driver) -> &'static dyn System {
     let mut registered = REGISTERED.lock().unwrap_or_else(PoisonError::into_inner);
     if let Some(known) = registered.iter().find(|known| known.own == own) {
         return *known;
@@ -48,6 +51,7 @@ pub fn register(own: &SystemFile) -> &'static dyn System {
         own,
         read_modes,
         workloads,
+        driver,
     }));
     registered.push(system);
     system
@@ -68,6 +72,8 @@ impl System for Registered {
 
     fn properties(&self) -> Properties<'_> {
         Properties {
+            driver: self.driver,
+            has_sessions: self.driver.has_sessions(),
             workloads: Some(&self.workloads),
             versions: self.own.versions.as_deref(),
             has_leader: self.own.leader && self.own.protocol != Protocol::Maelstrom,

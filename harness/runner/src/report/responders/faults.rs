@@ -125,6 +125,7 @@ fn effect(kind: FaultKind) -> Option<&'static str> {
         K::Clock => "with clock skew",
         K::CrashLoop => "in a crash loop",
         K::Traitor => "Byzantine",
+        K::Custom(_) => "under a custom fault",
         K::Kill | K::Terminate | K::Pause | K::Power | K::TornWrite | K::CorruptFile | K::Membership => {
             return None;
         }

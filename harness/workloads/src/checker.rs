@@ -1,0 +1,114 @@
+//! Checkers that other crates define for their own workloads.
+
+use std::collections::BTreeMap;
+use std::time::Instant;
+
+use splitbrain_checker::call::Call;
+use splitbrain_checker::history::Outcome;
+use splitbrain_checker::linearizable::Options;
+use splitbrain_checker::model::{self, BadCall, ModelVerdict, TimedOp, check_model};
+
+/// Decides whether the history of a workload is correct.
+pub trait Checker: Sync {
+    /// Its name, for `check --model` and in the names of anomalies.
+    fn name(&self) -> &'static str;
+
+    /// What it requires, as a clause for reports: "no id is issued twice".
+    fn rule(&self) -> &'static str;
+
+    /// Checks the calls, which are in the order of their invocation. One whose outcome is `Info` may take effect at any time after
+    /// its invocation, or never.
+    ///
+    /// # Errors
+    /// If a call does not belong to the workload.
+    fn check(&self, calls: &[Call], limits: &Options) -> Result<Verdict, BadCall>;
+
+    /// Whether a violation in a prefix of a history is one of the whole history, so that `--stop-on-violation` may end the run.
+    fn is_prefix_closed(&self) -> bool {
+        false
+    }
+}
+
+/// The result of a [`Checker`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Verdict {
+    /// The rule holds.
+    Valid,
+    /// The rule is violated.
+    Invalid(Violation),
+    /// The checker cannot tell, for this reason.
+    Unknown(String),
+}
+
+/// A counterexample. Calls are given by their indices.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Violation {
+    /// The kind of anomaly, such as `duplicate`. `shrink` and campaigns treat violations of one kind as the same failure.
+    pub kind: &'static str,
+    /// What is wrong, in a sentence.
+    pub reason: String,
+    /// The call that cannot be explained.
+    pub culprit: u32,
+    /// The calls that show the violation.
+    pub calls: Vec<u32>,
+}
+
+/// Checks that the calls of each key are linearizable with respect to a sequential `model`. `to_op` translates each call that did
+/// not fail, or says why the model does not have it.
+///
+/// # Errors
+/// The first call that `to_op` rejects.
+pub fn linearizable<M: model::Model>(
+    model: &M,
+    calls: &[Call],
+    limits: &Options,
+    to_op: impl Fn(&Call) -> Result<M::Op, String>,
+) -> Result<Verdict, BadCall> {
+    let mut by_key: BTreeMap<_, (Vec<u32>, Vec<_>)> = BTreeMap::new();
+    for (index, call) in (0..).zip(calls).filter(|(_, call)| call.outcome != Outcome::Fail) {
+        let event = call.events.1.unwrap_or(call.events.0);
+        let op = to_op(call).map_err(|why| BadCall {
+            call: index,
+            event,
+            why,
+        })?;
+        let (indices, ops) = by_key.entry(&call.key).or_default();
+        indices.push(index);
+        ops.push(TimedOp {
+            op,
+            start_ns: call.invoked_ns,
+            end_ns: call.end_ns(),
+        });
+    }
+    let (started, mut verdict) = (Instant::now(), Verdict::Valid);
+    for (indices, ops) in by_key.values() {
+        let limits = Options {
+            time_limit: limits
+                .time_limit
+                .map(|limit| limit.saturating_sub(started.elapsed())),
+            ..limits.clone()
+        };
+        match check_model(model, ops, &limits) {
+            ModelVerdict::Linearizable(_) => {}
+            ModelVerdict::NotLinearizable(stuck) => {
+                let culprit = indices[stuck.culprit as usize];
+                let call = &calls[culprit as usize];
+                return Ok(Verdict::Invalid(Violation {
+                    kind: "nonlinearizable",
+                    reason: format!("no linearization explains process {}'s {call}", call.process),
+                    culprit,
+                    calls: stuck.ops.iter().map(|op| indices[*op as usize]).collect(),
+                }));
+            }
+            ModelVerdict::Unknown(_) => {
+                verdict = Verdict::Unknown("the search reached its time or memory limit".to_owned())
+            }
+            ModelVerdict::Disagreement => {
+                verdict = Verdict::Unknown(
+                    "two algorithms disagree; check the model's `is_pure` and `group`".to_owned(),
+                );
+            }
+        }
+    }
+    Ok(verdict)
+}

@@ -1,0 +1,177 @@
+//! The model that checks a workload, and what the harness needs to know about it.
+
+use std::fmt;
+
+use splitbrain_checker::call::{Call, Datum};
+use splitbrain_checker::history::Outcome;
+use splitbrain_checker::model::BuiltIn;
+
+use crate::checker::Checker;
+
+/// What a history is checked with.
+#[derive(Clone, Copy)]
+pub enum Model {
+    /// A model of the checker crate.
+    BuiltIn(BuiltIn),
+    /// A checker from another crate.
+    Custom(&'static dyn Checker),
+}
+
+impl Model {
+    /// Its name on the command line.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::BuiltIn(model) => model.name(),
+            Self::Custom(checker) => checker.name(),
+        }
+    }
+
+    /// The built-in model, if it is one.
+    #[must_use]
+    pub fn built_in(self) -> Option<BuiltIn> {
+        match self {
+            Self::BuiltIn(model) => Some(model),
+            Self::Custom(_) => None,
+        }
+    }
+
+    fn is_one_of(self, models: &[BuiltIn]) -> bool {
+        self.built_in().is_some_and(|model| models.contains(&model))
+    }
+
+    /// Whether it checks a rule of its own instead of a consistency model.
+    #[must_use]
+    pub fn has_rule(self) -> bool {
+        self.built_in().is_none_or(BuiltIn::has_rule)
+    }
+
+    /// That rule in a clause, for the models of workloads.
+    #[must_use]
+    pub fn rule(self) -> Option<&'static str> {
+        Some(match self {
+            Self::Custom(checker) => checker.rule(),
+            Self::BuiltIn(BuiltIn::Kafka) => "every message keeps its offset, and consumers skip no messages",
+            Self::BuiltIn(BuiltIn::OverdraftBank) => "every read of all accounts returns the same total",
+            Self::BuiltIn(BuiltIn::LeasedLock) => {
+                "each holder gets a greater token than the previous one, and no update under the lock is lost"
+            }
+            Self::BuiltIn(BuiltIn::Watch) => "every watcher receives every change once, in order",
+            Self::BuiltIn(BuiltIn::UniqueIds) => "no id is issued twice",
+            Self::BuiltIn(BuiltIn::Echo) => "every payload is returned unchanged",
+            Self::BuiltIn(_) => return None,
+        })
+    }
+
+    /// Whether a prefix of a history that violates its rule proves that the whole history does.
+    #[must_use]
+    pub fn is_rule_prefix_closed(self) -> bool {
+        match self {
+            Self::Custom(checker) => checker.is_prefix_closed(),
+            // A message that nobody has polled yet may still be polled.
+            Self::BuiltIn(model) => model != BuiltIn::Kafka,
+        }
+    }
+
+    /// Whether it can be checked for eventual consistency.
+    #[must_use]
+    pub fn is_eventual(self) -> bool {
+        self.built_in().is_some_and(BuiltIn::is_eventual)
+    }
+
+    /// Whether its operations are transactions, which have isolation levels.
+    #[must_use]
+    pub fn has_transactions(self) -> bool {
+        self.is_one_of(&[BuiltIn::ListAppend, BuiltIn::MultiRegister])
+    }
+
+    /// Whether one operation may need several objects.
+    #[must_use]
+    pub fn spans_objects(self) -> bool {
+        self.has_transactions() || self.is_one_of(&[BuiltIn::OverdraftBank, BuiltIn::Kafka])
+    }
+
+    /// Whether its workloads may use `--keys`.
+    #[must_use]
+    pub fn has_keys(self) -> bool {
+        self.built_in().is_none()
+            || self.spans_objects()
+            || self.is_one_of(&[BuiltIn::LeasedLock, BuiltIn::Watch])
+    }
+
+    /// Whether its workloads may use `--ops-per-key`.
+    #[must_use]
+    pub fn replaces_keys(self) -> bool {
+        self.built_in().is_none() || self.has_transactions()
+    }
+
+    /// Whether it has operations that only read. A dequeue does not.
+    pub(crate) fn has_reads(self) -> bool {
+        !self.is_one_of(&[BuiltIn::Queue, BuiltIn::FifoQueue])
+    }
+
+    /// Removes what the model would conclude from durations, which mean nothing once clocks have been skewed.
+    pub fn ignore_durations(self, calls: &mut [Call]) {
+        if self.is_one_of(&[BuiltIn::LeasedLock]) {
+            let leases = calls.iter_mut().filter(|call| &*call.f == "acquire");
+            leases.for_each(|call| call.argument = Datum::Nil);
+        }
+    }
+
+    /// Whether a call returned a result that could have been wrong.
+    #[must_use]
+    pub fn observes(self, call: &Call) -> bool {
+        use BuiltIn as M;
+        let is_read = |step: &&Datum| {
+            let f = step.elements().and_then(|step| step.first()?.as_name());
+            f.is_some_and(|f| f.starts_with(['r', 'p']))
+        };
+        let blind: &[&str] = match self.built_in() {
+            Some(
+                M::Register
+                | M::CasRegister
+                | M::MultiRegister
+                | M::Kv
+                | M::ListAppend
+                | M::LongFork
+                | M::Watch
+                | M::LeasedLock,
+            ) => &["write", "w", "put", "append"],
+            Some(M::Set | M::Broadcast | M::CausalReverse) => &["add", "remove", "broadcast", "write"],
+            Some(M::Counter) => &["add", "inc", "increment", "dec", "decrement"],
+            Some(M::Queue | M::FifoQueue | M::Stack) => &["enqueue", "push"],
+            Some(M::Bank | M::OverdraftBank) => &["transfer"],
+            Some(M::Kafka) => &["send", "assign", "subscribe", "crash"],
+            _ => &[],
+        };
+        match (self, &*call.f) {
+            // A cas that fails has found another value.
+            (Self::BuiltIn(_), "cas") => call.outcome != Outcome::Info,
+            _ if call.outcome != Outcome::Ok => false,
+            (Self::BuiltIn(_), "txn") => call
+                .answer
+                .as_ref()
+                .and_then(Datum::elements)
+                .is_some_and(|steps| steps.iter().any(is_read)),
+            (_, f) => !blind.contains(&f),
+        }
+    }
+}
+
+impl From<BuiltIn> for Model {
+    fn from(model: BuiltIn) -> Self {
+        Self::BuiltIn(model)
+    }
+}
+
+impl fmt::Display for Model {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name())
+    }
+}
+
+impl fmt::Debug for Model {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name())
+    }
+}
