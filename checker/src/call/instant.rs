@@ -1,5 +1,7 @@
 //! Moments as EDN writes them: `#inst "2020-02-29T23:30:00.5+02:00"`, of which all but the year may be left out.
 
+use chrono::NaiveDate;
+
 /// Nanoseconds since 1970; `None` for what is no moment, or finer than that.
 pub(super) fn nanoseconds(text: &str) -> Option<i128> {
     let mut rest = Rest(text);
@@ -24,16 +26,15 @@ pub(super) fn nanoseconds(text: &str) -> Option<i128> {
         fraction = rest.fraction()?;
     }
     let offset_minutes = rest.offset()?;
-    let is_moment = (1..=12).contains(&month)
-        && (1..=days_in(year, month)).contains(&day)
-        && hour < 24
+    let is_moment = hour < 24
         && minute < 60
         // A leap second may be meant, at the end of an hour.
         && second < if minute == 59 { 61 } else { 60 };
     if !rest.0.is_empty() || !is_moment {
         return None;
     }
-    let minutes = (days_since_1970(year, month, day) * 24 + hour) * 60 + minute - offset_minutes;
+    let date = NaiveDate::from_ymd_opt(year as i32, month as u32, day as u32)?;
+    let minutes = (i64::from(date.to_epoch_days()) * 24 + hour) * 60 + minute - offset_minutes;
     Some(i128::from(minutes * 60 + second) * 1_000_000_000 + i128::from(fraction))
 }
 
@@ -80,24 +81,4 @@ impl Rest<'_> {
         };
         (hours < 24 && minutes < 60).then_some(sign * (hours * 60 + minutes))
     }
-}
-
-fn is_leap(year: i64) -> bool {
-    year % 4 == 0 && (year % 100 != 0 || year % 400 == 0)
-}
-
-fn days_in(year: i64, month: i64) -> i64 {
-    match month {
-        2 => 28 + i64::from(is_leap(year)),
-        4 | 6 | 9 | 11 => 30,
-        _ => 31,
-    }
-}
-
-/// Of the Gregorian calendar.
-fn days_since_1970(year: i64, month: i64, day: i64) -> i64 {
-    let leap_days = |before: i64| before.div_euclid(4) - before.div_euclid(100) + before.div_euclid(400);
-    let of_years = (year - 1970) * 365 + leap_days(year - 1) - leap_days(1969);
-    let of_months: i64 = (1..month).map(|month| days_in(year, month)).sum();
-    of_years + of_months + day - 1
 }

@@ -33,7 +33,7 @@ fn nearest<'a>(name: &str, known: &[&'a str]) -> Option<&'a str> {
     let limit = (name.chars().count() / 3).max(1);
     let near = known
         .iter()
-        .map(|&candidate| (distance(name, candidate), candidate))
+        .map(|&candidate| (strsim::levenshtein(name, candidate), candidate))
         .min()?;
     let beginning = || {
         known
@@ -46,22 +46,6 @@ fn nearest<'a>(name: &str, known: &[&'a str]) -> Option<&'a str> {
     } else {
         beginning()
     }
-}
-
-/// The Levenshtein distance.
-fn distance(a: &str, b: &str) -> usize {
-    let b: Vec<char> = b.chars().collect();
-    let mut row: Vec<usize> = (0..=b.len()).collect();
-    for (i, from) in a.chars().enumerate() {
-        let mut diagonal = row[0];
-        row[0] = i + 1;
-        for (j, &to) in b.iter().enumerate() {
-            let substituted = diagonal + usize::from(from != to);
-            diagonal = row[j + 1];
-            row[j + 1] = substituted.min(diagonal + 1).min(row[j] + 1);
-        }
-    }
-    row[b.len()]
 }
 
 #[cfg(test)]
@@ -99,12 +83,5 @@ mod tests {
             .unwrap_err()
             .to_string();
         assert!(!message.contains("did you mean"), "{message}");
-    }
-
-    #[test]
-    fn distance_counts_edits() {
-        assert_eq!(distance("kitten", "sitting"), 3);
-        assert_eq!(distance("", "abc"), 3);
-        assert_eq!(distance("same", "same"), 0);
     }
 }

@@ -16,6 +16,7 @@ use super::counterexample::{bad_call, counterexample};
 use super::explanation::Explanation;
 use super::registers::judge_registers;
 use super::{Certified, JudgeOptions, Judged, JudgedCalls, Left, isolation, observations, rules};
+use crate::config::rerun::quoted;
 use crate::failure::{Failure, Result};
 use crate::output;
 use crate::workload::Model;
@@ -220,7 +221,7 @@ fn tell_beginning(judged: &mut Judged, calls: &Calls, model: BuiltIn, options: &
             Ok(Some(initial)) => format!(
                 "; however, all ops can be explained if the {objects} started as {initial}: in that case \
                  pass --initial {}",
-                quoted(&initial)
+                quoted(&initial.to_string())
             ),
             _ => return,
         },
@@ -228,18 +229,6 @@ fn tell_beginning(judged: &mut Judged, calls: &Calls, model: BuiltIn, options: &
     judged.reason.push_str(&told);
     if let Some(found) = &mut judged.counterexample {
         found.reason.push_str(&told);
-    }
-}
-
-/// A value as a shell takes it.
-fn quoted(value: &Datum) -> String {
-    let text = value.to_string();
-    match text
-        .chars()
-        .all(|c| c.is_ascii_alphanumeric() || "-_.:".contains(c))
-    {
-        true => text,
-        false => format!("'{}'", text.replace('\'', r"'\''")),
     }
 }
 

@@ -1,5 +1,7 @@
 //! The command that runs a test again.
 
+use std::borrow::Cow;
+
 use std::path::Path;
 
 use super::defaults::{CHECK_TIME_LIMIT_DEFAULT, OP_TIMEOUT_DEFAULT, STORE_DEFAULT, default_name};
@@ -144,7 +146,7 @@ pub fn quoted(word: &str) -> String {
     // substitution strips trailing newlines, so those stay literal.
     let text = word.trim_end_matches('\n');
     if !text.chars().any(is_unprintable) {
-        return single_quoted(word);
+        return shell_word(word).into_owned();
     }
     let mut escaped = String::new();
     for c in text.chars() {
@@ -153,15 +155,12 @@ pub fn quoted(word: &str) -> String {
             false => escaped.push(c),
         }
     }
-    format!(
-        "\"$(printf %b {}){}\"",
-        single_quoted(&escaped),
-        &word[text.len()..]
-    )
+    format!("\"$(printf %b {}){}\"", shell_word(&escaped), &word[text.len()..])
 }
 
-fn single_quoted(word: &str) -> String {
-    format!("'{}'", word.replace('\'', r"'\''"))
+/// `word` must not contain NUL.
+fn shell_word(word: &str) -> Cow<'_, str> {
+    shlex::try_quote(word).expect("NUL is unprintable, and has been escaped")
 }
 
 #[cfg(test)]
@@ -173,7 +172,7 @@ mod tests {
     fn words_that_a_shell_would_break_are_quoted() {
         assert_eq!(super::quoted("/var/runs-1"), "/var/runs-1");
         assert_eq!(super::quoted("my runs"), "'my runs'");
-        assert_eq!(super::quoted("it's"), r"'it'\''s'");
+        assert_eq!(super::quoted("it's"), "\"it's\"");
     }
 
     #[test]

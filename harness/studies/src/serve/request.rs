@@ -135,20 +135,10 @@ fn names(path: &str) -> Result<Vec<Vec<u8>>, Refused> {
 
 /// The bytes that a percent-encoded text stands for, decoded once; none if it is not encoded as it must be.
 fn decoded(text: &str) -> Option<Vec<u8>> {
-    let digit = |byte: Option<u8>| {
-        char::from(byte?)
-            .to_digit(16)
-            .and_then(|digit| u8::try_from(digit).ok())
-    };
-    let mut decoded = Vec::with_capacity(text.len());
-    let mut bytes = text.bytes();
-    while let Some(byte) = bytes.next() {
-        decoded.push(match byte {
-            b'%' => digit(bytes.next())? << 4 | digit(bytes.next())?,
-            other => other,
-        });
-    }
-    Some(decoded)
+    // The crate would leave an incomplete escape as it is.
+    let is_escape = |rest: &str| rest.bytes().take(2).filter(u8::is_ascii_hexdigit).count() == 2;
+    let is_valid = text.split('%').skip(1).all(is_escape);
+    is_valid.then(|| percent_encoding::percent_decode_str(text).collect())
 }
 
 #[cfg(test)]
