@@ -42,8 +42,3 @@ pub fn main(registry: Registry) -> ExitCode {
         }
     }
 }
-
-/// Compiles the examples for those who add something.
-#[cfg(doctest)]
-#[doc = include_str!("../../docs/internals/adding.md")]
-struct Adding;

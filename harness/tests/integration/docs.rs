@@ -50,6 +50,8 @@ fn the_program_brings_its_manual_along() {
     let expected: BTreeSet<PathBuf> = files(&manual)
         .into_iter()
         .filter(|name| !name.to_string_lossy().contains("__pycache__"))
+        // A crate that needs the repository, and that `cargo package` omits.
+        .filter(|name| !name.starts_with("examples/extension"))
         .collect();
     assert_eq!(files(&folder), expected, "harness/src/main.rs lists the files");
     for name in expected {
@@ -278,6 +280,7 @@ fn the_configuration_reference_lists_exactly_the_accepted_keys() {
     let campaign = accepted_keys::<CampaignFile>;
     for (heading, accepted) in [
         ("System file", system(json!({"unknown": 0}))),
+        ("Client", system(json!({"client": {"unknown": 0}}))),
         ("Read modes", system(json!({"read-mode": [{"unknown": 0}]}))),
         ("Schedule file", accepted_schedule_keys("unknown = 0\n")),
         ("Faults", accepted_schedule_keys("[[fault]]\nunknown = 0\n")),

@@ -10,6 +10,7 @@ mod e2e;
 mod fetch;
 mod isolation;
 mod pages_and_exports;
+mod released_api;
 mod serve;
 mod servers;
 mod simulate;

@@ -2,7 +2,7 @@
 //! being written, and what differed is overwritten before they come to it.
 //!
 //! A node tells beside its status a digest of all that it has applied. Those of one version are compared, whenever and by
-//! whom they were told. Where a system tells none, every key is read at every node in the end (`last_reads.rs`).
+//! whom they were told. Where a system tells none, every key is read at every node in the end (`load/final_reads.rs`).
 
 use std::collections::BTreeMap;
 

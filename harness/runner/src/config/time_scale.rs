@@ -1,7 +1,7 @@
 //! The time scale of a system: how long it takes to fail over, and the fault durations and timeouts that follow from that.
 //!
 //! Schedules are generated for `BASE_FAILOVER` and stretched for slower systems. The failover time is stated by `--failover-time`
-//! or the system file, or else measured during the first fault that removes the leader (`run/holding.rs`).
+//! or the system file, or else measured during the first fault that removes the leader (`faults/holding.rs`).
 
 use std::time::Duration;
 
