@@ -4,6 +4,7 @@
 //! requests, and is a function of its seed and of what it was told. A run drives it from real clients, the
 //! simulator under virtual time.
 
+pub mod abbreviate;
 mod arrivals;
 pub mod checker;
 mod mix;

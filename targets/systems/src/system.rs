@@ -129,6 +129,8 @@ pub struct Properties<'a> {
     pub membership: MembershipChanges,
     /// How its clocks can be skewed.
     pub clocks: Clocks,
+    /// The option that sets the clock drift, in parts per million, which its read modes tolerate.
+    pub clock_drift_option: Option<&'static str>,
     /// Why its data cannot be on a fault-injecting disk, if that is so.
     pub needs_real_disks: Option<&'static str>,
     /// How many voters a write needs.
@@ -179,6 +181,7 @@ impl Properties<'_> {
         rate_max: f64::INFINITY,
         membership: MembershipChanges::Nobody("its membership is fixed"),
         clocks: Clocks::Fixed("its description does not say how to skew its clocks"),
+        clock_drift_option: None,
         needs_real_disks: None,
         write_quorum: |_, _, _| None,
         byzantine_nodes_max: |_| 0,
@@ -200,6 +203,7 @@ impl Properties<'_> {
         workloads: None,
         versions: Some("all-keys"),
         clocks: Clocks::Orders,
+        clock_drift_option: Some("clock-drift-bound-ppm"),
         bundled: Some(Service::Objects),
         ..Self::DEFAULT
     };

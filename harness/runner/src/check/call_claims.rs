@@ -9,12 +9,12 @@ use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::{History, Op};
 use splitbrain_reports::results::{Claim, ClaimVerdict, CounterexampleOp};
 
-use super::abbreviate::shortened;
 use super::claim_checker::{ClaimChecker, Context, Finding};
 use super::{JudgeOptions, isolation, judge_calls};
 use crate::failure::Result;
 use crate::output;
 use crate::workload::Operations;
+use crate::workload::abbreviate::shortened;
 use crate::workload::ops::{EVENTUAL, Effect};
 
 pub(super) struct CallClaims<'a> {

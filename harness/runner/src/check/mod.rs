@@ -1,6 +1,5 @@
 //! Checking histories: against the claims of a run, or as the options of `check` ask. The algorithms are in the checker crates.
 
-mod abbreviate;
 pub mod anomaly_names;
 mod call_claims;
 pub mod calls;

@@ -7,13 +7,13 @@ use splitbrain_checker::call::{Call, Datum};
 use splitbrain_checker::codec::{self, Content, Format, Imported};
 use splitbrain_checker::history::{Header, History, Key, NodeName, Op, ProcessId, ReadError, ReadModeId};
 
-use super::abbreviate::shortened;
 use super::call_claims::CallClaims;
 use super::claim_checker::{ClaimChecker, Context};
 use super::register_claims::RegisterClaims;
 use crate::config::test_file::Test;
 use crate::store::compaction;
 use crate::workload::Operations;
+use crate::workload::abbreviate::shortened;
 
 /// The read mode and the node of an operation, as far as they are known.
 pub type Place = (Option<ReadModeId>, Option<NodeName>);

@@ -67,7 +67,7 @@ pub fn resolve(options: RunOptions) -> Result<Test> {
     nodes_can_lie(system, &nemesis)?;
     let modes = read_modes(system, &options.read_mode, observers)?;
     let mut modes = one_level(system, modes, !options.read_mode.is_empty())?;
-    if options.claim.is_none() && voids_trust_in_clocks(&nemesis, &options.option) {
+    if options.claim.is_none() && voids_trust_in_clocks(system, &nemesis, &options.option) {
         modes = without_trust_in_clocks(modes, !options.read_mode.is_empty())?;
     }
     if options.claim.is_none() && nemesis.contains(&FaultKind::Traitor) {
@@ -205,11 +205,12 @@ fn clocks_can_be_bent(system: &dyn System, nemesis: &[FaultKind]) -> Result<()> 
 }
 
 /// Whether these faults bend clocks further than read modes that trust them must bear: then their claims are void.
-fn voids_trust_in_clocks(nemesis: &[FaultKind], options: &[String]) -> bool {
-    let bound = options
-        .iter()
-        .rev()
-        .find_map(|option| option.strip_prefix("clock-drift-bound-ppm="));
+fn voids_trust_in_clocks(system: &dyn System, nemesis: &[FaultKind], options: &[String]) -> bool {
+    let bound = options.iter().rev().find_map(|option| {
+        option
+            .strip_prefix(system.properties().clock_drift_option?)?
+            .strip_prefix('=')
+    });
     let bound = bound.and_then(|ppm| ppm.parse::<u64>().ok()).unwrap_or(DRIFT_PPM);
     nemesis.contains(&FaultKind::Clock) || nemesis.contains(&FaultKind::Drift) && bound < DRIFT_PPM
 }

@@ -7,7 +7,7 @@ use splitbrain_checker::history::Outcome;
 const ELEMENTS_SHOWN: usize = 12;
 
 /// An op in fewer words than its values have, and whether it shows what the ops `wanted` changed; `None` where its values say it well.
-pub(crate) fn shortened(call: &Call, wanted: &[&Call]) -> Option<String> {
+pub fn shortened(call: &Call, wanted: &[&Call]) -> Option<String> {
     match &*call.f {
         "read" => read(call, wanted),
         "send" => send(call),
