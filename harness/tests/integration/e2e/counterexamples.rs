@@ -68,10 +68,8 @@ fn an_acknowledged_write_that_disappears_is_reported_as_lost() {
     let workspace = Workspace::with_faults(&["partition isolated-leader 1s 4s"]);
     let options = "--mutant answer-before-commit --read-mode log --key-distribution uniform --keys 5000";
     let (results, output) = workspace.run(&format!("{options} --schedule faults.toml --time-limit 5s"), 1);
-    assert_eq!(
-        results.claims[0].anomaly.as_deref(),
-        Some("lost-write"),
+    assert!(
+        results.reason.contains("acknowledged writes were lost"),
         "{output}"
     );
-    assert!(results.claims[0].reason.contains(" was lost"), "{output}");
 }

@@ -72,7 +72,7 @@ fn passes_under(nemesis: &str) -> Workspace {
         &format!("--nemesis {nemesis} --fault-time 1s-1500ms --time-limit 10s"),
         0,
     );
-    for kind in nemesis.split(',') {
+    for kind in nemesis.split(',').map(|fault| fault.split(':').next().unwrap()) {
         assert!(
             results.faults.iter().any(|fault| fault.kind == kind),
             "{kind}: {output}"
@@ -94,7 +94,8 @@ fn raft_passes_under_loss_and_clock_faults() {
 
 #[test]
 fn raft_passes_under_link_faults() {
-    passes_under("cut,delay,reorder");
+    // To confirm that a heavy-tailed delay has healed, a probe must arrive within 5 ms, which a busy host may not achieve.
+    passes_under("cut,delay:all-links,reorder");
 }
 
 #[test]
