@@ -101,7 +101,7 @@ pub fn linearizable<M: model::Model>(
                 }));
             }
             ModelVerdict::Unknown(_) => {
-                verdict = Verdict::Unknown("the search reached its time or memory limit".to_owned())
+                verdict = Verdict::Unknown("the search reached its time or memory limit".to_owned());
             }
             ModelVerdict::Disagreement => {
                 verdict = Verdict::Unknown(

@@ -114,7 +114,7 @@ impl ClaimChecker for CallClaims<'_> {
                 claim.strongest_model = self.ops.model.built_in().and_then(strongest);
             }
             ClaimVerdict::Unknown if has_enough_reads => {
-                claim.reason += "; lower --rate so that there is less to check"
+                claim.reason += "; lower --rate so that there is less to check";
             }
             ClaimVerdict::Unknown => {}
         }
