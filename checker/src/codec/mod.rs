@@ -200,10 +200,28 @@ pub fn read_bytes(bytes: &[u8], format: Format, name: &str) -> Result<Imported, 
 /// As [`read_file`].
 pub fn read_from(mut input: impl Read, format: Option<Format>, name: &str) -> Result<Imported, ReadError> {
     // One reader for all inputs: it need not be compiled again where it is called.
-    read_any(&mut input, format, name)
+    read_any(&mut input, format, name, false)
 }
 
-fn read_any(input: &mut dyn Read, format: Option<Format>, name: &str) -> Result<Imported, ReadError> {
+/// As [`read_from`], but without Jepsen's conventions for operations of known names: no key is taken out of a value, and no completion
+/// changes an argument or an outcome. Only calls that are ok have an answer. This suits models that are not built in.
+///
+/// # Errors
+/// As [`read_file`].
+pub fn read_verbatim(
+    mut input: impl Read,
+    format: Option<Format>,
+    name: &str,
+) -> Result<Imported, ReadError> {
+    read_any(&mut input, format, name, true)
+}
+
+fn read_any(
+    input: &mut dyn Read,
+    format: Option<Format>,
+    name: &str,
+    is_verbatim: bool,
+) -> Result<Imported, ReadError> {
     let failed = |(line, problem)| ReadError {
         file: name.to_owned(),
         line,
@@ -233,7 +251,10 @@ fn read_any(input: &mut dyn Read, format: Option<Format>, name: &str) -> Result<
             marks: Marks::default(),
         });
     }
-    let mut collector = Collector::default();
+    let mut collector = Collector {
+        is_verbatim,
+        ..Collector::default()
+    };
     let mut source = Source::new(input, MAX_BYTES);
     let read = match format {
         Format::Native | Format::JepsenEdn | Format::PorcupineKv => {
@@ -256,6 +277,8 @@ struct Collector {
     /// See [`Calls::failed_cas_answers`].
     failed_cas_answers: bool,
     marks: Marks,
+    /// See [`read_verbatim`].
+    is_verbatim: bool,
 }
 
 impl Collector {
@@ -306,14 +329,25 @@ impl Collector {
         let mut calls = std::mem::take(&mut self.builder).finish();
         calls.failed_cas_answers = self.failed_cas_answers;
         let misplaced = |(event, error)| (self.line_of(event), Problem::Call(error));
-        name_transactions(&mut calls.calls);
-        let versions = keys::split(&mut calls).map_err(misplaced)?;
+        let mut versions = Vec::new();
+        if !self.is_verbatim {
+            name_transactions(&mut calls.calls);
+            versions = keys::split(&mut calls).map_err(misplaced)?;
+        }
         if !versions.is_empty() {
             notes.push("its values are pairs, [version value]".to_owned());
         }
         for call in &mut calls.calls {
             let event = call.events.1.unwrap_or(call.events.0);
-            complete::settle(call).map_err(|error| misplaced((event, error)))?;
+            match self.is_verbatim {
+                true => {
+                    call.answer = call
+                        .answer
+                        .take()
+                        .filter(|_| call.outcome == crate::history::Outcome::Ok);
+                }
+                false => complete::settle(call).map_err(|error| misplaced((event, error)))?,
+            }
         }
         Ok(Imported {
             format,

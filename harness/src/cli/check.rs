@@ -120,10 +120,13 @@ fn check_file(file: &Path, asked: Option<Consistency>, args: &CheckArgs) -> Resu
         return Ok(checked);
     }
     let started = Instant::now();
-    let mut read = history_file::read(file, args.format)?;
+    let model = check_claim::model_of(file, &args.by());
+    let mut read = history_file::read(file, args.format, model)?;
     // The limit is for judging: a pipe may be slow.
     let by = &args.by().for_part(1);
-    calls::begin(&mut read, by.initial(), file)?;
+    if !matches!(model, Some(Model::Custom(_))) {
+        calls::begin(&mut read, by.initial(), file)?;
+    }
     rules::admits(&read, file, by)?;
     let parse_ms = started.elapsed().as_secs_f64() * 1e3;
     let started = Instant::now();

@@ -50,6 +50,11 @@ pub(super) fn judge_run(
     Ok(Some((ops.model, OWN_CLAIMS, judged)))
 }
 
+/// The model that `file` will be checked with, if the options or its run name one. Errors in the run are reported later.
+pub(super) fn model_of(file: &Path, by: &JudgeOptions) -> Option<Model> {
+    by.model().or_else(|| Some(test_of(file, by).ok()??.ops()?.model))
+}
+
 /// The test of the run whose folder `file` is; `None` if it is no such folder, or something else is asked for than what the run claims.
 fn test_of(file: &Path, by: &JudgeOptions) -> Result<Option<Test>> {
     let path = file.join("test.json");

@@ -54,7 +54,7 @@ pub(super) fn export(args: &ExportArgs) -> Result<Exit> {
     if args.each_key {
         export_keys::check(args.to, args.output.as_deref())?;
     }
-    let content = of_mode(history_file::read(&args.file, args.format)?.content, args)?;
+    let content = of_mode(history_file::read(&args.file, args.format, None)?.content, args)?;
     let losses = match &args.output {
         Some(out) if args.each_key => {
             let written = export_keys::write(&content, args.to, out);

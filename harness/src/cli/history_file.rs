@@ -11,6 +11,7 @@ use crate::check::memory::WithinRoom;
 use crate::failure::{Failure, Result};
 use crate::output;
 use crate::store::compaction;
+use crate::workload::Model;
 
 /// What stands for standard input.
 const STDIN: &str = "-";
@@ -56,8 +57,8 @@ pub(super) fn is_same_file(a: &Path, b: &Path) -> bool {
 ///
 /// # Errors
 /// [`Failure::Input`] where it cannot be read or is none, with the line.
-pub(super) fn read(file: &Path, format: Option<Format>) -> Result<Imported> {
-    let read = import(file, format)?;
+pub(super) fn read(file: &Path, format: Option<Format>, model: Option<Model>) -> Result<Imported> {
+    let read = import(file, format, model)?;
     let warnings = read.warnings.iter().map(ToString::to_string);
     for note in warnings.chain(read.notes.iter().cloned()) {
         output::note(&format!("note: {}: {note}", file.display()));
@@ -69,34 +70,43 @@ pub(super) fn read(file: &Path, format: Option<Format>) -> Result<Imported> {
 ///
 /// # Errors
 /// As [`read`].
-pub(super) fn import(file: &Path, format: Option<Format>) -> Result<Imported> {
+pub(super) fn import(file: &Path, format: Option<Format>, model: Option<Model>) -> Result<Imported> {
     if is_stdin(file) {
-        return read_from(io::stdin().lock(), format, STDIN);
+        return read_from(io::stdin().lock(), format, model, STDIN);
     }
     if file.is_dir() && in_folder(file).is_none() {
         return Err(no_history(file));
     }
     let path = history_of(file);
     if let Some((packed, name)) = compaction::compressed(&path) {
-        return read_from(packed, format, &name);
+        return read_from(packed, format, model, &name);
     }
     let name = path.display().to_string();
     match File::open(&path) {
-        Ok(file) => read_from(file, format, &name),
+        Ok(file) => read_from(file, format, model, &name),
         Err(error) => Err(Failure::Input(format!("{name}: cannot be read: {error}"))),
     }
 }
 
-fn read_from(mut input: impl Read, format: Option<Format>, name: &str) -> Result<Imported> {
+fn read_from(
+    mut input: impl Read,
+    format: Option<Format>,
+    model: Option<Model>,
+    name: &str,
+) -> Result<Imported> {
     let failed = |error: &dyn std::fmt::Display| Failure::Input(error.to_string());
     let mut head = Vec::new();
     let read = (&mut input).take(GZIP.len() as u64).read_to_end(&mut head);
     read.map_err(|error| failed(&format!("{name}: cannot be read: {error}")))?;
     let is_packed = head == GZIP;
     let whole = Cursor::new(head).chain(input);
+    let parse = |input: &mut dyn Read| match model {
+        Some(model) => model.read(input, format, name),
+        None => codec::read_from(input, format, name),
+    };
     let read = match is_packed {
-        true => codec::read_from(WithinRoom::new(MultiGzDecoder::new(whole)), format, name),
-        false => codec::read_from(WithinRoom::new(whole), format, name),
+        true => parse(&mut WithinRoom::new(MultiGzDecoder::new(whole))),
+        false => parse(&mut WithinRoom::new(whole)),
     };
     read.map_err(|error| failed(&error))
 }

@@ -207,7 +207,7 @@ fn verify_witness(path: &Path, file: &Path, args: &CheckArgs) -> Result<Exit> {
     });
     agree("level", asked.map(named), named(consistency)).map_err(&refused)?;
     let initial = initial(&witness, model, args).map_err(&refused)?;
-    let mut read = history_file::import(file, Some(format))?;
+    let mut read = history_file::import(file, Some(format), None)?;
     calls::begin(&mut read, initial.as_ref(), file)?;
     let mut warnings: Vec<String> = read.warnings.iter().map(ToString::to_string).collect();
     warnings.extend(other_model(&read, model, args));

@@ -16,8 +16,11 @@ pub trait Checker: Sync {
     /// What it requires, as a clause for reports: "no id is issued twice".
     fn rule(&self) -> &'static str;
 
-    /// Checks the calls, which are in the order of their invocation. One whose outcome is `Info` may take effect at any time after
-    /// its invocation, or never.
+    /// Checks the calls, which are in the order of their invocation. Only those that are ok have an answer. One whose outcome is
+    /// `Info` may take effect at any time after its invocation, or never.
+    ///
+    /// If a run has several read modes, the calls may lack the reads of some. Omitting reads must not turn a valid history into an
+    /// invalid one: return [`Verdict::Unknown`] if a read that the rule needs is missing.
     ///
     /// # Errors
     /// If a call does not belong to the workload.

@@ -1,9 +1,11 @@
 //! The model that checks a workload, and what the harness needs to know about it.
 
 use std::fmt;
+use std::io::Read;
 
 use splitbrain_checker::call::{Call, Datum};
-use splitbrain_checker::history::Outcome;
+use splitbrain_checker::codec::{self, Format, Imported};
+use splitbrain_checker::history::{Outcome, ReadError};
 use splitbrain_checker::model::BuiltIn;
 
 use crate::checker::Checker;
@@ -33,6 +35,22 @@ impl Model {
         match self {
             Self::BuiltIn(model) => Some(model),
             Self::Custom(_) => None,
+        }
+    }
+
+    /// Reads a history as this model expects it. A custom checker gets the operations exactly as they were recorded.
+    ///
+    /// # Errors
+    /// If the input is not a history. `name` names it in the message.
+    pub fn read(
+        self,
+        input: &mut dyn Read,
+        format: Option<Format>,
+        name: &str,
+    ) -> Result<Imported, ReadError> {
+        match self {
+            Self::BuiltIn(_) => codec::read_from(input, format, name),
+            Self::Custom(_) => codec::read_verbatim(input, format, name),
         }
     }
 
@@ -173,5 +191,58 @@ impl fmt::Display for Model {
 impl fmt::Debug for Model {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.name())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use splitbrain_checker::codec::Content;
+    use splitbrain_checker::linearizable::Options;
+    use splitbrain_checker::model::BadCall;
+
+    use super::*;
+    use crate::checker::Verdict;
+
+    struct Undecided;
+
+    impl Checker for Undecided {
+        fn name(&self) -> &'static str {
+            "undecided"
+        }
+
+        fn rule(&self) -> &'static str {
+            "none"
+        }
+
+        fn check(&self, _: &[Call], _: &Options) -> Result<Verdict, BadCall> {
+            Ok(Verdict::Unknown(String::new()))
+        }
+    }
+
+    #[test]
+    fn a_custom_checker_gets_operations_as_they_were_recorded() {
+        let history = r#"
+            {"process":0,"type":"invoke","f":"cas","value":[1,2]}
+            {"process":0,"type":"ok","f":"cas","value":false}
+            {"process":0,"type":"invoke","f":"append","value":7}
+            {"process":0,"type":"ok","f":"append","value":12}
+            {"process":0,"type":"invoke","f":"append","value":8}
+            {"process":0,"type":"info","f":"append","value":8}
+        "#;
+        let read = Model::Custom(&Undecided).read(&mut history.as_bytes(), Some(Format::ElleJson), "test");
+        let Content::Calls(calls) = read.unwrap().content else {
+            panic!("these are calls");
+        };
+        let ends: Vec<_> = calls
+            .calls
+            .into_iter()
+            .map(|call| (call.outcome, call.answer))
+            .collect();
+        let expected = [
+            (Outcome::Ok, Some(Datum::Bool(false))),
+            (Outcome::Ok, Some(Datum::Int(12))),
+            (Outcome::Info, None),
+        ];
+        assert_eq!(ends, expected);
     }
 }

@@ -1,11 +1,14 @@
 //! The history of a run, in either encoding.
 
 use std::borrow::Cow;
+use std::fs::File;
 use std::path::{Path, PathBuf};
 
 use splitbrain_checker::call::{Call, Datum};
-use splitbrain_checker::codec::{self, Content, Format, Imported};
-use splitbrain_checker::history::{Header, History, Key, NodeName, Op, ProcessId, ReadError, ReadModeId};
+use splitbrain_checker::codec::{Content, Format, Imported};
+use splitbrain_checker::history::{
+    Header, History, Key, NodeName, Op, Problem, ProcessId, ReadError, ReadModeId,
+};
 
 use super::call_claims::CallClaims;
 use super::claim_checker::{ClaimChecker, Context};
@@ -42,9 +45,18 @@ impl<'a> RunHistory<'a> {
                 ..Self::of_registers(parsed.history)
             });
         };
+        let format = Some(Format::ElleJson);
         let imported = match compaction::compressed(file) {
-            Some((packed, name)) => codec::read_from(packed, Some(Format::ElleJson), &name)?,
-            None => codec::read_file(file, Some(Format::ElleJson))?,
+            Some((mut packed, name)) => ops.model.read(&mut packed, format, &name)?,
+            None => {
+                let name = file.display().to_string();
+                let mut opened = File::open(file).map_err(|error| ReadError {
+                    file: name.clone(),
+                    line: 0,
+                    problem: Problem::Io(error),
+                })?;
+                ops.model.read(&mut opened, format, &name)?
+            }
         };
         Ok(Self::of_run(Cow::Owned(imported), test, ops, file))
     }

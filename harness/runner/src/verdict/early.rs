@@ -13,7 +13,7 @@ use std::thread;
 use std::time::Duration;
 
 use nix::time::{ClockId, clock_gettime};
-use splitbrain_checker::codec::{Format, read_bytes};
+use splitbrain_checker::codec::Format;
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::ongoing::Ongoing;
 use splitbrain_reports::results::{Claim, ClaimVerdict};
@@ -154,7 +154,10 @@ impl Prefix {
         let run = match self.test.ops() {
             None => RunHistory::of_registers(self.registers.part()),
             Some(ops) => {
-                let imported = read_bytes(&self.lines, Format::ElleJson, NAME).ok()?;
+                let imported = ops
+                    .model
+                    .read(&mut &self.lines[..], Some(Format::ElleJson), NAME)
+                    .ok()?;
                 RunHistory::of_run(Cow::Owned(imported), &self.test, ops, Path::new(NAME))
             }
         };

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::path::Path;
 use std::time::Duration;
 
-use splitbrain_checker::codec::{Format, read_bytes};
+use splitbrain_checker::codec::Format;
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::{History, HistoryBuilder, VersionScope};
 use splitbrain_reports::results::{ClaimVerdict, Counterexample};
@@ -53,7 +53,10 @@ pub(super) fn check(
     let (events, lines) = &recording.events;
     let run = match workbench.workload.ops.filter(|_| !lines.is_empty()) {
         Some(ops) => {
-            let imported = read_bytes(lines, Format::ElleJson, NAME).expect("what was written can be read");
+            let imported = ops
+                .model
+                .read(&mut &lines[..], Some(Format::ElleJson), NAME)
+                .expect("what was written can be read");
             let (header, places) = (recording.header.clone(), recording.places());
             let run = RunHistory::of_calls(Cow::Owned(imported), ops, header, &places, Path::new(NAME));
             assert_eq!(
