@@ -10,6 +10,7 @@ pub const RESTART: CustomFault = CustomFault {
     summary: "a process is killed and restarted immediately",
     targets: &[NodeSet::One],
     stops_nodes: false,
+    skews_clocks: false,
     needs: &[],
     build: |aim| {
         Box::new(Restart {

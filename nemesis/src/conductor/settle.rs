@@ -9,6 +9,7 @@ use super::{
 };
 use crate::faults::{Arena, Evidence};
 use crate::node::Node;
+use crate::schedule::FaultVariant;
 
 /// How long what was stopped may take to be over once all else is healed. A cluster that is whole again elects a leader and
 /// agrees within a second or two.
@@ -184,6 +185,15 @@ impl Conductor<'_> {
         let after = part.fault.evidence_after(self.arena);
         for seen in part.during.take().into_iter().chain([after]) {
             match seen {
+                // A fault from another crate must show both that it took effect and that it ended.
+                Ok(seen)
+                    if seen == Evidence::default()
+                        && matches!(part.event.variant, FaultVariant::Custom(..)) =>
+                {
+                    let missing =
+                        "it reported no evidence; add some in both `evidence_during` and `evidence_after`";
+                    evidence.add(false, missing.to_owned());
+                }
                 Ok(seen) => evidence.extend(seen),
                 Err(error) => {
                     evidence.add(false, format!("it could not be observed: {error}"));

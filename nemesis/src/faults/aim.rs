@@ -82,7 +82,7 @@ impl Aim {
     }
 
     /// Says where nodes were struck (killed, paused, ...) only because no leader was known, and who was left alone.
-    pub fn tell(&self, struck: &[Node], done: &str, evidence: &mut Evidence) {
+    pub(super) fn tell(&self, struck: &[Node], done: &str, evidence: &mut Evidence) {
         if !self.cut_off.is_empty() {
             let cut_off = names(&self.cut_off);
             evidence.sentences.push(format!(

@@ -21,6 +21,8 @@ pub struct CustomFault {
     /// Whether its targets serve nothing while it is active. Schedules then leave a quorum to other faults, and a fault at the leader
     /// must cause a failover.
     pub stops_nodes: bool,
+    /// Whether it skews clocks. Claims that rely on clocks are then not checked.
+    pub skews_clocks: bool,
     /// What it needs of the host.
     pub needs: &'static [Facility],
     /// Creates one fault. The [`Aim`] selects its nodes when it starts.

@@ -268,7 +268,7 @@ impl FaultKind {
     /// Whether it bends the clocks of nodes.
     #[must_use]
     pub fn strikes_clocks(self) -> bool {
-        matches!(self, Self::Drift | Self::Clock)
+        matches!(self, Self::Drift | Self::Clock) || matches!(self, Self::Custom(fault) if fault.skews_clocks)
     }
 
     /// How many nodes it needs that do not belong to the cluster at first.

@@ -6,6 +6,7 @@ use std::sync::OnceLock;
 use splitbrain_checker::history::VersionScope;
 use splitbrain_checker::model::BuiltIn;
 use splitbrain_drivers::{DRIVERS, Driver};
+use splitbrain_nemesis::node::NodeSet;
 use splitbrain_nemesis::schedule::{CustomFault, FaultKind};
 use splitbrain_systems::System;
 
@@ -116,6 +117,16 @@ impl Registry {
         )?;
         let faults = FaultKind::ALL.into_iter().map(FaultKind::name).chain(["none"]);
         unique("fault", faults.chain(self.faults.iter().map(|fault| fault.name)))?;
+        if let Some(fault) = self
+            .faults
+            .iter()
+            .find(|fault| fault.targets.iter().all(|set| *set == NodeSet::Named))
+        {
+            return Err(format!(
+                "the fault {} has no targets; add one, such as NodeSet::One",
+                fault.name
+            ));
+        }
         let unknown = |user: &str, name: &str| {
             format!("{user} refers to the unknown workload `{name}`; register it, or correct the name")
         };

@@ -212,7 +212,9 @@ fn voids_trust_in_clocks(system: &dyn System, nemesis: &[FaultKind], options: &[
             .strip_prefix('=')
     });
     let bound = bound.and_then(|ppm| ppm.parse::<u64>().ok()).unwrap_or(DRIFT_PPM);
-    nemesis.contains(&FaultKind::Clock) || nemesis.contains(&FaultKind::Drift) && bound < DRIFT_PPM
+    nemesis
+        .iter()
+        .any(|kind| kind.strikes_clocks() && (*kind != FaultKind::Drift || bound < DRIFT_PPM))
 }
 
 /// The read modes whose claims stand whatever clocks do.

@@ -265,7 +265,7 @@ fn usual_sizes(system: &dyn System) -> Vec<u16> {
 }
 
 fn is_possible(kind: FaultKind, system: &dyn System, probe: &Probe) -> bool {
-    let bends_clocks = matches!(kind, FaultKind::Clock | FaultKind::Drift);
+    let bends_clocks = kind.strikes_clocks();
     let lacks_program =
         bends_clocks && system.properties().clocks == Clocks::Preload && find_faketime().is_none();
     let mut needed = kind.needs().iter();
@@ -275,7 +275,7 @@ fn is_possible(kind: FaultKind, system: &dyn System, probe: &Probe) -> bool {
 /// Whether the system can have such a fault, on a machine that allows all.
 pub(super) fn suits(kind: FaultKind, system: &dyn System) -> bool {
     let of_system = match kind {
-        FaultKind::Clock | FaultKind::Drift => !matches!(system.properties().clocks, Clocks::Fixed(_)),
+        _ if kind.strikes_clocks() => !matches!(system.properties().clocks, Clocks::Fixed(_)),
         FaultKind::Membership => match system.coming_and_going() {
             MembershipChanges::Voters => true,
             MembershipChanges::Observers => system.has_observers(),
