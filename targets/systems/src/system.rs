@@ -88,9 +88,10 @@ pub trait System: Send + Sync {
         self.properties().membership
     }
 
-    /// Returns [`Properties::has_sessions`].
+    /// Whether [`Properties::has_sessions`] is set, or its driver has sessions.
     fn has_sessions(&self) -> bool {
-        self.properties().has_sessions
+        let properties = self.properties();
+        properties.has_sessions || properties.driver.has_sessions()
     }
 
     /// Whether [`Properties::bundled`] is set.

@@ -73,7 +73,6 @@ impl System for Registered {
     fn properties(&self) -> Properties<'_> {
         Properties {
             driver: self.driver,
-            has_sessions: self.driver.has_sessions(),
             workloads: Some(&self.workloads),
             versions: self.own.versions.as_deref(),
             has_leader: self.own.leader && self.own.protocol != Protocol::Maelstrom,
