@@ -44,7 +44,7 @@ impl<W: Write> Writer<W> {
             (Self::Native(writer), Some(event)) => writer.write(&event),
             (Self::Json(writer), None) => writer.write(time_ns, event),
             _ => Err(io::Error::other(
-                "the workload mixes register operations with others; generate only one kind",
+                "only the built-in register workload can use `Op::register`; give the operation a JSON request",
             )),
         }
     }

@@ -468,8 +468,23 @@ impl<M: Copy> Clients<M> for SimClients<M> {
             self.askers[thread].acting = Some((op, now_us + takes_us));
             return None;
         };
-        let Asked { mut steps, form } =
-            asked(request).expect("the service knows what every workload asks for");
+        let Ok(Asked { mut steps, form }) = asked(request) else {
+            let problem = format!(
+                "the bundled systems do not serve `{}`; correct the workload's `requests_of`",
+                op.f
+            );
+            let response = Response {
+                outcome: Outcome::Fail,
+                answer: Default::default(),
+                value: Err(problem.clone()),
+            };
+            self.doubt.get_or_insert(problem);
+            self.askers[thread].rests = true;
+            self.askers[thread].ends = None;
+            self.askers[thread].is_done = self.end_us.is_some();
+            self.finish(thread, &op, response);
+            return None;
+        };
         let holder = |lock: &Object| self.held.get(&lock.key).copied();
         self.leases.complete(&mut steps, holder, Time(now_us));
         self.askers[thread].waiting = Some((op, Some(form)));
