@@ -31,6 +31,12 @@ pub(super) fn notes(
     notes.extend(after.notes.iter().cloned());
     let broken = after.broken.as_ref().zip(after.load_start_ns);
     notes.extend(broken.map(|(broken, start_ns)| broken.told(start_ns)));
+    let scheduled = test.schedule.kinds();
+    for kind in test.nemesis.iter().filter(|kind| !scheduled.contains(kind)) {
+        notes.push(format!(
+            "no {kind} fault fits the schedule, so it is untested; raise --time-limit, or select fewer faults"
+        ));
+    }
     let has_rule = test.read_modes.iter().any(|mode| mode.claim == OWN_RULE);
     let rule = test.ops().and_then(|ops| ops.model.rule()).filter(|_| has_rule);
     notes.extend(rule.map(|rule| {
