@@ -118,9 +118,10 @@ mod tests {
 
     /// More threads than processors want to run: some of them wait.
     #[test]
+    #[ignore = "needs scheduler statistics in /proc; run make test-systems"]
     fn threads_that_crowd_each_other_out_are_seen_to_wait() {
         let me = std::process::id();
-        let Ok(before) = waited(me) else { return };
+        let before = waited(me).unwrap();
         let is_over = AtomicBool::new(false);
         thread::scope(|scope| {
             for _ in 0..=thread::available_parallelism().map_or(1, usize::from) {

@@ -107,10 +107,8 @@ with tarfile.open(sys.argv[1], "w:gz") as archive:
 "#;
 
     #[test]
+    #[ignore = "needs Python; run make test-systems"]
     fn only_the_needed_regular_files_are_unpacked() {
-        if !splitbrain_systems::is_in_path("python3") {
-            return;
-        }
         let dir = tempfile::tempdir().unwrap();
         let (archive, into) = (dir.path().join("p.tar.gz"), dir.path().join("into"));
         run("p", python().args(["-c", ARCHIVE]).arg(&archive).arg(dir.path())).unwrap();

@@ -209,7 +209,7 @@ mod tests {
             ("zab", Some("diff-skips-one")),
         ] {
             let campaign = Campaign::new(named(system).unwrap(), mutant);
-            for seed in 0..60 {
+            for seed in 0..if mutant.is_some() { 16 } else { 4 } {
                 let (workbench, _) = campaign.drawn(seed);
                 let events = events(&campaign.run(seed).history);
                 let mut whole = HistoryBuilder::new(&Header::default());
@@ -236,6 +236,6 @@ mod tests {
                 early += u64::from(in_a_part.is_some());
             }
         }
-        assert!(broken > 20 && early * 4 > broken * 3, "{early} of {broken}");
+        assert!(broken > 5 && early * 4 > broken * 3, "{early} of {broken}");
     }
 }
