@@ -1,0 +1,4 @@
+//! Tests of the runner as a whole.
+
+mod layout;
+mod workloads;
