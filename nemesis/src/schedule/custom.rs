@@ -9,7 +9,7 @@ use crate::facility::Facility;
 use crate::faults::{Aim, Fault};
 use crate::node::NodeSet;
 
-/// A kind of fault that another crate defines. Its variants are the sets of nodes that it can target.
+/// A fault type that another crate defines. Its variants are the sets of nodes that it can target.
 #[derive(Clone, Copy)]
 pub struct CustomFault {
     /// Its name on the command line, in schedules and in reports.

@@ -12,7 +12,7 @@ use crate::system::{
     Asked, Clocks, MembershipChanges, NodeSpec, Program, Properties, REGISTER, ReadModeInfo, System,
 };
 
-/// What reads of registers are held to where the file says nothing.
+/// The claim of a read mode whose file names none.
 const CLAIM_DEFAULT: &str = "linearizable";
 
 /// A system that a file describes, for as long as the program runs.
