@@ -60,6 +60,12 @@ pub trait Driver: Send + Sync {
         Ok(())
     }
 
+    /// The names of the read modes that it distinguishes, or `None` if any name will do. A system file with another name is rejected,
+    /// because a misspelled mode would test the wrong one.
+    fn read_modes(&self) -> Option<&'static [&'static str]> {
+        None
+    }
+
     /// Whether the first call on each connection must be `Connect`, which opens or resumes a session.
     fn has_sessions(&self) -> bool {
         false

@@ -132,7 +132,7 @@ fn own_system(file: &Path) -> Result<&'static dyn System> {
 /// The system that the content of a system file describes.
 ///
 /// # Errors
-/// [`Failure::Usage`] if its driver is unknown.
+/// [`Failure::Usage`] if its driver is unknown, or does not have one of its read modes.
 pub fn of_file(file: &SystemFile) -> Result<&'static dyn System> {
     let driver = match &file.client {
         Some(client) => *names::find("driver", &client.driver, registry().drivers(), |driver| {
@@ -140,6 +140,12 @@ pub fn of_file(file: &SystemFile) -> Result<&'static dyn System> {
         })?,
         None => Properties::DEFAULT.driver,
     };
+    if let Some(known) = driver.read_modes() {
+        let what = format!("read mode of the {} driver", driver.name());
+        for mode in &file.read_modes {
+            names::find(&what, &mode.name, known, |name| name)?;
+        }
+    }
     Ok(register(file, driver))
 }
 
@@ -337,4 +343,36 @@ pub fn faults(wanted: &[String]) -> Result<ChosenFaults> {
         kinds: FaultKind::all().into_iter().filter(is_chosen).collect(),
         variants,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn with_client(driver: &str, mode: &str) -> Result<&'static dyn System> {
+        let file = format!(
+            "name = 'x'\ncommand = ['x']\nclient.driver = '{driver}'\nread-mode = [{{ name = '{mode}' }}]"
+        );
+        of_file(&toml::from_str(&file).unwrap())
+    }
+
+    #[test]
+    fn a_system_file_selects_a_driver_and_its_read_modes() {
+        assert_eq!(
+            with_client("etcd", "serializable")
+                .unwrap()
+                .properties()
+                .driver
+                .name(),
+            "etcd"
+        );
+        assert!(with_client("zookeeper", "local").unwrap().has_sessions());
+        for (driver, mode, hint) in [
+            ("etc", "serializable", "`etcd`"),
+            ("etcd", "serialisable", "`serializable`"),
+        ] {
+            let error = with_client(driver, mode).err().unwrap().to_string();
+            assert!(error.contains(&format!("did you mean {hint}?")), "{error}");
+        }
+    }
 }

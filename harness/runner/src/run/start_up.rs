@@ -115,6 +115,12 @@ impl Stage<'_> {
             };
         }
         problem += &format!(". Check the last log lines for the cause. {}", more_time(system));
+        if let Some(client) = system.properties().file.and_then(|file| file.client.as_ref()) {
+            problem += &format!(
+                "; if the nodes are running, check that the driver `{}` matches the server",
+                client.driver
+            );
+        }
         if has_leader && system.properties().file.is_some() {
             problem += "; if it has no leader, set `leader = false`";
         }

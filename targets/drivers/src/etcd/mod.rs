@@ -28,6 +28,10 @@ impl Driver for Etcd {
         "etcd"
     }
 
+    fn read_modes(&self) -> Option<&'static [&'static str]> {
+        Some(&["linearizable", SERIALIZABLE])
+    }
+
     async fn connect(&self, to: Endpoint, _client: &str) -> io::Result<Box<dyn Connection>> {
         Ok(Box::new(EtcdConn::connect(to.addr, to.node, to.timeout).await?))
     }

@@ -55,6 +55,17 @@ impl Driver for MySql {
         "mysql"
     }
 
+    fn read_modes(&self) -> Option<&'static [&'static str]> {
+        Some(&[
+            "serializable",
+            "repeatable-read",
+            "repeatable-read-synced",
+            PREPARED,
+            "read-committed",
+            "read-uncommitted",
+        ])
+    }
+
     async fn connect(&self, to: Endpoint, _client: &str) -> io::Result<Box<dyn Connection>> {
         Ok(Box::new(
             MariaDbConn::connect(to.addr, to.node, to.timeout).await?,

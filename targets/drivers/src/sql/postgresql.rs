@@ -48,6 +48,10 @@ impl Driver for Postgres {
         "postgres"
     }
 
+    fn read_modes(&self) -> Option<&'static [&'static str]> {
+        Some(&["serializable", "repeatable-read", "read-committed"])
+    }
+
     async fn connect(&self, to: Endpoint, _client: &str) -> io::Result<Box<dyn Connection>> {
         Ok(Box::new(
             PostgreSqlConn::connect(to.addr, to.node, to.timeout).await?,

@@ -33,6 +33,10 @@ impl Driver for ZooKeeper {
         "zookeeper"
     }
 
+    fn read_modes(&self) -> Option<&'static [&'static str]> {
+        Some(&[QUORUM, SYNC_LOCAL, "local"])
+    }
+
     async fn connect(&self, to: Endpoint, _client: &str) -> io::Result<Box<dyn Connection>> {
         Ok(Box::new(
             ZooKeeperConn::connect(to.addr, to.node, to.timeout).await?,

@@ -78,7 +78,7 @@ pub struct SystemFile {
 
 /// The `[client]` table of a system file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, expecting = "a [client] table with `driver = \"NAME\"`")]
 pub struct FileClient {
     /// The name of a driver.
     pub driver: String,
