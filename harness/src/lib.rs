@@ -34,7 +34,9 @@ use splitbrain_workloads::units;
 /// again, so it must always register the same things.
 #[must_use]
 pub fn main(registry: Registry) -> ExitCode {
-    match registry.install() {
+    let program = std::env::current_exe().unwrap_or_else(|_| "splitbrain".into());
+    let name = program.file_name().unwrap_or_default().to_string_lossy();
+    match registry.with_program(&name).install() {
         Ok(()) => cli::main(&[]),
         Err(failure) => {
             output::note(&format!("error: {failure}"));

@@ -50,6 +50,7 @@ fn a_server_that_persists_its_counter_passes() {
             .iter()
             .any(|fault| fault.kind == "restart" && fault.proven)
     );
+    assert!(results.command.starts_with("tickets run "), "{}", results.command);
     command(&directory, 0, "check .");
 }
 

@@ -16,6 +16,7 @@ use crate::workload::{Model, WORKLOADS, Workload};
 
 /// The systems, drivers, workloads, checkers and faults of a program. The default has the built-in ones.
 pub struct Registry {
+    program: String,
     systems: Vec<&'static dyn System>,
     drivers: Vec<&'static dyn Driver>,
     workloads: Vec<&'static Workload>,
@@ -34,6 +35,7 @@ pub fn registry() -> &'static Registry {
 impl Default for Registry {
     fn default() -> Self {
         Self {
+            program: "splitbrain".to_owned(),
             systems: splitbrain_systems::systems().to_vec(),
             drivers: DRIVERS.to_vec(),
             workloads: WORKLOADS.iter().collect(),
@@ -83,6 +85,22 @@ impl Registry {
     pub fn with_fault(mut self, fault: &'static CustomFault) -> Self {
         self.faults.push(fault);
         self
+    }
+
+    /// Sets the name of the program in the commands that repeat a run.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_program(self, name: &str) -> Self {
+        Self {
+            program: name.to_owned(),
+            ..self
+        }
+    }
+
+    /// The name of the program.
+    #[must_use]
+    pub fn program(&self) -> &str {
+        &self.program
     }
 
     /// Makes this the registry of the process. It must be called before any name is looked up.

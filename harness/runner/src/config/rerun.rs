@@ -1,10 +1,10 @@
 //! The command that runs a test again.
 
 use std::borrow::Cow;
-
 use std::path::Path;
 
 use super::defaults::{CHECK_TIME_LIMIT_DEFAULT, OP_TIMEOUT_DEFAULT, STORE_DEFAULT, default_name};
+use super::registry::registry;
 use super::test_file::Test;
 use crate::output::is_unprintable;
 use crate::units::Timing;
@@ -19,10 +19,22 @@ pub fn command(test: &Test, all_read_modes: bool) -> String {
     line("run", &arguments(test, all_read_modes))
 }
 
+/// This program as the first word of a command: `splitbrain`, or a program that extends it.
+#[must_use]
+pub fn program() -> String {
+    quoted(registry().program())
+}
+
+/// The command that repeats the run in `directory`.
+#[must_use]
+pub fn repro(directory: &str) -> String {
+    format!("{} repro {}", program(), quoted(directory))
+}
+
 /// The line of a command of this program with its flags and their values, as a shell takes it.
 #[must_use]
 pub fn line(command: &str, arguments: &[(&'static str, String)]) -> String {
-    let mut line = format!("splitbrain {command}");
+    let mut line = format!("{} {command}", program());
     for (flag, value) in arguments {
         // The released name stays in `arguments`, from which a campaign derives the ids of its units.
         let flag = if *flag == "claim" { "consistency" } else { flag };

@@ -13,6 +13,7 @@ use splitbrain_systems::{PROGRAM, System, SystemFile};
 
 use super::catalog;
 use super::fault_weights::FaultWeights;
+use super::registry::registry;
 use crate::failure::{Failure, Result};
 use crate::host::HostFacts;
 use crate::units::{Span, SpanRange, Timing};
@@ -181,8 +182,11 @@ impl Test {
         };
         let text = fs::read_to_string(path).map_err(|error| fail(String::new(), &error))?;
         not_newer(path, &text)?;
-        serde_json::from_str(&text)
-            .map_err(|error| fail(format!(":{}:{}", error.line(), error.column()), &error))
+        serde_json::from_str(&text).map_err(|error| {
+            let failure = fail(format!(":{}:{}", error.line(), error.column()), &error);
+            let stored: serde_json::Value = serde_json::from_str(&text).unwrap_or_default();
+            with_program_hint(failure, stored["command"].as_str().unwrap_or_default())
+        })
     }
 
     /// The system under test. A system file counts as it was when the run was configured.
@@ -194,9 +198,10 @@ impl Test {
             return Ok(*system);
         }
         let system = match &self.own_system {
-            Some(file) => catalog::of_file(file)?,
-            None => catalog::system(&self.system)?,
+            Some(file) => catalog::of_file(file),
+            None => catalog::system(&self.system),
         };
+        let system = system.map_err(|failure| with_program_hint(failure, &self.command))?;
         Ok(*self.resolved.system.get_or_init(|| system))
     }
 
@@ -208,7 +213,8 @@ impl Test {
         if let Some(workload) = self.resolved.workload.get() {
             return Ok(workload);
         }
-        let workload = catalog::workload(&self.workload)?;
+        let workload =
+            catalog::workload(&self.workload).map_err(|failure| with_program_hint(failure, &self.command))?;
         Ok(self.resolved.workload.get_or_init(|| workload))
     }
 
@@ -423,6 +429,16 @@ impl Test {
         let shrunk_from = shrunk_from.map(|run| ("shrunk from", run.display().to_string()));
         let rows = shrunk_from.chain(rows);
         rows.map(|(name, value)| (name.to_owned(), value)).collect()
+    }
+}
+
+/// Names the program that recorded a run with this `command`, if it is another one. That program may know more names.
+fn with_program_hint(failure: Failure, command: &str) -> Failure {
+    match command.split_once(" run ") {
+        Some((program, _)) if program != registry().program() => Failure::Input(format!(
+            "{failure}\n  this run was recorded by `{program}`; open it with that program"
+        )),
+        _ => failure,
     }
 }
 

@@ -28,7 +28,6 @@ use crate::output;
 use crate::program::{Stored, last_words, this_program};
 use crate::report::redraw::redraw;
 use crate::report::write::write_results;
-use crate::rerun::quoted;
 use crate::run::interrupt;
 use crate::shrink::target::Target;
 use crate::store::{RunFolder, point_latest};
@@ -391,12 +390,12 @@ impl<'a> Search<'a> {
             ),
             system_error,
             reason: results.reason.clone(),
-            again: format!("splitbrain repro {}", quoted(&run.display().to_string())),
+            again: crate::rerun::repro(&run.display().to_string()),
             run: Some(run.to_owned()),
         });
         take_over(run, self.folder)?;
         found.run = Some(self.folder.to_owned());
-        found.again = format!("splitbrain repro {}", quoted(&self.folder.display().to_string()));
+        found.again = crate::rerun::repro(&self.folder.display().to_string());
         if let Some(store) = self.folder.parent().and_then(Path::parent) {
             point_latest(store, self.folder)?;
         }

@@ -63,7 +63,8 @@ fn record(stored: &Stored, found: &Found, run: &RunFolder, test: &Test) -> Shrun
         from: stored.path.clone(),
         run: run.path().to_owned(),
         command: format!(
-            "splitbrain repro {} --runs 5",
+            "{} repro {} --runs 5",
+            rerun::program(),
             rerun::quoted(&run.path().display().to_string())
         ),
         subject,

@@ -94,7 +94,8 @@ impl Minimised {
 
     fn command(&self) -> String {
         format!(
-            "splitbrain simulate --replay {}",
+            "{} simulate --replay {}",
+            crate::rerun::program(),
             quoted(&self.file.display().to_string())
         )
     }

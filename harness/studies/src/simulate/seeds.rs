@@ -150,7 +150,7 @@ impl Campaign {
     #[must_use]
     pub fn replay_command(&self, seed: u64) -> String {
         let name = self.system.system.name();
-        let mut command = format!("splitbrain simulate --system {name}");
+        let mut command = format!("{} simulate --system {name}", crate::rerun::program());
         if let Some(workload) = self.wanted.workload {
             command += &format!(" --workload {}", workload.name);
         }

@@ -13,7 +13,6 @@ pub use text::text;
 use super::findings::Findings;
 use super::plan::Unit;
 use super::record::Record;
-use crate::rerun::quoted;
 
 /// A unit in a line, without what it came to.
 pub(super) fn title(unit: &Unit) -> String {
@@ -27,7 +26,7 @@ fn again(findings: &Findings, record: &Record) -> String {
         runs.find(|run| run.is_dir())
     });
     match run {
-        Some(run) => format!("splitbrain repro {}", quoted(&run.display().to_string())),
+        Some(run) => crate::rerun::repro(&run.display().to_string()),
         None => record.command.clone(),
     }
 }

@@ -9,7 +9,6 @@ use splitbrain_reports::results::{ClaimVerdict, RunVerdict};
 use crate::campaign::night::Night;
 use crate::campaign::plan::Unit;
 use crate::campaign::record::Record;
-use crate::rerun::quoted;
 
 /// Where the runs of each night may be, from the folder of the page.
 pub(super) struct Places {
@@ -60,7 +59,7 @@ impl Places {
         match self.find(night, record) {
             Some((way, kept)) => {
                 let way = way.display().to_string();
-                (format!("splitbrain repro {}", quoted(&way)), kept)
+                (crate::rerun::repro(&way), kept)
             }
             None => (record.command.clone(), Kept::Nothing),
         }
