@@ -1,9 +1,10 @@
 //! Checkers that other crates define for their own workloads.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Debug;
 use std::time::Instant;
 
-use splitbrain_checker::call::Call;
+use splitbrain_checker::call::{Call, Datum};
 use splitbrain_checker::history::Outcome;
 use splitbrain_checker::linearizable::Options;
 use splitbrain_checker::model::{self, BadCall, ModelVerdict, TimedOp, check_model};
@@ -56,12 +57,28 @@ pub struct Violation {
     pub calls: Vec<u32>,
 }
 
+/// A call of a custom workload in words, with its key, argument and result.
+#[must_use]
+pub fn describe(call: &Call) -> String {
+    let argument = (call.argument != Datum::Nil).then(|| format!(" {}", call.argument));
+    let key = call.key.as_ref().map(|key| format!(" on key {key}"));
+    let result = match call.outcome {
+        Outcome::Fail => Some(" failed".to_owned()),
+        Outcome::Ok | Outcome::Info => call.answer.as_ref().map(|answer| format!(" -> {answer}")),
+    };
+    [Some(call.f.to_string()), argument, key, result]
+        .into_iter()
+        .flatten()
+        .collect()
+}
+
 /// Checks that the calls of each key are linearizable with respect to a sequential `model`. `to_op` translates each call that did
-/// not fail, or says why the model does not have it.
+/// not fail, or says why the model does not have it. A counterexample is minimized only as far as the model's
+/// [`group`](model::Model::group) and [`is_pure`](model::Model::is_pure) allow.
 ///
 /// # Errors
 /// The first call that `to_op` rejects.
-pub fn linearizable<M: model::Model>(
+pub fn linearizable<M: model::Model<State: Debug>>(
     model: &M,
     calls: &[Call],
     limits: &Options,
@@ -96,9 +113,22 @@ pub fn linearizable<M: model::Model>(
             ModelVerdict::NotLinearizable(stuck) => {
                 let culprit = indices[stuck.culprit as usize];
                 let call = &calls[culprit as usize];
+                let mut reason = format!(
+                    "no linearization explains process {}'s {}",
+                    call.process,
+                    describe(call)
+                );
+                let states: BTreeSet<String> =
+                    stuck.dead.iter().map(|(state, _)| format!("{state:?}")).collect();
+                if !states.is_empty() {
+                    reason += &format!(
+                        "; the model had reached states such as {}",
+                        Vec::from_iter(states).join(", ")
+                    );
+                }
                 return Ok(Verdict::Invalid(Violation {
                     kind: "nonlinearizable",
-                    reason: format!("no linearization explains process {}'s {call}", call.process),
+                    reason,
                     culprit,
                     calls: stuck.ops.iter().map(|op| indices[*op as usize]).collect(),
                 }));

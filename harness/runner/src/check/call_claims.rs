@@ -71,7 +71,8 @@ impl ClaimChecker for CallClaims<'_> {
                 .filter(|call| (self.ops.effect)(call) == Effect::Writes)
                 .collect();
             for op in &mut found.ops {
-                op.text = shortened(call(op), &updates).unwrap_or_else(|| op.text.clone());
+                let short = model.built_in().and_then(|_| shortened(call(op), &updates));
+                op.text = short.unwrap_or_else(|| op.text.clone());
                 op.index = u64::from(indices[op.index as usize]);
             }
         }

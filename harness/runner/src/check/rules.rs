@@ -2,6 +2,7 @@
 //! counters that need only show in the end what was added.
 
 use std::collections::BTreeSet;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 
 use splitbrain_checker::call::Calls;
@@ -19,7 +20,7 @@ use super::{JudgeOptions, Judged, observations};
 use crate::failure::{Failure, Result};
 use crate::output;
 use crate::workload::Model;
-use crate::workload::checker::{Checker, Verdict};
+use crate::workload::checker::{Checker, Verdict, describe};
 use crate::workload::ops::{EVENTUAL, OWN_RULE};
 
 /// What `model` is held to, by name: `consistency`, or what it has instead.
@@ -121,7 +122,15 @@ pub(super) fn by_custom(
         )));
     }
     let exists = |call: &u32| (*call as usize) < calls.calls.len();
-    let checked = checker.check(&calls.calls, &options.limits());
+    // The run must still get its results and its report.
+    let checked = catch_unwind(AssertUnwindSafe(|| {
+        checker.check(&calls.calls, &options.limits())
+    }));
+    let checked = checked.map_err(|_| {
+        Failure::host(format!(
+            "the checker `{name}` panicked; its message is on standard error"
+        ))
+    })?;
     let verdict = match checked.map_err(|bad| bad_call(read, file, &bad))? {
         Verdict::Valid => RuleVerdict::Valid,
         Verdict::Unknown(why) => RuleVerdict::Unknown(why),
@@ -162,6 +171,9 @@ pub(super) fn by_custom(
         .explanation
         .iter_mut()
         .for_each(Explanation::forget_minimality);
+    for op in judged.counterexample.iter_mut().flat_map(|found| &mut found.ops) {
+        (op.text, op.in_short) = (describe(&calls.calls[op.index as usize]), None);
+    }
     Ok(judged)
 }
 
