@@ -178,7 +178,7 @@ pub trait Fault: Send {
         Ok(())
     }
 
-    /// Strikes, and returns the nodes struck.
+    /// Injects the fault, and returns the nodes that it affects.
     ///
     /// # Errors
     /// If it cannot; part of it may then be in force, and `stop` must be called all the same.

@@ -124,7 +124,7 @@ pub struct Properties<'a> {
     pub is_eventual: bool,
     /// The default size of a cluster and its load.
     pub default_size: ClusterSize,
-    /// The highest default rate of a workload, in operations per second.
+    /// The highest default rate, in operations per second. It does not apply to `register`, which by default has no fixed rate.
     pub rate_max: f64,
     /// Which nodes can join and leave a running cluster.
     pub membership: MembershipChanges,

@@ -40,24 +40,24 @@ pub const OWN_RULE: &str = "own-rule";
 /// The claim that what was acknowledged is there in the end.
 pub const EVENTUAL: &str = "eventual";
 
-/// The ops of a workload, and what must hold of them.
+/// The operations of a workload, and the model that checks them.
 #[derive(Debug)]
 pub struct Ops<M = BuiltIn> {
-    /// Makes them, for one run.
+    /// Creates the generator of one run from its mix and seed.
     pub generator: fn(&Mix, u64) -> Box<dyn OpGenerator>,
-    /// What they act on.
+    /// The model that checks the history.
     pub model: M,
-    /// What Maelstrom asks of the programs that serve it.
+    /// The claim of a system that states none. It is [`OWN_RULE`] for a custom checker.
     pub claim: &'static str,
-    /// What an op does, as a history tells it.
+    /// Whether a recorded call reads, writes or does both.
     pub effect: fn(&Call) -> Effect,
-    /// Whether some ops have an effect, and others have none: then a mix says how many there are of each.
+    /// Whether it has both operations that only read and others that only write, whose shares `--mix` sets.
     pub has_mix: bool,
-    /// How many are asked for in a second, where nothing else is said.
+    /// The default rate, in operations per second.
     pub rate: f64,
-    /// What counts and accounts begin with, where that is no matter of course.
+    /// The initial value for a built-in model of counters or accounts.
     pub initial: Option<i64>,
-    /// What a client tells a node first, of these names of all, if it must know something.
+    /// A request to send first on each connection, given the names of all nodes.
     pub greeting: fn(&[String]) -> Option<Map<String, Value>>,
 }
 
