@@ -1,3 +1,3 @@
 //! Tests of the example.
 
-mod e2e;
+mod tickets;
