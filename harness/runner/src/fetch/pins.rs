@@ -4,7 +4,7 @@
 //! may be unpinned. Anyone can publish to PyPI, so an unpinned package from there requires an explicit opt-in.
 
 use std::fs::File;
-use std::io;
+use std::io::{self, BufRead as _, BufReader};
 use std::path::Path;
 
 use sha2::{Digest as _, Sha256};
@@ -69,8 +69,16 @@ pub(super) fn verify(repository: &str, file: &Path) -> Result<bool> {
 
 fn sha256(file: &Path) -> io::Result<String> {
     let mut hasher = Sha256::new();
-    io::copy(&mut File::open(file)?, &mut hasher)?;
-    Ok(format!("{:x}", hasher.finalize()))
+    let mut reader = BufReader::new(File::open(file)?);
+    while let length @ 1.. = reader.fill_buf()?.len() {
+        hasher.update(reader.buffer());
+        reader.consume(length);
+    }
+    Ok(hasher
+        .finalize()
+        .iter()
+        .map(|byte| format!("{byte:02x}"))
+        .collect())
 }
 
 #[cfg(test)]

@@ -1,15 +1,16 @@
 //! The driver for MySQL and MariaDB.
 
+mod wire;
+
 use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use mysql_async::prelude::Queryable as _;
-use mysql_async::{Conn, Error, OptsBuilder, Params};
 use splitbrain_consensus::{NodeId, Role};
 use tokio::time::timeout;
 
+use self::wire::{Client, Error, Login, Statement};
 use super::transaction::{Session, Trouble, complete};
 use crate::call::{Call, Completion};
 use crate::driver::{Connection, Driver, Endpoint};
@@ -84,7 +85,9 @@ impl Driver for MySql {
 /// A connection to one server.
 #[derive(Debug)]
 pub(super) struct MariaDbConn {
-    conn: Conn,
+    conn: Client,
+    /// The statements that are prepared on the server.
+    prepared: Vec<(&'static str, Statement)>,
     /// The level that the session has, by the server's name of it.
     level: Option<&'static str>,
     /// Whether its server first catches up with the others of its cluster.
@@ -95,22 +98,21 @@ pub(super) struct MariaDbConn {
     usable: bool,
 }
 
-async fn open(addr: SocketAddr) -> io::Result<Conn> {
-    let opts = OptsBuilder::default()
-        .ip_or_hostname(addr.ip().to_string())
-        .tcp_port(addr.port())
-        .user(Some("root"))
-        .db_name(Some(DATABASE))
-        .prefer_socket(false);
-    Conn::new(opts).await.map_err(io::Error::other)
+async fn open(addr: SocketAddr) -> io::Result<Client> {
+    let login = Login {
+        user: "root",
+        password: None,
+        database: Some(DATABASE),
+    };
+    Client::connect(addr, login).await.map_err(io::Error::other)
 }
 
 fn trouble(error: &Error) -> Trouble {
     match error {
-        Error::Server(error) => {
-            let text = format!("{} ({})", error.message, error.code);
-            match error.code {
-                code if CONFLICTS.contains(&code) => Trouble::Conflict(text),
+        Error::Server { code, message, .. } => {
+            let text = format!("{message} ({code})");
+            match code {
+                code if CONFLICTS.contains(code) => Trouble::Conflict(text),
                 _ => Trouble::Refused(text),
             }
         }
@@ -122,6 +124,7 @@ impl MariaDbConn {
     pub(crate) async fn connect(addr: SocketAddr, dest: NodeId, within: Duration) -> io::Result<Self> {
         Ok(Self {
             conn: timeout(within, open(addr)).await??,
+            prepared: Vec::new(),
             level: None,
             is_synced: false,
             prepares_each: false,
@@ -131,8 +134,8 @@ impl MariaDbConn {
     }
 
     async fn order(&mut self, statement: &str) -> Result<(), Trouble> {
-        let done = self.conn.query_drop(statement).await;
-        done.map_err(|error| trouble(&error))
+        let done = self.conn.query(statement).await;
+        done.map(drop).map_err(|error| trouble(&error))
     }
 
     /// Lets the server catch up with the others of its cluster before each statement, or not.
@@ -155,20 +158,31 @@ impl MariaDbConn {
     /// prepared, and then answers its `COMMIT` with success: so this comes before the transaction.
     async fn prepare_all(&mut self) -> Result<(), Trouble> {
         for statement in [READ, WRITE, APPEND] {
-            self.conn.prep(statement).await.map_err(|error| trouble(&error))?;
+            self.prepare(statement).await.map_err(|error| trouble(&error))?;
         }
         Ok(())
     }
 
-    /// Carries a statement out, and returns what its first row holds.
-    async fn execute(&mut self, statement: &str, values: Params) -> Result<Option<String>, Trouble> {
+    /// Prepares a statement, unless it is already prepared.
+    async fn prepare(&mut self, sql: &'static str) -> Result<Statement, Error> {
+        if let Some((_, statement)) = self.prepared.iter().find(|(known, _)| *known == sql) {
+            return Ok(*statement);
+        }
+        let statement = self.conn.prepare(sql).await?;
+        self.prepared.push((sql, statement));
+        Ok(statement)
+    }
+
+    /// Executes a statement, and returns the first column of its first row.
+    async fn execute(&mut self, sql: &'static str, values: &[&str]) -> Result<Option<String>, Trouble> {
         let done = async {
-            let prepared = self.conn.prep(statement).await?;
-            let row = self.conn.exec_first(&prepared, values).await?;
+            let statement = self.prepare(sql).await?;
+            let response = self.conn.execute(statement, values).await?;
             if self.prepares_each {
-                self.conn.close(prepared).await?;
+                self.prepared.retain(|(known, _)| *known != sql);
+                self.conn.close(statement).await?;
             }
-            Ok(row)
+            Ok(response.rows.into_iter().flatten().next().flatten())
         };
         done.await.map_err(|error| trouble(&error))
     }
@@ -206,15 +220,15 @@ impl Session for MariaDbConn {
     }
 
     async fn read(&mut self, name: &str) -> Result<Option<String>, Trouble> {
-        self.execute(READ, (name,).into()).await
+        self.execute(READ, &[name]).await
     }
 
     async fn write(&mut self, name: &str, text: &str) -> Result<(), Trouble> {
-        self.execute(WRITE, (name, text).into()).await.map(drop)
+        self.execute(WRITE, &[name, text]).await.map(drop)
     }
 
     async fn append(&mut self, name: &str, text: &str) -> Result<(), Trouble> {
-        self.execute(APPEND, (name, text).into()).await.map(drop)
+        self.execute(APPEND, &[name, text]).await.map(drop)
     }
 
     /// A server that loses its cluster meanwhile may call that a conflict, though the others have committed.
@@ -233,7 +247,7 @@ impl Session for MariaDbConn {
 /// Asks a server whether it serves its clients. As there is no other, it leads.
 async fn status(addr: SocketAddr, node: NodeId, within: Duration) -> Result<NodeStatus, StatusError> {
     let mut conn = timeout(within, open(addr)).await.map_err(io::Error::from)??;
-    let answer = timeout(within, conn.query_drop(IS_THERE)).await;
+    let answer = timeout(within, conn.query(IS_THERE)).await;
     let answer = answer.map_err(|_| StatusError::NoAnswer("the request timed out".to_owned()))?;
     answer.map_err(|error| StatusError::NoAnswer(error.to_string()))?;
     Ok(NodeStatus {

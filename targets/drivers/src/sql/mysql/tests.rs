@@ -83,7 +83,7 @@ async fn heard(read_mode: &str) -> String {
     client.write("b", "2").await.unwrap();
     client.read("a").await.unwrap();
     client.commit().await.unwrap();
-    client.conn.disconnect().await.unwrap();
+    drop(client);
     server.join().unwrap().join(" ")
 }
 
