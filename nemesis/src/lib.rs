@@ -29,6 +29,7 @@ pub mod firewall;
 pub mod grudge;
 pub mod impair;
 pub mod membership;
+mod netlink;
 pub mod network;
 pub mod node;
 pub mod process;

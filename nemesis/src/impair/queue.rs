@@ -11,10 +11,9 @@ use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 
 use nix::errno::Errno;
 use nix::libc;
-use nix::sys::socket::{
-    AddressFamily, MsgFlags, NetlinkAddr, SockFlag, SockProtocol, SockType, bind, recv, send, setsockopt,
-    socket, sockopt,
-};
+use nix::sys::socket::{MsgFlags, SockProtocol, recv, setsockopt, sockopt};
+
+use crate::netlink::{self, aligned, attribute, parse_error, parse_message};
 
 /// linux/netfilter/nfnetlink.h
 const SUBSYSTEM_QUEUE: u16 = 3;
@@ -39,8 +38,7 @@ const ATTR_PAYLOAD: u16 = 10;
 /// linux/netfilter.h
 const NF_DROP: u32 = 0;
 const NF_ACCEPT: u32 = 1;
-/// Of a message's header (`nlmsghdr`), and of what all messages of netfilter go on with (`nfgenmsg`).
-const HEADER_BYTES: usize = 16;
+/// The size of `nfgenmsg`, which starts the body of every netfilter message.
 const FAMILY_BYTES: usize = 4;
 /// How many packets the kernel holds for us at most; more pass at once. Some seconds of a busy cluster.
 const PACKETS_MAX: u32 = 16_384;
@@ -72,13 +70,7 @@ impl Queue {
     /// # Errors
     /// If the kernel has no such queues, or another socket holds it.
     pub(super) fn bind(number: u16) -> io::Result<Self> {
-        let socket = socket(
-            AddressFamily::Netlink,
-            SockType::Raw,
-            SockFlag::SOCK_CLOEXEC,
-            SockProtocol::NetlinkNetFilter,
-        )?;
-        bind(socket.as_raw_fd(), &NetlinkAddr::new(0, 0))?;
+        let socket = netlink::open(SockProtocol::NetlinkNetFilter)?;
         // As much as the system lets us have; a full buffer lets packets pass.
         let _ = setsockopt(&socket, sockopt::RcvBuf, &SOCKET_BYTES);
         let mut queue = Self {
@@ -162,18 +154,12 @@ impl Queue {
     }
 
     fn send(&self, kind: u16, flags: u16, attributes: &[u8]) -> io::Result<()> {
-        let length = (HEADER_BYTES + FAMILY_BYTES + attributes.len()) as u32;
-        let mut message = Vec::with_capacity(length as usize);
-        message.extend(length.to_ne_bytes());
-        message.extend((SUBSYSTEM_QUEUE << 8 | kind).to_ne_bytes());
-        message.extend((libc::NLM_F_REQUEST as u16 | flags).to_ne_bytes());
-        // The number of the message and the port: nobody asks for them.
-        message.extend([0; 8]);
-        message.extend([libc::AF_UNSPEC as u8, 0]);
-        message.extend(self.number.to_be_bytes());
-        message.extend(attributes);
-        send(self.socket.as_raw_fd(), &message, MsgFlags::empty())?;
-        Ok(())
+        let parts = [
+            &[libc::AF_UNSPEC as u8, 0],
+            &self.number.to_be_bytes(),
+            attributes,
+        ];
+        netlink::request(&self.socket, SUBSYSTEM_QUEUE << 8 | kind, flags, &parts)
     }
 }
 
@@ -181,35 +167,6 @@ impl AsFd for Queue {
     fn as_fd(&self) -> BorrowedFd<'_> {
         self.socket.as_fd()
     }
-}
-
-/// Rounded up to four bytes, as all is aligned.
-fn aligned(length: usize) -> usize {
-    length.next_multiple_of(4)
-}
-
-fn attribute(kind: u16, value: &[u8]) -> Vec<u8> {
-    let length = 4 + value.len();
-    let mut attribute = Vec::with_capacity(aligned(length));
-    attribute.extend((length as u16).to_ne_bytes());
-    attribute.extend(kind.to_ne_bytes());
-    attribute.extend(value);
-    attribute.resize(aligned(length), 0);
-    attribute
-}
-
-/// The kind of a message, and what follows its header. The kernel sends one message at a time here.
-fn parse_message(message: &[u8]) -> Option<(u16, &[u8])> {
-    let length = u32::from_ne_bytes(message.get(..4)?.try_into().ok()?) as usize;
-    let kind = u16::from_ne_bytes(message.get(4..6)?.try_into().ok()?);
-    Some((kind, message.get(HEADER_BYTES..length)?))
-}
-
-/// The error number of an acknowledgement, 0 for success.
-fn parse_error(message: &[u8]) -> Option<i32> {
-    let (kind, body) = parse_message(message)?;
-    let errno = i32::from_ne_bytes(body.get(..4)?.try_into().ok()?);
-    (i32::from(kind) == libc::NLMSG_ERROR).then_some(-errno)
 }
 
 fn parse_packet(message: &[u8]) -> Option<Queued> {
@@ -238,6 +195,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::netlink::HEADER_BYTES;
 
     fn message(kind: u16, body: &[u8]) -> Vec<u8> {
         let mut message = ((HEADER_BYTES + body.len()) as u32).to_ne_bytes().to_vec();

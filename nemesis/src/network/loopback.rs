@@ -6,8 +6,7 @@ use nix::errno::Errno;
 use nix::libc;
 use nix::sys::socket::{AddressFamily, SockFlag, SockType, socket};
 
-/// Brings up `lo` in the network namespace of the calling thread. By ioctl(2), since the world's first process is
-/// no place for the runtime that netlink wants.
+/// Brings up `lo` in the network namespace of the calling thread.
 pub(crate) fn bring_up() -> Result<(), Errno> {
     let socket = socket(
         AddressFamily::Inet,

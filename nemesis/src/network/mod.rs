@@ -56,7 +56,7 @@ pub enum NetworkError {
         step: &'static str,
         /// How it failed.
         #[source]
-        source: Box<rtnetlink::Error>,
+        source: io::Error,
     },
     /// Probes did not pass, though every link is up.
     #[error("{from} cannot reach {to} {} s after the network was created", READY_LIMIT.as_secs())]
