@@ -1,10 +1,9 @@
 //! The page's own style and scripts, and the policy that admits them and nothing else.
 
-use std::collections::BTreeSet;
-
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use sha2::{Digest, Sha256};
+use splitbrain_collections::SortedSet;
 
 /// The style sheets of a run's page, in the order of the cascade.
 pub(crate) const STYLES: [&str; 4] = [
@@ -117,14 +116,14 @@ fn released(ending: &str) -> impl Iterator<Item = String> {
 }
 
 /// The hashes of all scripts that a stored page may run: those of this version and of released ones.
-pub(crate) fn admitted_scripts() -> BTreeSet<String> {
+pub(crate) fn admitted_scripts() -> SortedSet<String> {
     let own = all_scripts().into_iter().map(hash);
     own.chain(released(".js")).collect()
 }
 
 /// The Content-Security-Policy of stored pages, whichever version drew them.
 pub(crate) fn stored_policy() -> String {
-    let styles: BTreeSet<String> = all_styles()
+    let styles: SortedSet<String> = all_styles()
         .into_iter()
         .map(hash)
         .chain(released(".css"))

@@ -1,6 +1,6 @@
 //! When which fault was in force: the bands that shade the timeline and the plots.
 
-use std::collections::BTreeMap;
+use splitbrain_collections::SortedMap;
 
 use crate::results::{NemesisEvent, Results};
 
@@ -30,7 +30,7 @@ pub(crate) fn time_ns(event: &NemesisEvent) -> u64 {
 /// The faults by their start. The results know best; faults that only the nemesis' own log knows (of a run that
 /// broke off before it was judged) are added from there.
 pub(crate) fn bands(results: &Results, nemesis: &[NemesisEvent]) -> Vec<Band> {
-    let mut by_id = BTreeMap::new();
+    let mut by_id = SortedMap::new();
     for event in nemesis {
         match event {
             NemesisEvent::Start {

@@ -14,11 +14,12 @@ mod hold;
 mod settle;
 mod stop;
 
-use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 pub use hold::{Held, Hold};
 pub use stop::StopRequest;
+
+use splitbrain_collections::SortedSet;
 
 use crate::faults::{self, Arena, Evidence, Fault, FaultError};
 use crate::node::Node;
@@ -229,7 +230,7 @@ struct Conductor<'a> {
 impl Conductor<'_> {
     fn set_up(&mut self) -> Result<(), ConductError> {
         // Faults of one variant have the same prerequisites, and a long run has many thousands of them.
-        let mut checked = BTreeSet::new();
+        let mut checked = SortedSet::new();
         for Part { event, fault, .. } in &mut self.parts {
             if checked.insert(event.variant) {
                 fault.set_up(self.arena).map_err(failed("setting up", event))?;

@@ -1,6 +1,5 @@
 //! A disk with its faults: what each request does to it, or is refused.
 
-use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
 use std::path::Path;
 use std::time::{Duration, SystemTime};
@@ -8,6 +7,7 @@ use std::time::{Duration, SystemTime};
 use fuser::{FileHandle, Request};
 use nix::errno::Errno;
 use nix::libc;
+use splitbrain_collections::SortedMap;
 
 use super::Refusal;
 use super::image::Image;
@@ -31,7 +31,7 @@ pub(super) struct State {
     pub(super) missed_syncs: Option<Errno>,
     /// What those who read a folder are told, by their handles: the names that it had when they began. So none is passed over
     /// because another one was removed meanwhile.
-    listings: BTreeMap<u64, Vec<(OsString, Ino)>>,
+    listings: SortedMap<u64, Vec<(OsString, Ino)>>,
     /// How many have read a folder.
     readers: u64,
 }
@@ -66,7 +66,7 @@ impl State {
             stalled: false,
             corrupted: false,
             missed_syncs: None,
-            listings: BTreeMap::new(),
+            listings: SortedMap::new(),
             readers: 0,
         }
     }

@@ -7,9 +7,8 @@
 //! one says so of the old ones, at a later place in the cluster's order of changes. Both need a quorum, which other faults
 //! may take away: the change then takes as long as they do.
 
-use std::collections::BTreeSet;
-
 use rand_chacha::ChaCha8Rng;
+use splitbrain_collections::SortedSet;
 
 use super::aim::{find_leaders, instead_of_leader, leader_patience};
 use super::{Arena, Evidence, Fault, FaultError};
@@ -100,11 +99,10 @@ fn choose(
 
 /// The members after these have come or gone, ascending.
 fn toggled(members: &[Node], changed: &[Node]) -> Vec<Node> {
-    let (members, changed): (BTreeSet<Node>, BTreeSet<Node>) = (
-        members.iter().copied().collect(),
-        changed.iter().copied().collect(),
-    );
-    members.symmetric_difference(&changed).copied().collect()
+    let staying = members.iter().filter(|node| !changed.contains(node));
+    let joining = changed.iter().filter(|node| !members.contains(node));
+    let after: SortedSet<Node> = staying.chain(joining).copied().collect();
+    after.into_iter().collect()
 }
 
 impl Fault for Membership {

@@ -15,8 +15,9 @@
 //!
 //! Where chance or a busy machine has left a way undecided, more datagrams are sent.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
+
+use splitbrain_collections::SortedMap;
 
 use super::Evidence;
 use crate::impair::{Effect, Tally};
@@ -30,7 +31,7 @@ pub(super) type Way = (Node, Node);
 #[derive(Debug)]
 pub(super) struct Sightings {
     effect: Effect,
-    ways: BTreeMap<(Endpoint, Endpoint), Seen>,
+    ways: SortedMap<(Endpoint, Endpoint), Seen>,
 }
 
 /// What was seen of one way.
@@ -116,7 +117,7 @@ impl Sightings {
     pub(super) fn new(effect: Effect) -> Self {
         Self {
             effect,
-            ways: BTreeMap::new(),
+            ways: SortedMap::new(),
         }
     }
 

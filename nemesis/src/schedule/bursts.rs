@@ -4,11 +4,11 @@
 //! catches up, and a run with a fault every two seconds hardly meets them. A burst is such a group of faults. Between two of
 //! them it is quiet for long enough that a leader is elected, and clients write what the next burst may lose.
 
-use std::collections::BTreeMap;
 use std::fmt;
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::Rng as _;
+use splitbrain_collections::SortedMap;
 
 use super::generate::finish;
 use super::{FaultKind, FaultVariant, Moment, Schedule, ScheduledFault};
@@ -212,7 +212,7 @@ impl Schedule {
     pub fn fitted(mut events: Vec<ScheduledFault>, time_limit_ms: u64, count: usize) -> Self {
         events.sort_by_key(|fault| (fault.start_ms, fault.variant.kind()));
         let end_ms = time_limit_ms.saturating_sub(TAIL_MS);
-        let mut free_from_ms = BTreeMap::new();
+        let mut free_from_ms = SortedMap::new();
         events.retain_mut(|fault| {
             let free_ms = free_from_ms.entry(fault.variant.kind()).or_insert(HEAD_MS);
             let length_ms = fault.stop_ms.saturating_sub(fault.start_ms);
@@ -229,9 +229,9 @@ impl Schedule {
 
     /// What each of its faults has, by their numbers.
     #[must_use]
-    pub fn features(&self) -> BTreeMap<u32, Vec<Feature>> {
+    pub fn features(&self) -> SortedMap<u32, Vec<Feature>> {
         let mut over_ms = 0;
-        let mut features = BTreeMap::new();
+        let mut features = SortedMap::new();
         for fault in &self.events {
             let mut of_fault = vec![
                 Feature::Kind(fault.variant.kind()),

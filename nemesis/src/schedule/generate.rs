@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::Rng;
 use serde::{Deserialize, Serialize};
+use splitbrain_collections::SortedSet;
 
 use super::room::{leave_someone_alive, leave_someone_to_pause, leave_the_leaders_clock};
 use super::rounds::{self, rounds};
@@ -112,7 +113,7 @@ impl Schedule {
         count: usize,
         only: &BTreeSet<FaultVariant>,
     ) -> Result<Self, ScheduleError> {
-        let mut kinds: BTreeSet<FaultKind> = kinds.iter().copied().collect();
+        let mut kinds: SortedSet<FaultKind> = kinds.iter().copied().collect();
         if kinds.is_empty() {
             return Ok(Self::default());
         }
@@ -576,7 +577,7 @@ mod tests {
                 let may_aim = variants.iter().any(|variant| variant.aims_at_leader());
                 prop_assert_eq!(drawn[0].aims_at_leader(), may_aim);
                 for bag in drawn.chunks_exact(variants.len()) {
-                    prop_assert_eq!(bag.iter().collect::<BTreeSet<_>>().len(), variants.len());
+                    prop_assert_eq!(bag.iter().collect::<SortedSet<_>>().len(), variants.len());
                 }
             }
         }

@@ -1,6 +1,6 @@
 //! Room for each other: faults that were drawn by themselves give way where another would have nobody left to strike.
 
-use std::collections::BTreeSet;
+use splitbrain_collections::SortedSet;
 
 use super::{ClockVariant, DriftVariant, FaultKind, FaultVariant, ScheduledFault};
 use crate::node::NodeSet;
@@ -8,12 +8,12 @@ use crate::node::NodeSet;
 /// A pause that starts while every node is dead strikes nobody, and could never be proven. Where a kill would
 /// leave none alive for it, the kill takes fewer; in a cluster of one node the pause is dropped.
 pub(super) fn leave_someone_to_pause(events: &mut Vec<ScheduledFault>, count: usize) {
-    let pauses: BTreeSet<u64> = events
+    let pauses: SortedSet<u64> = events
         .iter()
         .filter(|fault| fault.variant.kind() == FaultKind::Pause)
         .map(|fault| fault.start_ms)
         .collect();
-    let mut dropped: BTreeSet<u64> = BTreeSet::new();
+    let mut dropped: SortedSet<u64> = SortedSet::new();
     for fault in events.iter_mut() {
         let FaultVariant::Kill(set) = &mut fault.variant else {
             continue;

@@ -1,8 +1,7 @@
 //! The units as the page's script reads them: columns of numbers, with each text once.
 
-use std::collections::BTreeMap;
-
 use serde::Serialize;
+use splitbrain_collections::SortedMap;
 
 use super::grid::Matrix;
 use super::nights::Counts;
@@ -150,7 +149,7 @@ impl<'a> Columns<'a> {
 /// Texts by number.
 #[derive(Default)]
 struct Interned {
-    places: BTreeMap<String, usize>,
+    places: SortedMap<String, usize>,
     texts: Vec<String>,
     /// What they take in JSON, roughly.
     bytes: usize,

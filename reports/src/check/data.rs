@@ -1,9 +1,8 @@
 //! The one JSON document that the scripts of a checked history's page read.
 
-use std::collections::BTreeMap;
-
 use serde::Serialize;
 use splitbrain_checker::history::Outcome;
+use splitbrain_collections::SortedMap;
 
 use super::report::{CheckReport, CheckedEnd, CheckedOp, CheckedOrders};
 use crate::format::shorten;
@@ -44,7 +43,7 @@ pub(super) struct HistoryData {
     members: Vec<u32>,
     culprits: Vec<u32>,
     orders: Vec<Orders>,
-    columns: BTreeMap<&'static str, PackedColumn>,
+    columns: SortedMap<&'static str, PackedColumn>,
 }
 
 /// The orders of an object.
@@ -69,7 +68,7 @@ struct Order {
 
 /// Strings by number, in the order in which they come.
 struct Names<'a> {
-    numbers: BTreeMap<&'a str, u64>,
+    numbers: SortedMap<&'a str, u64>,
     names: Vec<String>,
     most_chars: usize,
 }
@@ -77,7 +76,7 @@ struct Names<'a> {
 impl<'a> Names<'a> {
     fn new(most_chars: usize) -> Self {
         Self {
-            numbers: BTreeMap::new(),
+            numbers: SortedMap::new(),
             names: Vec::new(),
             most_chars,
         }
@@ -130,7 +129,7 @@ pub(super) fn build(report: &CheckReport<'_>, window: &std::ops::Range<usize>) -
         objects.number(name);
     }
     let (mut texts, mut errors) = (Names::new(chars), Names::new(chars));
-    let mut columns: BTreeMap<&'static str, Column> = BTreeMap::new();
+    let mut columns: SortedMap<&'static str, Column> = SortedMap::new();
     let (mut last_index, mut last_start) = (0, 0);
     for op in ops {
         let mut push = |name, n: u64| columns.entry(name).or_default().push(n);
@@ -209,7 +208,7 @@ fn flags(op: &CheckedOp) -> u64 {
 fn orders(
     report: &CheckReport<'_>,
     window: &std::ops::Range<usize>,
-    objects: &BTreeMap<&str, u64>,
+    objects: &SortedMap<&str, u64>,
 ) -> Vec<Orders> {
     let mut left = MAX_ORDER_OPS;
     let of_object = |found: &CheckedOrders| {

@@ -3,9 +3,8 @@
 //! Order and overlap of the intervals are what the argument rests on, so these are exact; lengths are not to scale,
 //! or a read of half a millisecond would vanish beside the two seconds since the write that it missed.
 
-use std::collections::BTreeSet;
-
 use askama::Template;
+use splitbrain_collections::SortedSet;
 
 use super::{Clock, outcome_class};
 use crate::format;
@@ -201,7 +200,7 @@ struct Axis {
 
 impl Axis {
     fn new(ops: &[&CounterexampleOp], clock: Clock, frame: Frame) -> Self {
-        let moments: BTreeSet<u64> = ops
+        let moments: SortedSet<u64> = ops
             .iter()
             .flat_map(|op| [Some(op.start_ns), finite_end(op)])
             .flatten()

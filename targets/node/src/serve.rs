@@ -1,12 +1,12 @@
 //! Starting a node: its folder, its log, its sockets, its core; and ending it.
 
-use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
 
+use splitbrain_collections::SortedMap;
 use splitbrain_consensus::{NodeId, Setup};
 use splitbrain_service::Mutant;
 use tokio::net::TcpListener;
@@ -81,7 +81,7 @@ pub struct Config<O> {
     /// Its members without a vote.
     pub observers: Vec<NodeId>,
     /// Where each node listens for the others, this one included.
-    pub peers: BTreeMap<NodeId, SocketAddr>,
+    pub peers: SortedMap<NodeId, SocketAddr>,
     /// The folder for what must survive a restart.
     pub data: PathBuf,
     /// The seed of the core's own randomness. The incarnation is mixed in, so that each life has its own.

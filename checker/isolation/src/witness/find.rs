@@ -1,8 +1,7 @@
 //! Finds proofs. Nothing here has to be trusted.
 
-use std::collections::BTreeSet;
-
 use splitbrain_checker::call::Calls;
+use splitbrain_collections::SortedSet;
 
 use super::Proof;
 use crate::counters;
@@ -41,7 +40,7 @@ pub fn prove(calls: &Calls, report: &Report, level: Level, options: &Options) ->
         (Some(Standing::Broken), Some(anomaly)) => Proof::Invalid {
             transactions: match anomaly.cycle {
                 Some(_) => fewest(&facts, &anomaly.calls, level, &limits),
-                None => BTreeSet::from_iter(anomaly.calls.clone()).into_iter().collect(),
+                None => SortedSet::from_iter(anomaly.calls.clone()).into_iter().collect(),
             },
         },
         _ => return Err("there is no verdict".to_owned()),

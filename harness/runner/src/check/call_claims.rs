@@ -1,12 +1,12 @@
 //! Checks claims on a history of operations with JSON values.
 
-use std::collections::BTreeMap;
 use std::path::Path;
 
 use splitbrain_checker::call::{Call, Calls, Datum};
 use splitbrain_checker::codec::Imported;
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::{History, Op};
+use splitbrain_collections::SortedMap;
 use splitbrain_reports::results::{Claim, ClaimVerdict, CounterexampleOp};
 
 use super::claim_checker::{ClaimChecker, Context, Finding};
@@ -91,7 +91,7 @@ impl ClaimChecker for CallClaims<'_> {
     }
 
     fn too_few_reads(&self, reads: u64) -> String {
-        let mut errors: BTreeMap<(&str, &Datum), u64> = BTreeMap::new();
+        let mut errors: SortedMap<(&str, &Datum), u64> = SortedMap::new();
         for call in self.calls {
             if let Some(error) = &call.error {
                 *errors.entry((&call.f, error)).or_default() += 1;

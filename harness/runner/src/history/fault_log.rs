@@ -1,12 +1,12 @@
 //! `nemesis.jsonl`: the faults, roles and clocks of a run.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{self, Write as _};
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use splitbrain_collections::{SortedMap, SortedSet};
 use splitbrain_nemesis::conductor::Event;
 use splitbrain_nemesis::node::Node;
 use splitbrain_reports::results::{Fault, NemesisEvent};
@@ -26,13 +26,13 @@ pub(crate) struct State {
     failed: bool,
     /// The failure, told at the end.
     failure: Option<io::Error>,
-    pub(crate) faults: BTreeMap<u32, Fault>,
+    pub(crate) faults: SortedMap<u32, Fault>,
     /// Those of them that are not healed yet.
-    active: BTreeSet<u32>,
+    active: SortedSet<u32>,
     /// By how much all faults came later than scheduled, since the first waited for the load.
     pub(crate) postponed: Duration,
     /// The nodes that have crashed.
-    pub(crate) crashed: BTreeSet<Node>,
+    pub(crate) crashed: SortedSet<Node>,
     /// How long faults have been held for a failover, and whether one is held now.
     pub(crate) held: Duration,
     pub(crate) is_holding: bool,
@@ -56,10 +56,10 @@ impl NemesisLog {
             file: File::create(path)?,
             failed: false,
             failure: None,
-            faults: BTreeMap::new(),
-            active: BTreeSet::new(),
+            faults: SortedMap::new(),
+            active: SortedSet::new(),
             postponed: Duration::ZERO,
-            crashed: BTreeSet::new(),
+            crashed: SortedSet::new(),
             held: Duration::ZERO,
             is_holding: false,
             time_limit: None,

@@ -1,12 +1,13 @@
 //! Carrying out a plan: each unit as a child of its own, as a person would start it.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::fs;
 use std::io;
 use std::path::Path;
 use std::process::Output;
 use std::time::{Duration, Instant};
 
+use splitbrain_collections::SortedMap;
 use splitbrain_reports::results::{Results, RunVerdict};
 use tokio::runtime;
 use tokio::sync::watch;
@@ -72,7 +73,7 @@ struct Campaign<'a> {
     queue: VecDeque<usize>,
     running: JoinSet<Ended>,
     /// Since when each unit runs, by its place.
-    since: BTreeMap<usize, Instant>,
+    since: SortedMap<usize, Instant>,
     estimate: Estimate,
     progress: Progress,
 }
@@ -122,7 +123,7 @@ impl<'a> Campaign<'a> {
             progress: Progress::start(places.len(), places.len() - queue.len()),
             queue,
             running: JoinSet::new(),
-            since: BTreeMap::new(),
+            since: SortedMap::new(),
             estimate,
         })
     }

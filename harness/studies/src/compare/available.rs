@@ -6,9 +6,8 @@
 //! ok answer came in it, to an op that was invoked after the cut. So a client that waits in vain makes every slot of
 //! its waiting count, where a share of ops would count the one op that waited.
 
-use std::collections::BTreeMap;
-
 use splitbrain_checker::history::{History, NodeName, Op, Outcome};
+use splitbrain_collections::SortedMap;
 use splitbrain_nemesis::node::Node;
 use splitbrain_reports::comparison::{AroundCut, Availability, SLOT_MS, Slots};
 
@@ -28,7 +27,7 @@ pub(super) struct Counts {
     with: Slots,
     without: Slots,
     /// By the number of the slot, counted from the cut.
-    around: BTreeMap<i64, (Slots, Slots)>,
+    around: SortedMap<i64, (Slots, Slots)>,
 }
 
 impl Counts {
@@ -124,7 +123,7 @@ struct Seen {
 
 /// The slots around one cut, by node.
 struct Window {
-    nodes: BTreeMap<Node, Vec<Seen>>,
+    nodes: SortedMap<Node, Vec<Seen>>,
 }
 
 impl Window {
@@ -139,7 +138,7 @@ impl Window {
         let end_ns = cut.interval.stop_ns.min(last_ns);
         let number = |at_ns: u64| (at_ns.saturating_sub(begin_ns) + missing_ns) / SLOT_NS;
         let count = if end_ns > begin_ns { number(end_ns) + 1 } else { 0 } as usize;
-        let mut nodes: BTreeMap<Node, Clients> = BTreeMap::new();
+        let mut nodes: SortedMap<Node, Clients> = SortedMap::new();
         for op in ops {
             let Some(NodeName(name)) = op.node else { continue };
             let (start_ns, stop_ns) = (op.invoked_ns.max(begin_ns), ended_ns(op));

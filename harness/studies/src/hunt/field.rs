@@ -317,7 +317,7 @@ fn usual_weight(kind: FaultKind) -> u32 {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
+    use splitbrain_collections::SortedSet;
 
     use super::*;
 
@@ -331,7 +331,7 @@ mod tests {
             sizes: vec![3],
         };
         let mut random = Random::new(1, "modes");
-        let tried: BTreeSet<_> = (0..200)
+        let tried: SortedSet<_> = (0..200)
             .filter_map(|_| field.read_mode(field.workloads[0], &[], 0, &mut random))
             .collect();
         let modes = system.read_modes().iter().map(|mode| mode.name);

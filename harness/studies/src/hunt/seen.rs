@@ -1,9 +1,9 @@
 //! How much of a system's behaviour a search has seen, from the sights of its runs.
 
-use std::collections::BTreeMap;
 use std::fs;
 
 use serde::{Deserialize, Serialize};
+use splitbrain_collections::SortedMap;
 
 use crate::report::coverage::{Sight, Sights};
 use crate::store::RunFolder;
@@ -18,7 +18,7 @@ pub(super) fn sights_of(run: &RunFolder) -> Vec<Sight> {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Seen {
     /// Each sight with how often it was seen.
-    sights: BTreeMap<String, Known>,
+    sights: SortedMap<String, Known>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

@@ -1,8 +1,7 @@
 //! What a search learns of faults: which features of them lead to something new.
 
-use std::collections::BTreeMap;
-
 use serde::{Deserialize, Serialize};
+use splitbrain_collections::SortedMap;
 use splitbrain_nemesis::schedule::Feature;
 
 /// What counts of earlier runs when another one has ended: what was worth it at first need not stay so.
@@ -18,7 +17,7 @@ const FACTOR_MAX: f64 = 4.0;
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Worth {
     all: Tally,
-    features: BTreeMap<String, Tally>,
+    features: SortedMap<String, Tally>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]

@@ -1,10 +1,11 @@
 //! Logs to which messages are sent, and from which every client reads them in order: Maelstrom's `kafka`.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{HashMap, HashSet};
 
 use serde_json::{Map, Value, json};
 use splitbrain_checker::call::Call;
 use splitbrain_checker::model::BuiltIn;
+use splitbrain_collections::SortedMap;
 
 use super::set::reads;
 use super::{Effect, Mark, OWN_RULE, Op, OpGenerator, Operations, field, no_greeting, request};
@@ -43,7 +44,7 @@ struct Logs {
     mix: Mix,
     next: i64,
     /// The offset from which each thread reads next, by log.
-    places: HashMap<Thread, BTreeMap<String, u64>>,
+    places: HashMap<Thread, SortedMap<String, u64>>,
     /// The messages whose `send` succeeded, and those that a poll returned.
     acknowledged: HashSet<i64>,
     polled: HashSet<i64>,

@@ -18,7 +18,7 @@ mod clients;
 mod services;
 mod translate;
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::HashMap;
 use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::process::{ExitCode, Stdio};
@@ -27,6 +27,7 @@ use std::time::{Duration, Instant};
 use nix::time::{ClockId, clock_gettime};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
+use splitbrain_collections::SortedSet;
 use splitbrain_consensus::{Incarnation, NodeId};
 use splitbrain_service::wire::{ErrorCode, node_named};
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWriteExt, BufReader};
@@ -134,7 +135,7 @@ pub fn main(args: &MaelstromArgs) -> ExitCode {
 
 async fn host(args: &MaelstromArgs) -> Result<Infallible, End> {
     let me = NodeId(args.id);
-    let addrs: std::collections::BTreeMap<NodeId, SocketAddr> = args.peers.iter().copied().collect();
+    let addrs: splitbrain_collections::SortedMap<NodeId, SocketAddr> = args.peers.iter().copied().collect();
     let own = addrs.get(&me);
     let own = own.ok_or_else(|| "no --peer gives the address of this node".to_owned())?;
     let listen = async |addr: SocketAddr| {
@@ -142,7 +143,7 @@ async fn host(args: &MaelstromArgs) -> Result<Infallible, End> {
         listener.map_err(|error| format!("cannot listen on {addr}: {error}"))
     };
     let (events, mut inbox) = mpsc::channel(EVENTS_MAX);
-    let others: BTreeSet<NodeId> = addrs.keys().copied().collect();
+    let others: SortedSet<NodeId> = addrs.keys().copied().collect();
     tokio::spawn(accept_peers(
         listen(*own).await?,
         me,

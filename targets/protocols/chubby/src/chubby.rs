@@ -1,7 +1,6 @@
 //! The state of a node, and the pieces that all its parts use.
 
-use std::collections::BTreeSet;
-
+use splitbrain_collections::SortedSet;
 use splitbrain_consensus::{Effect, Incarnation, NodeId, Protocol, Ready, Refusal, RequestId, Setup, Time};
 use splitbrain_paxos::Paxos;
 
@@ -46,7 +45,7 @@ impl Chubby {
             seed,
             options,
         } = setup;
-        let distinct: BTreeSet<NodeId> = members.iter().copied().collect();
+        let distinct: SortedSet<NodeId> = members.iter().copied().collect();
         let cell = Setup {
             id,
             members,

@@ -1,8 +1,7 @@
 //! A session as the master sees it (§2.8). KeepAlives are held until there is something to tell, or the lease should grow; an answer
 //! brings the events that the library has not confirmed, so that none can keep its session without heeding them.
 
-use std::collections::{BTreeMap, BTreeSet};
-
+use splitbrain_collections::{SortedMap, SortedSet};
 use splitbrain_consensus::Time;
 
 use crate::File;
@@ -24,9 +23,9 @@ pub(crate) struct Tenant {
     last_event: EventNumber,
     heard: EventNumber,
     /// The files that the library may have in its cache.
-    cached: BTreeSet<File>,
+    cached: SortedSet<File>,
     /// Those that it was, or will be, told to drop, by the event that says so.
-    invalid: BTreeMap<File, EventNumber>,
+    invalid: SortedMap<File, EventNumber>,
     /// Whether its first event tells that there is another master.
     begins_with_fail_over: bool,
 }
@@ -41,8 +40,8 @@ impl Tenant {
             held,
             last_event: EventNumber(0),
             heard: EventNumber(0),
-            cached: BTreeSet::new(),
-            invalid: BTreeMap::new(),
+            cached: SortedSet::new(),
+            invalid: SortedMap::new(),
             begins_with_fail_over: false,
         }
     }

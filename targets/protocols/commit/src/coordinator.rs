@@ -1,7 +1,6 @@
 //! The coordinator: the node that a client asks. It gathers the votes, decides, and tells all participants until they know.
 
-use std::collections::{BTreeMap, BTreeSet};
-
+use splitbrain_collections::{SortedMap, SortedSet};
 use splitbrain_consensus::{NodeId, Refusal, RequestId, Time};
 use splitbrain_service::Answer;
 
@@ -44,12 +43,12 @@ enum Phase {
     /// Some votes are missing.
     Voting {
         asked: Asked,
-        parts: BTreeMap<NodeId, Part>,
-        answers: BTreeMap<NodeId, Answer>,
+        parts: SortedMap<NodeId, Part>,
+        answers: SortedMap<NodeId, Answer>,
     },
     /// All have said yes, and some may not know it. Only in 3PC.
     PreCommitting {
-        silent: BTreeSet<NodeId>,
+        silent: SortedSet<NodeId>,
         /// When those that are silent are taken to be gone.
         until: Time,
     },
@@ -68,7 +67,7 @@ struct Client {
 /// A commit of which not all participants are known to know.
 #[derive(Debug)]
 pub(crate) struct Untold {
-    pub(crate) silent: BTreeSet<NodeId>,
+    pub(crate) silent: SortedSet<NodeId>,
     pub(crate) repeat_at: Time,
 }
 
@@ -102,7 +101,7 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
             phase: Phase::Voting {
                 asked,
                 parts,
-                answers: BTreeMap::new(),
+                answers: SortedMap::new(),
             },
             repeat_at: self.now,
         };

@@ -2,8 +2,9 @@
 //!
 //! Nothing of an undecided transaction ever reaches the objects. So there is nothing to undo: to abort is to forget the redo record.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
+use splitbrain_collections::SortedMap;
 use splitbrain_consensus::{Ready, Setup, Time};
 
 use crate::AtomicCommit;
@@ -63,15 +64,15 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
             members: setup.members,
             now,
             later: Vec::new(),
-            open: BTreeMap::new(),
-            untold: BTreeMap::new(),
+            open: SortedMap::new(),
+            untold: SortedMap::new(),
             seq: 0,
             time: 0,
             store: Store::default(),
             locks: Locks::default(),
-            taken: BTreeMap::new(),
-            ended: BTreeMap::new(),
-            ended_before: BTreeMap::new(),
+            taken: SortedMap::new(),
+            ended: SortedMap::new(),
+            ended_before: SortedMap::new(),
             tasks: VecDeque::new(),
             held: VecDeque::new(),
             persisted: 0,

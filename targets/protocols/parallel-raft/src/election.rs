@@ -4,8 +4,7 @@
 //! So a member votes only for one who knows at least all that its snapshot stands for; PolarFS elects the node with the
 //! newest checkpoint.
 
-use std::collections::BTreeMap;
-
+use splitbrain_collections::SortedMap;
 use splitbrain_consensus::NodeId;
 
 use crate::ParallelRaft;
@@ -18,7 +17,7 @@ pub(crate) struct Candidacy {
     /// Whether these are pre-votes, which bind nobody.
     pub(crate) pre: bool,
     /// By voter: its log. With a pre-vote comes none.
-    granted: BTreeMap<NodeId, Report>,
+    granted: SortedMap<NodeId, Report>,
 }
 
 impl ParallelRaft {

@@ -1,7 +1,6 @@
 //! The follower's side: it takes new entries in any order, and learns in any order what is committed.
 
-use std::collections::{BTreeMap, BTreeSet};
-
+use splitbrain_collections::{SortedMap, SortedSet};
 use splitbrain_consensus::NodeId;
 
 use crate::message::{Beginning, Committed, Entry, Index, Message, Payload, Record, Term};
@@ -14,11 +13,11 @@ pub(crate) struct Followed {
     /// The latest term whose merged log is here.
     pub(crate) began: Beginning,
     /// Of entries of that term which are missing here: what they concern, from the look-behind buffers of later ones.
-    pub(crate) forerunners: BTreeMap<Index, Footprint>,
+    pub(crate) forerunners: SortedMap<Index, Footprint>,
     /// The leader of this term said last what is committed: all up to `whole`, and some beyond.
     told_in: Term,
     pub(crate) whole: Index,
-    beyond: BTreeSet<Index>,
+    beyond: SortedSet<Index>,
 }
 
 impl Followed {

@@ -1,7 +1,6 @@
 //! The proposer in phase 1: it collects promises, and with them what was accepted before.
 
-use std::collections::{BTreeMap, BTreeSet};
-
+use splitbrain_collections::{SortedMap, SortedSet};
 use splitbrain_consensus::NodeId;
 
 use crate::leader::Leader;
@@ -13,9 +12,9 @@ use crate::{Ballot, Mutant, Paxos};
 #[derive(Debug)]
 pub(crate) struct Candidate {
     pub(crate) ballot: Ballot,
-    promised_by: BTreeSet<NodeId>,
+    promised_by: SortedSet<NodeId>,
     /// By slot: of the accepted values that were reported, that of the highest ballot.
-    accepted: BTreeMap<Slot, Vote>,
+    accepted: SortedMap<Slot, Vote>,
     /// Somebody who promised has only a snapshot of the slots up to here.
     base: Slot,
 }
@@ -24,8 +23,8 @@ impl Candidate {
     fn new(ballot: Ballot) -> Self {
         Self {
             ballot,
-            promised_by: BTreeSet::new(),
-            accepted: BTreeMap::new(),
+            promised_by: SortedSet::new(),
+            accepted: SortedMap::new(),
             base: Slot(0),
         }
     }
@@ -105,7 +104,7 @@ impl Paxos {
     }
 
     /// Proposes again what was accepted in open slots, and no-ops in the gaps between (§3).
-    fn propose_accepted(&mut self, first: Slot, mut accepted: BTreeMap<Slot, Vote>) {
+    fn propose_accepted(&mut self, first: Slot, mut accepted: SortedMap<Slot, Vote>) {
         let reported = accepted.last_key_value().map_or(Slot(0), |(slot, _)| *slot);
         let last = reported.max(self.acceptor.log.last());
         for slot in (first.0..=last.0).map(Slot) {

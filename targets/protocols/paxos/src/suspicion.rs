@@ -4,9 +4,8 @@
 //! leader for a random time, and then proposes itself only if a majority misses the leader too: a node that was cut off
 //! disturbs nobody when it returns.
 
-use std::collections::BTreeSet;
-
 use rand_chacha::rand_core::Rng;
+use splitbrain_collections::SortedSet;
 use splitbrain_consensus::NodeId;
 
 use crate::message::Message;
@@ -49,7 +48,7 @@ impl Paxos {
             return;
         }
         self.role = RoleState::Suspicious {
-            concurring: BTreeSet::from([self.id]),
+            concurring: SortedSet::from([self.id]),
         };
         let ballot = self.acceptor.promised;
         self.tell_others(&Message::Suspect { ballot });

@@ -1,8 +1,7 @@
 //! The client's end of the protocol, which lives in the node that the client is connected to. It sends a request to all nodes,
 //! and believes what f + 1 of them answer alike, its own replica among them.
 
-use std::collections::BTreeMap;
-
+use splitbrain_collections::SortedMap;
 use splitbrain_consensus::{Effect, NodeId, Refusal, RequestId, Time};
 
 use crate::execution::Purpose;
@@ -31,7 +30,7 @@ struct Open {
     /// When it was last sent, and how often.
     sent_at: Time,
     sent: u32,
-    answers: BTreeMap<NodeId, Vec<u8>>,
+    answers: SortedMap<NodeId, Vec<u8>>,
     /// This node was brought a state in which the request is executed already: it will have no answer of its own.
     is_passed: bool,
 }
@@ -39,7 +38,7 @@ struct Open {
 /// The requests of this node's clients.
 #[derive(Debug, Default)]
 pub(crate) struct Clients {
-    open: BTreeMap<RequestId, Open>,
+    open: SortedMap<RequestId, Open>,
 }
 
 impl Pbft {
@@ -66,7 +65,7 @@ impl Pbft {
             way,
             sent_at: self.now,
             sent: 0,
-            answers: BTreeMap::new(),
+            answers: SortedMap::new(),
             is_passed: false,
         };
         self.clients.open.insert(id, open);

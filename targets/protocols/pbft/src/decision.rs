@@ -5,8 +5,7 @@
 //! therefore believed only if a quorum of reports does not contradict it, and f + 1 nodes say that it was pre-prepared then or
 //! later: one of these is honest.
 
-use std::collections::{BTreeMap, BTreeSet};
-
+use splitbrain_collections::{SortedMap, SortedSet};
 use splitbrain_consensus::NodeId;
 
 use crate::digest::Digest;
@@ -26,8 +25,8 @@ pub(crate) struct Decision {
 struct Report<'a> {
     stable: Seq,
     checkpoints: &'a [(Seq, Digest)],
-    prepared: BTreeMap<Seq, (View, Digest, &'a Value)>,
-    pre_prepared: BTreeMap<(Seq, Digest), View>,
+    prepared: SortedMap<Seq, (View, Digest, &'a Value)>,
+    pre_prepared: SortedMap<(Seq, Digest), View>,
 }
 
 impl<'a> Report<'a> {
@@ -92,7 +91,7 @@ enum Found {
 
 /// The latest state that an honest node has, and that a quorum does not lie beyond.
 fn latest_checkpoint(reports: &[Report<'_>], size: &Size) -> Option<(Seq, Digest)> {
-    let known: BTreeSet<_> = reports.iter().flat_map(|report| report.checkpoints).collect();
+    let known: SortedSet<_> = reports.iter().flat_map(|report| report.checkpoints).collect();
     let holds = |checkpoint: &&&(Seq, Digest)| {
         let has = |report: &&Report<'_>| report.checkpoints.contains(checkpoint);
         let is_below = |report: &&Report<'_>| report.stable <= checkpoint.0;

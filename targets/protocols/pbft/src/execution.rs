@@ -1,7 +1,8 @@
 //! Executing what is committed, in its order, and telling the nodes of the clients what came of it.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
+use splitbrain_collections::SortedMap;
 use splitbrain_consensus::{Effect, NodeId, RequestId, Time, Version};
 
 use crate::message::{Message, Op, Request, Seq, Value};
@@ -27,7 +28,7 @@ pub(crate) struct Execution {
     /// What the state machine is asked for, in order, until its answers come.
     pub(crate) pending: VecDeque<Purpose>,
     /// The latest replies.
-    replies: BTreeMap<RequestId, Vec<u8>>,
+    replies: SortedMap<RequestId, Vec<u8>>,
     /// Their requests, the oldest first.
     replied: VecDeque<RequestId>,
 }

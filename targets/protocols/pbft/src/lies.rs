@@ -5,8 +5,9 @@
 //! - it votes for whatever each node has voted for, so that each may think that a quorum agrees with it;
 //! - it answers reads by what was so before, and leaves out of its reports what was prepared.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
+use splitbrain_collections::SortedMap;
 use splitbrain_consensus::{Lie, NodeId, RequestId};
 
 use crate::Pbft;
@@ -23,9 +24,9 @@ const ECHOED_MAX: usize = 64;
 pub(crate) struct Lies {
     lies: bool,
     /// What reads it was asked for.
-    queries: BTreeMap<RequestId, Vec<u8>>,
+    queries: SortedMap<RequestId, Vec<u8>>,
     /// Two different answers to each query: the last, and the one before.
-    results: BTreeMap<Vec<u8>, VecDeque<Vec<u8>>>,
+    results: SortedMap<Vec<u8>, VecDeque<Vec<u8>>>,
 }
 
 impl Lies {

@@ -1,7 +1,6 @@
 //! What a node holds of each sequence number above its low water mark.
 
-use std::collections::BTreeMap;
-
+use splitbrain_collections::SortedMap;
 use splitbrain_consensus::NodeId;
 
 use crate::digest::Digest;
@@ -10,9 +9,9 @@ use crate::message::{Seq, Value, View};
 /// What nodes have voted for. Of each node the first vote counts: who says two things is not heard twice.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Votes {
-    by_node: BTreeMap<NodeId, Digest>,
+    by_node: SortedMap<NodeId, Digest>,
     /// How often each vote arrived, for the planted bug that counts that.
-    arrived: BTreeMap<Digest, usize>,
+    arrived: SortedMap<Digest, usize>,
 }
 
 impl Votes {
@@ -52,9 +51,9 @@ impl Votes {
 #[derive(Debug, Default)]
 pub(crate) struct Slot {
     /// The values that may be asked for, by digest.
-    values: BTreeMap<Digest, Value>,
+    values: SortedMap<Digest, Value>,
     /// The set Q: what was pre-prepared here, and in which view last.
-    pub(crate) pre_prepared: BTreeMap<Digest, View>,
+    pub(crate) pre_prepared: SortedMap<Digest, View>,
     /// The set P: what was last prepared here.
     pub(crate) prepared: Option<(View, Digest)>,
     /// What the primary of this view says, until somebody vouches that a client asked for it.
@@ -119,7 +118,7 @@ impl Slot {
 pub(crate) struct Log {
     /// The low water mark h: a state stands for all up to here.
     pub(crate) stable: Seq,
-    pub(crate) slots: BTreeMap<Seq, Slot>,
+    pub(crate) slots: SortedMap<Seq, Slot>,
 }
 
 impl Log {

@@ -1,8 +1,7 @@
 //! Getting over what was lost. Nodes tell from time to time where they stand; who knows more than one that does not get on
 //! sends it what it lacks.
 
-use std::collections::BTreeMap;
-
+use splitbrain_collections::SortedMap;
 use splitbrain_consensus::{NodeId, Time};
 
 use crate::Pbft;
@@ -20,14 +19,14 @@ pub(crate) struct Repair {
     /// When this node tells next where it stands.
     pub(crate) next_heartbeat: Time,
     /// Where the others stand.
-    others: BTreeMap<NodeId, Standing>,
+    others: SortedMap<NodeId, Standing>,
 }
 
 impl Repair {
     pub(crate) fn new(now: Time) -> Self {
         Self {
             next_heartbeat: now,
-            others: BTreeMap::new(),
+            others: SortedMap::new(),
         }
     }
 

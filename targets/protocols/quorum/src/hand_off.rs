@@ -1,8 +1,7 @@
 //! Hinted hand-off (Dynamo): while a replica cannot be reached, another node keeps its writes, and brings them when
 //! it is back.
 
-use std::collections::BTreeMap;
-
+use splitbrain_collections::SortedMap;
 use splitbrain_consensus::NodeId;
 
 use crate::Quorum;
@@ -22,7 +21,7 @@ impl Quorum {
 
     /// Brings what it keeps to those that it is for.
     pub(crate) fn bring_hints(&mut self) {
-        let mut counts: BTreeMap<NodeId, usize> = BTreeMap::new();
+        let mut counts: SortedMap<NodeId, usize> = SortedMap::new();
         let is_next = |(home, ..): &(NodeId, u64, Cell)| {
             let count = counts.entry(*home).or_default();
             *count += 1;

@@ -2,8 +2,7 @@
 //! effect twice: a request is valid only in the term that it was addressed to, and the one leader of that term
 //! takes each id once. A leader that restarts does not lead that term any more, so it may keep them in memory.
 
-use std::collections::{BTreeMap, BTreeSet};
-
+use splitbrain_collections::{SortedMap, SortedSet};
 use splitbrain_consensus::{Incarnation, NodeId, Refusal, RequestId};
 
 use crate::Raft;
@@ -15,7 +14,7 @@ const OVERTAKEN_MAX: u64 = 4096;
 /// The forwarded requests that a leader has taken in its term.
 #[derive(Debug, Default)]
 pub(crate) struct ForwardedRequests {
-    taken: BTreeMap<(NodeId, Incarnation), BTreeSet<u64>>,
+    taken: SortedMap<(NodeId, Incarnation), SortedSet<u64>>,
 }
 
 impl ForwardedRequests {
@@ -99,6 +98,6 @@ mod tests {
         assert!(requests.take(id(1)));
         assert!(requests.take(id(2 + OVERTAKEN_MAX)));
         assert!(!requests.take(id(1)), "its memory is gone, and so is its chance");
-        assert_eq!(requests.taken.values().map(BTreeSet::len).sum::<usize>(), 1);
+        assert_eq!(requests.taken.values().map(SortedSet::len).sum::<usize>(), 1);
     }
 }

@@ -1,7 +1,6 @@
 //! The roles of a node, and the changes between them.
 
-use std::collections::BTreeSet;
-
+use splitbrain_collections::SortedSet;
 use splitbrain_consensus::{NodeId, Role};
 
 use crate::leader::LeaderState;
@@ -24,7 +23,7 @@ pub(crate) enum RoleState {
 pub(crate) struct Candidacy {
     /// Whether these are pre-votes, which bind nobody (thesis §9.6).
     pub(crate) pre: bool,
-    pub(crate) granted_by: BTreeSet<NodeId>,
+    pub(crate) granted_by: SortedSet<NodeId>,
 }
 
 impl RoleState {

@@ -5,9 +5,10 @@
 //! Both sides name a connection: one number could not tell a leader's second life of a connection, opened by a
 //! repeated opening frame, from the first. A frame of any other connection is not looked at.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 use serde::{Deserialize, Serialize};
+use splitbrain_collections::SortedMap;
 use splitbrain_consensus::{Incarnation, Time};
 
 use crate::message::{Packet, Txn};
@@ -73,7 +74,7 @@ pub(crate) struct Channel {
     /// All packets up to this number have arrived.
     received: u64,
     /// Packets that overtook others, by number.
-    early: BTreeMap<u64, Packet>,
+    early: SortedMap<u64, Packet>,
     /// How many arrived since the last acknowledgement, and when that is due at the latest.
     unacknowledged: u64,
     acknowledge_at: Time,
@@ -91,7 +92,7 @@ impl Channel {
             repeat_at: Time(0),
             backoff: 0,
             received: 0,
-            early: BTreeMap::new(),
+            early: SortedMap::new(),
             unacknowledged: 0,
             acknowledge_at: Time(0),
         }

@@ -1,8 +1,7 @@
 //! Fast leader election (Medeiros 2012, §3.2 and algorithm 4; ZooKeeper's `FastLeaderElection`): who knows the latest
 //! history of a quorum is to lead. What it finds is only a good guess: safety rests on discovery.
 
-use std::collections::BTreeMap;
-
+use splitbrain_collections::SortedMap;
 use splitbrain_consensus::{NodeId, Time};
 
 use crate::Zab;
@@ -17,9 +16,9 @@ const BACKOFF_MAX: u32 = 2;
 #[derive(Debug)]
 pub(crate) struct Looking {
     /// The votes of this round of elections.
-    recvset: BTreeMap<NodeId, Vote>,
+    recvset: SortedMap<NodeId, Vote>,
     /// What servers said that follow or lead, whatever their round.
-    outofelection: BTreeMap<NodeId, (Vote, ServerState)>,
+    outofelection: SortedMap<NodeId, (Vote, ServerState)>,
     /// When a quorum for this server's vote has stood for long enough; none while there is no quorum.
     finalize_at: Option<Time>,
     resend_at: Time,
@@ -29,8 +28,8 @@ pub(crate) struct Looking {
 impl Looking {
     pub(crate) fn new(now: Time) -> Self {
         Self {
-            recvset: BTreeMap::new(),
-            outofelection: BTreeMap::new(),
+            recvset: SortedMap::new(),
+            outofelection: SortedMap::new(),
             finalize_at: None,
             resend_at: now,
             backoff: 0,

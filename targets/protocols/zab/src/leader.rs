@@ -1,8 +1,9 @@
 //! The leader's side: discovery, the wait for a synchronized quorum, and broadcast (DSN paper, §IV; Medeiros 2012,
 //! §3.1 and §3.3).
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
+use splitbrain_collections::{SortedMap, SortedSet};
 use splitbrain_consensus::{NodeId, Refusal, RequestId, Time};
 
 use crate::Zab;
@@ -31,12 +32,12 @@ pub(crate) struct Leading {
     /// The epoch to be, once a quorum has said what it accepted.
     epoch: Option<Epoch>,
     /// What those that connected had accepted.
-    accepted: BTreeMap<NodeId, Epoch>,
+    accepted: SortedMap<NodeId, Epoch>,
     /// Who has accepted `epoch`.
-    epoch_acked: BTreeSet<NodeId>,
+    epoch_acked: SortedSet<NodeId>,
     /// Who has taken over this leader's history.
-    new_leader_acked: BTreeSet<NodeId>,
-    pub(crate) learners: BTreeMap<NodeId, LearnerHandler>,
+    new_leader_acked: SortedSet<NodeId>,
+    pub(crate) learners: SortedMap<NodeId, LearnerHandler>,
     /// The counter of the last transaction of this epoch.
     counter: u32,
     /// Syncs that wait for a proposal to be committed, in order: who asked, and what.
@@ -84,10 +85,10 @@ impl Leading {
             since: zab.now,
             next_ping: zab.now.plus_micros(zab.options.tick_us / 2),
             epoch: None,
-            accepted: BTreeMap::from([(zab.id, zab.accepted_epoch)]),
-            epoch_acked: BTreeSet::new(),
-            new_leader_acked: BTreeSet::new(),
-            learners: BTreeMap::new(),
+            accepted: SortedMap::from([(zab.id, zab.accepted_epoch)]),
+            epoch_acked: SortedSet::new(),
+            new_leader_acked: SortedSet::new(),
+            learners: SortedMap::new(),
             counter: 0,
             pending_syncs: VecDeque::new(),
             observers_proposed: None,

@@ -1,7 +1,8 @@
 //! What clients ask of this server, and `sync`.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
+use splitbrain_collections::SortedMap;
 use splitbrain_consensus::{Effect, Refusal, RequestId};
 
 use crate::Zab;
@@ -15,7 +16,7 @@ use crate::state::State;
 #[derive(Debug, Default)]
 pub(crate) struct Requests {
     /// By number.
-    open: BTreeMap<u64, (RequestId, Open)>,
+    open: SortedMap<u64, (RequestId, Open)>,
     /// Reads that wait until so much is applied, in the order in which they were synced.
     waiting: VecDeque<(Zxid, RequestId, Vec<u8>)>,
 }

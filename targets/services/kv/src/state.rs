@@ -1,8 +1,7 @@
 //! The state machine: the store, and the leases that keys go with.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use serde::{Deserialize, Serialize};
+use splitbrain_collections::{SortedMap, SortedSet};
 use splitbrain_consensus::{StateMachine, Version};
 
 use crate::mutants::Mutant;
@@ -17,7 +16,7 @@ const CHANGES_MAX: usize = 1000;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Kv {
     store: Store,
-    leases: BTreeMap<u64, Lease>,
+    leases: SortedMap<u64, Lease>,
     /// Of the node, and no part of what is replicated.
     #[serde(skip)]
     mutant: Option<Mutant>,
@@ -28,7 +27,7 @@ struct Lease {
     ttl_s: u64,
     /// The version of the command that last let it live for its whole time.
     renewed: Version,
-    keys: BTreeSet<Bytes>,
+    keys: SortedSet<Bytes>,
 }
 
 impl Kv {
@@ -147,7 +146,7 @@ impl Kv {
         let lease = Lease {
             ttl_s,
             renewed: version,
-            keys: BTreeSet::new(),
+            keys: SortedSet::new(),
         };
         self.leases.insert(id, lease);
         Ok(Told::Granted { id, ttl_s })

@@ -1,9 +1,9 @@
 //! Every key with all that it held, by revisions that count the transactions of all keys together.
 
-use std::collections::BTreeMap;
 use std::ops::Bound;
 
 use serde::{Deserialize, Serialize};
+use splitbrain_collections::SortedMap;
 
 use crate::operation::{Bytes, Found, Order, Range, Refused};
 
@@ -39,8 +39,8 @@ type Place = (u64, u32);
 pub(crate) struct Store {
     revision: u64,
     compacted: u64,
-    changes: BTreeMap<Place, Change>,
-    keys: BTreeMap<Bytes, Vec<Place>>,
+    changes: SortedMap<Place, Change>,
+    keys: SortedMap<Bytes, Vec<Place>>,
 }
 
 impl Default for Store {
@@ -49,8 +49,8 @@ impl Default for Store {
         Self {
             revision: 1,
             compacted: 0,
-            changes: BTreeMap::new(),
-            keys: BTreeMap::new(),
+            changes: SortedMap::new(),
+            keys: SortedMap::new(),
         }
     }
 }

@@ -2,8 +2,7 @@
 //! another only who names that token as ended. Each node tells that by its own clock, from when it first saw the token; so a lease
 //! never ends early, unless a clock runs fast. What a lock must protect has to ask for its token all the same.
 
-use std::collections::BTreeMap;
-
+use splitbrain_collections::SortedMap;
 use splitbrain_consensus::Time;
 
 use crate::objects::{Object, Step};
@@ -11,7 +10,7 @@ use crate::objects::{Object, Step};
 /// The locks that were asked for at a node: who held each, and since when by the node's clock.
 #[derive(Clone, Debug, Default)]
 pub struct Leases {
-    seen: BTreeMap<Object, (i64, Time)>,
+    seen: SortedMap<Object, (i64, Time)>,
 }
 
 impl Leases {

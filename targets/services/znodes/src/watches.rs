@@ -1,7 +1,6 @@
 //! Watches of one client. Each tells once, and before the client sees anything that is as new as what it tells.
 
-use std::collections::BTreeSet;
-
+use splitbrain_collections::SortedSet;
 use splitbrain_consensus::Version;
 
 use crate::changes::{Change, What};
@@ -26,8 +25,8 @@ pub enum Event {
 pub struct Watches {
     /// Up to where changes were looked at.
     seen: Version,
-    data: BTreeSet<String>,
-    children: BTreeSet<String>,
+    data: SortedSet<String>,
+    children: SortedSet<String>,
 }
 
 impl Watches {

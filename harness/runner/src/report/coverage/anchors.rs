@@ -1,7 +1,6 @@
 //! What sights are told of: faults that come and go, and nodes that lead.
 
-use std::collections::{BTreeMap, BTreeSet};
-
+use splitbrain_collections::{SortedMap, SortedSet};
 use splitbrain_nemesis::node::Node;
 use splitbrain_reports::results::{Fault, NemesisEvent};
 
@@ -19,7 +18,7 @@ pub(super) struct Anchor {
     /// The fault's number, where it is one.
     pub(super) fault: Option<u32>,
     /// The nodes that it struck.
-    pub(super) struck: BTreeSet<Node>,
+    pub(super) struck: SortedSet<Node>,
     /// Who led, if anybody did.
     leader: Option<Node>,
     /// What all others are called.
@@ -50,7 +49,7 @@ struct Reign {
 fn reigns(nemesis: &[NemesisEvent]) -> Vec<Reign> {
     let mut reigns: Vec<Reign> = Vec::new();
     // When each node was last known to be what it was before.
-    let mut seen: BTreeMap<&str, u64> = BTreeMap::new();
+    let mut seen: SortedMap<&str, u64> = SortedMap::new();
     for event in nemesis {
         match event {
             NemesisEvent::Seen { time, node } => {
@@ -96,7 +95,7 @@ pub(super) fn anchors(scene: &Scene<'_>) -> Vec<Anchor> {
         led.map(|reign| reign.leader)
     };
     let of_fault = |fault: &Fault, at_ns: u64, what: &str| {
-        let struck: BTreeSet<Node> = fault.nodes.iter().filter_map(|name| name.parse().ok()).collect();
+        let struck: SortedSet<Node> = fault.nodes.iter().filter_map(|name| name.parse().ok()).collect();
         let leader = leader_at(at_ns);
         let whom = match leader.is_some_and(|leader| struck.contains(&leader)) {
             true => " of the leader",
@@ -128,7 +127,7 @@ pub(super) fn anchors(scene: &Scene<'_>) -> Vec<Anchor> {
             at_ns: now.at_ns,
             text: who.to_owned(),
             fault: None,
-            struck: BTreeSet::new(),
+            struck: SortedSet::new(),
             leader: Some(now.leader),
             others,
         }

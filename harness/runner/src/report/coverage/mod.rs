@@ -23,9 +23,8 @@ mod messages;
 mod scene;
 mod turns;
 
-use std::collections::BTreeSet;
-
 use serde::{Deserialize, Serialize};
+use splitbrain_collections::SortedSet;
 
 use crate::workload::mix_seed;
 use anchors::anchors;
@@ -79,7 +78,7 @@ impl Sights {
                 .into_iter()
                 .chain(clients::tell(anchor, end_ns, scene.history));
             // Once for each anchor: how often a thing is repeated within a moment is chance.
-            let mut known = BTreeSet::new();
+            let mut known = SortedSet::new();
             for (at_ns, text) in told {
                 if known.insert(text.clone()) {
                     seen.push((at_ns, anchor.fault, text));

@@ -9,13 +9,13 @@ mod link;
 mod request;
 mod sequential;
 
-use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use splitbrain_collections::SortedMap;
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
@@ -35,7 +35,7 @@ const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 /// The services.
 struct Services {
     /// What each key of `lin-kv` holds.
-    linearizable: BTreeMap<String, Value>,
+    linearizable: SortedMap<String, Value>,
     sequential: Sequential,
     last_write_wins: LastWriteWins,
     /// The next timestamp of `lin-tso`.
@@ -50,7 +50,7 @@ pub(super) fn has(name: &str) -> bool {
 impl Services {
     fn new(seed: u64) -> Self {
         Self {
-            linearizable: BTreeMap::new(),
+            linearizable: SortedMap::new(),
             sequential: Sequential::new(seed),
             last_write_wins: LastWriteWins::new(seed),
             timestamp: 0,

@@ -1,7 +1,9 @@
 //! One simulated node: the core with its state machine, disk, clock and connected clients. It keeps the duties
 //! of a host, but does not know of time or of the rest of the cluster.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
+
+use splitbrain_collections::SortedMap;
 
 use crate::sim::clock::Clock;
 use crate::sim::disk::Disk;
@@ -31,7 +33,7 @@ pub(super) struct Life<P: Protocol, S> {
     /// The position up to which all is on disk.
     pub(super) persisted: u64,
     /// The client threads that wait for an answer, by request number.
-    pub(super) pending: BTreeMap<u64, usize>,
+    pub(super) pending: SortedMap<u64, usize>,
     pub(super) requests: u64,
     /// The virtual time of the earliest wake-up in the queue.
     pub(super) wake_at_us: u64,
