@@ -37,3 +37,4 @@ mod rng;
 pub mod sandbox;
 pub mod schedule;
 mod shaper;
+mod threads;

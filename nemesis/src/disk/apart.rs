@@ -15,18 +15,15 @@ use nix::sched::{CloneFlags, unshare};
 use nix::unistd::close;
 
 use super::DEVICE;
+use crate::threads;
 
 /// Does `work`, which uses files on the disk and no others that are open already, in a thread of its own.
 pub(super) fn apart<T: Send>(work: impl FnOnce() -> io::Result<T> + Send) -> io::Result<T> {
-    thread::scope(|scope| {
-        let asking = thread::Builder::new().name("ask-disk".to_owned());
-        let asking = asking.spawn_scoped(scope, || {
-            let_go_of_servers()?;
-            work()
-        })?;
-        let panicked = || io::Error::other("the thread that accesses the disk panicked");
-        asking.join().unwrap_or_else(|_| Err(panicked()))
-    })
+    let joined = threads::run(thread::Builder::new().name("ask-disk".to_owned()), || {
+        let_go_of_servers()?;
+        work()
+    })?;
+    joined.unwrap_or_else(|_| Err(io::Error::other("the thread that accesses the disk panicked")))
 }
 
 /// Closes every `/dev/fuse`, for this thread alone.

@@ -5,7 +5,6 @@
 use std::io;
 use std::net::Ipv4Addr;
 use std::os::fd::{AsRawFd, OwnedFd};
-use std::thread;
 
 use nix::errno::Errno;
 use nix::libc;
@@ -15,6 +14,7 @@ use nix::sys::socket::{MsgFlags, SockProtocol, recv};
 use super::{HARNESS_ADDRESS, Namespace, NetworkError, PREFIX_LENGTH, address};
 use crate::netlink::{self, attribute};
 use crate::node::Node;
+use crate::threads;
 
 const BRIDGE: &str = "sb0";
 /// The name of a node's link in its namespace.
@@ -34,15 +34,7 @@ const ACKNOWLEDGEMENT_BYTES_MAX: usize = 1024;
 /// Connects the namespaces by a bridge in the caller's.
 pub(super) fn build(nodes: &[Node], namespaces: &[Namespace]) -> Result<(), NetworkError> {
     // A separate thread enters the namespaces, so that the caller stays in its own.
-    thread::scope(|scope| {
-        let worker = thread::Builder::new()
-            .spawn_scoped(scope, || build_all(nodes, namespaces))
-            .map_err(failed("starting a thread"))?;
-        match worker.join() {
-            Ok(result) => result,
-            Err(panic) => std::panic::resume_unwind(panic),
-        }
-    })
+    threads::run_or_unwind(|| build_all(nodes, namespaces)).map_err(failed("starting a thread"))?
 }
 
 fn build_all(nodes: &[Node], namespaces: &[Namespace]) -> Result<(), NetworkError> {

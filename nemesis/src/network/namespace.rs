@@ -7,11 +7,12 @@ use std::os::unix::fs::MetadataExt as _;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 use std::sync::Arc;
-use std::thread;
 
 use nix::sched::{CloneFlags, setns, unshare};
 
 use super::loopback;
+
+use crate::threads;
 
 /// A network namespace. It lives as long as this value, a copy of it, or a process in it.
 #[derive(Clone, Debug)]
@@ -70,11 +71,5 @@ impl Namespace {
 }
 
 fn on_thread_of_its_own<T: Send>(work: impl FnOnce() -> io::Result<T> + Send) -> io::Result<T> {
-    thread::scope(|scope| {
-        let worker = thread::Builder::new().spawn_scoped(scope, work)?;
-        match worker.join() {
-            Ok(result) => result,
-            Err(panic) => std::panic::resume_unwind(panic),
-        }
-    })
+    threads::run_or_unwind(work)?
 }
