@@ -40,7 +40,7 @@ impl Newest {
 }
 
 /// Decodes a frame from a peer into an input of the node.
-type Decode<I> = fn(NodeId, &[u8]) -> postcard::Result<I>;
+pub(crate) type Decode<I> = fn(NodeId, &[u8]) -> postcard::Result<I>;
 
 /// Accepts connections of `peers` for ever, and hands what arrives on them to `inputs`, with its sender.
 pub(crate) async fn accept_peers<I: Send + 'static>(
