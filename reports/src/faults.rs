@@ -1,6 +1,6 @@
 //! When which fault was in force: the bands that shade the timeline and the plots.
 
-use splitbrain_collections::SortedMap;
+use splitbrain_collections::{SortIndirect as _, SortedMap};
 
 use crate::results::{NemesisEvent, Results};
 
@@ -72,7 +72,7 @@ pub(crate) fn bands(results: &Results, nemesis: &[NemesisEvent]) -> Vec<Band> {
         by_id.insert(fault.id, band);
     }
     let mut bands: Vec<Band> = by_id.into_values().collect();
-    bands.sort_by_key(|band| (band.start_ns, band.id));
+    bands.sort_indirect_by_key(|band| (band.start_ns, band.id));
     bands
 }
 

@@ -3,6 +3,7 @@
 use splitbrain_checker::call::Calls;
 use splitbrain_checker::codec::Transactions;
 use splitbrain_checker::model::BadCall;
+use splitbrain_collections::SortIndirect as _;
 
 use crate::anomaly::{Anomalies, Anomaly};
 use crate::decide::{Found, Judge};
@@ -157,7 +158,7 @@ impl<'t> Levels<'t> {
             .any(|(_, standing)| *standing == Standing::Undecided);
         let mut anomalies = self.anomalies.0;
         anomalies.retain(|anomaly| wanted.iter().any(|level| anomaly.breaks(*level)));
-        anomalies.sort_by_key(|anomaly| (anomaly.order, anomaly.kind));
+        anomalies.sort_indirect_by_key(|anomaly| (anomaly.order, anomaly.kind));
         Report {
             levels,
             anomalies,

@@ -7,6 +7,7 @@ use super::{Certificate, Counted, Linearization, Proof, Refusal};
 use crate::counterexample::Weakening;
 use crate::history::{History, Key, Value};
 use crate::model::{Flaw, TimedOp, validate};
+use crate::sort::SortByInts;
 
 /// Whether `certificate` shows its verdict on `history`, each key of which is a register with read, write and
 /// compare-and-set. Takes O(n log n) for all but a [`Proof::SubHistory`], whose search has a bound.
@@ -116,7 +117,7 @@ fn verify_part(register: &RegisterOps, ops: &[Counted]) -> Result<(), Refusal> {
     }
     let any_saw_not = kept.iter().any(|k| k.op.saw_not.is_some() && k.op.saw.is_none());
     let mut seen: Vec<Value> = kept.iter().filter_map(|k| k.op.saw.flatten()).collect();
-    seen.sort_unstable();
+    seen.sort_by_ints(|value| value.0);
     let hidden_before = hidden_before(register, &kept, &seen);
     let may_be_left_out = |op: &TimedOp<Says>| {
         let Some(written) = op.op.writes else { return true };
@@ -126,7 +127,7 @@ fn verify_part(register: &RegisterOps, ops: &[Counted]) -> Result<(), Refusal> {
             Ok(at) => op.end_ns.is_some_and(|end| end < hidden_before[at]),
         }
     };
-    refute(&Register, &register.ops, &kept, may_be_left_out, |place| {
+    refute(&Register, &register.ops, &kept, &may_be_left_out, &|place| {
         register.indices[place]
     })
 }

@@ -20,12 +20,13 @@ pub(crate) struct Kept<O> {
 
 /// Whether the `kept` of `ops` have no linearization, nor therefore the whole. `may_be_left_out` says it of an op that
 /// is not kept, by rules 3 to 6 and 9. `name` is how an op is called by its place.
+#[inline(never)]
 pub(crate) fn refute<M: Model>(
     model: &M,
     ops: &[TimedOp<M::Op>],
     kept: &[Kept<M::Op>],
-    may_be_left_out: impl Fn(&TimedOp<M::Op>) -> bool,
-    name: impl Fn(usize) -> u32,
+    may_be_left_out: &dyn Fn(&TimedOp<M::Op>) -> bool,
+    name: &dyn Fn(usize) -> u32,
 ) -> Result<(), Refusal> {
     let mut is_kept = vec![false; ops.len()];
     let mut part: Vec<TimedOp<M::Op>> = Vec::with_capacity(kept.len());

@@ -61,7 +61,7 @@ impl<'a> Known<'a> {
     /// The known writes of each key, ascending by version; keys in ascending order.
     pub(super) fn writes_by_key(&self) -> Vec<&[KnownWrite]> {
         let mut keys: Vec<(&Key, &Vec<KnownWrite>)> = self.writes.iter().collect();
-        keys.sort_unstable_by_key(|(key, _)| **key);
+        keys.sort_by_ints(|(key, _)| key.0);
         keys.into_iter().map(|(_, writes)| writes.as_slice()).collect()
     }
 

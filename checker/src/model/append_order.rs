@@ -23,6 +23,7 @@ use super::lists::{List, Op, Step};
 use super::sequence::EMPTY;
 use super::{Shortcut, TimedOp};
 use crate::budget::{Budget, Spent};
+use crate::sort::SortByInts;
 
 /// What a step takes at most: entries in three tables, and a few edges.
 const BYTES_PER_STEP: usize = 160;
@@ -161,7 +162,7 @@ impl Order<'_> {
     fn visits(&self, at: u32) -> Result<Vec<Visit>, Stop> {
         let mut steps = self.ops[at as usize].op.clone();
         // Those on one list stay in their order.
-        steps.sort_by_key(|step| key(*step));
+        steps.sort_by_ints(|step| key(*step));
         let of_list = |steps: &[Step]| {
             let read = &self.read[key(steps[0]) as usize];
             let (mut before, mut appended, mut seen) = (None, 0, 0);

@@ -57,7 +57,7 @@ pub(super) fn verify_part<M: Named>(part: &Part<M>, ops: &[Counted]) -> Result<(
         });
     }
     if let Some((model, kept)) = without_others(part, &kept) {
-        return refute(&model, &part.ops, &kept, |_| true, |place| part.calls[place]);
+        return refute(&model, &part.ops, &kept, &|_| true, &|place| part.calls[place]);
     }
     let groups: FxHashSet<u32> = kept.iter().filter_map(|k| part.model.group(&k.op)).collect();
     let counted = timed(part, &kept);
@@ -72,7 +72,7 @@ pub(super) fn verify_part<M: Named>(part: &Part<M>, ops: &[Counted]) -> Result<(
         let is_spared = |group: u32| !groups.contains(&group);
         part.model.is_pure(&op.op) || part.model.group(&op.op).is_some_and(is_spared) || has_stand_ins(op)
     };
-    refute(&part.model, &part.ops, &kept, may_be_left_out, |place| {
+    refute(&part.model, &part.ops, &kept, &may_be_left_out, &|place| {
         part.calls[place]
     })
 }

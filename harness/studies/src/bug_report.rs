@@ -7,12 +7,14 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use splitbrain_checker::consistency::Consistency;
+use splitbrain_collections::SortIndirect as _;
 use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_reports::results::{Claim, ClaimVerdict, Counterexample, Fault, Results, RunVerdict};
 use splitbrain_systems::SystemFile;
 
 use crate::failure::{Failure, Result};
 use crate::output::{self, markdown_block, markdown_code, markdown_text};
+use crate::program::parse_json;
 use crate::report::redraw::results;
 use crate::repro::Attempt;
 use crate::rerun;
@@ -76,7 +78,7 @@ pub fn write(folder: &RunFolder) -> Result<PathBuf> {
 
 fn confirmed(folder: &RunFolder) -> Option<(u64, u64)> {
     let text = fs::read(folder.path().join("shrunk.json")).ok()?;
-    let shrunk: serde_json::Value = serde_json::from_slice(&text).ok()?;
+    let shrunk: serde_json::Value = parse_json(&text)?;
     let again = &shrunk["again"];
     Some((again["failed"].as_u64()?, again["of"].as_u64()?)).filter(|(_, runs)| *runs > 0)
 }
@@ -179,7 +181,7 @@ fn faults(faults: &[Fault], example: Option<&Counterexample>) -> String {
         felt.end.saturating_add(BEFORE_NS) >= zero && end.is_none_or(|end| felt.start <= end)
     };
     let mut near: Vec<&Fault> = faults.iter().filter(is_near).collect();
-    near.sort_by_key(|fault| fault.start_ns);
+    near.sort_indirect_by_key(|fault| fault.start_ns);
     if near.is_empty() {
         return "No fault was active at or shortly before the violation.".to_owned();
     }

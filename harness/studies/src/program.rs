@@ -10,6 +10,7 @@ use nix::sys::prctl::set_pdeathsig;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use splitbrain_reports::results::Results;
 use tokio::sync::watch;
 
@@ -94,13 +95,34 @@ pub fn results_of(command: &mut Command, what: &str) -> Result<Results> {
 }
 
 /// What a run found, and its folder.
-#[derive(Debug, Deserialize)]
+#[derive(Debug)]
 pub struct Stored {
     /// What it found.
-    #[serde(flatten)]
     pub results: Results,
     /// Where all else of it is.
     pub folder: PathBuf,
+}
+
+impl Stored {
+    /// Parses the output of `run --json`. It does so twice, because `#[serde(flatten)]` would compile another
+    /// deserializer for every type in the results.
+    pub(crate) fn parse(stdout: &[u8]) -> Option<Self> {
+        #[derive(Deserialize)]
+        struct Location {
+            folder: PathBuf,
+        }
+        let Location { folder } = parse_json(stdout)?;
+        Some(Self {
+            results: parse_json(stdout)?,
+            folder,
+        })
+    }
+}
+
+/// Parses the output of a child process. Unlike `serde_json::from_slice`, it reuses the deserializers that are compiled
+/// for strings.
+pub(crate) fn parse_json<T: DeserializeOwned>(stdout: &[u8]) -> Option<T> {
+    serde_json::from_str(str::from_utf8(stdout).ok()?).ok()
 }
 
 /// The same as [`results_of`], with the folder of the run.
@@ -110,7 +132,7 @@ pub struct Stored {
 pub fn stored(command: &mut Command, what: &str) -> Result<Stored> {
     let output = command.output();
     let output = output.map_err(|error| Failure::host(format!("cannot start a run: {error}")))?;
-    serde_json::from_slice(&output.stdout).map_err(|_| {
+    Stored::parse(&output.stdout).ok_or_else(|| {
         let said = last_words(&output.stderr);
         Failure::host(format!("{what} produced no results; its output:\n{said}"))
     })

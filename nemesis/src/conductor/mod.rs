@@ -19,7 +19,7 @@ use std::time::{Duration, Instant};
 pub use hold::{Held, Hold};
 pub use stop::StopRequest;
 
-use splitbrain_collections::SortedSet;
+use splitbrain_collections::{SortIndirect as _, SortedSet};
 
 use crate::faults::{self, Arena, Evidence, Fault, FaultError};
 use crate::node::Node;
@@ -292,7 +292,7 @@ impl Conductor<'_> {
             agenda.push((event.start_ms, Action::Start, index));
             agenda.push((event.stop_ms, Action::Stop, index));
         }
-        agenda.sort_by_key(|(time_ms, action, index)| (*time_ms, *action as u8, *index));
+        agenda.sort_indirect_by_key(|(time_ms, action, index)| (*time_ms, *action as u8, *index));
         agenda
     }
 

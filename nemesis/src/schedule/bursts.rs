@@ -8,7 +8,7 @@ use std::fmt;
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::Rng as _;
-use splitbrain_collections::SortedMap;
+use splitbrain_collections::{SortIndirect as _, SortedMap};
 
 use super::generate::finish;
 use super::{FaultKind, FaultVariant, Moment, Schedule, ScheduledFault};
@@ -210,7 +210,7 @@ impl Schedule {
     /// nobody of `count` nodes for another fault, gives way.
     #[must_use]
     pub fn fitted(mut events: Vec<ScheduledFault>, time_limit_ms: u64, count: usize) -> Self {
-        events.sort_by_key(|fault| (fault.start_ms, fault.variant.kind()));
+        events.sort_indirect_by_key(|fault| (fault.start_ms, fault.variant.kind()));
         let end_ms = time_limit_ms.saturating_sub(TAIL_MS);
         let mut free_from_ms = SortedMap::new();
         events.retain_mut(|fault| {

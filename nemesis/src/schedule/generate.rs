@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::Rng;
 use serde::{Deserialize, Serialize};
-use splitbrain_collections::SortedSet;
+use splitbrain_collections::{SortIndirect as _, SortedSet};
 
 use super::room::{leave_someone_alive, leave_someone_to_pause, leave_the_leaders_clock};
 use super::rounds::{self, rounds};
@@ -142,7 +142,7 @@ impl Schedule {
 
 /// The schedule of these faults, each of which leaves what others need.
 pub(super) fn finish(mut events: Vec<ScheduledFault>, count: usize) -> Schedule {
-    events.sort_by_key(|fault| (fault.start_ms, fault.variant.kind()));
+    events.sort_indirect_by_key(|fault| (fault.start_ms, fault.variant.kind()));
     leave_someone_to_pause(&mut events, count);
     leave_someone_alive(&mut events, count);
     leave_the_leaders_clock(&mut events);
@@ -247,7 +247,7 @@ impl Bag {
             self.left.clone_from(&self.variants);
             rng::shuffle(&mut self.left, rng);
             if self.is_first {
-                self.left.sort_by_key(|variant| variant.aims_at_leader());
+                self.left.sort_indirect_by_key(|variant| variant.aims_at_leader());
                 self.is_first = false;
             }
         }

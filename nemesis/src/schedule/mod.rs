@@ -20,7 +20,7 @@ mod variants;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use splitbrain_collections::{SortedMap, SortedSet};
+use splitbrain_collections::{SortIndirect as _, SortedMap, SortedSet};
 
 pub use bursts::{Bursts, Feature};
 pub use custom::CustomFault;
@@ -305,7 +305,7 @@ impl Schedule {
     /// Puts the faults in the order of their starts, and numbers them.
     fn number(&mut self) {
         self.events
-            .sort_by_key(|fault| (fault.start_ms, fault.variant.kind()));
+            .sort_indirect_by_key(|fault| (fault.start_ms, fault.variant.kind()));
         for (id, fault) in (0..).zip(&mut self.events) {
             fault.id = id;
         }
@@ -333,7 +333,7 @@ impl Schedule {
     pub fn validate(&self, count: usize) -> Result<(), ScheduleError> {
         let mut last_of_kind: SortedMap<FaultKind, &ScheduledFault> = SortedMap::new();
         let mut by_start: Vec<&ScheduledFault> = self.events.iter().collect();
-        by_start.sort_by_key(|fault| (fault.start_ms, fault.id));
+        by_start.sort_indirect_by_key(|fault| (fault.start_ms, fault.id));
         let (mut ids, spares) = (SortedSet::new(), self.spares());
         for fault in by_start {
             let kind = fault.variant.kind();

@@ -1,6 +1,6 @@
 //! Room for each other: faults that were drawn by themselves give way where another would have nobody left to strike.
 
-use splitbrain_collections::SortedSet;
+use splitbrain_collections::{SortIndirect as _, SortedSet};
 
 use super::{ClockVariant, DriftVariant, FaultKind, FaultVariant, ScheduledFault};
 use crate::node::NodeSet;
@@ -125,7 +125,7 @@ pub(super) struct Neighbors {
 impl Neighbors {
     pub(super) fn of(events: &[ScheduledFault]) -> Self {
         let mut positions: Vec<usize> = (0..events.len()).collect();
-        positions.sort_by_key(|index| events[*index].start_ms);
+        positions.sort_indirect_by_key(|index| events[*index].start_ms);
         let lengths = events
             .iter()
             .map(|fault| fault.stop_ms.saturating_sub(fault.start_ms));

@@ -1,7 +1,7 @@
 //! The units as the page's script reads them: columns of numbers, with each text once.
 
 use serde::Serialize;
-use splitbrain_collections::SortedMap;
+use splitbrain_collections::{SortIndirect as _, SortedMap};
 
 use super::grid::Matrix;
 use super::nights::Counts;
@@ -78,7 +78,7 @@ pub(super) fn data<'a>(campaign: &'a Campaign, matrix: &Matrix) -> (Data<'a>, Li
     }
     // If not all can be listed, passes go first, and of them the oldest.
     let worth = |night: usize, place, unit: &Unit| (unit.state == State::Pass, usize::MAX - night, place);
-    all.sort_by_key(|(night, place, unit)| worth(*night, *place, unit));
+    all.sort_indirect_by_key(|(night, place, unit)| worth(*night, *place, unit));
     let mut units = Columns::default();
     let mut interned = Interned::default();
     interned.place("");

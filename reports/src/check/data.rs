@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 use splitbrain_checker::history::Outcome;
-use splitbrain_collections::SortedMap;
+use splitbrain_collections::{SortIndirect as _, SortedMap};
 
 use super::report::{CheckReport, CheckedEnd, CheckedOp, CheckedOrders};
 use crate::format::shorten;
@@ -186,7 +186,7 @@ pub(super) fn build(report: &CheckReport<'_>, window: &std::ops::Range<usize>) -
 
 /// Numbers by their size, and before all other names.
 fn in_order(names: &mut Vec<&str>) {
-    names.sort_unstable_by(|a, b| match (a.parse::<i128>(), b.parse::<i128>()) {
+    names.sort_indirect_by(|a, b| match (a.parse::<i128>(), b.parse::<i128>()) {
         (Ok(x), Ok(y)) => x.cmp(&y).then_with(|| a.cmp(b)),
         (Ok(_), Err(_)) => std::cmp::Ordering::Less,
         (Err(_), Ok(_)) => std::cmp::Ordering::Greater,

@@ -1,6 +1,8 @@
 //! The summary at the top of a comparison: which read modes kept what, and at what price. A few sentences, and a table of one
 //! line a read mode.
 
+use splitbrain_collections::SortIndirect as _;
+
 use super::overall::{Mode, modes};
 use super::results::{Comparison, SLOTS_MIN, Slots};
 use crate::format::{count, duration_ms};
@@ -180,7 +182,7 @@ fn median<'a>(modes: impl Iterator<Item = &'a Mode<'a>>) -> Option<String> {
 /// The shares of time, from the least to the greatest; none where there is too little to tell by.
 fn range(slots: impl Iterator<Item = Slots>) -> Option<String> {
     let mut told: Vec<Slots> = slots.filter(|slots| slots.total >= SLOTS_MIN).collect();
-    told.sort_by(|a, b| a.share().partial_cmp(&b.share()).expect("shares are numbers"));
+    told.sort_indirect_by(|a, b| a.share().partial_cmp(&b.share()).expect("shares are numbers"));
     Some(between(
         &whole_percent(*told.first()?),
         &whole_percent(*told.last()?),

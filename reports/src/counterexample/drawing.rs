@@ -4,7 +4,7 @@
 //! or a read of half a millisecond would vanish beside the two seconds since the write that it missed.
 
 use askama::Template;
-use splitbrain_collections::SortedSet;
+use splitbrain_collections::{SortIndirect as _, SortedSet};
 
 use super::{Clock, outcome_class};
 use crate::format;
@@ -184,10 +184,10 @@ fn nearest_to_culprit(ops: &[CounterexampleOp]) -> Vec<&CounterexampleOp> {
     let mut nearest: Vec<&CounterexampleOp> = ops.iter().collect();
     if nearest.len() > MAX_DRAWN {
         let centre = ops.iter().find(|op| op.culprit).map_or(0, |op| op.start_ns);
-        nearest.sort_by_key(|op| (op.start_ns.abs_diff(centre), op.index));
+        nearest.sort_indirect_by_key(|op| (op.start_ns.abs_diff(centre), op.index));
         nearest.truncate(MAX_DRAWN);
     }
-    nearest.sort_by_key(|op| (op.start_ns, op.index));
+    nearest.sort_indirect_by_key(|op| (op.start_ns, op.index));
     nearest
 }
 

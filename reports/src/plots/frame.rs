@@ -89,7 +89,7 @@ pub(super) fn draw_on(
     legend: &[Entry],
     series: impl FnOnce(&mut Chart<'_, '_>) -> DrawResult,
 ) -> String {
-    svg(|svg| try_draw(svg, sheet, legend, |_| Ok(()), series))
+    svg(|svg| try_draw(svg, sheet, legend, Box::new(|_| Ok(())), Box::new(series)))
 }
 
 /// Draws the frame of a run's plot, and into it whatever `series` draws.
@@ -110,7 +110,7 @@ pub(super) fn draw(
         legend.push(Entry::new(Shape::Area, theme::FAULT, "fault active"));
     }
     let bands = |chart: &mut Chart<'_, '_>| draw_bands(chart, scene, axis);
-    svg(|svg| try_draw(svg, &sheet, &legend, bands, series))
+    svg(|svg| try_draw(svg, &sheet, &legend, Box::new(bands), Box::new(series)))
 }
 
 /// What `draw` writes, or an SVG that says why it could not.
@@ -122,12 +122,15 @@ fn svg(draw: impl FnOnce(&mut String) -> DrawResult) -> String {
     }
 }
 
+/// Draws into a chart. It is boxed so that the frame is compiled once.
+type Layer<'a> = Box<dyn FnOnce(&mut Chart<'_, '_>) -> DrawResult + 'a>;
+
 fn try_draw(
     svg: &mut String,
     sheet: &Sheet,
     legend: &[Entry],
-    beneath: impl FnOnce(&mut Chart<'_, '_>) -> DrawResult,
-    series: impl FnOnce(&mut Chart<'_, '_>) -> DrawResult,
+    beneath: Layer<'_>,
+    series: Layer<'_>,
 ) -> DrawResult {
     let rows = legend_rows(legend, sheet.width);
     let legend_height = LEGEND_HEIGHT * rows.len() as i32;

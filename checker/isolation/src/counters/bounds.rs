@@ -2,7 +2,7 @@
 
 use splitbrain_checker::call::Datum;
 use splitbrain_checker::history::Outcome;
-use splitbrain_collections::SortedMap;
+use splitbrain_collections::{SortIndirect as _, SortedMap};
 
 use super::{Counted, Counter, Step};
 use crate::anomaly::{Anomaly, AnomalyKind};
@@ -136,7 +136,7 @@ struct Running<T>(Vec<(T, Range)>);
 
 impl<T: Copy + Ord> Running<T> {
     fn of(mut ranges: Vec<(T, Range)>) -> Self {
-        ranges.sort_by_key(|(moment, _)| *moment);
+        ranges.sort_indirect_by_key(|(moment, _)| *moment);
         for at in 1..ranges.len() {
             ranges[at].1 = ranges[at].1.plus(ranges[at - 1].1);
         }

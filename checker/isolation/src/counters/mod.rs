@@ -13,7 +13,7 @@ mod serial;
 use splitbrain_checker::call::{Call, Calls, Datum};
 use splitbrain_checker::history::Outcome;
 use splitbrain_checker::model::BadCall;
-use splitbrain_collections::{SortedMap, SortedSet};
+use splitbrain_collections::{SortIndirect as _, SortedMap, SortedSet};
 
 use self::bank::Bank;
 use crate::anomaly::Anomaly;
@@ -259,7 +259,7 @@ impl<'a> Counted<'a> {
         report.anomalies.extend(found);
         report
             .anomalies
-            .sort_by_key(|anomaly| (anomaly.order, anomaly.kind));
+            .sort_indirect_by_key(|anomaly| (anomaly.order, anomaly.kind));
         report
             .anomalies
             .dedup_by_key(|anomaly| (anomaly.order, anomaly.kind));

@@ -8,6 +8,7 @@
 //!   nil, so what is nil gets a name, and the first op writes it.
 
 use rustc_hash::{FxHashMap, FxHashSet};
+use splitbrain_collections::SortIndirect as _;
 
 use super::to_calls::{FreeNumbers, to_calls};
 use super::{ExportError, Loss, loss};
@@ -95,7 +96,7 @@ fn prepare(calls: &mut Calls) -> usize {
         // One of unknown outcome never ends.
         events.extend(call.end_ns().map(|end| (end, true, at)));
     }
-    events.sort_unstable();
+    events.sort_indirect();
     let (mut busy, mut renamed) = (FxHashSet::default(), 0);
     for (_, is_end, at) in events {
         let process = &mut calls.calls[at].process;

@@ -10,6 +10,7 @@ use super::growing::{Given, went_back};
 use super::{Example, Findings, RuleReport, Stop, Whole};
 use crate::call::{Call, Datum, Process};
 use crate::model::lower::{BadCall, answer, int, no_such};
+use crate::sort::SortByInts;
 
 /// What an op takes at most: entries of three tables, and a place among the tokens.
 const BYTES_PER_OP: usize = 256;
@@ -70,7 +71,7 @@ impl Lock<'_> {
     /// began after the acquisition.
     fn find_second_holders(&self, calls: &[Call], findings: &mut Findings) {
         let mut held: Vec<(i64, u32)> = self.holders.iter().map(|(token, at)| (*token, *at)).collect();
-        held.sort_unstable();
+        held.sort_by_ints(|holder| *holder);
         let mut last: Option<(u64, u32)> = None;
         for (token, at) in held {
             let call = &calls[at as usize];

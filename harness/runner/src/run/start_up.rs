@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use splitbrain_collections::SortIndirect as _;
 use splitbrain_reports::results::SystemError;
 use splitbrain_systems::System;
 use tokio::task::JoinSet;
@@ -106,7 +107,7 @@ impl Stage<'_> {
             asked.spawn(async move { (at.id, ask(system, at, STATUS_TIMEOUT).await) });
         }
         let mut answers = asked.join_all().await;
-        answers.sort_by_key(|(id, _)| *id);
+        answers.sort_indirect_by_key(|(id, _)| *id);
         for (id, answer) in answers {
             problem += &match answer {
                 Ok(status) if has_leader => format!("; {id} reports the role {}", status.role.name()),

@@ -8,7 +8,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
-use splitbrain_collections::{SortedMap, SortedSet};
+use splitbrain_collections::{SortIndirect as _, SortedMap, SortedSet};
 
 use super::file::{CampaignFile, Thresholds};
 use super::matrix;
@@ -232,7 +232,7 @@ impl Plan {
             ));
         }
         // By seeds first: a night that is cut short has then tried everything some times, not some things always.
-        units.sort_by_key(|(repeat, _)| *repeat);
+        units.sort_indirect_by_key(|(repeat, _)| *repeat);
         let header = Header {
             format: FORMAT.to_owned(),
             version: match file.hunt.is_empty() {

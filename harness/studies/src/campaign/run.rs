@@ -23,7 +23,7 @@ use super::search;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output;
-use crate::program::{last_words, this_program, wait};
+use crate::program::{last_words, parse_json, this_program, wait};
 use crate::run::interrupt;
 use crate::store;
 use crate::store::compaction::{self, Keep};
@@ -278,7 +278,7 @@ impl<'a> Campaign<'a> {
             .map_err(|error| Failure::host(format!("waiting for a run: {error}")))?;
         let results: Option<Results> = match unit.is_search {
             true => search::results(unit, &output),
-            false => serde_json::from_slice(&output.stdout).ok(),
+            false => parse_json(&output.stdout),
         };
         let verdict = results.as_ref().map(|results| results.verdict);
         // The run itself says whether it was cut short: one that was being judged when the signal came has said all.

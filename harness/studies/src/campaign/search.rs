@@ -14,6 +14,7 @@ use crate::catalog;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::hunt;
+use crate::program::parse_json;
 use crate::units::{Span, Timing};
 use crate::verdict::decision::INTERRUPTED;
 
@@ -123,7 +124,7 @@ fn unit(searches: &Searches, subject: &str, seed: u64) -> Result<Unit> {
 
 /// What a search came to, as the results of a unit: those of the run that it found, if it found one.
 pub(super) fn results(unit: &Unit, output: &Output) -> Option<Results> {
-    let record: hunt::Record = serde_json::from_slice(&output.stdout).ok()?;
+    let record: hunt::Record = parse_json(&output.stdout)?;
     if let Some(results) = record
         .found
         .as_ref()

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use serde::Serialize;
-use splitbrain_collections::{SortedMap, SortedSet};
+use splitbrain_collections::{SortIndirect as _, SortedMap, SortedSet};
 use splitbrain_reports::results::{ClaimVerdict, RunVerdict};
 
 use super::night::Night;
@@ -122,7 +122,7 @@ pub fn sightings(nights: &[Night]) -> Vec<Sighting> {
             sighting(signature, is_planted, seen, nights)
         })
         .collect();
-    found.sort_by_key(|sighting| (sighting.planted, sighting.state.rank()));
+    found.sort_indirect_by_key(|sighting| (sighting.planted, sighting.state.rank()));
     found
 }
 
@@ -141,7 +141,7 @@ fn sighting(signature: Signature, planted: bool, seen: Seen, nights: &[Night]) -
             count,
         })
         .collect();
-    shapes.sort_by_key(|shape| Reverse(shape.count));
+    shapes.sort_indirect_by_key(|shape| Reverse(shape.count));
     Some(Sighting {
         shapes,
         state: state(&seen.nights),

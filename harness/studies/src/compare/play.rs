@@ -11,7 +11,7 @@ use tokio::sync::watch;
 use super::plan::PlannedRun;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
-use crate::program::{last_words, this_program};
+use crate::program::{last_words, parse_json, this_program};
 use crate::rerun;
 use crate::run::interrupt;
 
@@ -64,7 +64,7 @@ impl Player {
             .runtime
             .block_on(self.wait(command.into()))
             .map_err(|error| Failure::host(format!("cannot start a run: {error}")))?;
-        let results: Option<Results> = serde_json::from_slice(&output.stdout).ok();
+        let results: Option<Results> = parse_json(&output.stdout);
         let folder = runs.join("latest").canonicalize().ok();
         Ok(Played {
             left: results.zip(folder),

@@ -280,7 +280,7 @@ impl<'a> Search<'a> {
         let output = ended.output;
         let output = output.map_err(|error| Failure::host(format!("waiting for a run: {error}")))?;
         let _ = fs::remove_file(self.faults(&ended.trial));
-        let stored: Option<Stored> = serde_json::from_slice(&output.stdout).ok();
+        let stored = Stored::parse(&output.stdout);
         self.pacing
             .learn(&ended.trial, stored.as_ref().map(|stored| &stored.results));
         let Some(Stored { results, folder }) = stored else {

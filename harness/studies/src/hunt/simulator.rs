@@ -15,7 +15,7 @@ use tokio::runtime;
 use tokio::task::JoinHandle;
 
 use crate::failure::{Failure, Result};
-use crate::program::{this_program, wait};
+use crate::program::{parse_json, this_program, wait};
 use crate::run::interrupt;
 use crate::simulate::{RATE_DEFAULT, simulated_systems};
 
@@ -117,7 +117,7 @@ impl Simulator {
     /// What else ended it.
     pub(super) async fn caught(mut self) -> io::Result<Caught> {
         let output = (&mut self.child).await??;
-        let finding = serde_json::from_slice::<Finding>(&output.stdout).ok();
+        let finding = parse_json::<Finding>(&output.stdout);
         finding.and_then(|finding| finding.caught).ok_or_else(|| {
             let said = String::from_utf8_lossy(&output.stderr);
             io::Error::other(format!("{}\n{said}", output.status).trim_end())

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 
 use nix::errno::Errno;
 use nix::fcntl::{OFlag, OpenHow, ResolveFlag, openat2};
+use splitbrain_collections::SortIndirect as _;
 
 use super::answer::Kind;
 use crate::failure::{Failure, Result};
@@ -157,7 +158,7 @@ fn entries(folder: &File) -> io::Result<Vec<Entry>> {
             length: about.filter(|_| is_file).map_or(0, |about| about.len()),
         });
     }
-    entries.sort();
+    entries.sort_indirect();
     Ok(entries)
 }
 

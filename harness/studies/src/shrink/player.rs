@@ -11,7 +11,7 @@ use tokio::sync::watch;
 use super::setup::Setup;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
-use crate::program::{last_words, this_program, wait};
+use crate::program::{last_words, parse_json, this_program, wait};
 use crate::rerun;
 use crate::run::interrupt;
 use crate::schedule_file;
@@ -190,7 +190,7 @@ impl Play for Player {
             let exit = *self.interrupts.borrow();
             return Err(Stop::Signal(exit.unwrap_or(Exit::Interrupted)));
         }
-        let results = serde_json::from_slice::<Results>(&output.stdout).ok();
+        let results = parse_json::<Results>(&output.stdout);
         match (results, folder) {
             (Some(results), Some(folder)) => {
                 self.runs += 1;

@@ -5,7 +5,7 @@
 //! therefore believed only if a quorum of reports does not contradict it, and f + 1 nodes say that it was pre-prepared then or
 //! later: one of these is honest.
 
-use splitbrain_collections::{SortedMap, SortedSet};
+use splitbrain_collections::{SortIndirect as _, SortedMap, SortedSet};
 use splitbrain_consensus::NodeId;
 
 use crate::digest::Digest;
@@ -107,7 +107,7 @@ fn value_at(seq: Seq, reports: &[Report<'_>], size: &Size) -> Option<Found> {
         .iter()
         .filter_map(|report| report.prepared.get(&seq))
         .collect();
-    candidates.sort_unstable_by_key(|(view, digest, _)| (*view, *digest));
+    candidates.sort_indirect_by_key(|(view, digest, _)| (*view, *digest));
     let verifies = |(view, digest, _): &&&(View, Digest, &Value)| {
         let allows = |report: &&Report<'_>| report.allows(seq, *view, *digest);
         let vouches = |report: &&Report<'_>| {

@@ -1,6 +1,6 @@
 //! What a node holds of each sequence number above its low water mark.
 
-use splitbrain_collections::SortedMap;
+use splitbrain_collections::{SortIndirect as _, SortedMap};
 use splitbrain_consensus::NodeId;
 
 use crate::digest::Digest;
@@ -41,7 +41,7 @@ impl Votes {
     /// The values that were voted for.
     pub(crate) fn digests(&self) -> Vec<Digest> {
         let mut digests: Vec<_> = self.by_node.values().copied().collect();
-        digests.sort_unstable();
+        digests.sort_indirect();
         digests.dedup();
         digests
     }

@@ -8,7 +8,7 @@
 //! 4. The next primary hands out reports of a quorum. From these each node finds out by itself what the view begins with
 //!    (`decision.rs`).
 
-use splitbrain_collections::{SortedMap, SortedSet};
+use splitbrain_collections::{SortIndirect as _, SortedMap, SortedSet};
 use splitbrain_consensus::{NodeId, Time};
 
 use crate::decision::{Decision, decide};
@@ -243,7 +243,7 @@ impl Pbft {
     fn follow_others(&mut self) {
         let reports = self.changing.reports.values();
         let mut wanted: Vec<_> = reports.map(|(_, change)| change.view).collect();
-        wanted.sort_unstable_by(|a, b| b.cmp(a));
+        wanted.sort_indirect_by(|a, b| b.cmp(a));
         if let Some(view) = wanted.get(self.size.weak() - 1).copied()
             && view > self.view
         {

@@ -3,7 +3,7 @@
 use std::ops::Bound;
 
 use serde::{Deserialize, Serialize};
-use splitbrain_collections::SortedMap;
+use splitbrain_collections::{SortIndirect as _, SortedMap};
 
 use crate::operation::{Bytes, Found, Order, Range, Refused};
 
@@ -136,10 +136,10 @@ impl Store {
         let (order, is_descending) = range.order;
         match order {
             Order::Key => {}
-            Order::Version => found.sort_by_key(|(_, held)| held.version),
-            Order::Create => found.sort_by_key(|(_, held)| held.create_revision),
-            Order::Mod => found.sort_by_key(|(_, held)| held.mod_revision),
-            Order::Value => found.sort_by(|(_, one), (_, other)| one.value.cmp(&other.value)),
+            Order::Version => found.sort_indirect_by_key(|(_, held)| held.version),
+            Order::Create => found.sort_indirect_by_key(|(_, held)| held.create_revision),
+            Order::Mod => found.sort_indirect_by_key(|(_, held)| held.mod_revision),
+            Order::Value => found.sort_indirect_by(|(_, one), (_, other)| one.value.cmp(&other.value)),
         }
         if is_descending {
             found.reverse();

@@ -36,7 +36,7 @@ fn judge(whole: &Whole<'_>, part: &Part<Counter>, findings: &mut Findings) -> Re
             _ => {}
         }
     }
-    by_end.sort_unstable();
+    by_end.sort_by_ints(|(end, ..)| *end);
     findings.count("reads", by_end.len() as u64);
     let mut adds = part.ops.iter().filter_map(|op| match op.op {
         Op::Add(more) => Some((op.start_ns, i128::from(more))),

@@ -1,6 +1,7 @@
 //! The sums that some of many numbers can make.
 
 use crate::budget::{Budget, Spent};
+use crate::sort::SortByInts;
 
 /// Why it was not found out what the numbers can make.
 pub(super) enum Limit {
@@ -100,7 +101,7 @@ pub(super) fn sums(mut numbers: Vec<i64>, budget: &Budget) -> Result<Vec<i128>, 
 
 /// Takes numbers out, the smallest first: as many of one as there are, by powers of two.
 fn each(numbers: &mut Vec<i64>, mut take: impl FnMut(i128) -> Result<(), Limit>) -> Result<(), Limit> {
-    numbers.sort_unstable_by_key(|number| (number.unsigned_abs(), *number));
+    numbers.sort_by_ints(|number| (number.unsigned_abs(), *number));
     for same in numbers.chunk_by(|a, b| a == b) {
         let (mut left, mut some) = (same.len() as i128, 1);
         while left > 0 {

@@ -22,6 +22,7 @@ use std::time::Duration;
 
 use splitbrain_checker::history::{Action, History, Key, NodeName, Op, Outcome, Value, VersionScope};
 use splitbrain_checker::linearizable::decide_linearizable;
+use splitbrain_checker::sort::SortByInts;
 use splitbrain_collections::SortedMap;
 use splitbrain_service::wire::ErrorCode;
 
@@ -236,7 +237,7 @@ struct ByStart<'a> {
 impl<'a> ByStart<'a> {
     fn new(updates: &[Update<'a>]) -> Self {
         let mut updates = updates.to_vec();
-        updates.sort_by_key(|update| update.op.invoked_ns);
+        updates.sort_by_ints(|update| update.op.invoked_ns);
         let mut first_ends: Vec<u64> = updates.iter().map(|update| update.known_ns).collect();
         for at in (1..first_ends.len()).rev() {
             first_ends[at - 1] = first_ends[at - 1].min(first_ends[at]);

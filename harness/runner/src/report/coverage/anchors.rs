@@ -1,6 +1,6 @@
 //! What sights are told of: faults that come and go, and nodes that lead.
 
-use splitbrain_collections::{SortedMap, SortedSet};
+use splitbrain_collections::{SortIndirect as _, SortedMap, SortedSet};
 use splitbrain_nemesis::node::Node;
 use splitbrain_reports::results::{Fault, NemesisEvent};
 
@@ -135,6 +135,6 @@ pub(super) fn anchors(scene: &Scene<'_>) -> Vec<Anchor> {
     anchors.extend(changes);
     let (start_ns, end_ns) = scene.load_ns;
     anchors.retain(|anchor| (start_ns..end_ns).contains(&anchor.at_ns));
-    anchors.sort_by_key(|anchor| (anchor.at_ns, anchor.fault));
+    anchors.sort_indirect_by_key(|anchor| (anchor.at_ns, anchor.fault));
     anchors
 }

@@ -24,7 +24,7 @@ mod scene;
 mod turns;
 
 use serde::{Deserialize, Serialize};
-use splitbrain_collections::SortedSet;
+use splitbrain_collections::{SortIndirect as _, SortedSet};
 
 use crate::workload::mix_seed;
 use anchors::anchors;
@@ -85,7 +85,7 @@ impl Sights {
                 }
             }
         }
-        seen.sort();
+        seen.sort_indirect();
         let sight = |(at_ns, fault, text): (u64, Option<u32>, String)| Sight {
             id: id(&text),
             text,

@@ -36,11 +36,13 @@ fn object<const N: usize>(fields: [(&str, Value); N]) -> Value {
         Value::Array(list) => !list.is_empty(),
         _ => true,
     };
-    let told = fields.into_iter().filter(|(_, value)| is_told(value));
-    Value::Object(
-        told.map(|(name, value)| (name.to_owned(), value))
-            .collect::<Map<_, _>>(),
-    )
+    let mut object = Map::new();
+    for (name, value) in fields {
+        if is_told(&value) {
+            object.insert(name.to_owned(), value);
+        }
+    }
+    Value::Object(object)
 }
 
 fn number(number: u64) -> Value {
