@@ -14,6 +14,7 @@ pub struct Iter<'a, K, V> {
 }
 
 impl<'a, K, V> Iter<'a, K, V> {
+    #[inline]
     pub(crate) fn new(map: &'a SortedMap<K, V>, front: Position, back: Position) -> Self {
         Self { map, front, back }
     }
@@ -35,6 +36,10 @@ impl<'a, K, V> Iterator for Iter<'a, K, V> {
         let (key, value) = self.map.at(self.front);
         self.front = self.map.after(self.front);
         Some((key, value))
+    }
+
+    fn last(mut self) -> Option<Self::Item> {
+        self.next_back()
     }
 }
 
@@ -68,12 +73,18 @@ macro_rules! projection {
         impl<'a, K, V> Iterator for $name<'a, K, V> {
             type Item = &'a $item;
 
+            #[inline]
             fn next(&mut self) -> Option<Self::Item> {
                 Some(self.0.next()?.$field)
+            }
+
+            fn last(mut self) -> Option<Self::Item> {
+                self.next_back()
             }
         }
 
         impl<K, V> DoubleEndedIterator for $name<'_, K, V> {
+            #[inline]
             fn next_back(&mut self) -> Option<Self::Item> {
                 Some(self.0.next_back()?.$field)
             }

@@ -18,6 +18,9 @@ use crate::iter::{IntoIter, Iter, IterMut, Keys, Values};
 /// The most entries in a chunk. Tests use a small value, so that small maps have many chunks.
 const CHUNK_MAX: usize = if cfg!(test) { 4 } else { 64 };
 
+/// Up to this many entries are searched linearly, because those branches are easier to predict.
+const LINEAR_MAX: usize = if cfg!(test) { 2 } else { 8 };
+
 /// The index of a chunk and an index within that chunk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Position(pub(crate) usize, pub(crate) usize);
@@ -44,11 +47,13 @@ impl<K, V> SortedMap<K, V> {
     }
 
     /// The number of entries.
+    #[inline]
     pub fn len(&self) -> usize {
         self.len
     }
 
     /// Whether there is no entry.
+    #[inline]
     pub fn is_empty(&self) -> bool {
         self.len == 0
     }
@@ -59,6 +64,7 @@ impl<K, V> SortedMap<K, V> {
     }
 
     /// The entries, in ascending order of their keys.
+    #[inline]
     pub fn iter(&self) -> Iter<'_, K, V> {
         Iter::new(self, Position(0, 0), self.end())
     }
@@ -69,11 +75,13 @@ impl<K, V> SortedMap<K, V> {
     }
 
     /// The keys, in ascending order.
+    #[inline]
     pub fn keys(&self) -> Keys<'_, K, V> {
         Keys(self.iter())
     }
 
     /// The values, in ascending order of their keys.
+    #[inline]
     pub fn values(&self) -> Values<'_, K, V> {
         Values(self.iter())
     }
@@ -140,11 +148,13 @@ impl<K, V> SortedMap<K, V> {
     }
 
     /// The position after the last entry.
+    #[inline]
     fn end(&self) -> Position {
         Position(self.chunks.len(), 0)
     }
 
     /// The position that follows that of an entry.
+    #[inline]
     pub(crate) fn after(&self, Position(chunk, index): Position) -> Position {
         if index + 1 < self.chunks[chunk].len() {
             Position(chunk, index + 1)
@@ -153,10 +163,12 @@ impl<K, V> SortedMap<K, V> {
         }
     }
 
+    #[inline]
     pub(crate) fn at(&self, Position(chunk, index): Position) -> &(K, V) {
         &self.chunks[chunk][index]
     }
 
+    #[inline]
     pub(crate) fn value_at_mut(&mut self, Position(chunk, index): Position) -> &mut V {
         &mut self.chunks[chunk][index].1
     }
@@ -217,7 +229,11 @@ impl<K: Ord, V> SortedMap<K, V> {
         };
         let (mut low, mut high) = (0, entries.len());
         while low < high {
-            let middle = (low + high) / 2;
+            let middle = if high - low <= LINEAR_MAX {
+                low
+            } else {
+                (low + high) / 2
+            };
             match key.cmp(entries[middle].0.borrow()) {
                 Ordering::Less => high = middle,
                 Ordering::Equal => return Ok(Position(chunk, middle)),
@@ -232,6 +248,7 @@ impl<K: Ord, V> SortedMap<K, V> {
     }
 
     /// The value of a key.
+    #[inline]
     pub fn get<Q: Ord + ?Sized>(&self, key: &Q) -> Option<&V>
     where
         K: Borrow<Q>,
@@ -241,6 +258,7 @@ impl<K: Ord, V> SortedMap<K, V> {
     }
 
     /// The mutable value of a key.
+    #[inline]
     pub fn get_mut<Q: Ord + ?Sized>(&mut self, key: &Q) -> Option<&mut V>
     where
         K: Borrow<Q>,
@@ -250,6 +268,7 @@ impl<K: Ord, V> SortedMap<K, V> {
     }
 
     /// Whether the map has a key.
+    #[inline]
     pub fn contains_key<Q: Ord + ?Sized>(&self, key: &Q) -> bool
     where
         K: Borrow<Q>,
@@ -416,6 +435,7 @@ impl<K: Hash, V: Hash> Hash for SortedMap<K, V> {
 impl<K: Ord + Borrow<Q>, Q: Ord + ?Sized, V> Index<&Q> for SortedMap<K, V> {
     type Output = V;
 
+    #[inline]
     fn index(&self, key: &Q) -> &V {
         self.get(key).expect("the map has the key")
     }
