@@ -17,9 +17,11 @@ use crate::{Outcome, ensure};
 
 /// A process that ends when it is asked to, and three that do not. One writes down whose it is, another starts processes, both again and
 /// again; and the third does as the first, in a session of its own, with no parent of this node.
+///
+/// The writers start last, so that at least three processes exist once the first line is written.
 const NODE: &str = r#"
-(trap "" TERM; exec "$0" write-on $$) &
 (trap "" TERM; while :; do /bin/true; done) &
+(trap "" TERM; exec "$0" write-on $$) &
 (trap "" TERM; setsid "$0" write-on $$ &)
 exec sleep 1000"#;
 /// What the child writes.
