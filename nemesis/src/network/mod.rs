@@ -93,10 +93,20 @@ impl Network {
     /// # Errors
     /// If `count` is not in `1..=NODES_MAX`, or the kernel refuses a step, as it does outside of the sandbox.
     pub fn new(count: u16) -> Result<Self, NetworkError> {
-        if !(1..=NODES_MAX).contains(&count) {
-            return Err(NetworkError::Size(count));
+        Self::with_exempt(count, 0)
+    }
+
+    /// The same with `exempt` more nodes. They have a [namespace](Self::namespace) and an address, but are not among the
+    /// [nodes](Self::nodes), so no fault affects their traffic.
+    ///
+    /// # Errors
+    /// As [`new`](Self::new).
+    pub fn with_exempt(count: u16, exempt: u16) -> Result<Self, NetworkError> {
+        let all = count.saturating_add(exempt);
+        if count == 0 || all > NODES_MAX {
+            return Err(NetworkError::Size(all));
         }
-        let nodes = Node::range(count);
+        let mut nodes = Node::range(all);
         let io = |step| move |source| NetworkError::Io { step, source };
         let namespaces: Vec<Namespace> = nodes
             .iter()
@@ -104,7 +114,8 @@ impl Network {
             .collect::<Result<_, _>>()
             .map_err(io("creating a network namespace"))?;
         links::build(&nodes, &namespaces)?;
-        let probes = Channel::ALL.map(|channel| Probes::open(channel, &nodes, &namespaces));
+        nodes.truncate(count.into());
+        let probes = Channel::ALL.map(|channel| Probes::open(channel, &nodes, &namespaces[..nodes.len()]));
         let probes = probes
             .into_iter()
             .collect::<io::Result<_>>()
