@@ -169,6 +169,8 @@ pub struct NodeProcess {
     gate: Gate,
     /// Its other processes, if their crashes count as the node's.
     descendants: Option<Descendants>,
+    /// Whether a death is attributed to the name that the first process has when it exits.
+    names_program: bool,
     state: State,
 }
 
@@ -212,6 +214,7 @@ impl NodeProcess {
             namespace,
             gate: Gate::default(),
             descendants: None,
+            names_program: false,
             state: State::Down,
         })
     }
@@ -247,6 +250,14 @@ impl NodeProcess {
     #[must_use]
     pub fn watching_descendants(mut self, watch: bool) -> Self {
         self.descendants = watch.then(Descendants::default);
+        self.names_program |= watch;
+        self
+    }
+
+    /// The same, for a first process that supervises the others, and takes the name of one that exits.
+    #[must_use]
+    pub fn supervising(mut self, is_supervisor: bool) -> Self {
+        self.names_program |= is_supervisor;
         self
     }
 
@@ -539,7 +550,7 @@ impl NodeProcess {
         if !is_over().map_err(|source| self.io("watching the process group", source))? {
             return Ok(());
         }
-        let program = self.descendants.as_ref().and_then(|_| descendants::name_of(pid));
+        let program = self.names_program.then(|| descendants::name_of(pid)).flatten();
         let State::Up { child, .. } = &mut self.state else {
             unreachable!("it was up a moment ago")
         };
