@@ -60,8 +60,19 @@ pub fn last_lines(path: &Path, skipped: u64, count: usize) -> Vec<String> {
         .collect();
     lines[lines.len().saturating_sub(count)..]
         .iter()
-        .map(|line| (*line).to_owned())
+        .map(|line| without_colors(line))
         .collect()
+}
+
+/// Many servers color their logs even in a file.
+fn without_colors(line: &str) -> String {
+    let mut parts = line.split("\x1b[");
+    let mut text = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        let rest = part.trim_start_matches(|c: char| c.is_ascii_digit() || c == ';');
+        text += rest.strip_prefix('m').unwrap_or(part);
+    }
+    text
 }
 
 fn last_bytes(path: &Path, skipped: u64) -> io::Result<Vec<u8>> {
@@ -76,6 +87,11 @@ fn last_bytes(path: &Path, skipped: u64) -> io::Result<Vec<u8>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn colors_are_removed() {
+        assert_eq!(without_colors("\x1b[1;32m INFO\x1b[0m 2m"), " INFO 2m");
+    }
 
     #[test]
     fn words_of_an_earlier_life_are_not_the_last_ones() {
