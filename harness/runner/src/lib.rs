@@ -39,3 +39,5 @@ pub mod verdict;
 
 use splitbrain_workloads as workload;
 use splitbrain_workloads::units;
+
+pub use cluster::supervisor::supervise;

@@ -1,5 +1,7 @@
 //! `doctor`: which faults are possible here for this user, found out by trying, and how to enable the others.
 
+use std::process::ExitCode;
+
 use clap::Args;
 use serde::Serialize;
 use splitbrain_nemesis::sandbox::{self, Probe};
@@ -9,11 +11,24 @@ use splitbrain_systems::System;
 use crate::config::registry::registry;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
+use crate::options::RunOptions;
 use crate::output::{self, Table};
 
 /// The arguments of `doctor`.
 #[derive(Args, Debug)]
 pub(super) struct DoctorArgs {
+    /// A system file, or a name from `list systems` [default: check this machine]
+    #[arg(value_name = "SYSTEM", add = crate::config::completion::system())]
+    system: Option<String>,
+    /// Try only this workload [default: all that the system serves]
+    #[arg(long, value_name = "NAME", requires = "system")]
+    workload: Option<String>,
+    /// Number of nodes [default: the system's]
+    #[arg(long, value_name = "N", requires = "system")]
+    nodes: Option<u16>,
+    /// Set an option of the system; can be repeated
+    #[arg(long, value_name = "NAME=VALUE", requires = "system")]
+    option: Vec<String>,
     /// Print the results as one line of JSON
     #[arg(long)]
     json: bool,
@@ -44,7 +59,17 @@ struct Findings {
 ///
 /// # Errors
 /// [`Failure::Host`] if not even trying is possible.
-pub(super) fn doctor(args: &DoctorArgs) -> Result<Exit> {
+pub(super) fn doctor(args: DoctorArgs) -> Result<ExitCode> {
+    if args.system.is_some() {
+        let options = RunOptions {
+            system: args.system,
+            workload: args.workload,
+            nodes: args.nodes,
+            option: args.option,
+            ..RunOptions::default()
+        };
+        return crate::run::diagnosis::diagnose(&options, args.json);
+    }
     let probe = sandbox::probe().map_err(|error| Failure::host(error.to_string()))?;
     let findings = Findings {
         privilege: if probe.user_namespace { "user" } else { "root" },
@@ -57,8 +82,8 @@ pub(super) fn doctor(args: &DoctorArgs) -> Result<Exit> {
         text(&findings)
     });
     Ok(match findings.checks.iter().all(|check| check.possible) {
-        true => Exit::Pass,
-        false => Exit::Missing,
+        true => Exit::Pass.into(),
+        false => Exit::Missing.into(),
     })
 }
 
@@ -166,7 +191,11 @@ fn text(findings: &Findings) -> String {
         table(&findings.systems, "–")
     );
     for check in &findings.systems {
-        if let Some(mend) = &check.mend {
+        if let Some(mend) = check
+            .mend
+            .as_ref()
+            .filter(|_| splitbrain_systems::catalog_file(check.name).is_none())
+        {
             text += &format!("\nTo run {}:\n  {mend}\n", check.name);
         }
     }

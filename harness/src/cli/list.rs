@@ -26,6 +26,8 @@ pub(super) struct ListArgs {
 #[derive(Clone, Copy, Debug, ValueEnum)]
 enum What {
     Systems,
+    /// Wire protocols that a system file can select
+    Drivers,
     ReadModes,
     Workloads,
     Faults,
@@ -37,6 +39,7 @@ impl What {
     fn listing(self) -> Listing {
         match self {
             Self::Systems => all_systems(),
+            Self::Drivers => drivers(),
             Self::ReadModes => read_modes(),
             Self::Workloads => workloads(),
             Self::Faults => faults(),
@@ -63,7 +66,7 @@ pub(super) fn list(args: &ListArgs) {
 }
 
 /// How many characters of names the overview shows per category, so that it fits a screen of 80 by 24.
-const OVERVIEW_CHARS: usize = 150;
+const OVERVIEW_CHARS: usize = 105;
 
 fn overview_text(width: usize) -> String {
     let table = overview(OVERVIEW_CHARS).render(width);
@@ -124,6 +127,28 @@ impl Listing {
 
 fn row(cells: &[&str]) -> Vec<String> {
     cells.iter().map(|cell| (*cell).to_owned()).collect()
+}
+
+fn drivers() -> Listing {
+    let rows = registry().drivers().iter().map(|driver| {
+        let or_any = |names: Vec<&str>| {
+            if names.is_empty() {
+                "any".to_owned()
+            } else {
+                names.join(", ")
+            }
+        };
+        let modes = driver.read_modes().iter().map(|mode| mode.name).collect();
+        row(&[
+            driver.name(),
+            &or_any(modes),
+            &or_any(driver.workloads().to_vec()),
+        ])
+    });
+    Listing {
+        columns: &["name", "read_modes", "workloads"],
+        rows: rows.collect(),
+    }
 }
 
 fn all_systems() -> Listing {

@@ -12,6 +12,7 @@ mod export_keys;
 mod gc;
 mod hints;
 mod history_file;
+mod init;
 mod list;
 #[cfg(test)]
 mod reference;
@@ -59,7 +60,7 @@ const EXIT_CODES: &str = "\
 To get started, run `splitbrain unpack` and read the README.md that it writes.
 
 Exit codes: 0 pass, 1 violation, 2 usage or configuration error, 3 unknown, 4 error of the system, harness or host, 5 `doctor` found \
-a missing requirement, 130 and 143 interrupted.";
+a problem, 130 and 143 interrupted.";
 
 const RUN_HELP: &str = "\
 {about-with-newline}
@@ -141,9 +142,14 @@ enum Command {
     KnownBugs(KnownBugsOptions),
     /// Measure how reliably Splitbrain detects deliberate bugs in the bundled systems
     Mutants(MutantsOptions),
-    /// Show which faults this machine supports and how to enable the others
+    /// Write a system file to start from
+    #[command(after_help = init::EXAMPLES)]
+    Init(init::InitArgs),
+    /// Check which faults this machine supports, or whether a system file works
+    ///
+    /// With a system, starts its cluster, tries each operation once, and shows the requests and responses.
     Doctor(doctor::DoctorArgs),
-    /// List systems, read modes, workloads, faults, consistency models or mutants
+    /// List systems, drivers, read modes, workloads, faults, consistency models or mutants
     List(list::ListArgs),
     /// Print a shell completion script
     Completions {
@@ -164,6 +170,9 @@ enum Command {
     /// Run a program that speaks Maelstrom's protocol as one node
     #[command(hide = true)]
     Maelstrom(Box<MaelstromArgs>),
+    /// Run the processes of one node of a system file
+    #[command(hide = true)]
+    Supervise { dir: PathBuf },
 }
 
 /// The arguments of `hunt`.
@@ -271,7 +280,9 @@ fn dispatch(command: Command, files: &[Bundled]) -> Result<ExitCode> {
         Command::Simulate(args) => simulate::simulate(&args.options()).map(ExitCode::from),
         Command::KnownBugs(options) => known_bugs::known_bugs(&options).map(ExitCode::from),
         Command::Mutants(options) => mutants::mutants(&options).map(ExitCode::from),
-        Command::Doctor(args) => doctor::doctor(&args).map(ExitCode::from),
+        Command::Init(args) => init::init(&args).map(ExitCode::from),
+        Command::Doctor(args) => doctor::doctor(args),
+        Command::Supervise { dir } => Ok(splitbrain_runner::supervise(&dir)),
         Command::List(args) => {
             list::list(&args);
             Ok(Exit::Pass.into())

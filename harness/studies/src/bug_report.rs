@@ -228,7 +228,7 @@ fn setting(test: &Test, results: &Results) -> String {
     let mut settings = test
         .own_system
         .as_ref()
-        .map(|own| own.options.clone())
+        .map(|own| own.options.0.clone())
         .unwrap_or_default();
     if test.own_system.is_some() {
         settings.extend(chosen.iter().cloned());

@@ -79,10 +79,7 @@ fn unknown_names_list_the_known_ones() {
             &["check", "--consistency", "strict", "x"],
             &["unknown consistency model `strict`", "linearizable"],
         ),
-        (
-            &["run", "redis"],
-            &["unknown system `redis`", "splitbrain run my-system.toml"],
-        ),
+        (&["run", "redis"], &["unknown system `redis`", "splitbrain init"]),
         (
             &["run", "my-system.toml"],
             &["my-system.toml does not exist", "splitbrain unpack"],

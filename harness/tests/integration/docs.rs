@@ -11,7 +11,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use splitbrain::cli::Cli;
 use splitbrain_studies::campaign::file::CampaignFile;
-use splitbrain_systems::SystemFile;
+use splitbrain_systems::{SCHEMA, SystemFile};
 
 /// The project's own folder.
 fn root() -> PathBuf {
@@ -234,9 +234,9 @@ fn every_option_mentioned_exists() {
     }
 }
 
-/// The keys in the first column of the table under a heading of the configuration reference.
-fn documented_keys(heading: &str) -> BTreeSet<String> {
-    let page = fs::read_to_string(root().join("docs/reference/configuration.md")).unwrap();
+/// The keys in the first column of the table under a heading of a reference page.
+fn documented_keys(page: &str, heading: &str) -> BTreeSet<String> {
+    let page = fs::read_to_string(root().join("docs/reference").join(page)).unwrap();
     let text = prose(&page);
     let (_, section) = text.split_once(&format!("# {heading}\n")).unwrap();
     section
@@ -276,12 +276,8 @@ fn accepted_schedule_keys(schedule: &str) -> BTreeSet<String> {
 
 #[test]
 fn the_configuration_reference_lists_exactly_the_accepted_keys() {
-    let system = accepted_keys::<SystemFile>;
     let campaign = accepted_keys::<CampaignFile>;
     for (heading, accepted) in [
-        ("System file", system(json!({"unknown": 0}))),
-        ("Client", system(json!({"client": {"unknown": 0}}))),
-        ("Read modes", system(json!({"read-mode": [{"unknown": 0}]}))),
         ("Schedule file", accepted_schedule_keys("unknown = 0\n")),
         ("Faults", accepted_schedule_keys("[[fault]]\nunknown = 0\n")),
         ("Campaign file", campaign(json!({"unknown": 0}))),
@@ -290,9 +286,86 @@ fn the_configuration_reference_lists_exactly_the_accepted_keys() {
         ("Hunt", campaign(json!({"hunt": [{"unknown": 0}]}))),
     ] {
         assert_eq!(
-            documented_keys(heading),
+            documented_keys("configuration.md", heading),
             accepted,
             "update \"{heading}\" in docs/reference/configuration.md"
+        );
+    }
+}
+
+#[test]
+fn the_system_file_reference_and_the_schema_list_exactly_the_accepted_keys() {
+    let schema: Value = serde_json::from_str(SCHEMA).unwrap();
+    for (heading, pointer, file) in [
+        ("Keys", "", json!({"unknown": 0})),
+        (
+            "Processes",
+            "/properties/process/items",
+            json!({"process": [{"unknown": 0}]}),
+        ),
+        (
+            "Readiness",
+            "/properties/process/items/properties/ready",
+            json!({"process": [{"ready": {"unknown": 0}}]}),
+        ),
+        (
+            "Files",
+            "/definitions/files/items",
+            json!({"files": [{"unknown": 0}]}),
+        ),
+        (
+            "Set-up commands",
+            "/properties/setup/items",
+            json!({"setup": [{"unknown": 0}]}),
+        ),
+        (
+            "Groups",
+            "/properties/group/items",
+            json!({"group": [{"unknown": 0}]}),
+        ),
+        (
+            "Packages",
+            "/properties/install",
+            json!({"install": {"unknown": 0}}),
+        ),
+        (
+            "Read modes",
+            "/properties/read-mode/items",
+            json!({"read-mode": [{"unknown": 0}]}),
+        ),
+    ] {
+        let accepted = accepted_keys::<SystemFile>(file);
+        assert_eq!(documented_keys("system-file.md", heading), accepted, "{heading}");
+        assert_eq!(schema_keys(&schema, pointer), accepted, "{heading}");
+    }
+}
+
+fn schema_keys(schema: &Value, pointer: &str) -> BTreeSet<String> {
+    schema.pointer(pointer).unwrap()["properties"]
+        .as_object()
+        .unwrap()
+        .keys()
+        .cloned()
+        .collect()
+}
+
+#[test]
+fn the_driver_reference_and_the_schema_have_every_setting() {
+    let (workspace, mut accepted) = (support::Workspace::new(), BTreeSet::new());
+    for driver in splitbrain::drivers::DRIVERS {
+        let client = format!("client = {{ driver = '{}', unknown = 0 }}", driver.name());
+        workspace.write("mine.toml", &format!("name = 'mine'\ncommand = ['x']\n{client}"));
+        accepted.extend(expected_keys(&workspace.expect("run mine.toml", 2)));
+    }
+    assert_eq!(
+        schema_keys(&serde_json::from_str(SCHEMA).unwrap(), "/properties/client"),
+        accepted
+    );
+    let page = prose(&fs::read_to_string(root().join("docs/reference/drivers.md")).unwrap());
+    for key in accepted.iter().filter(|key| *key != "driver") {
+        assert!(
+            spans(&page).any(|span| span == key),
+            "document `{key}` in drivers.md"
         );
     }
 }

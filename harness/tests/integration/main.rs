@@ -15,5 +15,6 @@ mod serve;
 mod servers;
 mod simulate;
 mod support;
+mod system_files;
 mod witness;
 mod workloads;

@@ -9,6 +9,7 @@ use async_trait::async_trait;
 use splitbrain_consensus::{NodeId, Role};
 
 use crate::call::{Call, Completion};
+use crate::settings::{SettingError, Settings};
 use crate::status::{NodeStatus, StatusError};
 
 /// A node to connect to.
@@ -20,6 +21,44 @@ pub struct Endpoint {
     pub addr: SocketAddr,
     /// The time limit for connecting, and again for a status response. The driver must enforce it.
     pub timeout: Duration,
+}
+
+/// A way in which a driver reads.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ReadMode {
+    /// Its name in a system file.
+    pub name: &'static str,
+    /// Its claim, unless the file states another.
+    pub claim: &'static str,
+    /// How it reads.
+    pub how: &'static str,
+    /// The workloads in which it can be used; empty for all.
+    pub workloads: &'static [&'static str],
+}
+
+impl ReadMode {
+    /// A read mode for all workloads.
+    #[must_use]
+    pub const fn new(name: &'static str, claim: &'static str, how: &'static str) -> Self {
+        Self {
+            name,
+            claim,
+            how,
+            workloads: &[],
+        }
+    }
+
+    /// The same, for these workloads only.
+    #[must_use]
+    pub const fn only(self, workloads: &'static [&'static str]) -> Self {
+        Self { workloads, ..self }
+    }
+
+    /// Whether it can be used in this workload.
+    #[must_use]
+    pub fn serves(&self, workload: &str) -> bool {
+        self.workloads.is_empty() || self.workloads.contains(&workload)
+    }
 }
 
 /// One wire protocol.
@@ -60,10 +99,48 @@ pub trait Driver: Send + Sync {
         Ok(())
     }
 
-    /// The names of the read modes that it distinguishes, or `None` if any name will do. A system file with another name is rejected,
-    /// because a misspelled mode would test the wrong one.
-    fn read_modes(&self) -> Option<&'static [&'static str]> {
+    /// The driver with the settings of a system file, or `None` if it has no settings. It must not connect or start anything.
+    ///
+    /// # Errors
+    /// If a key is unknown or its value is invalid.
+    fn configure(&self, settings: &Settings<'_>) -> Result<Option<Box<dyn Driver>>, SettingError> {
+        settings.table.only(&[]).map(|()| None)
+    }
+
+    /// The standard port of its protocol.
+    fn port(&self) -> u16 {
+        7000
+    }
+
+    /// The workloads that it serves, the default first. Empty if that depends on the server, whose file then lists them.
+    fn workloads(&self) -> &[&'static str] {
+        &[]
+    }
+
+    /// The read modes that it distinguishes, the default first. A system file with another name is rejected, because a misspelled
+    /// mode would test the wrong one. Empty if any name will do.
+    fn read_modes(&self) -> &'static [ReadMode] {
+        &[]
+    }
+
+    /// The scope of the versions in its responses: `all-keys`, `per-key` or `none`; `None` if that depends on the server.
+    fn versions(&self) -> Option<&'static str> {
         None
+    }
+
+    /// Whether it can compare and set a register.
+    fn has_cas(&self) -> bool {
+        true
+    }
+
+    /// Whether only the leader accepts its requests, and it cannot find the leader by itself.
+    fn needs_leader(&self) -> bool {
+        false
+    }
+
+    /// Whether its protocol can report which node is the leader.
+    fn reports_leader(&self) -> bool {
+        true
     }
 
     /// Whether the first call on each connection must be `Connect`, which opens or resumes a session.
@@ -75,6 +152,22 @@ pub trait Driver: Send + Sync {
     /// transactions use it, so a run then has a single one.
     fn has_isolation_levels(&self) -> bool {
         false
+    }
+}
+
+/// The error of a driver that needs to know the cluster, and was not configured.
+pub(crate) fn not_configured() -> io::Error {
+    io::Error::other("this driver needs settings; select it in the [client] table of a system file")
+}
+
+impl dyn Driver + '_ {
+    /// Whether a read mode can be used in a workload.
+    #[must_use]
+    pub fn reads_in(&self, read_mode: &str, workload: &str) -> bool {
+        let mut modes = self.read_modes().iter();
+        modes
+            .find(|mode| mode.name == read_mode)
+            .is_none_or(|mode| mode.serves(workload))
     }
 }
 

@@ -18,6 +18,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 use crate::call::{Call, Completion};
 use crate::driver::{Connection, Driver, Endpoint};
 use crate::status::{NodeStatus, StatusError};
+use crate::transcript;
 
 /// The longest answer that is read. That of a register takes some hundred bytes, that of a set may be long.
 const ANSWER_BYTES_MAX: usize = 16 << 20;
@@ -42,11 +43,11 @@ impl Driver for JsonLines {
     }
 
     async fn status(&self, of: Endpoint) -> Result<NodeStatus, StatusError> {
-        status(of.addr, of.node, of.timeout).await
+        status(&mut *self.connect(of, "status").await?, of.timeout).await
     }
 
     async fn leaderless_status(&self, of: Endpoint) -> Result<NodeStatus, StatusError> {
-        leaderless_status(of.addr, of.node, of.timeout).await
+        leaderless_status(&mut *self.connect(of, "status").await?, of.timeout).await
     }
 }
 
@@ -68,6 +69,39 @@ fn answers(request: &RequestBody<'_>, reply: &ReplyBody) -> bool {
             )
             | (RequestBody::Other { .. }, ReplyBody::Other(_))
     )
+}
+
+/// Decodes the response to the request `msg_id`. Returns `None` for a late response to an earlier request.
+pub(crate) fn decode_response(line: &[u8], body: &RequestBody<'_>, msg_id: u64) -> io::Result<Option<Reply>> {
+    let reply = match body {
+        RequestBody::Other { .. } => decode_other_reply(line),
+        _ => decode_reply(line),
+    };
+    let mut reply = reply.map_err(|error| {
+        let shown = String::from_utf8_lossy(&line[..line.len().min(SHOWN_BYTES_MAX)]);
+        invalid(format!("{error} in `{}`", shown.trim_end()))
+    })?;
+    // Maelstrom's way to say that a register holds nothing. That is an observation, and may be a false one.
+    if let (RequestBody::Read { .. }, ReplyBody::Error { code, .. }) = (body, &reply.body)
+        && *code == ErrorCode::KEY_DOES_NOT_EXIST
+    {
+        reply.body = ReplyBody::ReadOk {
+            value: None,
+            version: Version(0),
+        };
+    }
+    match reply.in_reply_to {
+        Some(id) if id < msg_id => Ok(None),
+        Some(id) if id == msg_id && answers(body, &reply.body) => Ok(Some(reply)),
+        Some(id) if id == msg_id => Err(invalid(format!(
+            "a response that does not match the request: {:?}",
+            reply.body
+        ))),
+        Some(id) => Err(invalid(format!(
+            "a response to request {id}, which was never sent"
+        ))),
+        None => Err(invalid("a response without `in_reply_to`")),
+    }
 }
 
 /// A connection to one node. It has one call open at a time; the answer of a call that timed out is recognised by
@@ -127,6 +161,7 @@ impl ClientConn {
         };
         self.line.clear();
         encode_request(&mut self.line, &request);
+        transcript::sent(|| transcript::excerpt(&self.line));
         self.stream.write_all(&self.line).await
     }
 
@@ -135,38 +170,9 @@ impl ClientConn {
         loop {
             while let Some(line) = self.received.next_line() {
                 let line = line.map_err(invalid)?;
-                let reply = match body {
-                    RequestBody::Other { .. } => decode_other_reply(line),
-                    _ => decode_reply(line),
-                };
-                let mut reply = reply.map_err(|error| {
-                    let shown = String::from_utf8_lossy(&line[..line.len().min(SHOWN_BYTES_MAX)]);
-                    invalid(format!("{error} in `{}`", shown.trim_end()))
-                })?;
-                // Maelstrom's way to say that a register holds nothing. That is an observation, and may be a false one.
-                if let (RequestBody::Read { .. }, ReplyBody::Error { code, .. }) = (body, &reply.body)
-                    && *code == ErrorCode::KEY_DOES_NOT_EXIST
-                {
-                    reply.body = ReplyBody::ReadOk {
-                        value: None,
-                        version: Version(0),
-                    };
-                }
-                match reply.in_reply_to {
-                    Some(id) if id < self.last_msg_id => {}
-                    Some(id) if id == self.last_msg_id && answers(body, &reply.body) => return Ok(reply),
-                    Some(id) if id == self.last_msg_id => {
-                        let body = &reply.body;
-                        return Err(invalid(format!(
-                            "a response that does not match the request: {body:?}"
-                        )));
-                    }
-                    Some(id) => {
-                        return Err(invalid(format!(
-                            "a response to request {id}, which was never sent"
-                        )));
-                    }
-                    None => return Err(invalid("a response without `in_reply_to`")),
+                transcript::received(|| transcript::excerpt(line));
+                if let Some(reply) = decode_response(line, body, self.last_msg_id)? {
+                    return Ok(reply);
                 }
             }
             if self.stream.read_buf(self.received.spare()).await? == 0 {
@@ -232,12 +238,16 @@ fn invalid(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> io::Er
     io::Error::new(io::ErrorKind::InvalidData, error)
 }
 
-/// Asks the node `node` at its clients' address `addr` where it stands, on a connection made for it.
-///
-/// # Errors
-/// If there is no answer within twice the time given: once to connect, once to answer.
-async fn status(addr: SocketAddr, node: NodeId, within: Duration) -> Result<NodeStatus, StatusError> {
-    let mut conn = ClientConn::connect(addr, node, "status", within).await?;
+/// The error for a completion that holds no status.
+pub(crate) fn no_status(completion: Completion) -> StatusError {
+    match completion.is_unreadable {
+        true => StatusError::Rejected(completion.text),
+        false => StatusError::NoAnswer(completion.text),
+    }
+}
+
+/// Asks a node for its role and progress.
+pub(crate) async fn status(conn: &mut dyn Connection, within: Duration) -> Result<NodeStatus, StatusError> {
     let completion = conn
         .call(&Call {
             body: RequestBody::Status,
@@ -245,7 +255,7 @@ async fn status(addr: SocketAddr, node: NodeId, within: Duration) -> Result<Node
         })
         .await;
     let Some(Reply { served, body, .. }) = completion.reply else {
-        return Err(StatusError::NoAnswer(completion.text));
+        return Err(no_status(completion));
     };
     match (body, served.role, served.era) {
         (
@@ -280,12 +290,10 @@ async fn status(addr: SocketAddr, node: NodeId, within: Duration) -> Result<Node
 }
 
 /// A node of a system without a leader may respond with error 10: it has no status.
-async fn leaderless_status(
-    addr: SocketAddr,
-    node: NodeId,
+pub(crate) async fn leaderless_status(
+    conn: &mut dyn Connection,
     within: Duration,
 ) -> Result<NodeStatus, StatusError> {
-    let mut conn = ClientConn::connect(addr, node, "status", within).await?;
     let body = json!({"type": "status"});
     let call = Call {
         body: RequestBody::Other {
@@ -377,7 +385,11 @@ mod tests {
             BufReader::new(&mut stream).read_line(&mut request).await.unwrap();
             stream.write_all(line.as_bytes()).await.unwrap();
         };
-        let asked = leaderless_status(addr, NodeId(1), Duration::from_secs(60));
+        let asked = JsonLines.leaderless_status(Endpoint {
+            node: NodeId(1),
+            addr,
+            timeout: Duration::from_secs(60),
+        });
         tokio::join!(asked, served).0
     }
 

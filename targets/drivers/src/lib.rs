@@ -5,30 +5,49 @@
 //!
 //! To add a built-in driver, add a module and list it in [`DRIVERS`].
 
+pub mod amqp;
 mod call;
+mod client;
+pub mod command;
+mod configured;
 mod driver;
 pub mod etcd;
-mod http;
+pub mod http;
+mod http_client;
 pub mod json_lines;
+pub mod mongodb;
 pub mod nats;
 mod optimistic;
+pub mod resp;
+pub mod s3;
+pub mod settings;
 pub mod sql;
 mod status;
+mod status_check;
+pub mod template;
+pub mod transcript;
 pub mod zookeeper;
 
 pub use async_trait::async_trait;
 pub use call::{Call, Completion};
-pub use driver::{Connection, Driver, Endpoint};
+pub use configured::Configured;
+pub use driver::{Connection, Driver, Endpoint, ReadMode};
 pub use splitbrain_consensus::{NodeId, Role, Version};
 pub use splitbrain_service::wire;
 pub use status::{NodeStatus, StatusError};
 
 /// The built-in drivers.
 pub const DRIVERS: &[&dyn Driver] = &[
-    &json_lines::JsonLines,
+    &resp::RESP,
+    &mongodb::MONGODB,
+    &s3::DRIVER,
+    &amqp::AMQP,
+    &http::HTTP,
+    &sql::postgresql::POSTGRES,
+    &sql::mysql::MYSQL,
     &etcd::Etcd,
     &zookeeper::ZooKeeper,
-    &nats::Nats,
-    &sql::postgresql::Postgres,
-    &sql::mysql::MySql,
+    &nats::NATS,
+    &command::COMMAND,
+    &json_lines::JsonLines,
 ];

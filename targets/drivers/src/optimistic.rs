@@ -10,12 +10,17 @@ use splitbrain_service::objects::{Content, Object, Objects, Step};
 use splitbrain_service::wire::{ErrorCode, ReplyBody};
 use tokio::time::Instant;
 
+use crate::client::{MALFORMED, UNAUTHORIZED};
+
 /// Why there is no answer, and what that says of the request.
 pub(crate) type Lost = (ErrorCode, String);
 
 /// The same, where only reads had left: then nothing can have had an effect.
-pub(crate) fn without_effect((_, text): Lost) -> Lost {
-    (ErrorCode::TEMPORARILY_UNAVAILABLE, text)
+pub(crate) fn without_effect((code, text): Lost) -> Lost {
+    match code {
+        MALFORMED | UNAUTHORIZED => (code, text),
+        _ => (ErrorCode::TEMPORARILY_UNAVAILABLE, text),
+    }
 }
 
 /// An object as it was read.

@@ -47,6 +47,17 @@ impl NodeStatus {
             in_doubt_ms: None,
         }
     }
+
+    /// The same, for a node whose log ends at `position` and is applied up to there.
+    #[must_use]
+    pub fn at(self, position: u64) -> Self {
+        Self {
+            committed: Version(position),
+            applied: Version(position),
+            last: Version(position),
+            ..self
+        }
+    }
 }
 
 /// Why a node did not report its status.
@@ -58,4 +69,17 @@ pub enum StatusError {
     /// There is no response, or it contains no status.
     #[error("{0}")]
     NoAnswer(String),
+    /// The server rejects the credentials or speaks another protocol. Unless it is still starting, waiting does not help.
+    #[error("{0}")]
+    Rejected(String),
+}
+
+impl StatusError {
+    /// The error for a failed login, in which `PermissionDenied` means that the server rejects the account.
+    pub(crate) fn of_login(error: io::Error) -> Self {
+        match error.kind() {
+            io::ErrorKind::PermissionDenied => Self::Rejected(error.to_string()),
+            _ => Self::Unreachable(error),
+        }
+    }
 }

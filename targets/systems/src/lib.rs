@@ -4,6 +4,7 @@
 //! describes any other. This crate knows nothing of sandboxes, faults or checkers: a claim is only a name here.
 
 mod bundled;
+mod catalog;
 mod external;
 mod file;
 pub mod input_file;
@@ -12,8 +13,9 @@ mod released;
 mod system;
 
 pub use bundled::*;
+pub use catalog::{CATALOG, CLIENT_FILES, SCHEMA, STARTERS, catalog_file};
 pub use external::*;
-pub use file::{FileClient, FileReadMode, PLACEHOLDERS, Protocol, SystemFile, SystemFileError, register};
+pub use file::*;
 pub use installation::{Missing, PROGRAM, is_in_path};
 pub use released::{Release, Released, Source, newest_carried, released, version_numbers};
 pub use system::*;

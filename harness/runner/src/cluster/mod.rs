@@ -3,10 +3,14 @@
 pub(crate) mod convergence;
 pub(crate) mod crashes;
 pub(crate) mod host_load;
+mod host_names;
+mod isolation;
 pub(crate) mod maelstrom_services;
 pub(crate) mod membership;
 pub(crate) mod moments;
 pub(crate) mod nodes;
+pub(crate) mod readiness;
 pub(crate) mod recovery;
 pub(crate) mod replicas;
+pub(crate) mod supervisor;
 pub(crate) mod view;

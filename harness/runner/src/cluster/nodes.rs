@@ -7,17 +7,22 @@ use std::thread;
 use std::time::Duration;
 
 use splitbrain_consensus::NodeId;
+use splitbrain_drivers::Driver;
 use splitbrain_nemesis::disk::{Model, Mount};
 use splitbrain_nemesis::facility::Facility;
-use splitbrain_nemesis::network::Network;
+use splitbrain_nemesis::network::{Network, address};
 use splitbrain_nemesis::node::Node;
-use splitbrain_nemesis::process::{ClockControl, Death, LogFiles, NodeProcess, NodeProcesses, find_faketime};
+use splitbrain_nemesis::process::{
+    ClockControl, Death, LogFiles, NodeProcess, NodeProcesses, Nodes as _, find_faketime,
+};
 use splitbrain_nemesis::schedule::FaultKind;
-use splitbrain_systems::{Clocks, NodeAddrs, NodeSpec, System};
+use splitbrain_systems::{CLIENT_PORT, Clocks, NodeAddrs, NodeSpec, Plan, Site, System, SystemFile, Task};
 
-use super::maelstrom_services;
+use super::{host_names, maelstrom_services, supervisor};
+use crate::config::catalog;
 use crate::config::test_file::Test;
 use crate::failure::{Failure, Result, host};
+use crate::fetch;
 use crate::store::RunFolder;
 
 /// This very program, also where its file was replaced meanwhile.
@@ -25,7 +30,9 @@ const THIS_PROGRAM: &str = "/proc/self/exe";
 /// Where nodes take orders to their clocks: in the sandbox's own `/run`, whose paths are short enough for sockets.
 const CLOCKS: &str = "/run/clocks";
 /// Where disks are mounted that can fail: in the sandbox's own `/run` as well, so that nothing is seen of them outside.
-const DISKS: &str = "/run/disks";
+pub(super) const DISKS: &str = "/run/disks";
+/// The name of a node's data directory.
+const DATA: &str = "data";
 /// What nodes log: everything that explains a death, nothing of each request.
 const NODE_LOG: &str = "info";
 
@@ -37,6 +44,13 @@ const CLOSELY: Duration = Duration::from_millis(10);
 pub(crate) struct Cluster {
     network: Network,
     processes: NodeProcesses,
+    /// The nodes that are exempt from faults. They are in none of the other fields.
+    exempt: NodeProcesses,
+    driver: &'static dyn Driver,
+    /// The commands to run when all nodes are ready, if supervisors start them.
+    set_up: Option<Vec<Task>>,
+    /// How many nodes the driver talks to. The others belong to groups of a system file.
+    with_clients: usize,
     /// The disks of the nodes, where faults need them, each with the folder for what is on it in the end.
     disks: Mutex<Vec<(Mount, PathBuf)>>,
     addrs: Vec<NodeAddrs>,
@@ -54,35 +68,56 @@ impl Cluster {
     /// [`Failure::Host`] if the host refuses something.
     pub(crate) fn build(test: &Test, system: &dyn System, folder: &RunFolder) -> Result<Self> {
         let count = u16::try_from(test.all_nodes().len()).unwrap_or(u16::MAX);
-        let network = Network::new(count).map_err(|error| host("creating the network", &error))?;
-        let addrs: Vec<NodeAddrs> = network
-            .nodes()
-            .iter()
+        let file = system.properties().file;
+        let network = Network::with_exempt(count, file.map_or(0, |file| file.group_nodes(false)));
+        let network = network.map_err(|error| host("creating the network", &error))?;
+        let all = Node::range(count + file.map_or(0, |file| file.group_nodes(false)));
+        // A file system of our own costs time: where no fault needs it, the nodes use the host's.
+        let has_disk = |node: Node| needs_disks(test) && node.0 <= count;
+        let data_of = |node: Node| match has_disk(node) {
+            true => Path::new(DISKS).join(node.to_string()).join(DATA),
+            false => folder.node(&node.to_string()).join(DATA),
+        };
+        let (mut driver, mut port, mut set_up) = (system.properties().driver, CLIENT_PORT, None);
+        if let Some(file) = file.filter(|file| file.client.is_some() || !file.processes.is_empty()) {
+            let plan = plan(file, test, folder, &data_of)?;
+            host_names::publish(&all).map_err(|error| host("mounting /etc/hosts", &error))?;
+            for (id, node) in (1..).map(NodeId).zip(&plan.nodes) {
+                supervisor::prepare(id, node).map_err(|error| host("preparing a node", &error))?;
+            }
+            set_up = (!plan.nodes.is_empty()).then_some(plan.after_start);
+            port = match set_up {
+                Some(_) => plan.driver.port(),
+                None => plan.driver.stated_port().unwrap_or(CLIENT_PORT),
+            };
+            // Clients hold it for as long as the run, which is this process.
+            driver = Box::leak(Box::new(plan.driver));
+        }
+        let mut addrs: Vec<NodeAddrs> = (network.nodes().iter())
             .map(|node| NodeAddrs::at(NodeId(node.0), IpAddr::V4(network.address(*node))))
             .collect();
+        addrs.iter_mut().for_each(|addrs| addrs.client.set_port(port));
         let ids = |addrs: &[NodeAddrs]| addrs.iter().map(|addrs| addrs.id).collect::<Vec<_>>();
         let (voters, others) = addrs.split_at(test.layout().voters);
         let (voters, observers) = (ids(voters), ids(&others[..test.observers]));
         let options: Vec<_> = test.options.clone().into_iter().collect();
         std::fs::create_dir_all(CLOCKS).map_err(|error| host("creating a directory", &error))?;
-        // A file system of our own costs time: where no fault needs it, the nodes use the host's.
-        let on_disks = needs_disks(test);
         let bends_clocks = test.schedule.kinds().into_iter().any(FaultKind::strikes_clocks);
         let model = match system.is_bundled() {
             true => Model::Strict,
             false => Model::Journaled,
         };
         let mut disks = Vec::new();
-        let processes = network.nodes().iter().map(|node| {
+        let processes = all.iter().map(|node| {
             let clock = Path::new(CLOCKS).join(node.to_string());
             let folder = folder.node(&node.to_string());
-            let (mut data, mut disk) = (folder.join("data"), None);
-            if on_disks {
+            let (data, mut disk) = (data_of(*node), None);
+            if has_disk(*node) {
                 let mount = Mount::new(&Path::new(DISKS).join(node.to_string()), model)
                     .map_err(|error| host("mounting a disk", &error))?;
+                assert_eq!(mount.disk().data(), data, "templates refer to this directory");
                 disk = Some(mount.disk().clone());
-                let copy = std::mem::replace(&mut data, mount.disk().data());
-                disks.push((mount, copy));
+                disks.push((mount, folder.join(DATA)));
             }
             let spec = NodeSpec {
                 binary: Path::new(THIS_PROGRAM),
@@ -106,16 +141,21 @@ impl Cluster {
             let process = NodeProcess::new(*node, system.node_command(&spec), logs, network.namespace(*node))
                 .map_err(|error| host("preparing a node", &error))?
                 .with_disk(disk)
-                .watching_descendants(system.properties().file.is_some());
-            Ok(match clock_of(system, clock, bends_clocks)? {
+                .supervising(set_up.is_some())
+                .watching_descendants(file.is_some() && set_up.is_none());
+            Ok(match clock_of(system, clock, bends_clocks && node.0 <= count)? {
                 Some(clock) => process.with_clock(clock),
                 None => process,
             })
         });
-        let processes = NodeProcesses::new(processes.collect::<Result<_>>()?);
+        let mut processes: Vec<NodeProcess> = processes.collect::<Result<_>>()?;
         Ok(Self {
             network,
-            processes,
+            exempt: NodeProcesses::new(processes.split_off(count.into())),
+            processes: NodeProcesses::new(processes),
+            driver,
+            set_up,
+            with_clients: addrs.len() - usize::from(file.map_or(0, |file| file.group_nodes(true))),
             disks: Mutex::new(disks),
             addrs,
             voters,
@@ -142,16 +182,22 @@ impl Cluster {
     /// # Errors
     /// [`Failure::Host`] if one cannot be started.
     pub(crate) fn start(&self) -> Result<()> {
-        self.processes
-            .start_all()
+        (self.exempt.start_all())
+            .and_then(|()| self.processes.start_all())
             .map_err(|error| host("starting the nodes", &error))
     }
 
     /// Kills every node that runs. Returns those that had died by themselves before; and, apart from them,
     /// [`Failure::Host`] if one cannot be killed.
     pub(crate) fn kill(&self) -> (Vec<Death>, Result<()>) {
-        let (deaths, killed) = self.processes.kill_all();
-        (deaths, killed.map_err(|error| host("killing the nodes", &error)))
+        let ((deaths, killed), (of_exempt, also_killed)) =
+            (self.processes.kill_all(), self.exempt.kill_all());
+        (
+            [deaths, of_exempt].concat(),
+            killed
+                .and(also_killed)
+                .map_err(|error| host("killing the nodes", &error)),
+        )
     }
 
     /// Copies what the nodes had on disks of the run's own to the run's folder, and unmounts these. To be called when the
@@ -174,8 +220,8 @@ impl Cluster {
     /// # Errors
     /// [`Failure::Host`] if the operating system does not say.
     pub(crate) fn deaths(&self) -> Result<Vec<Death>> {
-        self.processes
-            .deaths()
+        (self.processes.deaths())
+            .and_then(|deaths| Ok([deaths, self.exempt.deaths()?].concat()))
             .map_err(|error| host("watching the nodes", &error))
     }
 
@@ -197,6 +243,29 @@ impl Cluster {
         watcher
             .map(|_| stop)
             .map_err(|error| host("watching the nodes", &error))
+    }
+
+    /// The driver, with the settings of the system's file.
+    pub(crate) fn driver(&self) -> &'static dyn Driver {
+        self.driver
+    }
+
+    /// The commands to run when all nodes are ready, if supervisors start them.
+    pub(crate) fn set_up(&self) -> Option<&[Task]> {
+        self.set_up.as_deref()
+    }
+
+    /// The supervised nodes that are not ready, and what each waits for.
+    pub(crate) fn pending(&self) -> Vec<(Node, String)> {
+        let nodes = [self.processes.nodes(), self.exempt.nodes()].concat().into_iter();
+        nodes
+            .filter_map(|node| Some((node, supervisor::pending(NodeId(node.0))?)))
+            .collect()
+    }
+
+    /// The nodes that the driver talks to.
+    pub(crate) fn with_clients(&self) -> &[NodeAddrs] {
+        &self.addrs[..self.with_clients]
     }
 
     /// The folder of the run.
@@ -234,6 +303,28 @@ impl Cluster {
     pub(crate) fn addrs(&self) -> &[NodeAddrs] {
         &self.addrs
     }
+}
+
+/// Renders the templates of a system file for this run.
+fn plan(
+    file: &SystemFile,
+    test: &Test,
+    folder: &RunFolder,
+    data_of: &dyn Fn(Node) -> PathBuf,
+) -> Result<Plan> {
+    let options: Vec<_> = test.options.clone().into_iter().collect();
+    let prefix = fetch::packages::prefix(file);
+    let site = Site {
+        nodes: u16::try_from(test.layout().voters).unwrap_or(u16::MAX),
+        options: &options,
+        seed: test.seed,
+        ip: |id| address(Node(id.0)).into(),
+        data: &|id| data_of(Node(id.0)),
+        logs: folder.path(),
+        prefix: prefix.as_deref(),
+    };
+    file.plan(catalog::driver_of(file)?, &site)
+        .map_err(|error| Failure::Usage(file.explain(&error)))
 }
 
 /// How to bend the clock of a node, if that is possible. A program that loads a library for it pays with every look at the

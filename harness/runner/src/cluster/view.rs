@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use splitbrain_consensus::{CatchUp, Role};
-use splitbrain_drivers::{NodeStatus, StatusError};
+use splitbrain_drivers::{Driver, NodeStatus, StatusError};
 use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::process::{NodeState, Nodes as _};
 use splitbrain_reports::results::NemesisEvent;
@@ -16,11 +16,14 @@ use tokio::time;
 
 use super::nodes::{Cluster, node_of};
 use super::replicas::{Comparison, Digests};
+use super::supervisor;
 use crate::history::Clock;
 use crate::history::NemesisLog;
 
 /// How often each node is asked where it stands.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// The same for the servers of a system file, for which a new connection may cost a process.
+const POLL_INTERVAL_SUPERVISED: Duration = Duration::from_millis(250);
 /// The same while the cluster starts, when every millisecond counts.
 const POLL_INTERVAL_AT_START: Duration = Duration::from_millis(10);
 /// The same while a fault waits for its moment.
@@ -305,11 +308,13 @@ impl View {
     }
 
     /// Waits until a node is to be looked at again.
-    async fn pause(&self) {
-        let interval = if self.nodes().iter().all(|view| view.term == 0) {
-            POLL_INTERVAL_AT_START
-        } else if self.closely.load(Ordering::Relaxed) {
+    async fn pause(&self, is_supervised: bool) {
+        let interval = if self.closely.load(Ordering::Relaxed) {
             POLL_INTERVAL_CLOSELY
+        } else if is_supervised {
+            POLL_INTERVAL_SUPERVISED
+        } else if self.nodes().iter().all(|view| view.term == 0) {
+            POLL_INTERVAL_AT_START
         } else {
             POLL_INTERVAL
         };
@@ -376,7 +381,7 @@ pub(crate) async fn watch(
                 }
             }
         }
-        view.pause().await;
+        view.pause(cluster.set_up().is_some()).await;
     }
 }
 
@@ -384,19 +389,14 @@ type Found = (Standing, Option<u64>);
 
 /// Asks a node where it stands; in a system without a leader, whether it is there.
 pub(crate) async fn ask(
-    system: &dyn System,
+    driver: &dyn Driver,
+    has_leader: bool,
     at: NodeAddrs,
     within: Duration,
 ) -> Result<NodeStatus, StatusError> {
-    match system.properties().has_leader {
-        true => system.properties().driver.status(at.endpoint(within)).await,
-        false => {
-            system
-                .properties()
-                .driver
-                .leaderless_status(at.endpoint(within))
-                .await
-        }
+    match has_leader {
+        true => driver.status(at.endpoint(within)).await,
+        false => driver.leaderless_status(at.endpoint(within)).await,
     }
 }
 
@@ -406,7 +406,16 @@ async fn look(
     system: &dyn System,
     at: NodeAddrs,
 ) -> (Option<Found>, Option<NodeStatus>) {
-    if let Ok(status) = ask(system, at, POLL_PATIENCE).await {
+    let has_clients = cluster.with_clients().contains(&at);
+    if has_clients
+        && let Ok(status) = ask(
+            cluster.driver(),
+            system.properties().has_leader,
+            at,
+            POLL_PATIENCE,
+        )
+        .await
+    {
         let standing = match status.in_doubt_ms {
             Some(BLOCKED_MS..) => Standing::Blocked,
             _ => Standing::Role(status.role),
@@ -416,6 +425,11 @@ async fn look(
     // A fault may hold the processes for some time, in which the clients must go on.
     let state = spawn_blocking(move || cluster.processes().state(node_of(&at)));
     let found = match state.await {
+        // No driver talks to the node of a group, and it never lags.
+        Ok(Ok(NodeState::Running { .. })) if !has_clients && supervisor::pending(at.id).is_none() => {
+            let status = NodeStatus::new(Role::Observer, 0).at(u64::MAX);
+            return (Some((Standing::Role(Role::Observer), None)), Some(status));
+        }
         Ok(Ok(NodeState::Paused { .. })) => Some((Standing::Paused, None)),
         Ok(Ok(NodeState::Down | NodeState::Died(_))) => Some((Standing::Down, None)),
         Ok(Ok(NodeState::Running { .. }) | Err(_)) | Err(_) => None,

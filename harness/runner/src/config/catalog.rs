@@ -5,9 +5,12 @@ use std::path::Path;
 
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::VersionScope;
+use splitbrain_drivers::Driver;
+use splitbrain_drivers::settings::SettingError;
 use splitbrain_nemesis::schedule::{FaultKind, FaultVariant};
 use splitbrain_systems::{
-    MutantInfo, Properties, REGISTER, ReadModeInfo, System, SystemFile, register, released,
+    Install, MutantInfo, Properties, REGISTER, ReadModeInfo, System, SystemFile, catalog_file, register,
+    released,
 };
 
 use super::registry::registry;
@@ -22,7 +25,7 @@ pub const SYSTEM_DEFAULT: &str = "raft";
 /// The workload of comparisons where none is asked for.
 pub const WORKLOAD_DEFAULT: &str = REGISTER;
 /// How to test a system that is not known.
-const OTHERS: &str = "to test any other system, describe it in a system file: splitbrain run my-system.toml (see docs/guides/your-own-system.md)";
+const OTHERS: &str = "to test any other system, describe it in a system file: splitbrain init (see docs/guides/your-own-system.md)";
 /// What distinguishes a system file from the built-in system of the same name. No file's `name` can contain it.
 pub const FILE_SUFFIX: &str = ".toml";
 /// How it is said that there shall be no faults.
@@ -39,6 +42,10 @@ pub fn system(name: &str) -> Result<&'static dyn System> {
     }
     let newest = newest::resolved(name)?;
     let name = newest.as_deref().unwrap_or(name);
+    let base = name.split('@').next().unwrap_or(name);
+    if let Some(file) = catalog_file(name).filter(|_| !registry().replaces(base)) {
+        return of_file(&file.map_err(|error| Failure::Usage(format!("`{name}`: {error}")))?);
+    }
     if let Some(released) = released(name, &fetch::cache()).map_err(Failure::Usage)? {
         return Ok(released);
     }
@@ -50,7 +57,7 @@ pub fn system(name: &str) -> Result<&'static dyn System> {
 /// The argument that [`system`] resolves to this system: its file if it has one, else its name.
 pub fn reference(system: &dyn System) -> String {
     match system.properties().file {
-        Some(own) => own.file.display().to_string(),
+        Some(own) => own.reference(),
         None => system.name().to_owned(),
     }
 }
@@ -61,7 +68,7 @@ pub fn distinct(system: &dyn System, label: &str) -> String {
         && registry()
             .systems()
             .iter()
-            .any(|other| other.name() == system.name());
+            .any(|other| other.name() == system.name() && other.properties().file.is_none());
     match is_namesake {
         true => format!("{label}{FILE_SUFFIX}"),
         false => label.to_owned(),
@@ -69,11 +76,9 @@ pub fn distinct(system: &dyn System, label: &str) -> String {
 }
 
 /// The error for two files that give their systems the same name, in a command that reports by name.
-pub fn duplicate_name(name: &str, first: &Path, second: &Path) -> Failure {
+pub fn duplicate_name(name: &str, first: &str, second: &str) -> Failure {
     Failure::Usage(format!(
-        "{} and {} both describe a system called {name}; give one of them another name",
-        first.display(),
-        second.display()
+        "{first} and {second} both describe a system called {name}; give one of them another name"
     ))
 }
 
@@ -111,42 +116,82 @@ fn own_system(file: &Path) -> Result<&'static dyn System> {
         )));
     }
     let own = SystemFile::read(file).map_err(|error| fail(&error))?;
-    let mut served = Vec::new();
-    for name in &own.workloads {
-        served.push(workload(name).map_err(|error| fail(&error))?);
+    let system = of_file(&own)?;
+    let invalid = |path: &[&str], error: &dyn std::fmt::Display| invalid(&own, path, error);
+    let driver = system.properties().driver;
+    for (index, name) in own.workloads.iter().enumerate() {
+        let path = ["workloads", &index.to_string()];
+        let workload = workload(name).map_err(|error| invalid(&path, &error))?;
+        if !driver.workloads().is_empty()
+            && !driver
+                .workloads()
+                .contains(&workload.requests_of.unwrap_or(workload.name))
+        {
+            let served = driver.workloads().join(", ");
+            let problem = format!(
+                "the {} driver cannot serve {name} with these settings; use only {served}",
+                driver.name()
+            );
+            return Err(invalid(&path, &problem));
+        }
     }
+    let served = served(system);
     let is_shown = |claim: &str| {
         (served.iter()).any(|workload| workload.ops.is_some_and(|ops| ops.claims().contains(&claim)))
     };
-    for claim in own.read_modes.iter().filter_map(|mode| mode.claim.as_deref()) {
-        if !is_shown(claim) {
-            model(claim).map_err(|error| fail(&error))?;
+    for (index, mode) in own.read_modes.iter().enumerate() {
+        if let Some(claim) = mode.claim.as_deref().filter(|claim| !is_shown(claim)) {
+            model(claim).map_err(|error| invalid(&["read-mode", &index.to_string(), "claim"], &error))?;
         }
     }
     if let Some(versions) = &own.versions {
-        versions.parse::<VersionScope>().map_err(|error| fail(&error))?;
+        versions
+            .parse::<VersionScope>()
+            .map_err(|error| invalid(&["versions"], &error))?;
     }
-    of_file(&own).map_err(|error| fail(&error))
+    Ok(system)
+}
+
+/// The error for the value at `path` in a system file.
+pub(super) fn invalid(file: &SystemFile, path: &[&str], error: &dyn std::fmt::Display) -> Failure {
+    Failure::Usage(file.explain(&SettingError::at(path, error.to_string())))
+}
+
+/// The driver that a system file selects, without its settings.
+///
+/// # Errors
+/// [`Failure::Usage`] if it is unknown.
+pub fn driver_of(file: &SystemFile) -> Result<&'static dyn Driver> {
+    let Some(client) = &file.client else {
+        return Ok(Properties::DEFAULT.driver);
+    };
+    let found = names::find("driver", client.driver(), registry().drivers(), |driver| {
+        driver.name()
+    });
+    found
+        .copied()
+        .map_err(|error| invalid(file, &["client", "driver"], &error))
 }
 
 /// The system that the content of a system file describes.
 ///
 /// # Errors
-/// [`Failure::Usage`] if its driver is unknown, or does not have one of its read modes.
+/// [`Failure::Usage`] if a template is invalid, or the file does not fit its driver.
 pub fn of_file(file: &SystemFile) -> Result<&'static dyn System> {
-    let driver = match &file.client {
-        Some(client) => *names::find("driver", &client.driver, registry().drivers(), |driver| {
-            driver.name()
-        })?,
-        None => Properties::DEFAULT.driver,
-    };
-    if let Some(known) = driver.read_modes() {
-        let what = format!("read mode of the {} driver", driver.name());
-        for mode in &file.read_modes {
-            names::find(&what, &mode.name, known, |name| name)?;
-        }
+    let driver = driver_of(file)?;
+    let what = format!("read mode of the {} driver", driver.name());
+    for (index, mode) in file
+        .read_modes
+        .iter()
+        .enumerate()
+        .filter(|_| !driver.read_modes().is_empty())
+    {
+        names::find(&what, &mode.name, driver.read_modes(), |mode| mode.name)
+            .map_err(|error| invalid(file, &["read-mode", &index.to_string(), "name"], &error))?;
     }
-    Ok(register(file, driver))
+    let packages = file.install.as_ref().map(Install::packages).transpose();
+    let system = packages.and_then(|_| register(file, driver, fetch::packages::prefix(file).as_deref()));
+    system.map_err(|error| Failure::Usage(file.explain(&error)))
 }
 
 /// The read modes of these names, each once, in the order given; all where none is named.
@@ -287,9 +332,18 @@ pub fn workload_of(system: &dyn System, name: Option<&str>) -> Result<&'static W
         return Ok(workload);
     }
     let names: Vec<&str> = served.iter().map(|workload| workload.name).collect();
+    let driver = system.properties().driver;
     let mend = match system.properties().file {
-        Some(own) => format!("; if it does, add it to `workloads` in {}", own.file.display()),
-        None => String::new(),
+        Some(_) if !driver.workloads().is_empty() && !driver.workloads().contains(&workload.name) => {
+            format!(
+                "; for the workloads of the {} driver and the settings that they need, see docs/reference/drivers.md",
+                driver.name()
+            )
+        }
+        Some(own) if own.path().is_some() => {
+            format!("; if it does, add it to `workloads` in {}", own.file.display())
+        }
+        _ => String::new(),
     };
     Err(Failure::Usage(format!(
         "{} does not support the workload {}, only {}{mend}",

@@ -1,5 +1,6 @@
 //! What the read modes of a run are held to: what their system claims of them or the user says, as far as the workload shows it.
 
+use splitbrain_checker::consistency::Consistency;
 use splitbrain_systems::{Asked, ReadModeInfo, System};
 
 use super::catalog;
@@ -24,10 +25,21 @@ pub fn judged(
     let overriding = claim.map(|name| named(workload, name)).transpose()?;
     let (mut judged, mut left_out) = (Vec::new(), Vec::new());
     for mode in modes {
-        let own = match workload.ops {
-            None => Some(catalog::model(mode.claim)?.name()),
-            Some(ops) => of_ops(system, mode, ops),
-        };
+        if !is_usable(system, mode, workload) {
+            let usable = system
+                .properties()
+                .driver
+                .read_modes()
+                .iter()
+                .filter(|known| known.serves(workload.name));
+            return Err(Failure::Usage(format!(
+                "contradiction: the read mode {} cannot be used in the workload {}; use one of {}",
+                mode.name,
+                workload.name,
+                usable.map(|known| known.name).collect::<Vec<_>>().join(", ")
+            )));
+        }
+        let own = of_workload(system, mode, workload);
         let Some(claim) = overriding.or(own) else {
             left_out.push(*mode);
             continue;
@@ -44,7 +56,10 @@ pub fn judged(
         return Ok(judged);
     };
     if was_asked_for || judged.is_empty() {
-        let claims = workload.ops.map_or_else(Vec::new, Operations::claims);
+        let claims = workload.ops.map_or_else(
+            || Consistency::ALL.map(Consistency::name).to_vec(),
+            Operations::claims,
+        );
         return Err(Failure::Usage(format!(
             "contradiction: the read mode {} claims `{}`, which the workload {} cannot check; omit the read \
              mode, or choose a model with --consistency: {}",
@@ -80,8 +95,32 @@ pub fn named(workload: &Workload, name: &str) -> Result<&'static str> {
 /// Whether anything that the system claims can be judged by what the workload shows.
 #[must_use]
 pub fn can_judge(system: &dyn System, workload: &Workload) -> bool {
-    let modes = system.read_modes();
-    (workload.ops).is_none_or(|ops| modes.iter().any(|mode| of_ops(system, mode, ops).is_some()))
+    let mut usable = system
+        .read_modes()
+        .iter()
+        .filter(|mode| is_usable(system, mode, workload));
+    usable.any(|mode| of_workload(system, mode, workload).is_some())
+}
+
+/// Drops the read modes that the system's driver cannot use in this workload. If that is all of them, [`judged`] reports it.
+pub fn keep_usable(system: &dyn System, modes: &mut Vec<&'static ReadModeInfo>, workload: &Workload) {
+    if modes.iter().any(|mode| is_usable(system, mode, workload)) {
+        modes.retain(|mode| is_usable(system, mode, workload));
+    }
+}
+
+fn is_usable(system: &dyn System, mode: &ReadModeInfo, workload: &Workload) -> bool {
+    system
+        .properties()
+        .driver
+        .reads_in(mode.name, workload.requests_of.unwrap_or(workload.name))
+}
+
+fn of_workload(system: &dyn System, mode: &ReadModeInfo, workload: &Workload) -> Option<&'static str> {
+    match workload.ops {
+        None => catalog::model(mode.claim).ok().map(|model| model.name()),
+        Some(ops) => of_ops(system, mode, ops),
+    }
 }
 
 /// What a read mode is held to with these ops. Where the file of a user's own system does not say, that is what Maelstrom asks.

@@ -145,9 +145,9 @@ pub fn generate(test: &Test, scale: &TimeScale, time_limit: Option<Span>) -> Res
 }
 
 /// The number of nodes that faults are generated for: only the voters, so that systems with and without observers get the same
-/// faults. The standbys of a database count too, because its primary can be partitioned only from them.
+/// faults. The standbys of a database count too, because its primary can be partitioned only from them. So do the groups of a system file.
 fn targets(system: &dyn System, test: &Test) -> usize {
-    match system.properties().driver.has_isolation_levels() {
+    match system.properties().driver.has_isolation_levels() || system.properties().file.is_some() {
         true => test.nodes.len(),
         false => test.layout().voters,
     }

@@ -21,5 +21,5 @@ mod unused;
 pub use byzantine::{unpromised, unpromised_by, without_trust_in_nodes};
 pub use faults::{Generated, drawn, generate};
 pub use levels::one_level;
-pub use resolve::{draw_seed, plain_name, resolve, usual_rate};
+pub use resolve::{draw_seed, plain_name, resolve, usual_op_timeout, usual_rate};
 pub use unused::hidden;

@@ -8,9 +8,10 @@ use splitbrain_checker::model::BuiltIn;
 use splitbrain_drivers::{DRIVERS, Driver};
 use splitbrain_nemesis::node::NodeSet;
 use splitbrain_nemesis::schedule::{CustomFault, FaultKind};
-use splitbrain_systems::System;
+use splitbrain_systems::{CATALOG, FileClient, System, catalog_file, register};
 
 use crate::failure::{Failure, Result};
+use crate::fetch::packages;
 use crate::workload::checker::Checker;
 use crate::workload::{Model, WORKLOADS, Workload};
 
@@ -18,6 +19,8 @@ use crate::workload::{Model, WORKLOADS, Workload};
 pub struct Registry {
     program: String,
     systems: Vec<&'static dyn System>,
+    /// The same and those of the catalog, whose files are parsed only if they are listed.
+    with_catalog: OnceLock<Vec<&'static dyn System>>,
     drivers: Vec<&'static dyn Driver>,
     workloads: Vec<&'static Workload>,
     checkers: Vec<&'static dyn Checker>,
@@ -37,6 +40,7 @@ impl Default for Registry {
         Self {
             program: "splitbrain".to_owned(),
             systems: splitbrain_systems::systems().to_vec(),
+            with_catalog: OnceLock::new(),
             drivers: DRIVERS.to_vec(),
             workloads: WORKLOADS.iter().collect(),
             checkers: Vec::new(),
@@ -179,7 +183,26 @@ impl Registry {
     /// All systems.
     #[must_use]
     pub fn systems(&self) -> &[&'static dyn System] {
-        &self.systems
+        self.with_catalog.get_or_init(|| {
+            let names = CATALOG
+                .iter()
+                .map(|(name, _)| *name)
+                .filter(|name| !self.replaces(name));
+            let catalog = names.filter_map(|name| {
+                let file = catalog_file(name)?.ok()?;
+                let driver = self
+                    .drivers
+                    .iter()
+                    .find(|driver| Some(driver.name()) == file.client.as_ref().map(FileClient::driver))?;
+                register(&file, *driver, packages::prefix(&file).as_deref()).ok()
+            });
+            self.systems.iter().copied().chain(catalog).collect()
+        })
+    }
+
+    /// Whether a registered system has this name, and so takes the place of one of the catalog.
+    pub(crate) fn replaces(&self, name: &str) -> bool {
+        self.systems.iter().any(|system| system.name() == name)
     }
 
     /// All drivers.

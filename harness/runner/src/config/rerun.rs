@@ -49,7 +49,10 @@ pub fn line(command: &str, arguments: &[(&'static str, String)]) -> String {
 /// The flags of `run`, each with its value, that give `test` again.
 #[must_use]
 pub fn arguments(test: &Test, all_read_modes: bool) -> Vec<(&'static str, String)> {
-    let file = test.own_system.as_ref().map(|own| own.file.display().to_string());
+    let file = test
+        .own_system
+        .as_ref()
+        .map(splitbrain_systems::SystemFile::reference);
     let system = file.unwrap_or_else(|| test.system.clone());
     let mut arguments = vec![("system", system)];
     let mut add = |flag: &'static str, value: String| arguments.push((flag, value));
@@ -60,7 +63,7 @@ pub fn arguments(test: &Test, all_read_modes: bool) -> Vec<(&'static str, String
         add("option", format!("{name}={}", value.replace(',', ",,")));
     }
     add("nodes", test.layout().voters.to_string());
-    if test.observers > 0 {
+    if test.observers > 0 && test.own_system.is_none() {
         add("observers", test.observers.to_string());
     }
     if !all_read_modes {

@@ -6,7 +6,7 @@ use std::path;
 use splitbrain_nemesis::network::NODES_MAX;
 use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::schedule::{DRIFT_PPM, FaultKind, Schedule};
-use splitbrain_systems::{Asked, Clocks, MembershipChanges, PROGRAM, ReadModeInfo, System};
+use splitbrain_systems::{Asked, Clocks, MembershipChanges, PROGRAM, ReadModeInfo, System, SystemFile};
 
 use super::byzantine::nodes_can_lie;
 use super::disks::disks_can_fail;
@@ -53,6 +53,9 @@ pub fn resolve(options: RunOptions) -> Result<Test> {
         options.nodes.unwrap_or(system.properties().default_size.voters),
         observers,
     )?;
+    // The nodes of a file's groups have no clients, like observers without a read mode.
+    let file = system.properties().file;
+    let observers = observers + file.map_or(0, |file| file.group_nodes(true));
     let time_limit = positive("time limit", options.time_limit.unwrap_or(TIME_LIMIT_DEFAULT))?;
     let seed = options.seed.unwrap_or_else(draw_seed);
     let (
@@ -65,7 +68,10 @@ pub fn resolve(options: RunOptions) -> Result<Test> {
     clocks_can_be_bent(system, &nemesis)?;
     disks_can_fail(system, &nemesis)?;
     nodes_can_lie(system, &nemesis)?;
-    let modes = read_modes(system, &options.read_mode, observers)?;
+    let mut modes = read_modes(system, &options.read_mode, observers)?;
+    if options.read_mode.is_empty() {
+        claims::keep_usable(system, &mut modes, workload);
+    }
     let mut modes = one_level(system, modes, !options.read_mode.is_empty())?;
     if options.claim.is_none() && voids_trust_in_clocks(system, &nemesis, &options.option) {
         modes = without_trust_in_clocks(modes, !options.read_mode.is_empty())?;
@@ -83,9 +89,13 @@ pub fn resolve(options: RunOptions) -> Result<Test> {
         output::note_once(&format!("note: {note}"));
     }
     let system_options = system_options(system, &options.option)?;
-    let notes = system
-        .check_cluster(voters, &system_options)
-        .map_err(contradiction)?;
+    let notes = system.check_cluster(voters, &system_options).map_err(|problem| {
+        if file.is_some() {
+            Failure::Usage(problem)
+        } else {
+            contradiction(problem)
+        }
+    })?;
     notes
         .iter()
         .for_each(|note| output::note(&format!("note: {note}")));
@@ -105,7 +115,10 @@ pub fn resolve(options: RunOptions) -> Result<Test> {
         .transpose()?;
     let rate = options.rate.or(usual_rate(system, workload));
     let (rate, arrivals) = pace(rate, options.arrivals)?;
-    let op_timeout = positive("op timeout", options.op_timeout.unwrap_or(OP_TIMEOUT_DEFAULT))?;
+    let op_timeout = positive(
+        "op timeout",
+        options.op_timeout.unwrap_or(usual_op_timeout(system)?),
+    )?;
     let check_time_limit = positive(
         "check time limit",
         options.check_time_limit.unwrap_or(CHECK_TIME_LIMIT_DEFAULT),
@@ -324,6 +337,18 @@ fn members_can_change(system: &dyn System, schedule: &Schedule, voters: u16, obs
     }
 }
 
+/// The operation timeout in the system's file, or the default one.
+pub fn usual_op_timeout(system: &dyn System) -> Result<Span> {
+    let stated = system
+        .properties()
+        .file
+        .and_then(|file| Some((file, file.op_timeout.as_ref()?)));
+    stated.map_or(Ok(OP_TIMEOUT_DEFAULT), |(file, text)| {
+        text.parse()
+            .map_err(|error| catalog::invalid(file, &["op-timeout"], &error))
+    })
+}
+
 fn positive(what: &str, span: Span) -> Result<Span> {
     if span.0.is_zero() {
         Err(contradiction(format!("the {what} is 0")))
@@ -386,7 +411,9 @@ fn mix(options: &RunOptions, system: &dyn System, workload: &Workload) -> Result
 
 /// How many ops a system is asked for in a second where nobody says; `None` where that is as many as it can answer.
 pub fn usual_rate(system: &dyn System, workload: &Workload) -> Option<f64> {
-    workload.ops.map(|ops| ops.rate.min(system.properties().rate_max))
+    let properties = system.properties();
+    let of_workload = workload.ops.map(|ops| ops.rate.min(properties.rate_max));
+    of_workload.or(properties.file.and_then(SystemFile::default_rate))
 }
 
 /// The number of client threads. Where nobody asks for one there are some for each node and read mode, since a mode that is stale on one

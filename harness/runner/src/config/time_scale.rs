@@ -59,9 +59,9 @@ impl TimeScale {
                 Ok(span) if span.0.is_zero() => Err("it must be more than 0".to_owned()),
                 parsed => parsed.map(|span| span.0),
             });
-            parsed.transpose().map_err(|problem| {
-                let file = own.map(|own| own.file.display().to_string()).unwrap_or_default();
-                Failure::Usage(format!("invalid `{key}` in {file}: {problem}"))
+            parsed.transpose().map_err(|problem| match own {
+                Some(own) => super::catalog::invalid(own, &[key], &format!("invalid `{key}`: {problem}")),
+                None => Failure::Usage(problem),
             })
         };
         let in_file = time("failover-time", own.and_then(|own| own.failover_time.as_ref()))?;

@@ -40,12 +40,11 @@ pub(super) fn pinned_build(
     pins::files(platform).find_map(|file| Some((file.strip_prefix(&prefix)?.split('.').next()?, file)))
 }
 
-/// Creates the environment `prefix` with a package, after verifying it in the empty directory `archives`. Installing may
+/// Creates the environment `prefix` with these packages, after verifying them in the empty directory `archives`. Installing may
 /// run a package's scripts, so downloading is a separate step.
 pub(super) fn install(
     name: &str,
-    package: &str,
-    version: &str,
+    specs: &[String],
     options: &[&str],
     archives: &Path,
     prefix: &Path,
@@ -55,11 +54,12 @@ pub(super) fn install(
         mend: Some("install micromamba in a directory on the PATH".to_owned()),
     })?;
     let platform = platform();
-    let pinned = pinned_build(&platform, package, version);
-    let spec = match pinned {
-        Some((build, _)) => format!("{package}={version}={build}"),
-        None => format!("{package}={version}"),
+    let pin = |spec: &String| {
+        spec.split_once('=')
+            .and_then(|(package, version)| pinned_build(&platform, package, version))
     };
+    let pinned: Vec<&str> = specs.iter().filter_map(pin).map(|(_, file)| file).collect();
+    let exact = |spec: &String| pin(spec).map_or(spec.clone(), |(build, _)| format!("{spec}={build}"));
     let create = |mode: &str| {
         let mut command = Command::new(client);
         command
@@ -68,19 +68,20 @@ pub(super) fn install(
             .args(options)
             .arg("--prefix")
             .arg(prefix)
-            .arg(&spec)
+            .args(specs.iter().map(exact))
             .env("CONDA_PKGS_DIRS", archives);
         run(name, &mut command)
     };
     create("--download-only")?;
-    if let Some((_, file)) = pinned {
+    for file in &pinned {
         let found = find(archives, file).map_err(|error| unpack_failed(name, &error))?;
         let archive = found.ok_or_else(|| Failure::Host {
             problem: format!("{client} did not download {file}, the pinned package of {name}"),
             mend: Some("use micromamba 2, without a `pkgs_dirs` setting".to_owned()),
         })?;
         pins::verify(&platform, &archive)?;
-    } else {
+    }
+    if pinned.is_empty() {
         output::note(&format!(
             "note: {name} has no pinned SHA-256 on {platform}; it was verified only against the conda-forge index"
         ));

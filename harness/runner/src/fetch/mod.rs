@@ -3,6 +3,7 @@
 
 pub(crate) mod conda;
 pub(crate) mod newest;
+pub(crate) mod packages;
 mod pins;
 pub(crate) mod pypi;
 mod tools;
@@ -46,7 +47,7 @@ pub fn cache() -> PathBuf {
 /// [`Failure::Host`] if it cannot be fetched, with what to do.
 pub fn provide(system: &dyn System) -> Result<()> {
     let Some(released) = system.properties().release else {
-        return Ok(());
+        return system.properties().file.map_or(Ok(()), packages::provide);
     };
     let wanted = released.release.version;
     let installed = released.installed();
@@ -111,13 +112,12 @@ pub fn about_to_run(system: &dyn System, program: Option<&Path>) -> Result<Optio
 /// The version that a system's program says it is, if it does.
 #[must_use]
 pub fn version(system: &dyn System, program: Option<&Path>) -> Option<String> {
-    let output = system
-        .properties()
-        .program
-        .version_command(program)?
-        .stdin(Stdio::null())
-        .output()
-        .ok()?;
+    let properties = system.properties();
+    let Some(mut command) = properties.program.version_command(program) else {
+        let installed = properties.file?.install.as_ref()?.version.clone();
+        return Some(installed).filter(|version| !version.is_empty());
+    };
+    let output = command.stdin(Stdio::null()).output().ok()?;
     version_in(&String::from_utf8_lossy(&[output.stdout, output.stderr].concat()))
 }
 
@@ -189,11 +189,17 @@ fn download(name: &str, released: &Released, into: &Path) -> Result<()> {
     fs::create_dir(&archives).map_err(failed)?;
     match released.release.source {
         Source::CondaWhole { package, .. } => {
-            conda::install(name, package, version, &[], &archives, &env)?;
+            conda::install(name, &[format!("{package}={version}")], &[], &archives, &env)?;
             symlink("env/bin", into.join("bin")).map_err(failed)?;
         }
         Source::Conda(package) => {
-            conda::install(name, package, version, &["--no-deps"], &archives, &env)?;
+            conda::install(
+                name,
+                &[format!("{package}={version}")],
+                &["--no-deps"],
+                &archives,
+                &env,
+            )?;
             // An environment cannot be moved, but a self-contained program can.
             let program = released.release.source.within();
             fs::create_dir(into.join("bin"))

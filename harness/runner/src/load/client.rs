@@ -8,6 +8,7 @@ use splitbrain_checker::history::{Action, Outcome, ProcessId};
 use tokio::sync::watch;
 use tokio::time;
 
+use super::errors::Errors;
 use super::response::{interpret, perform};
 use super::{Latencies, NodeSession, Pace, Served};
 use crate::history::{Event, Pen, Response};
@@ -35,6 +36,7 @@ pub struct Load {
     pub served: Served,
     /// The first malformed response, described in a sentence.
     pub malformed: OnceLock<String>,
+    pub(crate) errors: Errors,
 }
 
 impl Load {
@@ -53,6 +55,7 @@ impl Load {
             latencies: Mutex::new(Latencies::new(read_modes)),
             served: Served::new(read_modes, nodes.len()),
             malformed: OnceLock::new(),
+            errors: Errors::default(),
             nodes,
             concurrency,
             pen,
@@ -163,6 +166,9 @@ impl Client {
         let (refused, session_over) = exchanged
             .as_ref()
             .map_or((false, false), |it| (it.refused, it.session_over));
+        if let Some(exchanged) = exchanged.as_ref().filter(|it| !it.completion.text.is_empty()) {
+            load.errors.count(&exchanged.completion.text);
+        }
         let mut generator = load.generator();
         let (mut response, malformed) = match exchanged {
             None => (perform(&mut **generator, self.thread, op), None),

@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::VersionScope;
-use splitbrain_systems::NodeAddrs;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time;
 
 use super::{Client, Load, Movement, NodeSession, Pace, SessionSetup};
+use crate::cluster::nodes::Cluster;
 use crate::config::catalog;
 use crate::config::test_file::Test;
 use crate::failure::{Failure, Result};
@@ -36,7 +36,7 @@ impl Clients {
     ///
     /// # Errors
     /// [`Failure::Usage`] if there is no such workload.
-    pub(crate) fn start(test: &Test, addrs: &[NodeAddrs], pen: Pen) -> Result<Self> {
+    pub(crate) fn start(test: &Test, cluster: &Cluster, pen: Pen) -> Result<Self> {
         let workload = test.workload()?;
         let pace = match test.rate {
             Some(rate) => Pace::open(Arrivals::new(rate, test.arrivals, test.seed), pen.clock()),
@@ -67,12 +67,12 @@ impl Clients {
             let every = (test.move_every.map(|every| every.0)).or(wanders.then_some(WANDER_INTERVAL));
             let session = NodeSession::new(SessionSetup {
                 client: format!("c{thread}"),
-                nodes: addrs.iter().map(|at| (at.id, at.client)).collect(),
+                nodes: cluster.addrs().iter().map(|at| (at.id, at.client)).collect(),
                 first: place.node,
                 movement: every.map(|every| Movement { every, among: asked }),
                 read_mode: test.read_modes[place.read_mode].name.clone(),
                 timeout: test.op_timeout.0,
-                driver: system.properties().driver,
+                driver: cluster.driver(),
                 has_sessions: system.has_sessions(),
                 has_versions: catalog::versions(system) != Some(VersionScope::None),
                 greeting: workload.ops.and_then(|ops| (ops.greeting)(&test.nodes)),

@@ -2,6 +2,7 @@
 
 mod client;
 pub(crate) mod clients;
+mod errors;
 pub(crate) mod final_reads;
 mod latency;
 mod pace;

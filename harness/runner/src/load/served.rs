@@ -61,6 +61,18 @@ impl Served {
             && self.reads.iter().all(is_enough)
     }
 
+    /// Whether every node serves again what it served before the last restart.
+    #[must_use]
+    pub fn has_resumed(&self) -> bool {
+        let since_ns = self.since_ns.load(Ordering::SeqCst);
+        let mut latest = self
+            .latest_ns
+            .iter()
+            .flatten()
+            .map(|ns| ns.load(Ordering::Relaxed));
+        latest.all(|ns| ns == 0 || ns >= since_ns)
+    }
+
     /// When the latest update that `node` acknowledged was invoked; for a workload without updates, its latest ok operation.
     #[must_use]
     pub fn acknowledged_ns(&self, node: usize, weights: Weights) -> u64 {

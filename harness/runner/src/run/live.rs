@@ -47,6 +47,8 @@ const TICK: Duration = Duration::from_millis(200);
 const LATE_FAULTS: Duration = Duration::from_secs(10);
 /// How long clients go on after nodes have come together late, or faults have ended late.
 const AFTERWARDS: Duration = Duration::from_secs(2);
+/// How long the load goes on for a supervised node that does not serve its clients again. It may be a former leader that rejects them.
+const REJOIN_WAIT: Duration = Duration::from_secs(45);
 /// How long the final reads of a fast system may take.
 const FINAL_READS_LIMIT: Duration = Duration::from_secs(4);
 /// How long nodes have to tell each other what only need be there in the end: as long as Maelstrom gives them.
@@ -201,7 +203,7 @@ impl Stage<'_> {
         let clock = self.pen.clock();
         // Before the clients: no request may come before the load has begun.
         let start_ns = clock.now_ns();
-        let mut clients = Clients::start(&self.test, self.cluster.addrs(), self.pen.clone())?;
+        let mut clients = Clients::start(&self.test, &self.cluster, self.pen.clone())?;
         after.load_start_ns = Some(start_ns);
         let load = Arc::clone(clients.load());
         let failovers = Failovers::new(&self.test, Arc::clone(view), Arc::clone(&load));
@@ -264,6 +266,9 @@ impl Stage<'_> {
             let keys = load.generator().final_keys();
             looked = self.final_reads(view, clients, keys, after).await;
             after.unread = load.generator().unread();
+        }
+        for line in load.errors.lines() {
+            tracing::warn!("{line}");
         }
         if let Some(malformed) = load.malformed.get() {
             after.troubles.insert(0, malformed.clone());
@@ -350,13 +355,22 @@ impl Stage<'_> {
         let limits = Limits::new(system, &self.scale, start_up, self.test.time_limit.0);
         let had_faults = !self.test.schedule.events.is_empty();
         let recovered = async {
-            let recovery = recover(view, members, &cluster, system, limits).await;
+            let mut recovery = recover(view, members, &cluster, system, limits).await;
             if recovery == Recovery::default() {
                 time::sleep(AFTERWARDS.saturating_sub(view.unchanged_for())).await;
                 let deadline = Instant::now() + limits.timeout;
-                while had_faults && !load.served.has(OK_OPS_MIN, weights) && Instant::now() < deadline {
+                // The status of a server often does not show whether it has rejoined its cluster.
+                let rejoined_by = cluster.set_up().map(|_| Instant::now() + REJOIN_WAIT);
+                let awaits_node =
+                    || rejoined_by.is_some_and(|by| Instant::now() < by) && !load.served.has_resumed();
+                let awaits_service = || !load.served.has(OK_OPS_MIN, weights) && Instant::now() < deadline;
+                let pending = || cluster.set_up().map_or_else(Vec::new, |_| cluster.pending());
+                let awaits_process = || !pending().is_empty() && Instant::now() < deadline;
+                while had_faults && (awaits_service() || awaits_node() || awaits_process()) {
                     time::sleep(TICK).await;
                 }
+                let doubt = |(node, what)| format!("{node} still waited for {what}");
+                recovery.doubts.extend(pending().into_iter().map(doubt));
             }
             recovery
         };
@@ -443,7 +457,7 @@ impl Stage<'_> {
                         // whose answers nobody understands neither.
                         return Ok(());
                     }
-                    if nemesis.is_finished() && self.cluster.deaths()?.len() == self.cluster.addrs().len() {
+                    if nemesis.is_finished() && self.cluster.deaths()?.len() >= self.cluster.addrs().len() {
                         // Nobody is left who could answer, and nobody will come back.
                         return Ok(());
                     }

@@ -9,16 +9,17 @@
 //! Once the cluster is built, nothing that fails makes the run give up: it goes on to judge what was recorded, and the
 //! failure becomes part of the verdict. A run that cannot begin leaves a `results.json` that says why.
 
+pub mod diagnosis;
 pub mod interrupt;
 pub mod progress;
 
-mod after_start;
 mod capture;
 mod conclude;
 mod live;
 mod notes;
 mod preflight;
 mod record;
+mod set_up;
 mod start_up;
 
 use std::path::{Path, PathBuf};
@@ -75,7 +76,13 @@ fn used(test: &Test) -> Result<Vec<PathBuf>> {
     );
     if let Some(own) = system.properties().file {
         used.push(own.folder.clone());
-        used.extend(own.command.iter().chain(&own.after_start).map(PathBuf::from));
+        used.extend(
+            own.commands()
+                .into_iter()
+                .flat_map(|(_, words)| words)
+                .map(PathBuf::from),
+        );
+        used.extend(fetch::packages::prefix(own));
     }
     Ok(used)
 }
@@ -150,7 +157,9 @@ fn inside(test: &Test, json: bool, junit: Option<&Junit<'_>>) -> Result<Exit> {
         .enable_all()
         .build();
     let runtime = runtime.map_err(|error| crate::failure::host("starting the runtime", &error))?;
-    let limits = Limits::from_environment()?.enforce(&folder, &test.all_nodes())?;
+    let exempt = test.own_system.as_ref().map_or(0, |file| file.group_nodes(false));
+    let logged = (1..=test.all_nodes().len() + usize::from(exempt)).map(|number| format!("n{number}"));
+    let limits = Limits::from_environment()?.enforce(&folder, &logged.collect::<Vec<_>>())?;
     let recorded = runtime.block_on(record(test, &folder));
     let dropped = limits.finish();
     let recorded = recorded.inspect_err(|failure| {

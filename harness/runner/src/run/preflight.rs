@@ -1,18 +1,19 @@
-//! A rehearsal for systems that a file describes: each request of the load once, before it begins. What an adapter answers wrongly
-//! would otherwise only show as ops of unknown outcome, or as a system that holds what it promises because nobody could ask.
+//! The preflight check of a system file: each request of the load is tried once before the load starts. Otherwise, a wrong response
+//! would show only as operations of unknown outcome, or as a pass of a system that served nothing.
 
 use std::time::Duration;
 
 use splitbrain_checker::history::VersionScope;
 use splitbrain_consensus::Version;
-use splitbrain_drivers::{Call, Driver};
-use splitbrain_service::wire::{ErrorCode, ReplyBody, RequestBody, encode_reply};
-use splitbrain_systems::{NodeAddrs, System};
+use splitbrain_drivers::{Call, Completion, Connection, Driver, transcript};
+use splitbrain_reports::results::SystemError;
+use splitbrain_service::wire::{ErrorCode, Outcome, ReplyBody, RequestBody, encode_reply};
+use splitbrain_systems::NodeAddrs;
 use tokio::time::{self, Instant};
 
 use super::live::Stage;
 use crate::cluster::view::View;
-use crate::failure::{Failure, Result};
+use crate::config::catalog;
 use crate::output;
 use crate::workload::Weights;
 
@@ -25,8 +26,7 @@ const LIMIT: Duration = Duration::from_secs(5);
 const RETRY: Duration = Duration::from_millis(100);
 
 /// Whom to ask, and how.
-#[derive(Clone, Copy)]
-struct Rehearsal {
+struct Preflight {
     /// What the system speaks.
     driver: &'static dyn Driver,
     /// The node that leads; any, where none does.
@@ -39,12 +39,45 @@ struct Rehearsal {
     has_sessions: bool,
     /// What clients will ask for.
     weights: Weights,
+    /// For how long a request is repeated.
+    limit: Duration,
+    /// Whether a request that never succeeds is an error. It is when a file configures the driver, which is then the likely cause.
+    must_succeed: bool,
+    connection: Option<Box<dyn Connection>>,
+    exchanges: Vec<Exchange>,
 }
 
-/// Why a rehearsal ended early.
+/// The last attempt at one request.
+pub(super) struct Exchange {
+    /// What was requested.
+    pub(super) what: String,
+    /// What the driver sent and received.
+    pub(super) transcript: Vec<String>,
+    /// The result, or what is wrong with it.
+    pub(super) result: Result<String, String>,
+}
+
+/// The result of a call, for a person.
+pub(super) fn describe(completion: &Completion) -> String {
+    match completion.reply.as_ref().map(|reply| &reply.body) {
+        Some(ReplyBody::ReadOk { value, .. }) => {
+            value.map_or("ok, no value".to_owned(), |value| format!("ok, {value}"))
+        }
+        _ if completion.error.is_none() => "ok".to_owned(),
+        _ if completion.error == Some(ErrorCode::NOT_SUPPORTED) => {
+            format!("not supported: {}", completion.text)
+        }
+        _ if completion.outcome == Outcome::Info => format!("unknown outcome: {}", completion.text),
+        _ => format!("failed: {}", completion.text),
+    }
+}
+
+/// Why the preflight check ended early.
 enum End {
     /// An answer does not fit: a sentence.
     Misfit(String),
+    /// A request that must succeed does not: a sentence.
+    Unserved(String),
     /// The system did not answer, or not for certain. Such things happen, and say nothing of how it speaks.
     Unable,
 }
@@ -52,47 +85,61 @@ enum End {
 impl Stage<'_> {
     /// Tries what the clients will ask for, where nobody knows whether the system understands it. What it does not have is not asked
     /// for thereafter.
-    pub(super) async fn rehearse(&mut self, view: &View, system: &dyn System) -> Result<()> {
-        let addrs = self.cluster.addrs();
-        let asked = match view.has_leader {
-            true => view.latest_leader().and_then(|node| addrs.get(node.index())),
-            false => addrs.first(),
+    pub(super) async fn try_requests(
+        &mut self,
+        view: &View,
+    ) -> (Result<(), (SystemError, String)>, Vec<Exchange>) {
+        let (Some(at), Some(file), None) = (self.first_choice(view), &self.test.own_system, self.test.ops())
+        else {
+            return (Ok(()), Vec::new());
         };
-        let (Some(at), true, None) = (asked, self.test.own_system.is_some(), self.test.ops()) else {
-            return Ok(());
-        };
-        let rehearsal = Rehearsal {
-            driver: system.properties().driver,
-            at: *at,
-            timeout: self.test.op_timeout.0,
-            has_versions: self.test.versions()? != Some(VersionScope::None),
-            has_sessions: system.has_sessions(),
+        let must_succeed = file.client.is_some();
+        let mut preflight = Preflight {
+            driver: self.cluster.driver(),
+            at,
+            // The first requests to a server are often slow.
+            timeout: self.test.op_timeout.0 * if must_succeed { 4 } else { 1 },
+            has_versions: catalog::versions(self.system) != Some(VersionScope::None),
+            has_sessions: self.system.has_sessions(),
             weights: self.test.mix.weights,
+            limit: if must_succeed {
+                self.scale.start_timeout() / 4
+            } else {
+                LIMIT
+            },
+            must_succeed,
+            connection: None,
+            exchanges: Vec::new(),
         };
-        let played = rehearsal.play(&self.test.read_mode_names()).await;
-        if !played.map_err(Failure::host)? {
-            output::note("note: the system has no cas, so the workload omits it");
-            self.test.to_mut().mix.weights.cas = 0;
-        }
-        Ok(())
+        let result = match preflight.ask_all(&self.test.read_mode_names()).await {
+            Ok(true) | Err(End::Unable) => Ok(()),
+            Ok(false) => {
+                output::note("note: the system has no cas, so the workload omits it");
+                self.test.to_mut().mix.weights.cas = 0;
+                Ok(())
+            }
+            Err(End::Misfit(sentence)) => Err((SystemError::MalformedResponse, sentence)),
+            Err(End::Unserved(sentence)) => Err((SystemError::NoStart, sentence)),
+        };
+        (result, preflight.exchanges)
+    }
+
+    /// The leader, or the first node of a system without one.
+    pub(super) fn first_choice(&self, view: &View) -> Option<NodeAddrs> {
+        let index = if view.has_leader {
+            view.latest_leader()?.index()
+        } else {
+            0
+        };
+        self.cluster.addrs().get(index).copied()
     }
 }
 
-impl Rehearsal {
+impl Preflight {
     /// Asks for what the clients will ask for, by these read modes. Returns whether all of that is served, which only a cas need not
     /// be.
-    ///
-    /// # Errors
-    /// What does not fit, in a sentence.
-    async fn play(self, read_modes: &[String]) -> std::result::Result<bool, String> {
-        match self.ask_all(read_modes).await {
-            Ok(is_all) => Ok(is_all),
-            Err(End::Unable) => Ok(true),
-            Err(End::Misfit(sentence)) => Err(sentence),
-        }
-    }
-
-    async fn ask_all(self, read_modes: &[String]) -> std::result::Result<bool, End> {
+    async fn ask_all(&mut self, read_modes: &[String]) -> Result<bool, End> {
+        let has_versions = self.has_versions;
         let read = |mode: &String| RequestBody::Read {
             key: KEY,
             read_mode: Some(mode.clone().into()),
@@ -114,7 +161,7 @@ impl Rehearsal {
             // It may be stale: then it tells another value, by that one's version.
             let fits = |reply: &ReplyBody| match reply {
                 ReplyBody::ReadOk { value: seen, version } => {
-                    !self.has_versions || (*seen == Some(value)) == (*version == last)
+                    !has_versions || (*seen == Some(value)) == (*version == last)
                 }
                 _ => false,
             };
@@ -127,12 +174,13 @@ impl Rehearsal {
 
     /// Sets what holds 1 to 2, and tries again while that fails. Returns the version of the 2; none where the system has no cas, and
     /// the clients write besides.
-    async fn compare_and_set(self, first: Version) -> std::result::Result<Option<Version>, End> {
+    async fn compare_and_set(&mut self, first: Version) -> Result<Option<Version>, End> {
         let cas = |from, to| RequestBody::Cas { key: KEY, from, to };
-        let is_later = |version: Version| version > first || !self.has_versions;
+        let (has_versions, has_writes) = (self.has_versions, self.weights.write > 0);
+        let is_later = |version: Version| version > first || !has_versions;
         let fits = |reply: &ReplyBody| match reply {
             ReplyBody::CasOk { version } => is_later(*version),
-            ReplyBody::Error { code, .. } => *code == ErrorCode::NOT_SUPPORTED && self.weights.write > 0,
+            ReplyBody::Error { code, .. } => *code == ErrorCode::NOT_SUPPORTED && has_writes,
             _ => false,
         };
         let what = "a cas that expects the current value";
@@ -144,7 +192,9 @@ impl Rehearsal {
         if let ReplyBody::Error { .. } = set {
             return Ok(None);
         }
-        let fits = |reply: &ReplyBody| matches!(reply, ReplyBody::Error { code, .. } if *code == ErrorCode::PRECONDITION_FAILED);
+        // A driver that compares a value which may be stale can only abort.
+        let abort = self.must_succeed.then_some(ErrorCode::ABORT);
+        let fits = |reply: &ReplyBody| matches!(reply, ReplyBody::Error { code, .. } if *code == ErrorCode::PRECONDITION_FAILED || Some(*code) == abort);
         let what = "a cas that expects a value that was never written";
         self.ask(cas(NEVER_WRITTEN, 3), what, "error 22", fits).await?;
         Ok(Some(version(&set)))
@@ -153,65 +203,121 @@ impl Rehearsal {
     /// The answer to a request, if it fits. What certainly had no effect is asked for again, also a cas: the node may lack for a while
     /// what was written.
     async fn ask(
-        self,
+        &mut self,
         body: RequestBody<'_>,
         what: &str,
         expected: &str,
         fits: impl Fn(&ReplyBody) -> bool,
-    ) -> std::result::Result<ReplyBody, End> {
-        let at = self.at;
-        let misfit = |answer: &str| {
-            End::Misfit(format!(
-                "{} does not follow the client protocol (docs/reference/protocol.md): {what} returned {answer}, where {expected} is expected",
-                at.id
-            ))
+    ) -> Result<ReplyBody, End> {
+        let deadline = Instant::now() + self.limit;
+        let call = Call {
+            body,
+            timeout: self.timeout,
         };
-        let deadline = Instant::now() + LIMIT;
-        loop {
-            let mut in_vain = End::Unable;
-            let call = Call {
-                body: body.clone(),
-                timeout: self.timeout,
-            };
-            let connected = self.driver.connect(at.endpoint(self.timeout), "rehearsal").await;
-            if let Ok(mut connection) = connected {
-                if self.has_sessions {
-                    let body = RequestBody::Connect {
-                        last_seen: Version(0),
-                    };
-                    if connection.call(&Call { body, ..call }).await.error.is_some() {
-                        return Err(End::Unable);
-                    }
-                }
-                let completion = connection.call(&call).await;
-                match completion.reply {
-                    Some(reply) if fits(&reply.body) => return Ok(reply.body),
-                    Some(reply) => match &reply.body {
-                        ReplyBody::Error { code, .. } if is_passing(*code) => {}
-                        ReplyBody::Error { code, .. } if !code.is_definite() => return Err(End::Unable),
-                        answer => {
-                            let mut line = Vec::new();
-                            encode_reply(&mut line, at.id, "rehearsal", &reply);
-                            in_vain = misfit(String::from_utf8_lossy(&line).trim_end());
-                            if !lacks_a_write(&body, answer) {
-                                return Err(in_vain);
-                            }
-                        }
-                    },
-                    None if completion.is_unreadable => {
-                        return Err(misfit(&format!(
-                            "a response that cannot be parsed ({})",
-                            completion.text
-                        )));
-                    }
-                    None => return Err(End::Unable),
-                }
-            }
-            if Instant::now() >= deadline {
-                return Err(in_vain);
+        let (completion, transcript) = loop {
+            let (completion, transcript) = transcript::record(self.call(&call)).await;
+            let fits = completion.reply.as_ref().is_some_and(|reply| fits(&reply.body));
+            if fits || !self.may_repeat(&call.body, &completion) || Instant::now() >= deadline {
+                break (completion, transcript);
             }
             time::sleep(RETRY).await;
+            if let RequestBody::Cas { key, from: 1, .. } = call.body
+                && self.must_succeed
+                && !self.has_versions
+            {
+                // An earlier attempt may have taken effect.
+                let body = RequestBody::Write { key, value: 1 };
+                self.call(&Call { body, ..call }).await;
+            }
+        };
+        let result = match &completion.reply {
+            Some(reply) if fits(&reply.body) => Ok(reply.body.clone()),
+            _ => Err(self.explain(&call.body, &completion, what, expected)),
+        };
+        self.exchanges.push(Exchange {
+            what: what.to_owned(),
+            transcript,
+            result: match &result {
+                Ok(_) => Ok(describe(&completion)),
+                Err(End::Misfit(_)) if completion.is_unreadable => Err(completion.text.clone()),
+                Err(_) => Err(format!("expected {expected}, but got: {}", describe(&completion))),
+            },
+        });
+        result
+    }
+
+    async fn call(&mut self, call: &Call<'_>) -> Completion {
+        let mut connection = match self.connection.take() {
+            Some(connection) => connection,
+            None => {
+                let mut connection = match self
+                    .driver
+                    .connect(self.at.endpoint(self.timeout), "rehearsal")
+                    .await
+                {
+                    Ok(connection) => connection,
+                    Err(error) => return Completion::unreachable(&error),
+                };
+                let body = RequestBody::Connect {
+                    last_seen: Version(0),
+                };
+                if self.has_sessions && connection.call(&Call { body, ..*call }).await.error.is_some() {
+                    return call.error(ErrorCode::NODE_NOT_FOUND, "no session could be opened");
+                }
+                connection
+            }
+        };
+        let completion = connection.call(call).await;
+        self.connection =
+            Some(connection).filter(|connection| connection.is_usable() && completion.reply.is_some());
+        completion
+    }
+
+    fn may_repeat(&self, body: &RequestBody<'_>, completion: &Completion) -> bool {
+        // Without versions, no later check depends on how often a write took effect.
+        let is_harmless = completion.outcome == Outcome::Fail || !self.has_versions;
+        !completion.is_unreadable
+            && (completion.error.is_some_and(is_passing)
+                || completion
+                    .reply
+                    .as_ref()
+                    .is_some_and(|reply| lacks_a_write(body, &reply.body))
+                || self.must_succeed && is_harmless && completion.error != Some(ErrorCode::NOT_SUPPORTED))
+    }
+
+    /// Why a request did not get the expected response.
+    fn explain(&self, body: &RequestBody<'_>, completion: &Completion, what: &str, expected: &str) -> End {
+        let (node, text) = (self.at.id, &completion.text);
+        let is_unserved = completion
+            .error
+            .is_some_and(|code| is_passing(code) || !code.is_definite());
+        // A write that timed out and cannot be repeated says nothing about the settings.
+        let was_slow = completion.error == Some(ErrorCode::TIMEOUT) && !self.may_repeat(body, completion);
+        if self.must_succeed && !was_slow {
+            let check = "Check [client] in the system file";
+            return match (completion.is_unreadable, is_unserved) {
+                (true, _) => End::Misfit(format!("{node}'s response to {what} cannot be used: {text}")),
+                (_, true) => End::Unserved(format!(
+                    "{what} does not succeed at {node}: {text}. {check}, and the node's log"
+                )),
+                _ => End::Misfit(format!(
+                    "{what} at {node} returned `{}`, where {expected} is expected. {check}",
+                    describe(completion)
+                )),
+            };
         }
+        let response = match &completion.reply {
+            None if completion.is_unreadable => format!("a response that cannot be parsed ({text})"),
+            Some(reply) if !is_unserved => {
+                let mut line = Vec::new();
+                encode_reply(&mut line, node, "rehearsal", reply);
+                String::from_utf8_lossy(&line).trim_end().to_owned()
+            }
+            _ => return End::Unable,
+        };
+        End::Misfit(format!(
+            "{node} does not follow the client protocol (docs/reference/protocol.md): {what} returned {response}, where {expected} is expected"
+        ))
     }
 }
 

@@ -35,38 +35,49 @@ pub(super) struct Recorded {
     pub(super) interrupts: tokio::sync::watch::Receiver<Option<Exit>>,
 }
 
-/// Brings the cluster up, plays the run, and takes everything down again.
-pub(super) async fn record(test: &Test, folder: &RunFolder) -> Result<Recorded> {
-    let interrupts =
+/// Creates the logs and the cluster of a run, without starting anything.
+pub(super) fn stage<'a>(test: &'a Test, folder: &RunFolder) -> Result<(Stage<'a>, Recorder)> {
+    let interrupted =
         interrupt::listen().map_err(|error| crate::failure::host("listening for signals", &error))?;
     let system = test.system()?;
-    let version = fetch::about_to_run(system, test.program())?;
-    let clock = Clock::start();
     let cannot_write = |path: &Path, error: std::io::Error| Failure::not_writable(path, &error);
     let encoding = match test.ops() {
         None => Encoding::Native(test.versions()?),
         Some(_) => Encoding::Json,
     };
-    let recorder = Recorder::create(&folder.history(), &test.header(), encoding, clock);
+    let recorder = Recorder::create(&folder.history(), &test.header(), encoding, Clock::start());
     let recorder = recorder.map_err(|error| cannot_write(&folder.history(), error))?;
     let log =
         NemesisLog::create(&folder.nemesis()).map_err(|error| cannot_write(&folder.nemesis(), error))?;
-    let cluster = Arc::new(Cluster::build(test, system, folder)?);
     let stage = Stage {
         test: Cow::Borrowed(test),
         system,
         scale: TimeScale::of(test)?,
-        cluster: Arc::clone(&cluster),
+        cluster: Arc::new(Cluster::build(test, system, folder)?),
         pen: recorder.pen(),
         early: Early::start(test, recorder.pen())?,
-        log: Arc::clone(&log),
-        interrupted: interrupts.clone(),
+        log,
+        interrupted,
         progress: Progress::start(),
     };
+    Ok((stage, recorder))
+}
+
+/// Brings the cluster up, plays the run, and takes everything down again.
+pub(super) async fn record(test: &Test, folder: &RunFolder) -> Result<Recorded> {
+    let (stage, recorder) = stage(test, folder)?;
+    let (system, clock) = (stage.system, stage.pen.clock());
+    let (cluster, log, interrupts) = (
+        Arc::clone(&stage.cluster),
+        Arc::clone(&stage.log),
+        stage.interrupted.clone(),
+    );
+    let version = fetch::about_to_run(system, test.program())?;
     let ear = capture::begin(test, clock);
     let watcher = system
         .properties()
         .file
+        .filter(|file| file.processes.is_empty())
         .map(|_| cluster.watch_closely())
         .transpose()?;
     let mut after = stage.play().await;

@@ -4,6 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use splitbrain_collections::SortIndirect as _;
+use splitbrain_consensus::NodeId;
+use splitbrain_drivers::{NodeStatus, StatusError};
 use splitbrain_reports::results::SystemError;
 use splitbrain_systems::System;
 use tokio::task::JoinSet;
@@ -12,12 +14,15 @@ use tokio::time;
 use super::live::{Aftermath, Stage, UNTOLD, ticks};
 use crate::cluster::crashes::Symptoms;
 use crate::cluster::maelstrom_services;
+use crate::cluster::nodes::Cluster;
 use crate::cluster::view::{View, ask, watch};
 use crate::failure::{Failure, Result};
 use crate::output;
 
 /// How long a node may take to respond to the status request that explains a failed start.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
+/// A server may reject a driver while it starts, as before it has created its accounts, but not for longer than this.
+pub(super) const REJECTION_LIMIT: Duration = Duration::from_secs(10);
 
 impl Stage<'_> {
     /// Starts the nodes and waits until they can serve. Returns `false` if a node crashed or a signal came first.
@@ -27,33 +32,37 @@ impl Stage<'_> {
         watchers: &mut JoinSet<()>,
         after: &mut Aftermath,
     ) -> Result<bool> {
-        self.progress.phase(&format!(
-            "starting {} of {}",
-            output::plural(self.test.nodes.len() as u64, "node"),
-            self.test.system
-        ));
-        let system = self.system;
-        maelstrom_services::start(system, self.test.seed, watchers).await?;
-        self.cluster.start()?;
-        let ready = self.become_ready(system, view, watchers).await;
+        self.launch(watchers).await?;
+        let ready = self.become_ready(view, watchers).await;
         if !ready.inspect_err(|_| after.system_error = Some(SystemError::NoStart))? {
             return Ok(false);
         }
         let mut interrupted = self.interrupted.clone();
         tokio::select! {
-            rehearsed = self.rehearse(view, system) => rehearsed
-                .map(|()| true)
-                .inspect_err(|_| after.system_error = Some(SystemError::MalformedResponse)),
+            (tried, _) = self.try_requests(view) => tried.map(|()| true).map_err(|(error, sentence)| {
+                after.system_error = Some(error);
+                Failure::host(sentence)
+            }),
             _ = interrupted.wait_for(Option::is_some) => Ok(false),
         }
     }
 
-    async fn become_ready(
+    /// Starts the processes.
+    pub(super) async fn launch(&mut self, watchers: &mut JoinSet<()>) -> Result<()> {
+        let nodes = output::plural(self.test.nodes.len() as u64, "node");
+        self.progress
+            .phase(&format!("starting {nodes} of {}", self.test.system));
+        maelstrom_services::start(self.system, self.test.seed, watchers).await?;
+        self.cluster.start()
+    }
+
+    /// Waits until the cluster can serve. Returns `false` if a node crashed or a signal came first.
+    pub(super) async fn become_ready(
         &mut self,
-        system: &'static dyn System,
         view: &Arc<View>,
         watchers: &mut JoinSet<()>,
     ) -> Result<bool> {
+        let system = self.system;
         if !self.form(system).await? {
             return Ok(false);
         }
@@ -63,13 +72,36 @@ impl Stage<'_> {
         }
         let (mut interrupted, mut looks) = (self.interrupted.clone(), ticks());
         let (deadline, untold) = (time::sleep(self.scale.start_timeout()), time::sleep(UNTOLD));
-        tokio::pin!(deadline, untold);
+        let cluster = Arc::clone(&self.cluster);
+        let ready = async {
+            view.ready().await;
+            // The first node of many systems leads at once, but none can replace it before the others have joined.
+            if cluster.set_up().is_some() {
+                view.converge(cluster.addrs().len(), Duration::MAX, &mut None)
+                    .await;
+            }
+        };
+        let rejected = async {
+            loop {
+                time::sleep(REJECTION_LIMIT).await;
+                let statuses = statuses(&cluster, view.has_leader).await;
+                if let [(id, Err(error)), ..] = &statuses[..]
+                    && statuses
+                        .iter()
+                        .all(|(_, status)| matches!(status, Err(StatusError::Rejected(_))))
+                {
+                    return Failure::host(format!("the driver cannot use {id}: {error}"));
+                }
+            }
+        };
+        tokio::pin!(deadline, untold, ready, rejected);
         loop {
             tokio::select! {
-                () = view.ready() => return Ok(true),
+                () = &mut ready => return Ok(true),
+                failure = &mut rejected, if cluster.set_up().is_some() => return Err(failure),
                 () = &mut untold, if !untold.is_elapsed() => self.progress.phase(&self.awaited(view)),
                 _ = interrupted.wait_for(Option::is_some) => return Ok(false),
-                () = &mut deadline => return Err(self.unready(system).await),
+                () = &mut deadline => return Err(self.unready(view).await),
                 _ = looks.tick() => if !self.cluster.deaths()?.is_empty() { return Ok(false) },
             }
         }
@@ -77,7 +109,7 @@ impl Stage<'_> {
 
     /// The progress line of a slow start. It names a process that has exited, which is the likely cause.
     fn awaited(&self, view: &View) -> String {
-        let what = if view.has_leader {
+        let what = if view.has_leader && view.is_lost() {
             "a leader"
         } else {
             "all nodes to respond"
@@ -95,20 +127,15 @@ impl Stage<'_> {
     }
 
     /// Why the cluster did not become ready, with each node's response to a status request.
-    async fn unready(&self, system: &'static dyn System) -> Failure {
-        let has_leader = system.properties().has_leader;
-        let what = match has_leader {
-            true => "no node became leader",
-            false => "not all nodes responded",
+    async fn unready(&self, view: &View) -> Failure {
+        let (system, has_leader) = (self.system, view.has_leader);
+        let what = match (has_leader, view.is_lost()) {
+            (true, true) => "no node became leader",
+            (true, false) => "not all nodes followed one leader",
+            (false, _) => "not all nodes responded",
         };
         let mut problem = format!("{what} within {} s", self.scale.start_timeout().as_secs());
-        let mut asked = JoinSet::new();
-        for at in self.cluster.addrs().to_vec() {
-            asked.spawn(async move { (at.id, ask(system, at, STATUS_TIMEOUT).await) });
-        }
-        let mut answers = asked.join_all().await;
-        answers.sort_indirect_by_key(|(id, _)| *id);
-        for (id, answer) in answers {
+        for (id, answer) in statuses(&self.cluster, has_leader).await {
             problem += &match answer {
                 Ok(status) if has_leader => format!("; {id} reports the role {}", status.role.name()),
                 Ok(_) => format!("; {id} responded"),
@@ -116,17 +143,38 @@ impl Stage<'_> {
             };
         }
         problem += &format!(". Check the last log lines for the cause. {}", more_time(system));
-        if let Some(client) = system.properties().file.and_then(|file| file.client.as_ref()) {
-            problem += &format!(
-                "; if the nodes are running, check that the driver `{}` matches the server",
-                client.driver
-            );
-        }
+        problem += &check_driver(system);
         if has_leader && system.properties().file.is_some() {
             problem += "; if it has no leader, set `leader = false`";
         }
         Failure::host(problem)
     }
+}
+
+/// The response of each node to a status request.
+pub(super) async fn statuses(
+    cluster: &Cluster,
+    has_leader: bool,
+) -> Vec<(NodeId, std::result::Result<NodeStatus, StatusError>)> {
+    let (mut asked, driver) = (JoinSet::new(), cluster.driver());
+    for at in cluster.with_clients().iter().copied() {
+        asked.spawn(async move { (at.id, ask(driver, has_leader, at, STATUS_TIMEOUT).await) });
+    }
+    let mut statuses = asked.join_all().await;
+    statuses.sort_indirect_by_key(|(id, _)| *id);
+    statuses
+}
+
+/// The advice to check the driver, as a clause, if the system's file selects one.
+pub(super) fn check_driver(system: &dyn System) -> String {
+    let client = system.properties().file.and_then(|file| file.client.as_ref());
+    client.map_or_else(String::new, |client| {
+        format!(
+            "; if the nodes are running, check that they listen on {{{{ ip }}}}, and that the driver `{}` and its `port` match \
+             the server",
+            client.driver()
+        )
+    })
 }
 
 /// How to raise the start-up timeout.

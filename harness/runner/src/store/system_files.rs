@@ -50,7 +50,7 @@ pub fn stored(run: &RunFolder) -> Option<Vec<StoredFile>> {
 /// these mention in turn. Files named by an absolute path, and hidden neighbors such as `.env`, are left out.
 #[must_use]
 pub fn collect(test: &Test) -> Vec<StoredFile> {
-    let Some(own) = &test.own_system else {
+    let Some(own) = test.own_system.as_ref().filter(|own| own.path().is_some()) else {
         return Vec::new();
     };
     let options: Vec<_> = test.options.clone().into_iter().collect();

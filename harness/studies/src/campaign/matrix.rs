@@ -33,7 +33,10 @@ pub(super) fn units(matrix: &Matrix, first_seed: Option<u64>) -> Result<Vec<(usi
             ..options.clone()
         })?;
         let own = test.own_system.as_ref();
-        let described_by = own.map(|own| PlannedFile::read(&own.file)).transpose()?;
+        let described_by = own
+            .and_then(|own| own.path())
+            .map(PlannedFile::read)
+            .transpose()?;
         let all_read_modes = options.read_mode.is_empty();
         let of_cell = seeds
             .iter()

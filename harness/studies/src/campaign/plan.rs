@@ -347,7 +347,11 @@ fn separate_namesakes(units: &mut [(usize, Unit)]) -> Result<()> {
             .entry(unit.system.clone())
             .or_insert_with(|| file.path.clone());
         if *first != file.path {
-            return Err(catalog::duplicate_name(&unit.system, first, &file.path));
+            return Err(catalog::duplicate_name(
+                &unit.system,
+                &first.to_string_lossy(),
+                &file.path.to_string_lossy(),
+            ));
         }
         if built_in.contains(&unit.system) {
             unit.system += catalog::FILE_SUFFIX;

@@ -78,7 +78,10 @@ fn unit(searches: &Searches, subject: &str, seed: u64) -> Result<Unit> {
         catalog::workload_of(system, Some(workload))?;
     }
     let own = system.properties().file;
-    let described_by = own.map(|own| PlannedFile::read(&own.file)).transpose()?;
+    let described_by = own
+        .and_then(|own| own.path())
+        .map(PlannedFile::read)
+        .transpose()?;
     let named = described_by.as_ref().map_or_else(
         || system.name().to_owned(),
         |file| file.path.display().to_string(),

@@ -83,7 +83,11 @@ pub(super) fn contestants(names: &[String]) -> Result<Vec<Entrant>> {
         if let Some(own) = system.properties().file
             && let Some(other) = files.find(|other| other.name == own.name && other.file != own.file)
         {
-            return Err(catalog::duplicate_name(&own.name, &other.file, &own.file));
+            return Err(catalog::duplicate_name(
+                &own.name,
+                &other.reference(),
+                &own.reference(),
+            ));
         }
         entrants.push(Entrant {
             system,

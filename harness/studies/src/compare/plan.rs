@@ -96,8 +96,8 @@ impl CompareOptions {
             )));
         }
         let mut entrants = contestants(&self.system_names())?;
-        assign_modes(&mut entrants, &self.read_modes)?;
         let workload = catalog::workload(&self.workload)?;
+        assign_modes(&mut entrants, &self.read_modes, workload)?;
         for entrant in &mut entrants {
             keep_shown(entrant, workload, !self.read_modes.is_empty())?;
         }
@@ -117,7 +117,12 @@ impl CompareOptions {
             cas: 0,
             ..(workload.mix)().weights
         };
+        let mut longest_timeout = None;
+        for entrant in &entrants {
+            longest_timeout = longest_timeout.max(Some(config::usual_op_timeout(entrant.system)?));
+        }
         let paced = Self {
+            op_timeout: self.op_timeout.or(longest_timeout),
             rate: self.rate.or(rates.reduce(f64::min)),
             mix: self.mix.or_else(|| (!asks_for_cas).then(without_cas)),
             ..self.clone()
@@ -260,7 +265,7 @@ fn equalizing(entrant: &Entrant, entrants: &[Entrant]) -> Vec<String> {
 }
 
 /// Gives each entrant those read modes that are wanted and that it has; all where none is named.
-fn assign_modes(entrants: &mut [Entrant], wanted: &[String]) -> Result<()> {
+fn assign_modes(entrants: &mut [Entrant], wanted: &[String], workload: &Workload) -> Result<()> {
     for text in wanted {
         every_mode_is_known(entrants, text.trim())?;
     }
@@ -273,7 +278,10 @@ fn assign_modes(entrants: &mut [Entrant], wanted: &[String]) -> Result<()> {
                     None => text.trim() == mode.name,
                 })
         };
-        let modes: Vec<_> = entrant.system.read_modes().iter().filter(is_wanted).collect();
+        let mut modes: Vec<_> = entrant.system.read_modes().iter().filter(is_wanted).collect();
+        if wanted.is_empty() {
+            claims::keep_usable(entrant.system, &mut modes, workload);
+        }
         if modes.is_empty() {
             return Err(Failure::Usage(format!(
                 "{system} has none of the read modes {}; it has {}",

@@ -25,8 +25,8 @@ const RATE: f64 = 1_000.0;
 const RATE_FOREIGN: f64 = 400.0;
 /// About as many writes as a cluster takes on a small machine, to so many keys that few are overwritten. That is more than a
 /// system's usual limit on purpose: it is to fall behind.
-const FLOOD: [(&str, &str); 5] = [
-    ("rate", "2000"),
+const FLOOD_RATE: f64 = 2_000.0;
+const FLOOD: [(&str, &str); 4] = [
     ("concurrency", "20n"),
     ("readers", "0"),
     ("keys", "2000"),
@@ -208,7 +208,12 @@ impl Field {
                 } else {
                     "read=10,write=90"
                 };
-                let load = [("workload", registers.name), ("mix", mix)]
+                // A file's rate is what its servers can sustain on a small machine.
+                let stated = self.system.properties().file.and_then(|file| file.default_rate());
+                let rate = stated
+                    .map_or(FLOOD_RATE, |rate| FLOOD_RATE.min(4.0 * rate))
+                    .to_string();
+                let load = [("workload", registers.name), ("mix", mix), ("rate", &rate)]
                     .into_iter()
                     .chain(FLOOD);
                 load.map(|(flag, value)| (flag.to_owned(), value.to_owned()))

@@ -307,7 +307,9 @@ mod tests {
             });
             for (version, told) in [(bug.affected, bug.affected_by), (bug.unaffected, bug.remedy)] {
                 let name = bug.system_in(version);
-                let is_released = catalog::system(&name).unwrap().properties().release.is_some();
+                let properties = catalog::system(&name).unwrap().properties();
+                let is_released = properties.release.is_some()
+                    || properties.file.is_some_and(|file| file.install.is_some());
                 assert!(is_released || version == INSTALLED, "{name}");
                 let options = [bug.options, told].concat().join(" ");
                 let line = format!("splitbrain run --system={name} {options}{faults}");

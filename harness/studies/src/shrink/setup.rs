@@ -130,6 +130,10 @@ impl Setup {
     /// So many voters and observers, for as many clients. None if some fault cannot strike these nodes, or a read mode would
     /// have none to ask.
     pub(super) fn with_nodes(&self, voters: usize, observers: usize) -> Option<Self> {
+        if self.test.own_system.is_some() && observers != self.test.observers {
+            // They are the groups of the file.
+            return None;
+        }
         let mut setup = self.clone();
         let count = u16::try_from(voters + observers).ok()?;
         setup.test.nodes = Node::range(count).iter().map(Node::to_string).collect();

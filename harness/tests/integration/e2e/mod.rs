@@ -10,6 +10,7 @@ mod evidence;
 mod hunt;
 mod maelstrom;
 mod membership;
+mod processes;
 mod robustness;
 mod runs;
 mod shrink;

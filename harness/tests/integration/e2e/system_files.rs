@@ -94,7 +94,10 @@ fn invalid_files_and_duplicate_names_are_refused() {
     let workspace = Workspace::new();
     let system = "name = 'mine'\ncommand = ['serve']\n[[read-mode]]\nname = 'any'\n";
     workspace.write("mine.toml", &format!("{system}claim = 'strong'"));
-    assert_contains(&workspace.expect("run mine.toml", 2), &["mine.toml: unknown"]);
+    assert_contains(
+        &workspace.expect("run mine.toml", 2),
+        &["mine.toml: line 5: unknown"],
+    );
     workspace.write("old.toml", system);
     workspace.write("new.toml", system);
     let error = workspace.expect("compare --systems old.toml,new.toml", 2);

@@ -17,9 +17,10 @@ use super::gateway::{self, Answer, Post};
 use super::watch::Watch;
 use crate::call::{Call, Completion};
 use crate::driver::Connection;
-use crate::http::open;
+use crate::http_client::open;
 use crate::optimistic::Lost;
 use crate::status::{NodeStatus, StatusError};
+use crate::transcript;
 
 /// The longest answer that is read. That of a register takes some hundred bytes, that of a set may be long.
 pub(super) const ANSWER_BYTES_MAX: usize = 16 << 20;
@@ -78,6 +79,7 @@ impl EtcdConn {
             let text = "the connection was lost before the request".to_owned();
             return Err((ErrorCode::NODE_NOT_FOUND, text));
         }
+        transcript::sent(|| format!("{} POST {} {}", self.addr, post.path, post.body));
         let request = request(self.addr, &post);
         let answered = timeout_at(deadline, async {
             let response = self.sender.send_request(request).await?;
@@ -93,6 +95,7 @@ impl EtcdConn {
             Ok(Ok(answered)) => answered,
         };
         self.usable = true;
+        transcript::received(|| format!("HTTP {} {}", status.as_u16(), transcript::excerpt(&body)));
         if !status.is_success() {
             return Err(gateway::failure(status.as_u16(), &body));
         }

@@ -11,12 +11,30 @@ use std::io;
 
 use async_trait::async_trait;
 
-use crate::driver::{Connection, Driver, Endpoint};
+use crate::driver::{Connection, Driver, Endpoint, ReadMode};
 use crate::status::{NodeStatus, StatusError};
 use client::EtcdConn;
 
 /// The read mode that asks no quorum.
 pub const SERIALIZABLE: &str = "serializable";
+
+/// The workloads that the driver serves.
+pub const WORKLOADS: &[&str] = &[
+    "register",
+    "list-append",
+    "rw-register",
+    "set",
+    "counter",
+    "pn-counter",
+    "log",
+    "queue",
+    "fifo-queue",
+    "bank",
+    "unique-ids",
+    "lock",
+    "unfenced-lock",
+    "watch",
+];
 
 /// The driver for etcd's v3 API, through its JSON gateway.
 #[derive(Clone, Copy, Debug)]
@@ -28,8 +46,29 @@ impl Driver for Etcd {
         "etcd"
     }
 
-    fn read_modes(&self) -> Option<&'static [&'static str]> {
-        Some(&["linearizable", SERIALIZABLE])
+    fn port(&self) -> u16 {
+        2379
+    }
+
+    fn versions(&self) -> Option<&'static str> {
+        Some("all-keys")
+    }
+
+    fn workloads(&self) -> &[&'static str] {
+        WORKLOADS
+    }
+
+    fn read_modes(&self) -> &'static [ReadMode] {
+        const {
+            &[
+                ReadMode::new("linearizable", "linearizable", "a linearizable range request"),
+                ReadMode::new(
+                    SERIALIZABLE,
+                    "monotonic-per-node",
+                    "the member responds from its applied state",
+                ),
+            ]
+        }
     }
 
     async fn connect(&self, to: Endpoint, _client: &str) -> io::Result<Box<dyn Connection>> {

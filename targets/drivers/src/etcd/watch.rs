@@ -15,7 +15,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::client::{ANSWER_BYTES_MAX, EtcdConn, request};
 use super::gateway::{KeyValue, Post, number, text};
-use crate::http::open;
+use crate::http_client::open;
 use crate::optimistic::Lost;
 
 /// All keys that are watched are below this, up to the key that follows all that begin so.

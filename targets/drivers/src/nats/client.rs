@@ -2,26 +2,25 @@
 
 use std::io;
 use std::net::SocketAddr;
-use std::time::Duration;
 
 use async_trait::async_trait;
 use serde::Deserialize;
+use serde_json::json;
 use splitbrain_consensus::NodeId;
 use splitbrain_service::wire::{ErrorCode, Reply, RequestBody, Served};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout, timeout_at};
 
-use super::CLUSTER;
 use super::wire::{Said, next};
+use super::{CLUSTER, Nats};
 use crate::call::{Call, Completion};
-use crate::driver::Connection;
+use crate::driver::{Connection, Endpoint};
 use crate::optimistic::Lost;
+use crate::transcript;
 
 /// Whoever connects subscribes to all that is below it, and to no more.
 const INBOX: &str = "_INBOX.splitbrain";
-/// What a client says first: that it reads headers, by which a server tells that nobody serves a subject.
-const HELLO: &str = r#"CONNECT {"verbose":false,"pedantic":false,"headers":true,"no_responders":true,"name":"splitbrain","lang":"rust","version":"1"}"#;
 
 /// What a server tells of itself.
 #[derive(Debug, Deserialize)]
@@ -51,11 +50,11 @@ pub(super) struct NatsConn {
 }
 
 impl NatsConn {
-    pub(crate) async fn connect(addr: SocketAddr, dest: NodeId, within: Duration) -> io::Result<Self> {
-        timeout(within, Self::open(addr, dest)).await?
+    pub(crate) async fn connect(driver: &Nats, to: Endpoint) -> io::Result<Self> {
+        timeout(to.timeout, Self::open(driver, to.addr, to.node)).await?
     }
 
-    async fn open(addr: SocketAddr, dest: NodeId) -> io::Result<Self> {
+    async fn open(driver: &Nats, addr: SocketAddr, dest: NodeId) -> io::Result<Self> {
         let stream = TcpStream::connect(addr).await?;
         stream.set_nodelay(true)?;
         let mut conn = Self {
@@ -77,10 +76,16 @@ impl NatsConn {
             .cluster
             .strip_prefix(CLUSTER)
             .and_then(|count| count.parse().ok());
-        conn.replicas = replicas.unwrap_or(1);
+        conn.replicas = driver.replicas.or(replicas).unwrap_or(1);
         // Servers number their clients, each for itself, and pass messages on to each other.
         conn.inbox = format!("{INBOX}.{}.{}", info.server_id, info.client_id);
-        let hello = format!("{HELLO}\r\nSUB {}.* 1\r\nPING\r\n", conn.inbox);
+        // With headers, a server reports that nobody serves a subject.
+        let mut options =
+            json!({"verbose": false, "headers": true, "no_responders": true, "name": "splitbrain"});
+        if let Some((user, password)) = &driver.login {
+            (options["user"], options["pass"]) = (json!(user), json!(password));
+        }
+        let hello = format!("CONNECT {options}\r\nSUB {}.* 1\r\nPING\r\n", conn.inbox);
         conn.say(hello.as_bytes()).await?;
         loop {
             match conn.hear().await? {
@@ -108,6 +113,7 @@ impl NatsConn {
         let mut requests = Vec::new();
         for payload in payloads {
             self.asked += 1;
+            transcript::sent(|| format!("PUB {subject} {}", transcript::excerpt(payload)));
             let (inbox, asked, len) = (&self.inbox, self.asked, payload.len());
             requests.extend_from_slice(format!("PUB {subject} {inbox}.{asked} {len}\r\n").as_bytes());
             requests.extend_from_slice(payload);
@@ -157,6 +163,7 @@ impl NatsConn {
                     if is_unserved {
                         return Ok(None);
                     }
+                    transcript::received(|| transcript::excerpt(&payload));
                     *answer = Some(payload);
                 }
                 Said::Trouble(text) => return Err(io::Error::other(text)),

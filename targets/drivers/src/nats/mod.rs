@@ -8,8 +8,10 @@ mod wire;
 use std::io;
 
 use async_trait::async_trait;
+use splitbrain_consensus::Role;
 
-use crate::driver::{Connection, Driver, Endpoint};
+use crate::driver::{Connection, Driver, Endpoint, ReadMode};
+use crate::settings::{SettingError, Settings};
 use crate::status::{NodeStatus, StatusError};
 use client::NatsConn;
 
@@ -18,9 +20,25 @@ pub const CLUSTER: &str = "splitbrain-r";
 /// The port of the HTTP monitoring endpoint, which reports the status.
 pub const MONITOR_PORT: u16 = 7002;
 
+/// A stream has at most so many replicas.
+pub const REPLICAS_MAX: usize = 5;
+
 /// The driver for NATS JetStream.
-#[derive(Clone, Copy, Debug)]
-pub struct Nats;
+#[derive(Clone, Debug)]
+pub struct Nats {
+    monitor_port: u16,
+    /// The number of replicas of the stream, unless the name of the cluster gives it.
+    replicas: Option<usize>,
+    /// The user and the password.
+    login: Option<(String, String)>,
+}
+
+/// The driver with the settings of the built-in system.
+pub static NATS: Nats = Nats {
+    monitor_port: MONITOR_PORT,
+    replicas: None,
+    login: None,
+};
 
 #[async_trait]
 impl Driver for Nats {
@@ -28,15 +46,54 @@ impl Driver for Nats {
         "nats"
     }
 
+    fn port(&self) -> u16 {
+        4222
+    }
+
+    fn versions(&self) -> Option<&'static str> {
+        Some("all-keys")
+    }
+
+    fn workloads(&self) -> &[&'static str] {
+        &["log"]
+    }
+
+    fn read_modes(&self) -> &'static [ReadMode] {
+        const {
+            &[ReadMode::new(
+                "stream-leader",
+                "linearizable",
+                "the stream leader responds from its applied state",
+            )]
+        }
+    }
+
+    fn configure(&self, settings: &Settings<'_>) -> Result<Option<Box<dyn Driver>>, SettingError> {
+        let table = &settings.table;
+        table.only(&["monitor-port", "replicas", "user", "password"])?;
+        let all = settings.hosts.with_clients().count().min(REPLICAS_MAX);
+        let password = table.text_or("password", "")?;
+        Ok(Some(Box::new(Self {
+            monitor_port: table.number("monitor-port")?.unwrap_or(8222),
+            replicas: Some(table.number("replicas")?.map_or(all, usize::from)),
+            login: table.text("user")?.map(|user| (user, password)),
+        })))
+    }
+
     async fn connect(&self, to: Endpoint, _client: &str) -> io::Result<Box<dyn Connection>> {
-        Ok(Box::new(NatsConn::connect(to.addr, to.node, to.timeout).await?))
+        Ok(Box::new(NatsConn::connect(self, to).await?))
     }
 
     async fn status(&self, of: Endpoint) -> Result<NodeStatus, StatusError> {
-        status::status(of.addr, of.node, of.timeout).await
+        status::status(self, of).await
+    }
+
+    async fn leaderless_status(&self, of: Endpoint) -> Result<NodeStatus, StatusError> {
+        NatsConn::connect(self, of).await?;
+        Ok(NodeStatus::new(Role::Follower, 1))
     }
 
     async fn prepare(&self, at: Endpoint) -> Result<(), StatusError> {
-        stream::prepare(at.addr, at.node, at.timeout).await
+        stream::prepare(self, at).await
     }
 }

@@ -4,7 +4,6 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
-use std::time::Duration;
 
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::body::Bytes;
@@ -13,9 +12,10 @@ use serde::Deserialize;
 use splitbrain_consensus::{CatchUp, NodeId, Role, Version};
 use tokio::time::{Instant, timeout};
 
-use super::MONITOR_PORT;
+use super::Nats;
 use super::client::NatsConn;
-use crate::http::open;
+use crate::driver::Endpoint;
+use crate::http_client::open;
 use crate::status::{NodeStatus, StatusError};
 
 /// The groups of streams that belong to users who say no account.
@@ -68,16 +68,15 @@ impl Group {
 }
 
 /// Asks a server where it stands.
-pub(crate) async fn status(
-    addr: SocketAddr,
-    node: NodeId,
-    within: Duration,
-) -> Result<NodeStatus, StatusError> {
-    let told = timeout(within, groups(SocketAddr::new(addr.ip(), MONITOR_PORT)));
+pub(crate) async fn status(driver: &Nats, of: Endpoint) -> Result<NodeStatus, StatusError> {
+    let told = timeout(
+        of.timeout,
+        groups(SocketAddr::new(of.addr.ip(), driver.monitor_port)),
+    );
     let groups = told.await.map_err(io::Error::from)??;
     match groups.as_ref().and_then(of_stream) {
-        Some(group) => Ok(group.status(node)),
-        None => without_group(addr, node, within, groups.is_some()).await,
+        Some(group) => Ok(group.status(of.node)),
+        None => without_group(driver, of, groups.is_some()).await,
     }
 }
 
@@ -113,13 +112,9 @@ fn is_without_groups(refusal: &[u8]) -> bool {
 
 /// Where a server stands that tells of no group with the stream. One that is alone needs none, and leads. Others have lost the stream, or
 /// do not have it yet, unless they are too old to tell: then the leader knows, but not its term.
-async fn without_group(
-    addr: SocketAddr,
-    node: NodeId,
-    within: Duration,
-    tells_groups: bool,
-) -> Result<NodeStatus, StatusError> {
-    let mut conn = NatsConn::connect(addr, node, within).await?;
+async fn without_group(driver: &Nats, of: Endpoint, tells_groups: bool) -> Result<NodeStatus, StatusError> {
+    let (node, within) = (of.node, of.timeout);
+    let mut conn = NatsConn::connect(driver, of).await?;
     let is_alone = conn.replicas == 1;
     if tells_groups && !is_alone {
         return Err(StatusError::NoAnswer(

@@ -1,20 +1,18 @@
 //! Logs in JetStream. All are subjects of one stream, so the offset of a message is its sequence in that, and has gaps.
 
-use std::net::SocketAddr;
-use std::time::Duration;
-
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
-use splitbrain_consensus::NodeId;
 use splitbrain_service::forms::{self, Form};
 use splitbrain_service::objects::{Content, Kind, Step};
 use splitbrain_service::wire::{ErrorCode, ReplyBody};
 use tokio::time::Instant;
 
+use super::Nats;
 use super::client::NatsConn;
+use crate::driver::Endpoint;
 use crate::optimistic::{Lost, without_effect};
 use crate::status::StatusError;
 
@@ -185,9 +183,9 @@ impl NatsConn {
 }
 
 /// Makes the stream of a new cluster. It is never made again: a stream that vanishes has lost what it held.
-pub(crate) async fn prepare(addr: SocketAddr, node: NodeId, within: Duration) -> Result<(), StatusError> {
-    let mut conn = NatsConn::connect(addr, node, within).await?;
-    conn.deadline = Instant::now() + within;
+pub(crate) async fn prepare(driver: &Nats, at: Endpoint) -> Result<(), StatusError> {
+    let mut conn = NatsConn::connect(driver, at).await?;
+    conn.deadline = Instant::now() + at.timeout;
     let made = conn.make().await;
     made.map_err(|(_, text)| StatusError::NoAnswer(text))
 }

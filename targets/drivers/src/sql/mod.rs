@@ -1,7 +1,69 @@
-//! Drivers for SQL databases.
+//! Drivers for SQL databases, which share how operations become transactions.
 
 pub mod mysql;
 pub mod postgresql;
 mod transaction;
 
-pub use transaction::WORKLOADS;
+use std::borrow::Cow;
+
+use crate::driver::ReadMode;
+use crate::settings::{SettingError, Table};
+
+/// The workloads whose transactions span several rows.
+pub const WORKLOADS: &[&str] = &["list-append", "rw-register", "bank"];
+
+const ALL_WORKLOADS: &[&str] = &[
+    "list-append",
+    "rw-register",
+    "bank",
+    "register",
+    "set",
+    "counter",
+    "pn-counter",
+    "log",
+    "queue",
+    "fifo-queue",
+    "unique-ids",
+];
+
+/// The read mode for the other workloads. A deposed primary, or any node of a multi-primary cluster, may serve stale reads.
+const SINGLE_ROW: ReadMode = ReadMode::new(
+    "single-row",
+    "eventual",
+    "each operation is a SERIALIZABLE transaction",
+)
+.only(ALL_WORKLOADS.split_at(WORKLOADS.len()).1);
+
+const fn isolation_level(name: &'static str, claim: &'static str, how: &'static str) -> ReadMode {
+    ReadMode::new(name, claim, how).only(WORKLOADS)
+}
+
+/// The account and the database that clients use.
+#[derive(Clone, Debug)]
+struct Account {
+    user: Cow<'static, str>,
+    password: Option<String>,
+    database: Cow<'static, str>,
+}
+
+impl Account {
+    const fn new(user: &'static str, database: &'static str) -> Self {
+        Self {
+            user: Cow::Borrowed(user),
+            password: None,
+            database: Cow::Borrowed(database),
+        }
+    }
+
+    fn read(table: &Table<'_>, user: &str, database: &str) -> Result<Self, SettingError> {
+        table.only(&["user", "password", "database"])?;
+        Ok(Self {
+            user: table.text_or("user", user)?.into(),
+            password: table.text("password")?,
+            database: table.text_or("database", database)?.into(),
+        })
+    }
+}
+
+/// The advice for a server that rejects the account.
+const CHECK_ACCOUNT: &str = "check `user`, `password` and `database` in [client]";

@@ -4,17 +4,19 @@ mod wire;
 
 use std::io;
 use std::net::SocketAddr;
-use std::time::Duration;
 
 use async_trait::async_trait;
 use splitbrain_consensus::{NodeId, Role};
 use tokio::time::timeout;
 
-use self::wire::{Client, Error, Login, Statement};
+use self::wire::{Client, Error, Login, Row, Statement};
 use super::transaction::{Session, Trouble, complete};
+use super::{ALL_WORKLOADS, Account, CHECK_ACCOUNT, SINGLE_ROW, isolation_level};
 use crate::call::{Call, Completion};
-use crate::driver::{Connection, Driver, Endpoint};
+use crate::driver::{Connection, Driver, Endpoint, ReadMode};
+use crate::settings::{SettingError, Settings};
 use crate::status::{NodeStatus, StatusError};
+use crate::transcript;
 
 const READ: &str = "SELECT held FROM objects WHERE name = ?";
 const WRITE: &str = "INSERT INTO objects VALUES (?, ?) ON DUPLICATE KEY UPDATE held = VALUES(held)";
@@ -39,7 +41,7 @@ pub const PREPARED: &str = "prepared-synced";
 /// Its name of the level that a read mode stands for.
 fn level(read_mode: &str) -> &'static str {
     match read_mode {
-        "serializable" => "SERIALIZABLE",
+        "serializable" | "single-row" => "SERIALIZABLE",
         "read-committed" => "READ COMMITTED",
         "read-uncommitted" => "READ UNCOMMITTED",
         _ => "REPEATABLE READ",
@@ -47,8 +49,18 @@ fn level(read_mode: &str) -> &'static str {
 }
 
 /// The driver for MySQL and MariaDB.
-#[derive(Clone, Copy, Debug)]
-pub struct MySql;
+#[derive(Clone, Debug)]
+pub struct MySql {
+    account: Account,
+    /// Whether the driver creates the database and the table.
+    creates_schema: bool,
+}
+
+/// The driver with the settings of the built-in systems.
+pub static MYSQL: MySql = MySql {
+    account: Account::new("root", DATABASE),
+    creates_schema: false,
+};
 
 #[async_trait]
 impl Driver for MySql {
@@ -56,25 +68,104 @@ impl Driver for MySql {
         "mysql"
     }
 
-    fn read_modes(&self) -> Option<&'static [&'static str]> {
-        Some(&[
-            "serializable",
-            "repeatable-read",
-            "repeatable-read-synced",
-            PREPARED,
-            "read-committed",
-            "read-uncommitted",
-        ])
+    fn port(&self) -> u16 {
+        3306
+    }
+
+    fn versions(&self) -> Option<&'static str> {
+        Some("none")
+    }
+
+    fn workloads(&self) -> &[&'static str] {
+        ALL_WORKLOADS
+    }
+
+    fn needs_leader(&self) -> bool {
+        true
+    }
+
+    fn read_modes(&self) -> &'static [ReadMode] {
+        // InnoDB's REPEATABLE READ permits lost updates, unless the server is configured otherwise.
+        const {
+            &[
+                isolation_level("serializable", "serializable", "SERIALIZABLE"),
+                isolation_level("repeatable-read", "read-committed", "REPEATABLE READ"),
+                isolation_level(
+                    "repeatable-read-synced",
+                    "read-committed",
+                    "REPEATABLE READ with wsrep_sync_wait",
+                ),
+                isolation_level(
+                    PREPARED,
+                    "read-committed",
+                    "the same, preparing each statement in its transaction",
+                ),
+                isolation_level("read-committed", "read-committed", "READ COMMITTED"),
+                isolation_level("read-uncommitted", "read-uncommitted", "READ UNCOMMITTED"),
+                SINGLE_ROW,
+            ]
+        }
+    }
+
+    fn configure(&self, settings: &Settings<'_>) -> Result<Option<Box<dyn Driver>>, SettingError> {
+        Ok(Some(Box::new(Self {
+            account: Account::read(&settings.table, "root", DATABASE)?,
+            creates_schema: true,
+        })))
     }
 
     async fn connect(&self, to: Endpoint, _client: &str) -> io::Result<Box<dyn Connection>> {
-        Ok(Box::new(
-            MariaDbConn::connect(to.addr, to.node, to.timeout).await?,
-        ))
+        Ok(Box::new(MariaDbConn::connect(&self.account, to).await?))
     }
 
     async fn status(&self, of: Endpoint) -> Result<NodeStatus, StatusError> {
-        status(of.addr, of.node, of.timeout).await
+        let rows = query(&self.account, true, of, &[IS_THERE, "SELECT @@read_only"]).await?;
+        let is_read_only = rows
+            .iter()
+            .flatten()
+            .flatten()
+            .any(|value| value == "1" || value == "ON");
+        Ok(NodeStatus {
+            leader: (!is_read_only).then_some(of.node),
+            ..NodeStatus::new(
+                if is_read_only {
+                    Role::Follower
+                } else {
+                    Role::Leader
+                },
+                1,
+            )
+        })
+    }
+
+    async fn leaderless_status(&self, of: Endpoint) -> Result<NodeStatus, StatusError> {
+        query(&self.account, true, of, &[IS_THERE]).await?;
+        Ok(NodeStatus::new(Role::Follower, 1))
+    }
+
+    async fn prepare(&self, at: Endpoint) -> Result<(), StatusError> {
+        if !self.creates_schema {
+            return Ok(());
+        }
+        // An administrator can write to a replica, which would then diverge.
+        let rows = query(
+            &self.account,
+            false,
+            at,
+            &["SELECT 1 FROM DUAL WHERE NOT @@read_only"],
+        )
+        .await?;
+        if rows.is_empty() {
+            return Err(StatusError::NoAnswer("the server is read-only".to_owned()));
+        }
+        let name = self.account.database.replace('`', "``");
+        let database = format!("CREATE DATABASE IF NOT EXISTS `{name}`");
+        let table = format!(
+            "CREATE TABLE IF NOT EXISTS `{name}`.objects (name VARCHAR(64) PRIMARY KEY, held MEDIUMTEXT NOT NULL)"
+        );
+        query(&self.account, false, at, &[&database, &table])
+            .await
+            .map(drop)
     }
 
     fn has_isolation_levels(&self) -> bool {
@@ -98,13 +189,22 @@ pub(super) struct MariaDbConn {
     usable: bool,
 }
 
-async fn open(addr: SocketAddr) -> io::Result<Client> {
+async fn open(account: &Account, uses_database: bool, addr: SocketAddr) -> io::Result<Client> {
+    /// Access is denied to the database, the user or the host.
+    const DENIED: [u16; 4] = [1044, 1045, 1130, 1698];
     let login = Login {
-        user: "root",
-        password: None,
-        database: Some(DATABASE),
+        user: &account.user,
+        password: account.password.as_deref(),
+        database: uses_database.then_some(&account.database),
     };
-    Client::connect(addr, login).await.map_err(io::Error::other)
+    Client::connect(addr, login).await.map_err(|error| match &error {
+        Error::Server { code, .. } if DENIED.contains(code) => io::Error::new(
+            io::ErrorKind::PermissionDenied,
+            format!("{error}; {CHECK_ACCOUNT}"),
+        ),
+        Error::Unsupported(_) => io::Error::new(io::ErrorKind::PermissionDenied, error),
+        _ => io::Error::other(error),
+    })
 }
 
 fn trouble(error: &Error) -> Trouble {
@@ -121,19 +221,20 @@ fn trouble(error: &Error) -> Trouble {
 }
 
 impl MariaDbConn {
-    pub(crate) async fn connect(addr: SocketAddr, dest: NodeId, within: Duration) -> io::Result<Self> {
+    async fn connect(account: &Account, to: Endpoint) -> io::Result<Self> {
         Ok(Self {
-            conn: timeout(within, open(addr)).await??,
+            conn: timeout(to.timeout, open(account, true, to.addr)).await??,
             prepared: Vec::new(),
             level: None,
             is_synced: false,
             prepares_each: false,
-            dest,
+            dest: to.node,
             usable: true,
         })
     }
 
     async fn order(&mut self, statement: &str) -> Result<(), Trouble> {
+        transcript::sent(|| statement.to_owned());
         let done = self.conn.query(statement).await;
         done.map(drop).map_err(|error| trouble(&error))
     }
@@ -175,6 +276,7 @@ impl MariaDbConn {
 
     /// Executes a statement, and returns the first column of its first row.
     async fn execute(&mut self, sql: &'static str, values: &[&str]) -> Result<Option<String>, Trouble> {
+        transcript::sent(|| format!("{sql} with {values:?}"));
         let done = async {
             let statement = self.prepare(sql).await?;
             let response = self.conn.execute(statement, values).await?;
@@ -244,16 +346,25 @@ impl Session for MariaDbConn {
     }
 }
 
-/// Asks a server whether it serves its clients. As there is no other, it leads.
-async fn status(addr: SocketAddr, node: NodeId, within: Duration) -> Result<NodeStatus, StatusError> {
-    let mut conn = timeout(within, open(addr)).await.map_err(io::Error::from)??;
-    let answer = timeout(within, conn.query(IS_THERE)).await;
-    let answer = answer.map_err(|_| StatusError::NoAnswer("the request timed out".to_owned()))?;
-    answer.map_err(|error| StatusError::NoAnswer(error.to_string()))?;
-    Ok(NodeStatus {
-        leader: Some(node),
-        ..NodeStatus::new(Role::Leader, 1)
-    })
+/// Runs statements on a new connection, and returns the rows of the last one.
+async fn query(
+    account: &Account,
+    uses_database: bool,
+    at: Endpoint,
+    statements: &[&str],
+) -> Result<Vec<Row>, StatusError> {
+    let opened = timeout(at.timeout, open(account, uses_database, at.addr))
+        .await
+        .map_err(io::Error::from)?;
+    let (mut client, mut rows) = (opened.map_err(StatusError::of_login)?, Vec::new());
+    for sql in statements {
+        let response = timeout(at.timeout, client.query(sql)).await;
+        let response = response.map_err(|_| StatusError::NoAnswer("the request timed out".to_owned()))?;
+        rows = response
+            .map_err(|error| StatusError::NoAnswer(error.to_string()))?
+            .rows;
+    }
+    Ok(rows)
 }
 
 #[cfg(test)]

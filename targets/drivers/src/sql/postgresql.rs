@@ -3,7 +3,6 @@
 use std::fmt;
 use std::io;
 use std::net::SocketAddr;
-use std::time::Duration;
 
 use async_trait::async_trait;
 use splitbrain_consensus::{CatchUp, NodeId, Role, Version};
@@ -14,15 +13,20 @@ use tokio_postgres::error::SqlState;
 use tokio_postgres::{Client, Config, Error, NoTls, SimpleQueryMessage, Statement};
 
 use super::transaction::{Session, Trouble, complete};
+use super::{ALL_WORKLOADS, Account, CHECK_ACCOUNT, SINGLE_ROW, isolation_level};
 use crate::call::{Call, Completion};
-use crate::driver::{Connection, Driver, Endpoint};
+use crate::driver::{Connection, Driver, Endpoint, ReadMode};
+use crate::settings::{SettingError, Settings};
 use crate::status::{NodeStatus, StatusError};
+use crate::transcript;
 
 /// How the codes begin of transactions that were undone for another's sake.
 const ROLLED_BACK: &str = "40";
 /// Where a server stands: whether it follows another, its timeline, and how much of the log it has, in bytes.
 const STATUS: &str = "SELECT pg_is_in_recovery(), (SELECT timeline_id FROM pg_control_checkpoint()), \
     CASE WHEN pg_is_in_recovery() THEN coalesce(pg_last_wal_replay_lsn(), '0/0') ELSE pg_current_wal_flush_lsn() END - '0/0'";
+
+const SCHEMA: &str = "CREATE TABLE IF NOT EXISTS objects (name text PRIMARY KEY, held text NOT NULL)";
 
 /// The account that its cluster is made with.
 pub const USER: &str = "splitbrain";
@@ -32,15 +36,25 @@ pub const DATABASE: &str = "postgres";
 /// Its name of the level that a read mode stands for.
 fn level(read_mode: &str) -> &'static str {
     match read_mode {
-        "serializable" => "SERIALIZABLE",
+        "serializable" | "single-row" => "SERIALIZABLE",
         "read-committed" => "READ COMMITTED",
         _ => "REPEATABLE READ",
     }
 }
 
 /// The driver for PostgreSQL.
-#[derive(Clone, Copy, Debug)]
-pub struct Postgres;
+#[derive(Clone, Debug)]
+pub struct Postgres {
+    account: Account,
+    /// The role of a standby, which depends on whether it can be promoted.
+    standby: Role,
+}
+
+/// The driver with the settings of the built-in system.
+pub static POSTGRES: Postgres = Postgres {
+    account: Account::new(USER, DATABASE),
+    standby: Role::Observer,
+};
 
 #[async_trait]
 impl Driver for Postgres {
@@ -48,18 +62,56 @@ impl Driver for Postgres {
         "postgres"
     }
 
-    fn read_modes(&self) -> Option<&'static [&'static str]> {
-        Some(&["serializable", "repeatable-read", "read-committed"])
+    fn port(&self) -> u16 {
+        5432
+    }
+
+    fn versions(&self) -> Option<&'static str> {
+        Some("none")
+    }
+
+    fn workloads(&self) -> &[&'static str] {
+        ALL_WORKLOADS
+    }
+
+    fn needs_leader(&self) -> bool {
+        true
+    }
+
+    fn read_modes(&self) -> &'static [ReadMode] {
+        const {
+            &[
+                isolation_level("serializable", "serializable", "SERIALIZABLE"),
+                isolation_level("repeatable-read", "snapshot-isolation", "REPEATABLE READ"),
+                isolation_level("read-committed", "read-committed", "READ COMMITTED"),
+                SINGLE_ROW,
+            ]
+        }
+    }
+
+    fn configure(&self, settings: &Settings<'_>) -> Result<Option<Box<dyn Driver>>, SettingError> {
+        Ok(Some(Box::new(Self {
+            account: Account::read(&settings.table, "postgres", DATABASE)?,
+            standby: Role::Follower,
+        })))
     }
 
     async fn connect(&self, to: Endpoint, _client: &str) -> io::Result<Box<dyn Connection>> {
-        Ok(Box::new(
-            PostgreSqlConn::connect(to.addr, to.node, to.timeout).await?,
-        ))
+        Ok(Box::new(PostgreSqlConn::connect(&self.account, to).await?))
     }
 
     async fn status(&self, of: Endpoint) -> Result<NodeStatus, StatusError> {
-        status(of.addr, of.node, of.timeout).await
+        status(self, of).await
+    }
+
+    async fn leaderless_status(&self, of: Endpoint) -> Result<NodeStatus, StatusError> {
+        // Compatible servers lack the functions that report the role.
+        query(&self.account, of, "SELECT 1").await?;
+        Ok(NodeStatus::new(Role::Follower, 1))
+    }
+
+    async fn prepare(&self, at: Endpoint) -> Result<(), StatusError> {
+        query(&self.account, at, SCHEMA).await.map(drop)
     }
 
     fn has_isolation_levels(&self) -> bool {
@@ -89,11 +141,16 @@ impl fmt::Debug for PostgreSqlConn {
 }
 
 /// Logs in. Whoever drops what is returned closes the connection at once.
-async fn open(addr: SocketAddr) -> io::Result<(Client, JoinSet<()>)> {
+async fn open(account: &Account, addr: SocketAddr) -> io::Result<(Client, JoinSet<()>)> {
     let stream = TcpStream::connect(addr).await?;
     stream.set_nodelay(true)?;
     let mut config = Config::new();
-    config.user(USER).dbname(DATABASE).application_name("splitbrain");
+    config
+        .user(&*account.user)
+        .dbname(&*account.database)
+        .application_name("splitbrain");
+    // Without one, the client library gives up before the server can say why it needs a password.
+    config.password(account.password.as_deref().unwrap_or_default());
     let connected = config.connect_raw(stream, NoTls).await;
     let (client, connection) = connected.map_err(|error| refused(&error))?;
     let mut carrier = JoinSet::new();
@@ -105,7 +162,14 @@ async fn open(addr: SocketAddr) -> io::Result<(Client, JoinSet<()>)> {
 }
 
 fn refused(error: &Error) -> io::Error {
-    io::Error::other(told(error))
+    // Class 28 is an invalid authorization, and 3D an unknown database.
+    match error.code().and_then(|code| code.code().get(..2)) {
+        Some("28" | "3D") => io::Error::new(
+            io::ErrorKind::PermissionDenied,
+            format!("{}; {CHECK_ACCOUNT}", told(error)),
+        ),
+        _ => io::Error::other(told(error)),
+    }
 }
 
 /// What went wrong, in the words of the server where it said any.
@@ -127,9 +191,9 @@ fn trouble(error: &Error) -> Trouble {
 }
 
 impl PostgreSqlConn {
-    pub(crate) async fn connect(addr: SocketAddr, dest: NodeId, within: Duration) -> io::Result<Self> {
+    async fn connect(account: &Account, to: Endpoint) -> io::Result<Self> {
         let connected = async {
-            let (client, carrier) = open(addr).await?;
+            let (client, carrier) = open(account, to.addr).await?;
             let prepare = async |text| client.prepare(text).await.map_err(|error| refused(&error));
             Ok::<_, io::Error>(Self {
                 read: prepare("SELECT held FROM objects WHERE name = $1").await?,
@@ -143,20 +207,22 @@ impl PostgreSqlConn {
                 )
                 .await?,
                 client,
-                dest,
+                dest: to.node,
                 usable: true,
                 _carrier: carrier,
             })
         };
-        timeout(within, connected).await?
+        timeout(to.timeout, connected).await?
     }
 
     async fn order(&self, statement: &str) -> Result<(), Trouble> {
+        transcript::sent(|| statement.to_owned());
         let done = self.client.batch_execute(statement).await;
         done.map_err(|error| trouble(&error))
     }
 
     async fn change(&self, statement: &Statement, name: &str, text: &str) -> Result<(), Trouble> {
+        transcript::sent(|| format!("INSERT '{text}' into the row {name} … ON CONFLICT DO UPDATE"));
         let done = self.client.execute(statement, &[&name, &text]).await;
         done.map(drop).map_err(|error| trouble(&error))
     }
@@ -184,6 +250,7 @@ impl Session for PostgreSqlConn {
     }
 
     async fn read(&mut self, name: &str) -> Result<Option<String>, Trouble> {
+        transcript::sent(|| format!("SELECT the row {name}"));
         let row = self.client.query_opt(&self.read, &[&name]).await;
         let held = row.and_then(|row| row.map(|row| row.try_get(0)).transpose());
         held.map_err(|error| trouble(&error))
@@ -206,12 +273,20 @@ impl Session for PostgreSqlConn {
     }
 }
 
-/// Asks a server where it stands. The one that takes writes leads.
-async fn status(addr: SocketAddr, node: NodeId, within: Duration) -> Result<NodeStatus, StatusError> {
-    let (client, _carrier) = timeout(within, open(addr)).await.map_err(io::Error::from)??;
-    let answer = timeout(within, client.simple_query(STATUS)).await;
-    let answer = answer.map_err(|_| StatusError::NoAnswer("the request timed out".to_owned()))?;
-    let answer = answer.map_err(|error| StatusError::NoAnswer(told(&error)))?;
+/// Runs one statement on a new connection.
+async fn query(account: &Account, at: Endpoint, sql: &str) -> Result<Vec<SimpleQueryMessage>, StatusError> {
+    let opened = timeout(at.timeout, open(account, at.addr))
+        .await
+        .map_err(io::Error::from)?;
+    let (client, _carrier) = opened.map_err(StatusError::of_login)?;
+    let response = timeout(at.timeout, client.simple_query(sql)).await;
+    let response = response.map_err(|_| StatusError::NoAnswer("the request timed out".to_owned()))?;
+    response.map_err(|error| StatusError::NoAnswer(told(&error)))
+}
+
+/// Asks a server for its role. The one that accepts writes is the leader.
+async fn status(driver: &Postgres, of: Endpoint) -> Result<NodeStatus, StatusError> {
+    let (node, answer) = (of.node, query(&driver.account, of, STATUS).await?);
     let row = answer.iter().find_map(|message| match message {
         SimpleQueryMessage::Row(row) => Some([row.get(0)?, row.get(1)?, row.get(2)?]),
         _ => None,
@@ -229,7 +304,7 @@ async fn status(addr: SocketAddr, node: NodeId, within: Duration) -> Result<Node
         )));
     };
     Ok(NodeStatus {
-        role: if follows { Role::Observer } else { Role::Leader },
+        role: if follows { driver.standby } else { Role::Leader },
         term: timeline,
         leader: (!follows).then_some(node),
         committed: position,

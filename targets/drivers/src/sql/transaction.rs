@@ -4,18 +4,18 @@
 //! Every object is a row of one table: its name, and what it holds as a text. A number that is added to is read first and written
 //! then, so that an update gets lost where the level allows that.
 
-use serde_json::{Map, Value};
-use splitbrain_consensus::NodeId;
+use serde_json::Value;
+use splitbrain_consensus::{NodeId, Version};
 use splitbrain_service::forms;
-use splitbrain_service::objects::{Content, Step};
+use splitbrain_service::objects::{Content, Kind, Object, Objects, Step};
 use splitbrain_service::wire::{ErrorCode, Reply, ReplyBody, RequestBody, Served};
 use tokio::time::{Instant, timeout_at};
 
+use super::SINGLE_ROW;
 use crate::call::{Call, Completion};
+use crate::client::register_name;
 use crate::optimistic::{decode, encode, name};
 
-/// The workloads that are made of transactions.
-pub const WORKLOADS: &[&str] = &["list-append", "rw-register", "bank"];
 /// Why a statement brought nothing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Trouble {
@@ -97,18 +97,9 @@ pub(super) async fn complete(
     node: NodeId,
 ) -> (Completion, bool) {
     let is_read = call.body.is_read();
-    let served = match &call.body {
-        RequestBody::Other { body, .. } => serve(session, body, Instant::now() + call.timeout).await,
-        _ => {
-            let text = format!(
-                "the SQL client supports only transactional workloads: {}",
-                WORKLOADS.join(", ")
-            );
-            Err(Unserved::new(ErrorCode::NOT_SUPPORTED, text))
-        }
-    };
+    let served = serve(session, &call.body, Instant::now() + call.timeout).await;
     match served {
-        Ok(answer) => {
+        Ok(body) => {
             let served = Served {
                 node: Some(node),
                 ..Served::default()
@@ -116,7 +107,7 @@ pub(super) async fn complete(
             let reply = Reply {
                 in_reply_to: None,
                 served,
-                body: ReplyBody::Other(answer),
+                body,
             };
             (Completion::of(reply, is_read), true)
         }
@@ -137,16 +128,81 @@ pub(super) async fn complete(
 
 async fn serve(
     session: &mut impl Session,
-    body: &Map<String, Value>,
+    body: &RequestBody<'_>,
     deadline: Instant,
-) -> Result<Map<String, Value>, Unserved> {
-    let asked = forms::asked(body).map_err(|(code, text)| Unserved::new(code, text))?;
-    let read_mode = body.get("read_mode").and_then(Value::as_str).unwrap_or_default();
+) -> Result<ReplyBody, Unserved> {
+    let register = |key: &u64| Object {
+        kind: Kind::Key,
+        key: register_name(*key),
+    };
+    let (version, single_row) = (Version(0), SINGLE_ROW.name);
+    match body {
+        RequestBody::Other { body, .. } => {
+            let asked = forms::asked(body).map_err(|(code, text)| Unserved::new(code, text))?;
+            let read_mode = body.get("read_mode").and_then(Value::as_str).unwrap_or_default();
+            let results = transact(session, read_mode, None, &asked.steps, deadline).await?;
+            Ok(ReplyBody::Other(asked.form.answer(results)))
+        }
+        RequestBody::Read { key, .. } => {
+            let value = match transact(session, single_row, None, &[Step::Read(register(key))], deadline)
+                .await?[..]
+            {
+                [Content::Number(value)] => Some(value),
+                _ => None,
+            };
+            Ok(ReplyBody::ReadOk { value, version })
+        }
+        RequestBody::Write { key, value } => {
+            transact(
+                session,
+                single_row,
+                None,
+                &[Step::Write(register(key), *value)],
+                deadline,
+            )
+            .await?;
+            Ok(ReplyBody::WriteOk { version })
+        }
+        RequestBody::Cas { key, from, to } => {
+            match transact(
+                session,
+                single_row,
+                Some(*from),
+                &[Step::Write(register(key), *to)],
+                deadline,
+            )
+            .await
+            {
+                Ok(_) => Ok(ReplyBody::CasOk { version }),
+                Err(Unserved {
+                    code: code @ ErrorCode::PRECONDITION_FAILED,
+                    text,
+                    is_open: false,
+                    ..
+                }) => Ok(ReplyBody::error(code, text)),
+                Err(unserved) => Err(unserved),
+            }
+        }
+        _ => Err(Unserved::new(
+            ErrorCode::NOT_SUPPORTED,
+            "the SQL client does not support this request",
+        )),
+    }
+}
+
+/// Runs the steps as one transaction. If a value is `expected`, the object of each step must hold it.
+async fn transact(
+    session: &mut impl Session,
+    read_mode: &str,
+    expected: Option<i64>,
+    steps: &[Step],
+    deadline: Instant,
+) -> Result<Vec<Content>, Unserved> {
     let open = |code, text: &str| Unserved {
         is_open: true,
         ..Unserved::new(code, text)
     };
-    let brought = match timeout_at(deadline, carry_out(session, read_mode, &asked.steps)).await {
+    let brought = match timeout_at(deadline, carry_out(session, read_mode, expected, steps)).await {
         Ok(Ok(brought)) => brought,
         Ok(Err(mut unserved)) => {
             let undone = timeout_at(deadline, session.roll_back()).await;
@@ -159,7 +215,7 @@ async fn serve(
         }
     };
     match timeout_at(deadline, session.commit()).await {
-        Ok(Ok(())) => Ok(asked.form.answer(brought)),
+        Ok(Ok(())) => Ok(brought),
         Ok(Err(trouble)) => Err(Unserved::at_commit(trouble)),
         Err(_) => Err(open(ErrorCode::TIMEOUT, "COMMIT timed out")),
     }
@@ -169,11 +225,20 @@ async fn serve(
 async fn carry_out(
     session: &mut impl Session,
     read_mode: &str,
+    expected: Option<i64>,
     steps: &[Step],
 ) -> Result<Vec<Content>, Unserved> {
     session.begin(read_mode).await.map_err(Unserved::before_commit)?;
     let mut brought = Vec::with_capacity(steps.len());
     for step in steps {
+        if let Some(expected) = expected
+            && held(session, &name(step.object())).await? != Content::Number(expected)
+        {
+            return Err(Unserved::new(
+                ErrorCode::PRECONDITION_FAILED,
+                "the register holds another value",
+            ));
+        }
         brought.push(take(session, step).await?);
     }
     Ok(brought)
@@ -188,20 +253,22 @@ async fn take(session: &mut impl Session, step: &Step) -> Result<Content, Unserv
             session.write(&name(object), &text).await.map_err(failed)?;
             Ok(Content::Nothing)
         }
-        Step::Append(object, value) => {
+        Step::Append(object, value) if object.kind != Kind::Log => {
             let text = encode(&Content::List(vec![*value]));
             session.append(&name(object), &text).await.map_err(failed)?;
             Ok(Content::Nothing)
         }
-        Step::Add(object, delta) => {
+        Step::Add(object, _) | Step::Append(object, _) | Step::Take(object) | Step::ReadFrom(object, _) => {
             let name = name(object);
-            let before = match held(session, &name).await? {
-                Content::Number(number) => number,
-                _ => 0,
+            let mut objects = Objects::from_iter([(object.clone(), held(session, &name).await?)]);
+            let results = objects.execute(Version(0), &[step.clone(), Step::Read(object.clone())]);
+            let Ok(Ok([result, after])) = results.map(<[Content; 2]>::try_from) else {
+                return Err(Unserved::new(ErrorCode::ABORT, "the row has the wrong type"));
             };
-            let after = Content::Number(before.wrapping_add(*delta));
-            session.write(&name, &encode(&after)).await.map_err(failed)?;
-            Ok(after)
+            if !step.is_read() {
+                session.write(&name, &encode(&after)).await.map_err(failed)?;
+            }
+            Ok(result)
         }
         _ => Err(Unserved::new(
             ErrorCode::NOT_SUPPORTED,

@@ -11,7 +11,7 @@ use std::io;
 
 use async_trait::async_trait;
 
-use crate::driver::{Connection, Driver, Endpoint};
+use crate::driver::{Connection, Driver, Endpoint, ReadMode};
 use crate::status::{NodeStatus, StatusError};
 use client::ZooKeeperConn;
 
@@ -23,6 +23,22 @@ pub const SYNC_LOCAL: &str = "sync-local";
 /// more than lies between two requests.
 pub const SESSION_TIMEOUT_MS: i32 = 60_000;
 
+/// The workloads that the driver serves.
+pub const WORKLOADS: &[&str] = &[
+    "register",
+    "list-append",
+    "rw-register",
+    "set",
+    "counter",
+    "pn-counter",
+    "queue",
+    "fifo-queue",
+    "bank",
+    "unique-ids",
+    "lock",
+    "unfenced-lock",
+];
+
 /// The driver for ZooKeeper's binary protocol.
 #[derive(Clone, Copy, Debug)]
 pub struct ZooKeeper;
@@ -33,8 +49,30 @@ impl Driver for ZooKeeper {
         "zookeeper"
     }
 
-    fn read_modes(&self) -> Option<&'static [&'static str]> {
-        Some(&[QUORUM, SYNC_LOCAL, "local"])
+    fn port(&self) -> u16 {
+        2181
+    }
+
+    fn versions(&self) -> Option<&'static str> {
+        Some("all-keys")
+    }
+
+    fn workloads(&self) -> &[&'static str] {
+        WORKLOADS
+    }
+
+    fn read_modes(&self) -> &'static [ReadMode] {
+        const {
+            &[
+                ReadMode::new(QUORUM, "linearizable", "a no-op transaction, then a read"),
+                ReadMode::new(SYNC_LOCAL, "ordered-sequential", "sync, then a read"),
+                ReadMode::new(
+                    "local",
+                    "ordered-sequential",
+                    "the server responds from its applied state",
+                ),
+            ]
+        }
     }
 
     async fn connect(&self, to: Endpoint, _client: &str) -> io::Result<Box<dyn Connection>> {

@@ -6,9 +6,7 @@ use std::process::Command;
 
 use crate::installation::{ForeignOption, Missing, check_option, find_program, option, or_fetch, settings};
 use crate::released::{Release, Source};
-use crate::system::{
-    Asked, Clocks, MembershipChanges, NodeSpec, Program, Properties, REGISTER, ReadModeInfo, System,
-};
+use crate::system::{Asked, Clocks, MembershipChanges, NodeSpec, Program, Properties, ReadModeInfo, System};
 use splitbrain_drivers::etcd::{self, SERIALIZABLE};
 
 /// The real etcd: a program of its own, started from the `PATH`.
@@ -32,23 +30,6 @@ const READ_MODES: &[ReadModeInfo] = &[
         asked: Asked::Voters,
         trusts_clocks: false,
     },
-];
-
-const WORKLOADS: &[&str] = &[
-    REGISTER,
-    "list-append",
-    "rw-register",
-    "set",
-    "counter",
-    "pn-counter",
-    "log",
-    "queue",
-    "fifo-queue",
-    "bank",
-    "unique-ids",
-    "lock",
-    "unfenced-lock",
-    "watch",
 ];
 
 /// How many requests a transaction may consist of: one reads all accounts, or all logs.
@@ -121,7 +102,7 @@ impl System for Etcd {
     fn properties(&self) -> Properties<'_> {
         Properties {
             driver: &etcd::Etcd,
-            workloads: Some(WORKLOADS),
+            workloads: Some(etcd::WORKLOADS),
             // Each takes one or two round trips, and a write to the disks of a majority.
             rate_max: 150.0,
             membership: MembershipChanges::Nobody(

@@ -7,7 +7,7 @@ use std::process::Command;
 use crate::installation::{ForeignOption, Missing, check_option, find_program, option, or_fetch, settings};
 use crate::released::{Release, Source};
 use crate::system::{Asked, Clocks, MembershipChanges, NodeSpec, Program, Properties, ReadModeInfo, System};
-use splitbrain_drivers::nats::{self, CLUSTER, MONITOR_PORT};
+use splitbrain_drivers::nats::{self, CLUSTER, MONITOR_PORT, REPLICAS_MAX};
 
 /// The real NATS server: a program of its own, started from the `PATH`.
 #[derive(Clone, Copy, Debug, Default)]
@@ -22,8 +22,6 @@ const READ_MODES: &[ReadModeInfo] = &[ReadModeInfo {
     trusts_clocks: false,
 }];
 
-/// A stream has at most so many replicas.
-const REPLICAS_MAX: usize = 5;
 /// How long what was acknowledged may wait for the disk, in milliseconds; 0 is what NATS calls `always`.
 const OPTIONS: &[ForeignOption] = &[option("sync_interval", 120_000, 0..=86_400_000)];
 
@@ -76,7 +74,7 @@ impl System for Nats {
 
     fn properties(&self) -> Properties<'_> {
         Properties {
-            driver: &nats::Nats,
+            driver: &nats::NATS,
             workloads: Some(&["log"]),
             // A poll takes several round trips.
             rate_max: 150.0,

@@ -1,38 +1,67 @@
 //! The system that a file describes.
 
-use std::path::Path;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::{Mutex, PoisonError};
 
-use splitbrain_drivers::Driver;
+use splitbrain_drivers::settings::SettingError;
+use splitbrain_drivers::{Driver, ReadMode};
 
-use super::{FileReadMode, Protocol, SystemFile, fill};
+use super::placeholders::fill;
+use super::{FileReadMode, Plan, Protocol, Site, SystemFile, Task, state_dir};
 use crate::installation::{Missing, is_in_path};
 use crate::system::{
-    Asked, Clocks, MembershipChanges, NodeSpec, Program, Properties, REGISTER, ReadModeInfo, System,
+    Asked, Clocks, ClusterSize, MembershipChanges, NodeSpec, Program, Properties, REGISTER, ReadModeInfo,
+    System,
 };
 
 /// The claim of a read mode whose file names none.
 const CLAIM_DEFAULT: &str = "linearizable";
+/// The default size of a cluster of real servers, each of which needs far more of the machine than a bundled node.
+const NODES_DEFAULT: u16 = 3;
+/// Their default rate. At their stock timeouts a run lasts minutes, and its history must fit into memory.
+const RATE_DEFAULT: u32 = 200;
 
 /// A system that a file describes, for as long as the program runs.
 struct Registered {
+    /// The file as it was given, and with the defaults of its driver.
+    given: SystemFile,
     own: &'static SystemFile,
     read_modes: &'static [ReadModeInfo],
     workloads: Vec<&'static str>,
-    driver: &'static dyn Driver,
+    plain: &'static dyn Driver,
+    /// The plan of a cluster of the default size. A run makes its own.
+    sample: &'static Plan,
+    prefix: Option<PathBuf>,
 }
 
 static REGISTERED: Mutex<Vec<&'static Registered>> = Mutex::new(Vec::new());
 
-/// The system that a description defines. It is never looked up by name, so it cannot displace another system.
-pub fn register(own: &SystemFile, driver: &'static dyn Driver) -> &'static dyn System {
+/// The system that a description defines. It is never looked up by name, so it cannot displace another system. `prefix` is the
+/// directory of its packages.
+///
+/// # Errors
+/// If a template is invalid, or the file does not fit its driver.
+pub fn register(
+    given: &SystemFile,
+    driver: &'static dyn Driver,
+    prefix: Option<&Path>,
+) -> Result<&'static dyn System, SettingError> {
     let mut registered = REGISTERED.lock().unwrap_or_else(PoisonError::into_inner);
-    if let Some(known) = registered.iter().find(|known| known.own == own) {
-        return *known;
+    if let Some(known) = registered
+        .iter()
+        .find(|known| known.given == *given || known.own == given)
+    {
+        return Ok(*known);
     }
+    let mut own = given.clone();
+    own.complete_read_modes(driver);
+    let sample = own.plan(driver, &Site::sample(own.default_nodes(), &[], prefix))?;
+    own.complete_workloads(&sample.driver)?;
+    own.versions = own.versions.or(driver.versions().map(str::to_owned));
     // What names a system outlives all runs, and there are few: one for each file that was named.
-    let own: &'static SystemFile = Box::leak(Box::new(own.clone()));
+    let own: &'static SystemFile = Box::leak(Box::new(own));
     let claim = |mode: &'static FileReadMode| mode.claim.as_deref().unwrap_or(CLAIM_DEFAULT);
     let modes = own.read_modes.iter().map(|mode| ReadModeInfo {
         name: &mode.name,
@@ -42,19 +71,87 @@ pub fn register(own: &SystemFile, driver: &'static dyn Driver) -> &'static dyn S
         asked: Asked::Voters,
         trusts_clocks: false,
     });
-    let read_modes = Vec::leak(modes.collect());
     let workloads = match own.workloads.is_empty() {
         true => vec![REGISTER],
         false => own.workloads.iter().map(String::as_str).collect(),
     };
     let system = Box::leak(Box::new(Registered {
+        given: given.clone(),
         own,
-        read_modes,
+        read_modes: Vec::leak(modes.collect()),
         workloads,
-        driver,
+        plain: driver,
+        sample: Box::leak(Box::new(sample)),
+        prefix: prefix.map(Path::to_owned),
     }));
     registered.push(system);
-    system
+    Ok(system)
+}
+
+impl SystemFile {
+    fn default_nodes(&self) -> u16 {
+        self.nodes.unwrap_or(match self.processes.is_empty() {
+            true => Properties::DEFAULT.default_size.voters,
+            false => NODES_DEFAULT,
+        })
+    }
+
+    /// The highest default rate, if the load has one.
+    #[must_use]
+    pub fn default_rate(&self) -> Option<f64> {
+        self.rate
+            .or((!self.processes.is_empty()).then_some(RATE_DEFAULT))
+            .map(f64::from)
+    }
+
+    /// Without read modes, takes the driver's first one for each workload. Then fills in the driver's claims.
+    fn complete_read_modes(&mut self, driver: &dyn Driver) {
+        if self.read_modes.is_empty() {
+            let first = |workload: &&str| driver.read_modes().iter().find(|mode| mode.serves(workload));
+            let defaults: Vec<&ReadMode> = driver.workloads().iter().filter_map(first).collect();
+            let names = driver
+                .read_modes()
+                .iter()
+                .filter(|mode| defaults.contains(mode))
+                .map(|mode| mode.name);
+            let names = names.chain(defaults.is_empty().then_some("read"));
+            self.read_modes.extend(names.map(|name| FileReadMode {
+                name: name.to_owned(),
+                claim: None,
+                how: String::new(),
+            }));
+        }
+        for mode in &mut self.read_modes {
+            if let Some(known) = driver.read_modes().iter().find(|known| known.name == mode.name) {
+                mode.claim.get_or_insert_with(|| known.claim.to_owned());
+                if mode.how.is_empty() {
+                    known.how.clone_into(&mut mode.how);
+                }
+            }
+        }
+    }
+
+    /// Without workloads, takes all that the driver serves in the file's read modes.
+    fn complete_workloads(&mut self, driver: &dyn Driver) -> Result<(), SettingError> {
+        let has_mode = |workload: &&&str| {
+            self.read_modes
+                .iter()
+                .any(|mode| driver.reads_in(&mode.name, workload))
+        };
+        if self.workloads.is_empty() {
+            self.workloads = driver
+                .workloads()
+                .iter()
+                .filter(has_mode)
+                .map(|name| (*name).to_owned())
+                .collect();
+        }
+        if self.failover == Some(true) && !driver.reports_leader() {
+            let message = "a failover cannot be detected; add a `status` with `leader` to [client], or remove `failover`";
+            return Err(SettingError::at(&["failover"], message));
+        }
+        Ok(())
+    }
 }
 
 impl System for Registered {
@@ -72,10 +169,30 @@ impl System for Registered {
 
     fn properties(&self) -> Properties<'_> {
         Properties {
-            driver: self.driver,
+            driver: match self.own.client {
+                Some(_) => &self.sample.driver,
+                None => self.plain,
+            },
             workloads: Some(&self.workloads),
             versions: self.own.versions.as_deref(),
-            has_leader: self.own.leader && self.own.protocol != Protocol::Maelstrom,
+            has_leader: self.own.leader
+                && self.own.protocol != Protocol::Maelstrom
+                && self.sample.driver.reports_leader(),
+            has_cas: self.sample.driver.has_cas(),
+            default_size: ClusterSize {
+                voters: self.own.default_nodes(),
+                ..Properties::DEFAULT.default_size
+            },
+            rate_max: self.own.default_rate().unwrap_or(f64::INFINITY),
+            // Transfers keep the total at these levels.
+            fallback_claim: match self.own.client {
+                Some(_) => |mode| {
+                    ["serializable", "snapshot-isolation"]
+                        .contains(&mode.claim)
+                        .then_some("own-rule")
+                },
+                None => Properties::DEFAULT.fallback_claim,
+            },
             membership: MembershipChanges::Nobody("system files do not support membership changes"),
             clocks: match self.own.libfaketime {
                 true => Clocks::Preload,
@@ -102,7 +219,21 @@ impl System for Registered {
         })
     }
 
+    fn check_cluster(&self, voters: u16, options: &BTreeMap<String, String>) -> Result<Vec<String>, String> {
+        let options: Vec<_> = options.clone().into_iter().collect();
+        let plan = self.own.plan(
+            self.plain,
+            &Site::sample(voters, &options, self.prefix.as_deref()),
+        );
+        plan.map(|_| Vec::new()).map_err(|error| self.own.explain(&error))
+    }
+
     fn node_command(&self, spec: &NodeSpec<'_>) -> Command {
+        if !self.own.processes.is_empty() {
+            let mut supervisor = Command::new(spec.binary);
+            supervisor.arg("supervise").arg(state_dir(spec.id));
+            return supervisor;
+        }
         let words = self.own.command(spec);
         let (program, arguments) = words.split_first().expect("the command was checked");
         let program = self.own.program(program);
@@ -121,32 +252,54 @@ impl System for Registered {
 
 impl Program for Registered {
     fn missing(&self, _program: Option<&Path>) -> Option<Missing> {
-        let is_missing = |program: &&String| {
+        if self.prefix.as_ref().is_some_and(|prefix| !prefix.exists()) {
+            return Some(Missing {
+                problem: "it is downloaded on first use".to_owned(),
+                mend: format!("splitbrain doctor {}", self.own.reference()),
+                or: None,
+            });
+        }
+        let is_missing = |program: &String| {
             let is_there = match program.contains('/') {
                 true => self.own.program(program).is_file(),
-                false => is_in_path(program),
+                false => {
+                    is_in_path(program)
+                        || self.own.env.contains_key("PATH")
+                        || self
+                            .own
+                            .processes
+                            .iter()
+                            .any(|process| process.env.contains_key("PATH"))
+                        || self
+                            .prefix
+                            .as_ref()
+                            .is_some_and(|prefix| prefix.join("bin").join(program).is_file())
+                }
             };
             // What a placeholder stands for is known only to a run.
             !is_there && !program.contains('{')
         };
-        let programs = [
-            ("command", self.own.command.first()),
-            ("after-start", self.own.after_start.first()),
-        ];
-        let mut programs = programs.into_iter();
-        let (field, program) =
-            programs.find_map(|(field, program)| Some((field, program.filter(is_missing)?)))?;
+        let mut commands = self
+            .own
+            .commands()
+            .into_iter()
+            .filter(|(key, _)| *key != "version-command");
+        let (key, program) =
+            commands.find_map(|(key, words)| Some((key, words.into_iter().next().filter(is_missing)?)))?;
         Some(Missing {
             problem: format!(
                 "cannot find the program `{program}`, which starts {}",
                 self.own.name
             ),
-            mend: format!("install it, or correct `{field}` in {}", self.own.file.display()),
+            mend: format!("install it, or correct `{key}` in {}", self.own.reference()),
             or: None,
         })
     }
 
     fn version_command(&self, _program: Option<&Path>) -> Option<Command> {
+        if !self.own.processes.is_empty() {
+            return self.sample.version.as_ref().map(Task::command);
+        }
         let words = self.own.version_command.iter();
         let mut words = words.filter_map(|word| fill(word, |name| self.own.dir(name)).ok());
         let mut command = Command::new(self.own.program(&words.next()?));

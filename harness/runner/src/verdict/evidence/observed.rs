@@ -9,7 +9,7 @@ use crate::config::time_scale::TimeScale;
 use crate::workload::Weights;
 
 pub(super) const SEE_LOGS: &str =
-    "see the errors in history.jsonl and the logs in the run's nodes/ directory";
+    "see the client errors in splitbrain.log and the logs in the run's nodes/ directory";
 
 /// What a run observed.
 #[derive(Clone, Copy, Debug)]

@@ -74,7 +74,12 @@ async fn heard(read_mode: &str) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let addr = listener.local_addr().unwrap();
     let server = thread::spawn(move || serve(&listener));
-    let connected = MariaDbConn::connect(addr, NodeId(1), Duration::from_secs(60));
+    let (account, node, timeout) = (
+        MYSQL.account.clone(),
+        NodeId(1),
+        std::time::Duration::from_secs(60),
+    );
+    let connected = MariaDbConn::connect(&account, Endpoint { node, addr, timeout });
     let mut client = connected.await.unwrap();
     client.begin(read_mode).await.unwrap();
     client.append("a", "1").await.unwrap();

@@ -68,8 +68,11 @@ impl Session for Rows {
 
 async fn ask(rows: &mut Rows, request: Value) -> Result<Value, Unserved> {
     let deadline = Instant::now() + Duration::from_millis(200);
-    let answer = serve(rows, request.as_object().unwrap(), deadline).await;
-    answer.map(Value::Object)
+    let body = request.as_object().unwrap().clone();
+    match serve(rows, &RequestBody::Other { body, is_read: false }, deadline).await? {
+        ReplyBody::Other(fields) => Ok(fields.into()),
+        other => panic!("{other:?}"),
+    }
 }
 
 #[tokio::test]

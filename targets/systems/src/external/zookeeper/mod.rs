@@ -12,8 +12,7 @@ use splitbrain_drivers::zookeeper::{self, QUORUM, SESSION_TIMEOUT_MS, SYNC_LOCAL
 use crate::installation::{ForeignOption, Missing, check_option, find_program, option, settings};
 use crate::released::{Release, Source};
 use crate::system::{
-    Asked, Clocks, MembershipChanges, NodeSpec, PEER_PORT, Program, Properties, REGISTER, ReadModeInfo,
-    System,
+    Asked, Clocks, MembershipChanges, NodeSpec, PEER_PORT, Program, Properties, ReadModeInfo, System,
 };
 
 /// The real ZooKeeper, run by the `java` of the `PATH`.
@@ -59,21 +58,6 @@ const READ_MODES: &[ReadModeInfo] = &[
         asked: Asked::Observers,
         trusts_clocks: false,
     },
-];
-
-const WORKLOADS: &[&str] = &[
-    REGISTER,
-    "list-append",
-    "rw-register",
-    "set",
-    "counter",
-    "pn-counter",
-    "queue",
-    "fifo-queue",
-    "bank",
-    "unique-ids",
-    "lock",
-    "unfenced-lock",
 ];
 
 /// A tick of a tenth of a second, so that leaders are missed after one: a run of half a minute then sees many elections.
@@ -142,7 +126,7 @@ impl System for ZooKeeper {
     fn properties(&self) -> Properties<'_> {
         Properties {
             driver: &zookeeper::ZooKeeper,
-            workloads: Some(WORKLOADS),
+            workloads: Some(zookeeper::WORKLOADS),
             era: "epoch",
             has_sessions: true,
             has_observers: true,

@@ -86,7 +86,7 @@ impl System for Galera {
 
     fn properties(&self) -> Properties<'_> {
         Properties {
-            driver: &mysql::MySql,
+            driver: &mysql::MYSQL,
             workloads: Some(WORKLOADS),
             versions: Some("none"),
             has_leader: false,

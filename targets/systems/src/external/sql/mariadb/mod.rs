@@ -155,7 +155,7 @@ impl System for MariaDb {
 
     fn properties(&self) -> Properties<'_> {
         Properties {
-            driver: &mysql::MySql,
+            driver: &mysql::MYSQL,
             workloads: Some(WORKLOADS),
             versions: Some("none"),
             default_size: ClusterSize {

@@ -143,7 +143,7 @@ impl System for PostgreSql {
 
     fn properties(&self) -> Properties<'_> {
         Properties {
-            driver: &postgresql::Postgres,
+            driver: &postgresql::POSTGRES,
             workloads: Some(WORKLOADS),
             versions: Some("none"),
             era: "timeline",

@@ -1,0 +1,119 @@
+//! The readiness checks of a supervised process. None blocks for long, so that the supervisor still notices a crash.
+
+use std::fs::File;
+use std::io::{self, Read as _, Seek as _, Write as _};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpStream};
+use std::path::PathBuf;
+use std::process::{Child, Stdio};
+use std::time::{Duration, Instant};
+
+use splitbrain_systems::{NodePlan, Task};
+
+const CHECK_TIMEOUT: Duration = Duration::from_secs(1);
+/// A command is started at this interval at most, and is killed after the timeout.
+const COMMAND_INTERVAL: Duration = Duration::from_millis(500);
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// The first readiness check of a process that does not succeed yet.
+pub(super) fn failing_check(
+    plan: &NodePlan,
+    task: &Task,
+    output: &mut Output,
+    probe: &mut Probe,
+) -> io::Result<Option<String>> {
+    let ready = &task.ready;
+    if let Some(port) = ready.port {
+        let connect = |ip| TcpStream::connect_timeout(&SocketAddr::new(ip, port), CHECK_TIMEOUT);
+        let Ok(stream) = connect(plan.ip).or_else(|_| connect(IpAddr::V4(Ipv4Addr::LOCALHOST))) else {
+            return Ok(Some(format!("nothing listens on port {port}")));
+        };
+        if let Some(path) = &ready.get {
+            match http_status(stream, path) {
+                Ok(status) if status.starts_with('2') => {}
+                Ok(status) => return Ok(Some(format!("GET {path} returns {status}"))),
+                Err(error) => return Ok(Some(format!("GET {path} fails: {error}"))),
+            }
+        }
+    }
+    if let Some(text) = ready.log.as_ref().filter(|text| !output.contains(text)) {
+        return Ok(Some(format!("its output does not contain `{text}`")));
+    }
+    let is_ready = ready.command.is_empty() || probe.has_succeeded(plan, task)?;
+    Ok((!is_ready).then(|| format!("`{}` does not succeed", ready.command.join(" "))))
+}
+
+pub(crate) fn cannot_start(program: &str, error: &io::Error) -> io::Error {
+    io::Error::other(format!(
+        "cannot start `{program}`: {error}; install it, or correct the command in the system file"
+    ))
+}
+
+fn http_status(mut stream: TcpStream, path: &str) -> io::Result<String> {
+    stream.set_read_timeout(Some(CHECK_TIMEOUT))?;
+    let request = format!(
+        "GET {path} HTTP/1.1\r\nHost: {}\r\nConnection: close\r\n\r\n",
+        stream.peer_addr()?
+    );
+    stream.write_all(request.as_bytes())?;
+    let mut line = *b"HTTP/1.1 200";
+    stream.read_exact(&mut line)?;
+    Ok(String::from_utf8_lossy(&line[9..]).into_owned())
+}
+
+/// The last run of a readiness command, and when it was started.
+#[derive(Default)]
+pub(super) struct Probe(Option<(Child, Instant)>);
+
+impl Probe {
+    fn has_succeeded(&mut self, plan: &NodePlan, task: &Task) -> io::Result<bool> {
+        if let Some((child, started)) = &mut self.0 {
+            match child.try_wait()? {
+                Some(status) if status.success() => return Ok(true),
+                Some(_) if started.elapsed() >= COMMAND_INTERVAL => {}
+                None if started.elapsed() >= COMMAND_TIMEOUT => return child.kill().map(|()| false),
+                _ => return Ok(false),
+            }
+        }
+        let mut command = task.command_of(&task.ready.command);
+        let child = command
+            .current_dir(&plan.data)
+            .stdout(Stdio::null())
+            .stderr(Stdio::null())
+            .spawn();
+        self.0 = Some((
+            child.map_err(|error| cannot_start(&task.ready.command[0], &error))?,
+            Instant::now(),
+        ));
+        Ok(false)
+    }
+}
+
+/// The node's log files, from some point on.
+pub(super) struct Output {
+    /// Each file, and the end of what was read from it.
+    files: Vec<(File, Vec<u8>)>,
+    has_matched: bool,
+}
+
+impl Output {
+    pub(super) fn from_now() -> Self {
+        let open = |fd: u8| {
+            let mut file = File::open(PathBuf::from(format!("/proc/self/fd/{fd}"))).ok()?;
+            file.seek(io::SeekFrom::End(0)).ok()?;
+            Some((file, Vec::new()))
+        };
+        Self {
+            files: [1, 2].into_iter().filter_map(open).collect(),
+            has_matched: false,
+        }
+    }
+
+    fn contains(&mut self, text: &str) -> bool {
+        for (file, tail) in &mut self.files {
+            let _ = file.read_to_end(tail);
+            self.has_matched |= String::from_utf8_lossy(tail).contains(text);
+            tail.drain(..tail.len().saturating_sub(text.len()));
+        }
+        self.has_matched
+    }
+}

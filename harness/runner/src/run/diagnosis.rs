@@ -1,0 +1,294 @@
+//! `doctor SYSTEM`: starts a cluster, tries each operation once, and shows the requests, the responses and what is wrong.
+
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+use std::fs;
+use std::process::ExitCode;
+
+use serde_json::json;
+use splitbrain_checker::history::VersionScope;
+use splitbrain_drivers::transcript;
+use splitbrain_nemesis::sandbox::{self, Entered};
+use tokio::runtime;
+use tokio::task::JoinSet;
+
+use super::live::Stage;
+use super::preflight::{Exchange, describe};
+use super::start_up::statuses;
+use super::{no_sandbox, preflight, record, used};
+use crate::cluster::crashes::{self, Symptoms};
+use crate::cluster::view::View;
+use crate::config::options::RunOptions;
+use crate::config::test_file::Test;
+use crate::config::{self, catalog, claims};
+use crate::exit::Exit;
+use crate::failure::{Failure, Result, host};
+use crate::load::response::interpret;
+use crate::load::{NodeSession, SessionSetup};
+use crate::store::RunFolder;
+use crate::workload::Thread;
+use crate::{fetch, output};
+
+/// How many operations of a workload are generated to find one of each kind.
+const SAMPLES: usize = 40;
+/// How many transactions are skipped per workload, so that two workloads do not share keys.
+const SKIPPED_TRANSACTIONS: usize = 5_000;
+/// How much of a request or a response is shown.
+const LINE_CHARS_MAX: usize = 400;
+
+/// Diagnoses the system that `options` select, in all its workloads unless they name one. Must be called before the program has
+/// started a thread.
+///
+/// # Errors
+/// If the options are invalid, or the host does not allow a run.
+pub fn diagnose(options: &RunOptions, json: bool) -> Result<ExitCode> {
+    let store = std::env::temp_dir().join(format!("splitbrain-doctor-{}", config::draw_seed()));
+    let system = catalog::system(options.system.as_deref().unwrap_or_default())?;
+    let workloads: Vec<&str> = match &options.workload {
+        Some(name) => vec![name],
+        None => {
+            let served = catalog::served(system).into_iter();
+            let mut usable: Vec<_> = served
+                .filter(|workload| !workload.is_unsafe && claims::can_judge(system, workload))
+                .collect();
+            // The preflight check of registers waits for a cluster that is slow to serve.
+            usable.sort_by_key(|workload| workload.ops.is_some());
+            usable.iter().map(|workload| workload.name).collect()
+        }
+    };
+    let resolve = |workload: Option<&str>| {
+        config::resolve(RunOptions {
+            workload: workload.map(str::to_owned),
+            store: Some(store.clone()),
+            ..options.clone()
+        })
+    };
+    let tests = match workloads.is_empty() {
+        true => vec![resolve(None)?],
+        false => workloads
+            .into_iter()
+            .map(|name| resolve(Some(name)))
+            .collect::<Result<_>>()?,
+    };
+    preflight(&tests[0])?;
+    match sandbox::enter(&used(&tests[0])?).map_err(|error| no_sandbox(&error))? {
+        Entered::Finished(code) => Ok(code),
+        Entered::Inside => inside(&tests, json).map(ExitCode::from),
+    }
+}
+
+/// The exchanges under one heading.
+type Section = (String, Vec<Exchange>);
+
+fn inside(tests: &[Test], json: bool) -> Result<Exit> {
+    let test = &tests[0];
+    let folder = RunFolder::create(&test.store, &test.name, "doctor", test.seed, &test.all_nodes())?;
+    let runtime = runtime::Builder::new_multi_thread()
+        .worker_threads(2)
+        .enable_all()
+        .build();
+    let runtime = runtime.map_err(|error| host("starting the runtime", &error))?;
+    let (sections, interrupted) = runtime.block_on(async {
+        let (mut stage, _recorder) = record::stage(test, &folder)?;
+        let mut interrupted = stage.interrupted.clone();
+        let sections = tokio::select! {
+            sections = stage.examine(tests) => sections,
+            _ = interrupted.wait_for(Option::is_some) => Ok(Vec::new()),
+        };
+        stage.progress.finish();
+        stage.cluster.kill().1?;
+        Ok::<_, Failure>((sections?, *interrupted.borrow()))
+    })?;
+    let is_healthy = sections
+        .iter()
+        .flat_map(|(_, exchanges)| exchanges)
+        .all(|exchange| exchange.result.is_ok());
+    if is_healthy || interrupted.is_some() {
+        let _ = fs::remove_dir_all(&test.store);
+    }
+    if let Some(exit) = interrupted {
+        return Ok(exit);
+    }
+    let logs = (!is_healthy).then(|| folder.path());
+    if json {
+        let exchanges = sections.iter().flat_map(|(section, exchanges)| {
+            exchanges.iter().map(move |Exchange { what, transcript, result }| {
+                let (Ok(text) | Err(text)) = result;
+                json!({"section": section, "request": what, "transcript": transcript, "ok": result.is_ok(), "result": text})
+            })
+        });
+        let exchanges: Vec<_> = exchanges.collect();
+        output::print(&format!(
+            "{}\n",
+            json!({"system": test.system, "ok": is_healthy, "logs": logs, "checks": exchanges})
+        ));
+    } else {
+        output::print(&render(&sections, output::width()));
+        let system = test
+            .own_system
+            .as_ref()
+            .map_or(test.system.clone(), |file| file.reference());
+        output::print(&match logs {
+            Some(logs) => format!(
+                "✗ Correct the problems above. The logs of the nodes are in\n  {}\n",
+                logs.join("nodes").display()
+            ),
+            None => format!(
+                "✓ Everything works. Next, inject faults:\n  splitbrain run {} --nemesis partition,kill,pause\n",
+                shlex::try_quote(&system).unwrap_or_default()
+            ),
+        });
+    }
+    Ok(if is_healthy { Exit::Pass } else { Exit::Missing })
+}
+
+fn render(sections: &[Section], width: usize) -> String {
+    let mut text = String::new();
+    for (heading, exchanges) in sections {
+        text += &format!("{heading}\n");
+        for Exchange {
+            what,
+            transcript,
+            result,
+        } in exchanges
+        {
+            let (glyph, result) = result
+                .as_ref()
+                .map_or_else(|problem| ('✗', problem), |result| ('✓', result));
+            text += &output::paragraph(&format!("{glyph} {what}: {result}"), 2, width);
+            for line in transcript {
+                let more = if line.chars().count() > LINE_CHARS_MAX {
+                    "…"
+                } else {
+                    ""
+                };
+                text += &output::paragraph(&format!("{line:.LINE_CHARS_MAX$}{more}"), 6, width);
+            }
+        }
+        text.push('\n');
+    }
+    text
+}
+
+fn finding(what: &str, result: std::result::Result<String, String>) -> Exchange {
+    Exchange {
+        what: what.to_owned(),
+        transcript: Vec::new(),
+        result,
+    }
+}
+
+impl<'a> Stage<'a> {
+    async fn examine(&mut self, tests: &'a [Test]) -> Result<Vec<Section>> {
+        let view = View::new(&self.test.all_nodes(), self.system.properties().has_leader);
+        let (mut watchers, began) = (JoinSet::new(), std::time::Instant::now());
+        self.launch(&mut watchers).await?;
+        let started = match self.become_ready(&view, &mut watchers).await {
+            Ok(true) => Ok(format!("ready after {:.1} s", began.elapsed().as_secs_f64())),
+            Ok(false) => Err(crashes::in_short(&crashes::ended(&self.cluster.deaths()?))),
+            Err(failure) => Err(failure.to_string()),
+        };
+        let mut cluster = vec![finding("start", started)];
+        if cluster[0].result.is_err() {
+            let dead = crashes::ended(&self.cluster.deaths()?).into_iter();
+            let node = dead
+                .chain(
+                    Symptoms::of(&self.cluster, &view)
+                        .iter()
+                        .map(Symptoms::as_unready),
+                )
+                .next();
+            cluster[0].transcript = node.map(|node| node.last_lines).unwrap_or_default();
+            return Ok(vec![("Cluster".to_owned(), cluster)]);
+        }
+        let version = fetch::version(self.system, self.test.program());
+        cluster.push(finding(
+            "version",
+            Ok(version.unwrap_or_else(|| "not recorded; set `version-command`".to_owned())),
+        ));
+        for (id, status) in statuses(&self.cluster, view.has_leader).await {
+            let role = status.map(|status| {
+                if view.has_leader {
+                    status.role.name()
+                } else {
+                    "responds"
+                }
+                .to_owned()
+            });
+            cluster.push(finding(&id.to_string(), role.map_err(|error| error.to_string())));
+        }
+        let mut sections = vec![("Cluster".to_owned(), cluster)];
+        for (index, test) in tests.iter().enumerate() {
+            self.test = Cow::Borrowed(test);
+            let exchanges = match test.ops() {
+                None if test.own_system.is_some() => self.try_requests(&view).await.1,
+                _ => self.sample(&view, index).await?,
+            };
+            let has_failed = exchanges.iter().any(|exchange| exchange.result.is_err());
+            sections.push((format!("Workload {}", test.workload), exchanges));
+            // The other workloads would most likely fail for the same reason.
+            if has_failed {
+                break;
+            }
+        }
+        Ok(sections)
+    }
+
+    /// Tries one operation of each kind of the workload, in each read mode.
+    async fn sample(&self, view: &View, index: usize) -> Result<Vec<Exchange>> {
+        let (test, workload, thread) = (&*self.test, self.test.workload()?, Thread(0));
+        let mut generator = workload.generator(&test.mix, test.seed);
+        if workload.ops.is_some_and(|ops| ops.model.has_transactions()) {
+            (0..index * SKIPPED_TRANSACTIONS).for_each(|_| drop(generator.next(thread, false)));
+        }
+        let mut exchanges = Vec::new();
+        for mode in &test.read_modes {
+            let mut session = NodeSession::new(SessionSetup {
+                client: "doctor".to_owned(),
+                nodes: self
+                    .first_choice(view)
+                    .iter()
+                    .chain(self.cluster.addrs())
+                    .map(|at| (at.id, at.client))
+                    .collect(),
+                first: 0,
+                movement: None,
+                read_mode: mode.name.clone(),
+                timeout: 4 * test.op_timeout.0,
+                driver: self.cluster.driver(),
+                has_sessions: self.system.has_sessions(),
+                has_versions: test.versions()? != Some(VersionScope::None),
+                greeting: workload.ops.and_then(|ops| (ops.greeting)(&test.nodes)),
+            });
+            let mut tried = BTreeSet::new();
+            for _ in 0..SAMPLES {
+                let op = generator.next(thread, false);
+                if op.is_local() {
+                    let _ = generator.act(thread, &op);
+                } else if tried.insert(op.f) {
+                    let (exchanged, transcript) = transcript::record(session.call(&op)).await;
+                    let result = describe(&exchanged.completion);
+                    // A comparison that fails is a response like any other.
+                    let is_served = exchanged.completion.error.is_none()
+                        || op.as_register().is_some() && !exchanged.refused;
+                    let (_, malformed) = interpret(
+                        &mut *generator,
+                        (thread, &op),
+                        exchanged.completion,
+                        test.nodes.len(),
+                    );
+                    exchanges.push(Exchange {
+                        what: format!("{} (`{}`)", op.f, mode.name),
+                        transcript,
+                        result: match malformed {
+                            Some(problem) => Err(format!("the response {problem}")),
+                            None if is_served => Ok(result),
+                            None => Err(result),
+                        },
+                    });
+                }
+            }
+        }
+        Ok(exchanges)
+    }
+}

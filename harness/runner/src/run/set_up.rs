@@ -1,0 +1,185 @@
+//! Forming a new cluster: its processes become ready, its set-up commands run, and its driver creates what clients expect.
+
+use std::collections::BTreeMap;
+use std::fs::OpenOptions;
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use splitbrain_drivers::StatusError;
+use splitbrain_nemesis::process::last_lines;
+use splitbrain_systems::System;
+use tokio::net::TcpStream;
+use tokio::time::{Instant, sleep, timeout, timeout_at};
+
+use super::live::{Stage, ticks};
+use super::start_up::{REJECTION_LIMIT, check_driver, more_time};
+use crate::cluster::nodes::Cluster;
+use crate::cluster::readiness::cannot_start;
+use crate::cluster::supervisor::REPEAT_DELAY;
+use crate::config::test_file::Test;
+use crate::failure::{Failure, Result, host};
+
+const POLL: Duration = Duration::from_millis(20);
+/// The time limit of one attempt to prepare the cluster. The servers of a system file may have to create much more.
+const PREPARE_TIMEOUT: Duration = Duration::from_secs(2);
+const PREPARE_INTERVAL: Duration = Duration::from_millis(50);
+/// The output of the set-up commands, in the run's directory.
+const LOG: &str = "after-start.log";
+/// How many of its last lines an error quotes.
+const LAST_LINES: usize = 5;
+
+impl Stage<'_> {
+    /// Forms the cluster. Returns `false` if a node crashed or a signal came first.
+    pub(super) async fn form(&mut self, system: &dyn System) -> Result<bool> {
+        let (mut interrupted, mut looks) = (self.interrupted.clone(), ticks());
+        let set_up = SetUp {
+            cluster: &self.cluster,
+            system,
+            limit: self.scale.start_timeout(),
+        };
+        let formed = set_up.run(&self.test);
+        tokio::pin!(formed);
+        loop {
+            tokio::select! {
+                formed = &mut formed => return formed.map(|()| true),
+                _ = interrupted.wait_for(Option::is_some) => return Ok(false),
+                _ = looks.tick() => if !self.cluster.deaths()?.is_empty() { return Ok(false) },
+            }
+        }
+    }
+}
+
+struct SetUp<'a> {
+    cluster: &'a Cluster,
+    system: &'a dyn System,
+    /// The time limit of each step.
+    limit: Duration,
+}
+
+impl SetUp<'_> {
+    async fn run(&self, test: &Test) -> Result<()> {
+        let options: Vec<_> = test.options.clone().into_iter().collect();
+        let file = self.system.properties().file;
+        if let Some(command) =
+            file.and_then(|file| file.after_start_command(self.cluster.addrs(), test.seed, &options))
+        {
+            self.wait_until_listening().await?;
+            self.execute("`after-start`", command, false).await?;
+        }
+        if let Some(tasks) = self.cluster.set_up() {
+            self.wait_until_ready().await?;
+            for task in tasks {
+                let mut command = task.command();
+                command.current_dir(self.cluster.folder());
+                self.execute("set-up", command, task.repeats).await?;
+            }
+        }
+        self.prepare().await
+    }
+
+    async fn wait_until_ready(&self) -> Result<()> {
+        let began = Instant::now();
+        while let Some((node, what)) = self.cluster.pending().first() {
+            if began.elapsed() >= self.limit {
+                return Err(Failure::host(format!(
+                    "after {} s, {node} still waits for {what}. Check its log, and `ready` in the system file. {}",
+                    self.limit.as_secs(),
+                    more_time(self.system)
+                )));
+            }
+            sleep(POLL).await;
+        }
+        Ok(())
+    }
+
+    async fn wait_until_listening(&self) -> Result<()> {
+        for node in self.cluster.addrs() {
+            let listens = async {
+                while TcpStream::connect(node.client).await.is_err() {
+                    sleep(POLL).await;
+                }
+            };
+            if timeout(self.limit, listens).await.is_err() {
+                let (id, at, seconds) = (node.id, node.client, self.limit.as_secs());
+                return Err(Failure::host(format!(
+                    "{id} is not listening at {at} after {seconds} s, so `after-start` cannot run. Make it listen before it joins a \
+                     cluster. {}",
+                    more_time(self.system)
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    /// Runs a command on the clients' side until it succeeds, or only once.
+    async fn execute(&self, kind: &str, mut command: Command, repeats: bool) -> Result<()> {
+        let path = self.cluster.folder().join(LOG);
+        let log = OpenOptions::new().create(true).append(true).open(&path);
+        let log = log.and_then(|log| Ok((log.metadata()?.len(), log.try_clone()?, log)));
+        let (skipped, stdout, stderr) = log.map_err(|error| Failure::not_writable(&path, &error))?;
+        let program = command.get_program().to_string_lossy().into_owned();
+        command.stdin(Stdio::null()).stdout(stdout).stderr(stderr);
+        let mut command = tokio::process::Command::from(command);
+        let deadline = Instant::now() + self.limit;
+        let how = loop {
+            let child = command.kill_on_drop(true).spawn();
+            let mut child =
+                child.map_err(|error| Failure::host(cannot_start(&program, &error).to_string()))?;
+            match timeout_at(deadline, child.wait()).await {
+                Ok(Ok(status)) if status.success() => return Ok(()),
+                Ok(Ok(_)) if repeats && Instant::now() + REPEAT_DELAY < deadline => sleep(REPEAT_DELAY).await,
+                Ok(Ok(status)) => break format!("failed ({status})"),
+                Ok(Err(error)) => return Err(host(&format!("waiting for `{program}`"), &error)),
+                Err(_) => break format!("did not finish within {} s", self.limit.as_secs()),
+            }
+        };
+        let last = last_lines(&path, skipped, LAST_LINES);
+        let last = match last.is_empty() {
+            true => "and printed nothing".to_owned(),
+            false => format!("and last printed: {}", last.join(" / ")),
+        };
+        Err(Failure::host(format!(
+            "the {kind} command `{program}` {how}, {last}. Correct the command; its output is in {}",
+            path.display()
+        )))
+    }
+
+    /// Lets the driver create what clients expect, at the first node that can do so.
+    async fn prepare(&self) -> Result<()> {
+        let limit = match self.cluster.set_up() {
+            Some(_) => self.limit / 4,
+            None => PREPARE_TIMEOUT,
+        };
+        let (began, mut rejected_since) = (Instant::now(), BTreeMap::new());
+        for node in self.cluster.with_clients().iter().cycle() {
+            let Err(error) = self.cluster.driver().prepare(node.endpoint(limit)).await else {
+                break;
+            };
+            if !matches!(error, StatusError::Rejected(_)) {
+                rejected_since.remove(&node.id);
+            } else if rejected_since
+                .entry(node.id)
+                .or_insert_with(Instant::now)
+                .elapsed()
+                >= REJECTION_LIMIT
+            {
+                return Err(Failure::host(format!(
+                    "the driver cannot use {}: {error}",
+                    node.id
+                )));
+            }
+            if began.elapsed() >= self.limit {
+                return Err(Failure::host(format!(
+                    "the driver could not set up {} within {} s; {} responded: {error}. {}{}",
+                    self.system.name(),
+                    self.limit.as_secs(),
+                    node.id,
+                    more_time(self.system),
+                    check_driver(self.system)
+                )));
+            }
+            sleep(PREPARE_INTERVAL).await;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,94 @@
+//! `init`: writes a system file to start from, and the schema by which editors complete it.
+
+use std::fs::{self, OpenOptions};
+use std::io::{self, Write as _};
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use splitbrain_systems::{CATALOG, CLIENT_FILES, SCHEMA, STARTERS};
+
+use crate::exit::Exit;
+use crate::failure::{Failure, Result};
+use crate::{names, output};
+
+const SCHEMA_FILE: &str = "system.schema.json";
+
+pub(super) const EXAMPLES: &str = "\
+Examples:
+  splitbrain init valkey-sentinel   # a copy of a system of the catalog
+  splitbrain init http my-kv.toml   # a template for a server with an HTTP API
+  splitbrain init command           # a template with a client program in Python";
+
+/// The arguments of `init`.
+#[derive(Args, Debug)]
+pub(super) struct InitArgs {
+    /// A driver, or a system of the catalog [default: list them]
+    #[arg(value_name = "FROM")]
+    from: Option<String>,
+    /// The file to write; it must not exist
+    #[arg(value_name = "FILE", default_value = "system.toml")]
+    file: PathBuf,
+}
+
+pub(super) fn init(args: &InitArgs) -> Result<Exit> {
+    let Some(from) = &args.from else {
+        let list = |files: &[(&str, &str)]| {
+            let names: Vec<&str> = files.iter().map(|(name, _)| *name).collect();
+            output::paragraph(&names.join(", "), 2, output::width())
+        };
+        output::print(&format!(
+            "Systems of the catalog:\n{}Drivers:\n{}\n{EXAMPLES}\n",
+            list(CATALOG),
+            list(STARTERS)
+        ));
+        return Ok(Exit::Pass);
+    };
+    let known = [CATALOG, STARTERS].concat();
+    let (_, text) = names::find("driver or catalog system", from, &known, |(name, _)| name)?;
+    if args.file.extension().is_none_or(|extension| extension != "toml") {
+        return Err(Failure::Usage(format!(
+            "{} is no name for a system file; end it with .toml",
+            args.file.display()
+        )));
+    }
+    let text = format!("#:schema ./{SCHEMA_FILE}\n{text}");
+    let programs = CLIENT_FILES.iter().filter(|(starter, ..)| starter == from);
+    let programs = programs.map(|(_, name, text)| (args.file.with_file_name(name), *text));
+    let files: Vec<(PathBuf, &str)> = [(args.file.clone(), text.as_str())]
+        .into_iter()
+        .chain(programs)
+        .collect();
+    if let Some((path, _)) = files
+        .iter()
+        .find(|(path, text)| path.exists() && (*path == args.file || !holds(path, text)))
+    {
+        return Err(Failure::Usage(format!(
+            "{} exists; remove it, or write to another file or directory",
+            path.display()
+        )));
+    }
+    let schema = (args.file.with_file_name(SCHEMA_FILE), SCHEMA);
+    for (path, text) in files.iter().chain([&schema]).filter(|(path, _)| !path.exists()) {
+        create(path, text).map_err(|error| Failure::not_writable(path, &error))?;
+        output::print(&format!("wrote {}\n", path.display()));
+    }
+    let file = args.file.to_string_lossy();
+    let file = shlex::try_quote(&file).unwrap_or_default();
+    output::print(&format!(
+        "\nEdit the file, check it, and then inject faults:\n  splitbrain doctor {file}\n  splitbrain run {file} --nemesis partition,kill,pause\n"
+    ));
+    Ok(Exit::Pass)
+}
+
+fn holds(path: &Path, text: &str) -> bool {
+    fs::read(path).is_ok_and(|bytes| bytes == text.as_bytes())
+}
+
+fn create(path: &Path, text: &str) -> io::Result<()> {
+    fs::create_dir_all(path.parent().unwrap_or(path))?;
+    OpenOptions::new()
+        .write(true)
+        .create_new(true)
+        .open(path)?
+        .write_all(text.as_bytes())
+}

@@ -1,0 +1,239 @@
+//! System files with `[[process]]` tables. The servers are bundled nodes.
+
+use crate::support::{Workspace, assert_contains, finish};
+
+/// A Raft cluster of bundled nodes, followed by `more`.
+fn raft(workspace: &Workspace, top: &str, more: &str) {
+    let file = format!(
+        r#"
+        name = "mine"
+        {top}
+
+        [[process]]
+        name = "raft"
+        command = [
+          "{}", "node", "--protocol=raft", "--id={{{{ id }}}}", "--data={{{{ data }}}}/raft", "--seed={{{{ seed }}}}",
+          "--members={{{{ nodes | each('{{id}}') | join(',') }}}}", "{{{{ nodes | each('--peer={{id}}={{ip}}:7001') }}}}",
+          "--client-addr={{{{ ip }}}}:7000",
+        ]
+        ready = {{ port = 7000 }}
+
+        [[read-mode]]
+        name = "read-index"
+        {more}
+        "#,
+        env!("CARGO_BIN_EXE_splitbrain")
+    );
+    workspace.write("mine.toml", &file);
+}
+
+#[test]
+fn nodes_have_their_own_files_and_names_and_exempt_ones_are_never_restarted() {
+    let workspace = Workspace::with_faults(&["kill all 1s 2s"]);
+    let more = r#"
+        [[group]]
+        name = "witness"
+        count = 1
+        faults = false
+
+        [[group]]
+        name = "cache"
+        count = 1
+
+        [[file]]
+        path = "conf/greeting"
+        template = "{{ greeting }} {{ index }} of {{ count }}"
+
+        [[setup]]
+        when = "before-start"
+        command = ["sh", "-c", "echo $WHO >> /tmp/owner; cat /tmp/owner /proc/sys/kernel/hostname >> set-up"]
+
+        [[setup]]
+        each-node = true
+        if = "index > 0"
+        command = ["getent", "hosts", "{{ node }}"]
+
+        [[process]]
+        group = "witness"
+        command = ["sh", "-c", "echo {{ group }} | tee -a starts; exec sleep 600"]
+        ready = { log = "witness" }
+
+        [[process]]
+        group = "cache"
+        command = ["sh", "-c", "echo {{ group }} >> starts; test -e again || { touch again; exit 3; }; exec sleep 600"]
+        ready = { command = ["sh", "-c", "test $(wc -l < starts) -ge 2"] }
+        restart = true
+    "#;
+    raft(
+        &workspace,
+        "options.greeting = 'hello'\nenv.WHO = '{{ node }}'",
+        more,
+    );
+    let options = "mine.toml --option greeting=hi --schedule faults.toml --time-limit 5s";
+    let (results, output) = workspace.run(options, 0);
+    assert_eq!(results.faults[0].nodes, ["n1", "n2", "n3", "n4"], "{output}");
+    let read = |node: &str, file: &str| workspace.read(&format!("store/latest/nodes/{node}/data/{file}"));
+    assert_eq!(
+        [read("n2", "conf/greeting"), read("n2", "set-up")],
+        ["hi 1 of 3", "n2\nn2\n"]
+    );
+    assert_eq!(
+        [read("n4", "starts"), read("n5", "starts")],
+        ["cache\ncache\ncache\n", "witness\n"]
+    );
+    let resolved = workspace.read("store/latest/after-start.log");
+    assert_eq!(
+        resolved.split_whitespace().collect::<Vec<_>>(),
+        ["10.77.0.2", "n2", "10.77.0.3", "n3"]
+    );
+    assert!(!results.command.contains("--observers"), "{}", results.command);
+}
+
+#[test]
+#[ignore = "needs /dev/fuse; run make test-systems"]
+fn supervised_nodes_survive_a_power_failure_and_a_shutdown() {
+    let workspace = Workspace::with_faults(&["power all 1s 2s", "terminate one 3s 4s"]);
+    raft(
+        &workspace,
+        "unprivileged = true",
+        "[[process]]\ncommand = ['sleep', '600']",
+    );
+    workspace.run("mine.toml --schedule faults.toml --time-limit 7s", 0);
+}
+
+#[test]
+fn a_process_that_exits_or_never_becomes_ready_is_named() {
+    let workspace = Workspace::new();
+    let sidecar = |rest: &str| format!("[[process]]\nname = 'sidecar'\n{rest}");
+    raft(
+        &workspace,
+        "",
+        &sidecar("command = ['sh', '-c', 'echo bad flag >&2; exit 7']\nready.port = 9"),
+    );
+    assert_contains(
+        &workspace.run("mine.toml --nodes 1", 4).1,
+        &["n1: sidecar exited with status 7"],
+    );
+    let never = "[[process]]\nname = 'sidecar'\ncommand = ['sleep', '600']\nready.port = 9\n[[process]]";
+    workspace.write(
+        "mine.toml",
+        &workspace
+            .read("mine.toml")
+            .replacen("[[process]]", &format!("start-timeout = '3s'\n{never}"), 1),
+    );
+    let (results, _) = workspace.run("mine.toml --nodes 1", 4);
+    assert_contains(
+        &results.reason,
+        &["the process `sidecar` to be ready: nothing listens on port 9"],
+    );
+}
+
+/// A node with etcd's HTTP gateway, and these requests.
+fn gateway(workspace: &Workspace, client: &str) {
+    let file = format!(
+        r#"
+        name = "mine"
+        nodes = 1
+        [[process]]
+        command = [
+          "{}", "node", "--protocol=kv", "--id=1", "--members=1", "--peer=1={{{{ ip }}}}:7001", "--data=kv",
+          "--client-addr={{{{ ip }}}}:2379",
+        ]
+        ready.port = 2379
+        [client]
+        port = 2379
+        {client}
+        "#,
+        env!("CARGO_BIN_EXE_splitbrain")
+    );
+    workspace.write("mine.toml", &file);
+}
+
+const HTTP: &str = r#"
+    driver = "http"
+    write = { post = "/v3/kv/put", body = '{"key": "{{ key | b64encode }}", "value": "{{ value | b64encode }}"}' }
+    [client.read]
+    post = "/v3/kv/range"
+    body = '{"key": "{{ key | b64encode }}"}'
+    value = "json.kvs[0].value | b64decode"
+    missing = "status == 200 and not json.kvs | default([])"
+"#;
+
+fn doctor(workspace: &Workspace, code: i32) -> String {
+    let mut command = workspace.command("doctor mine.toml --workload register --json");
+    finish(command.env("TMPDIR", workspace.path("")).spawn().unwrap(), code)
+}
+
+#[test]
+fn declared_http_requests_pass_and_doctor_shows_them() {
+    let workspace = Workspace::new();
+    gateway(&workspace, HTTP);
+    assert_contains(
+        &doctor(&workspace, 0),
+        &["> 10.77.0.1:2379 POST /v3/kv/put", "< HTTP 200", "ok, 1"],
+    );
+    workspace.run("mine.toml --nodes 1 --time-limit 2s", 0);
+}
+
+#[test]
+fn a_response_that_does_not_fit_the_mapping_is_an_error_before_the_load() {
+    let workspace = Workspace::new();
+    gateway(&workspace, &HTTP.replace(" | b64decode", ""));
+    let expected = [
+        "does not select an integer",
+        "correct `value`, `missing` or `ok` of `read`",
+    ];
+    assert_contains(&doctor(&workspace, 5), &expected);
+    let (results, _) = workspace.run("mine.toml --nodes 1", 4);
+    assert_contains(&results.reason, &expected);
+    assert_eq!(results.ops.ok, 0);
+}
+
+#[test]
+fn a_driver_that_does_not_match_the_server_is_an_error() {
+    let workspace = Workspace::new();
+    gateway(&workspace, "driver = 'resp'");
+    assert_contains(
+        &workspace.run("mine.toml --nodes 1", 4).0.reason,
+        &["not RESP; check `driver` and `port`"],
+    );
+}
+
+#[test]
+#[ignore = "needs Python; run make test-systems"]
+fn the_python_helper_serves_a_node_and_a_client_program() {
+    let workspace = Workspace::new();
+    workspace.expect("init json-lines", 0);
+    workspace.run("system.toml --nodes 1 --time-limit 2s", 0);
+    // The client prints, which must not disturb the protocol, and outlives its node.
+    let client = r#"
+import json, socket, splitbrain
+class Client(splitbrain.Store):
+    def __init__(self, node):
+        print("connecting to", node)
+        self.lines = socket.create_connection((node, 7000)).makefile("rw")
+    def ask(self, **body):
+        print(json.dumps({"src": "c", "dest": "n1", "body": {"msg_id": 1, **body}}), file=self.lines, flush=True)
+        return json.loads(self.lines.readline())["body"]
+    def read(self, key, read_mode):
+        return self.ask(type="read", key=key)["value"]
+    def write(self, key, value):
+        self.ask(type="write", key=key, value=value)
+splitbrain.run_client(Client)
+"#;
+    workspace.write("client.py", client);
+    let driver = "driver = 'command'\ncommand = ['python3', 'client.py']";
+    workspace.write(
+        "system.toml",
+        &workspace
+            .read("system.toml")
+            .replace("driver = \"json-lines\"", driver),
+    );
+    workspace.write("pause.toml", &crate::support::schedule(&["pause all 1s 3s"]));
+    let (results, _) = workspace.run("system.toml --nodes 1 --schedule pause.toml --time-limit 5s", 0);
+    assert!(results.ops.fail > 0);
+    // The node keeps its registers in memory.
+    workspace.write("kill.toml", &crate::support::schedule(&["kill all 1s 2s"]));
+    workspace.run("system.toml --nodes 1 --schedule kill.toml --time-limit 5s", 1);
+    assert_contains(&workspace.read("store/latest/clients.log"), &["connecting to n1"]);
+}

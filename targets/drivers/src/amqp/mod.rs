@@ -1,0 +1,277 @@
+//! The driver for RabbitMQ and other AMQP 0-9-1 brokers: one durable queue, with publisher confirms and manual acknowledgements.
+
+mod wire;
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use serde_json::{Map, Value, json};
+use splitbrain_consensus::Role;
+use splitbrain_service::objects::{Content, Kind, Step};
+use splitbrain_service::wire::ErrorCode;
+
+use crate::client::{Calls, Client, Context, before_write, integer, unavailable, unsupported, within};
+use crate::driver::{Connection, Driver, Endpoint, ReadMode, not_configured};
+use crate::optimistic::Lost;
+use crate::settings::{SettingError, Settings};
+use crate::status::{NodeStatus, StatusError};
+use crate::transcript;
+use wire::{Arguments, FRAME_BYTES_MAX, Link, Method};
+
+const START: Method = (10, 10);
+const START_OK: Method = (10, 11);
+const TUNE: Method = (10, 30);
+const TUNE_OK: Method = (10, 31);
+const OPEN: Method = (10, 40);
+const OPEN_OK: Method = (10, 41);
+const CLOSE: Method = (10, 50);
+const CLOSE_OK: Method = (10, 51);
+const CHANNEL_OPEN: Method = (20, 10);
+const CHANNEL_OPEN_OK: Method = (20, 11);
+const DECLARE: Method = (50, 10);
+const DECLARE_OK: Method = (50, 11);
+const PUBLISH: Method = (60, 40);
+const RETURN: Method = (60, 50);
+const GET: Method = (60, 70);
+const GET_OK: Method = (60, 71);
+const GET_EMPTY: Method = (60, 72);
+const ACK: Method = (60, 80);
+const NACK: Method = (60, 120);
+const CONFIRM: Method = (85, 10);
+const CONFIRM_OK: Method = (85, 11);
+
+/// The driver for AMQP 0-9-1.
+#[derive(Debug)]
+pub struct Amqp(Option<Arc<Config>>);
+
+/// The driver before it is configured.
+pub const AMQP: Amqp = Amqp(None);
+
+#[derive(Debug)]
+struct Config {
+    user: String,
+    password: String,
+    vhost: String,
+    queue: String,
+    /// The arguments with which the queue is declared.
+    arguments: Map<String, Value>,
+}
+
+fn arguments() -> Arguments {
+    Arguments::default()
+}
+
+impl Config {
+    async fn log_in(&self, addr: SocketAddr) -> Result<Link, Lost> {
+        let mut link = Link::open(addr).await?;
+        link.expect(&[START]).await?;
+        // Without this capability, RabbitMQ closes the connection without saying that the password is wrong.
+        let capabilities =
+            json!({"authentication_failure_close": true, "publisher_confirms": true, "basic.nack": true});
+        let properties = Map::from_iter([("capabilities".to_owned(), capabilities)]);
+        let login = format!("\0{}\0{}", self.user, self.password);
+        link.push(
+            START_OK,
+            &arguments()
+                .table(&properties)
+                .short("PLAIN")
+                .long(login.as_bytes())
+                .short("en_US"),
+        );
+        let (_, offered) = link.expect(&[TUNE]).await?;
+        let offered = offered
+            .get(2..6)
+            .and_then(|bytes| bytes.try_into().ok())
+            .map(u32::from_be_bytes);
+        let frame_max = offered
+            .filter(|bytes| *bytes > 0)
+            .map_or(FRAME_BYTES_MAX, |bytes| bytes.min(FRAME_BYTES_MAX));
+        // One channel, and no heartbeats.
+        link.push(
+            TUNE_OK,
+            &arguments()
+                .bytes(&[0, 1])
+                .bytes(&frame_max.to_be_bytes())
+                .bytes(&[0, 0]),
+        );
+        link.push(OPEN, &arguments().short(&self.vhost).bytes(&[0, 0]));
+        link.expect(&[OPEN_OK]).await?;
+        Ok(link)
+    }
+
+    async fn open_channel(&self, addr: SocketAddr) -> Result<Link, Lost> {
+        let mut link = self.log_in(addr).await?;
+        link.push(CHANNEL_OPEN, &arguments().short(""));
+        link.expect(&[CHANNEL_OPEN_OK]).await?;
+        link.push(CONFIRM, &arguments().bytes(&[0]));
+        link.expect(&[CONFIRM_OK]).await?;
+        Ok(link)
+    }
+
+    async fn declare(&self, addr: SocketAddr) -> Result<(), Lost> {
+        const DURABLE: u8 = 0b10;
+        let mut link = self.open_channel(addr).await?;
+        link.push(
+            DECLARE,
+            &arguments()
+                .bytes(&[0, 0])
+                .short(&self.queue)
+                .bytes(&[DURABLE])
+                .table(&self.arguments),
+        );
+        link.expect(&[DECLARE_OK]).await?;
+        close(link).await
+    }
+}
+
+/// Closes a connection properly, because brokers log a warning otherwise.
+async fn close(mut link: Link) -> Result<(), Lost> {
+    link.push(CLOSE, &arguments().bytes(&[0, 200]).short("").bytes(&[0; 4]));
+    link.expect(&[CLOSE_OK]).await.map(drop)
+}
+
+impl Amqp {
+    fn config(&self) -> io::Result<&Arc<Config>> {
+        self.0.as_ref().ok_or_else(not_configured)
+    }
+}
+
+#[async_trait]
+impl Driver for Amqp {
+    fn name(&self) -> &'static str {
+        "amqp"
+    }
+
+    fn port(&self) -> u16 {
+        5672
+    }
+
+    fn versions(&self) -> Option<&'static str> {
+        Some("none")
+    }
+
+    fn reports_leader(&self) -> bool {
+        false
+    }
+
+    fn workloads(&self) -> &[&'static str] {
+        &["queue"]
+    }
+
+    fn read_modes(&self) -> &'static [ReadMode] {
+        // AMQP delivers at least once.
+        const {
+            &[ReadMode::new(
+                "get",
+                "eventual",
+                "basic.get at the client's own node, followed by basic.ack",
+            )]
+        }
+    }
+
+    fn configure(&self, settings: &Settings<'_>) -> Result<Option<Box<dyn Driver>>, SettingError> {
+        let table = &settings.table;
+        table.only(&["user", "password", "vhost", "queue", "arguments"])?;
+        Ok(Some(Box::new(Self(Some(Arc::new(Config {
+            user: table.text_or("user", "guest")?,
+            password: table.text_or("password", "guest")?,
+            vhost: table.text_or("vhost", "/")?,
+            queue: table.text_or("queue", "splitbrain")?,
+            arguments: table.values("arguments")?,
+        }))))))
+    }
+
+    async fn connect(&self, to: Endpoint, _client: &str) -> io::Result<Box<dyn Connection>> {
+        let config = Arc::clone(self.config()?);
+        let link = within(to.timeout, config.open_channel(to.addr))
+            .await
+            .map_err(io::Error::other)?;
+        Ok(Calls::of(AmqpClient { config, link }))
+    }
+
+    async fn status(&self, of: Endpoint) -> Result<NodeStatus, StatusError> {
+        let config = self.config()?;
+        within(of.timeout, async { close(config.log_in(of.addr).await?).await }).await?;
+        Ok(NodeStatus::new(Role::Follower, 1))
+    }
+
+    async fn prepare(&self, at: Endpoint) -> Result<(), StatusError> {
+        within(at.timeout, self.config()?.declare(at.addr)).await
+    }
+}
+
+struct AmqpClient {
+    config: Arc<Config>,
+    link: Link,
+}
+
+impl AmqpClient {
+    async fn enqueue(&mut self, value: i64) -> Result<Content, Lost> {
+        const MANDATORY: u8 = 1;
+        let queue = &self.config.queue;
+        transcript::sent(|| format!("basic.publish {value} to {queue}, mandatory and persistent"));
+        self.link.push(
+            PUBLISH,
+            &arguments()
+                .bytes(&[0, 0])
+                .short("")
+                .short(queue)
+                .bytes(&[MANDATORY]),
+        );
+        self.link.push_content(&value.to_string());
+        match self.link.expect(&[ACK, NACK, RETURN]).await?.0 {
+            ACK => {
+                transcript::received(|| "basic.ack".to_owned());
+                Ok(Content::Nothing)
+            }
+            RETURN => Err(unavailable("basic.return: the message was routed to no queue")),
+            _ => Err((
+                ErrorCode::CRASH,
+                "basic.nack: the message may or may not be in the queue".to_owned(),
+            )),
+        }
+    }
+
+    /// Returns the delivery tag and the value of the next message.
+    async fn get(&mut self) -> Result<Option<(Vec<u8>, i64)>, Lost> {
+        transcript::sent(|| format!("basic.get from {}", self.config.queue));
+        self.link.push(
+            GET,
+            &arguments().bytes(&[0, 0]).short(&self.config.queue).bytes(&[0]),
+        );
+        let (method, mut tag) = self.link.expect(&[GET_OK, GET_EMPTY]).await?;
+        if method == GET_EMPTY {
+            transcript::received(|| "basic.get-empty".to_owned());
+            return Ok(None);
+        }
+        tag.truncate(8);
+        let body = self.link.content().await?;
+        transcript::received(|| format!("basic.get-ok {body}"));
+        Ok(Some((tag, integer(&body)?)))
+    }
+
+    async fn dequeue(&mut self, context: Context<'_>) -> Result<Content, Lost> {
+        // The broker requeues a message that is not acknowledged when its connection closes.
+        let Some((tag, value)) = before_write(context, self.get()).await? else {
+            return Ok(Content::Nothing);
+        };
+        transcript::sent(|| "basic.ack".to_owned());
+        self.link.push(ACK, &arguments().bytes(&tag).bytes(&[0]));
+        // The message was delivered. If the acknowledgement is lost, it is delivered again.
+        let _ = self.link.flush().await;
+        Ok(Content::Number(value))
+    }
+}
+
+#[async_trait]
+impl Client for AmqpClient {
+    async fn execute(&mut self, steps: &[Step], context: Context<'_>) -> Result<Vec<Content>, Lost> {
+        Ok(vec![match steps {
+            [Step::Append(queue, value)] if queue.kind == Kind::Queue => self.enqueue(*value).await?,
+            [Step::Take(_)] => self.dequeue(context).await?,
+            _ => return Err(unsupported()),
+        }])
+    }
+}

@@ -1,0 +1,219 @@
+//! What most drivers share: the dispatch of calls, their time limit, and the outcome of an error.
+
+use std::io;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use splitbrain_consensus::{NodeId, Version};
+use splitbrain_service::forms;
+use splitbrain_service::objects::{Content, Step};
+use splitbrain_service::wire::{ErrorCode, Reply, ReplyBody, RequestBody, Served};
+use tokio::net::TcpStream;
+use tokio::time::{Instant, timeout, timeout_at};
+
+use crate::call::{Call, Completion};
+use crate::driver::Connection;
+use crate::optimistic::{Lost, without_effect};
+use crate::status::StatusError;
+
+/// Marks a response that does not follow the protocol. It ends the run with an error, and never reaches a history.
+pub(crate) const MALFORMED: ErrorCode = ErrorCode(u16::MAX - 1);
+/// Marks credentials that the server does not accept.
+pub(crate) const UNAUTHORIZED: ErrorCode = ErrorCode(u16::MAX - 2);
+/// The size limit of a response.
+pub(crate) const RESPONSE_BYTES_MAX: usize = 64 << 20;
+/// How often a client asks its own node again which node is the primary.
+pub(crate) const ROUTE_INTERVAL: Duration = Duration::from_millis(250);
+
+/// The circumstances of one operation.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Context<'a> {
+    /// Empty for an operation that writes.
+    pub(crate) read_mode: &'a str,
+    pub(crate) deadline: Instant,
+}
+
+/// The operations of a store without versions. The code of an error decides its outcome.
+#[async_trait]
+pub(crate) trait Client: Send {
+    async fn read(&mut self, _key: u64, _context: Context<'_>) -> Result<Option<i64>, Lost> {
+        Err(unsupported())
+    }
+
+    async fn write(&mut self, _key: u64, _value: i64, _context: Context<'_>) -> Result<(), Lost> {
+        Err(unsupported())
+    }
+
+    /// Returns whether the value was set. `false` is no observation of the register: it says only that nothing was written.
+    async fn cas(&mut self, _key: u64, _from: i64, _to: i64, _context: Context<'_>) -> Result<bool, Lost> {
+        Err(unsupported())
+    }
+
+    /// Executes the steps of any other workload, and returns a result for each.
+    async fn execute(&mut self, steps: &[Step], context: Context<'_>) -> Result<Vec<Content>, Lost>;
+
+    /// The node that served the last operation, if that is certain.
+    fn server(&self) -> Option<NodeId> {
+        None
+    }
+}
+
+pub(crate) fn unsupported() -> Lost {
+    let text = "the driver does not support this request; choose another workload";
+    (ErrorCode::NOT_SUPPORTED, text.to_owned())
+}
+
+pub(crate) fn malformed(text: impl Into<String>) -> Lost {
+    (MALFORMED, text.into())
+}
+
+/// A connection failed while a request may have been in flight.
+#[expect(clippy::needless_pass_by_value, reason = "it is an argument of `map_err`")]
+pub(crate) fn broken(error: io::Error) -> Lost {
+    (ErrorCode::CRASH, format!("the connection failed: {error}"))
+}
+
+/// Nothing was sent, or the server rejected the request before it executed it.
+pub(crate) fn unavailable(text: impl std::fmt::Display) -> Lost {
+    (ErrorCode::TEMPORARILY_UNAVAILABLE, text.to_string())
+}
+
+pub(crate) async fn dial(addr: SocketAddr) -> Result<TcpStream, Lost> {
+    let failed = |error| {
+        (
+            ErrorCode::NODE_NOT_FOUND,
+            format!("cannot connect to {addr}: {error}"),
+        )
+    };
+    let stream = TcpStream::connect(addr).await.map_err(failed)?;
+    stream.set_nodelay(true).map_err(failed)?;
+    Ok(stream)
+}
+
+/// Awaits the part of an operation that precedes its write. However that fails, the operation has no effect.
+pub(crate) async fn before_write<T>(
+    context: Context<'_>,
+    work: impl Future<Output = Result<T, Lost>>,
+) -> Result<T, Lost> {
+    let result = timeout_at(context.deadline, work).await;
+    let result = result.unwrap_or_else(|_| Err(unavailable("timed out before the write was sent")));
+    result.map_err(without_effect)
+}
+
+/// Awaits a status request or a preparation.
+pub(crate) async fn within<T>(
+    limit: Duration,
+    work: impl Future<Output = Result<T, Lost>>,
+) -> Result<T, StatusError> {
+    match timeout(limit, work).await {
+        Ok(Ok(result)) => Ok(result),
+        Ok(Err((MALFORMED | UNAUTHORIZED, text))) => Err(StatusError::Rejected(text)),
+        Ok(Err((_, text))) => Err(StatusError::NoAnswer(text)),
+        Err(_) => Err(StatusError::NoAnswer("the request timed out".to_owned())),
+    }
+}
+
+/// A [`Client`] as a [`Connection`].
+pub(crate) struct Calls {
+    client: Box<dyn Client>,
+    is_usable: bool,
+}
+
+impl Calls {
+    pub(crate) fn of(client: impl Client + 'static) -> Box<dyn Connection> {
+        Box::new(Self {
+            client: Box::new(client),
+            is_usable: true,
+        })
+    }
+
+    async fn serve(&mut self, body: &RequestBody<'_>, deadline: Instant) -> Result<ReplyBody, Lost> {
+        let version = Version(0);
+        let read_mode = match body {
+            RequestBody::Read { read_mode, .. } => read_mode.as_deref(),
+            RequestBody::Other { body, .. } => body.get("read_mode").and_then(|mode| mode.as_str()),
+            _ => None,
+        };
+        let context = Context {
+            read_mode: read_mode.unwrap_or_default(),
+            deadline,
+        };
+        Ok(match *body {
+            RequestBody::Read { key, .. } => ReplyBody::ReadOk {
+                value: self.client.read(key, context).await?,
+                version,
+            },
+            RequestBody::Write { key, value } => {
+                self.client.write(key, value, context).await?;
+                ReplyBody::WriteOk { version }
+            }
+            RequestBody::Cas { key, from, to } => match self.client.cas(key, from, to, context).await? {
+                true => ReplyBody::CasOk { version },
+                false => ReplyBody::error(ErrorCode::PRECONDITION_FAILED, "the register holds another value"),
+            },
+            RequestBody::Other { ref body, .. } => {
+                let asked = forms::asked(body)?;
+                ReplyBody::Other(
+                    asked
+                        .form
+                        .answer(self.client.execute(&asked.steps, context).await?),
+                )
+            }
+            _ => return Err(unsupported()),
+        })
+    }
+}
+
+#[async_trait]
+impl Connection for Calls {
+    async fn call(&mut self, call: &Call<'_>) -> Completion {
+        let deadline = Instant::now() + call.timeout;
+        self.is_usable = false;
+        let result = timeout_at(deadline, self.serve(&call.body, deadline)).await;
+        let result = result.unwrap_or_else(|_| Err((ErrorCode::TIMEOUT, "the request timed out".to_owned())));
+        // After any other error, a response may still arrive, or the primary may have changed.
+        self.is_usable = matches!(result, Ok(_) | Err((ErrorCode::TXN_CONFLICT, _)));
+        let result = match result {
+            Err((code @ ErrorCode::NOT_SUPPORTED, text)) => Ok(ReplyBody::error(code, text)),
+            result => result,
+        };
+        match result {
+            Ok(body) => {
+                let served = Served {
+                    node: self.client.server(),
+                    ..Served::default()
+                };
+                let reply = Reply {
+                    in_reply_to: None,
+                    served,
+                    body,
+                };
+                Completion::of(reply, call.body.is_read())
+            }
+            Err((MALFORMED, text)) => Completion {
+                is_unreadable: true,
+                ..call.error(ErrorCode::CRASH, text)
+            },
+            Err((UNAUTHORIZED, text)) => call.error(ErrorCode::ABORT, text),
+            Err((code, text)) => call.error(code, text),
+        }
+    }
+
+    fn is_usable(&self) -> bool {
+        self.is_usable
+    }
+}
+
+/// The name of a register in a store.
+pub(crate) fn register_name(key: u64) -> String {
+    format!("Register-{key}")
+}
+
+/// The integer that a stored text spells.
+pub(crate) fn integer(text: &str) -> Result<i64, Lost> {
+    text.trim().parse().map_err(|_| {
+        let text = crate::transcript::excerpt(text.as_bytes());
+        malformed(format!("`{text}` is not a value that was written"))
+    })
+}

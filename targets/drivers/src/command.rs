@@ -1,0 +1,294 @@
+//! The driver for the user's own client program, which speaks the client protocol on its standard input and output.
+//!
+//! Each client has a process of its own. It is never killed after a timeout, because it may be slow to start: the client waits
+//! for the late response instead, and sends nothing until then.
+
+use std::fs::OpenOptions;
+use std::io;
+use std::path::PathBuf;
+use std::process::Stdio;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use serde_json::{Map, json};
+use splitbrain_consensus::NodeId;
+use splitbrain_service::wire::{
+    ErrorCode, LineBuffer, Reply, ReplyBody, Request, RequestBody, encode_request,
+};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::process::{Child, ChildStdin, ChildStdout};
+use tokio::time::{Instant, timeout_at};
+
+use crate::call::{Call, Completion};
+use crate::client::RESPONSE_BYTES_MAX;
+use crate::driver::{Connection, Driver, Endpoint, not_configured};
+use crate::json_lines::{self, decode_response};
+use crate::settings::{Program, SettingError, Settings};
+use crate::status::{NodeStatus, StatusError};
+use crate::transcript;
+
+/// The standard error of all processes, in the run's directory.
+const LOG: &str = "clients.log";
+
+/// The driver for a client program.
+pub struct ClientProgram(Option<Arc<Pool>>);
+
+/// The driver before it is configured.
+pub const COMMAND: ClientProgram = ClientProgram(None);
+
+struct Pool {
+    /// The command for each node with clients.
+    programs: Vec<(NodeId, Program)>,
+    log: PathBuf,
+    /// Processes whose connection was dropped, with the name of their client.
+    idle: Mutex<Vec<(String, Process)>>,
+}
+
+struct Process {
+    node: NodeId,
+    _child: Child,
+    stdin: ChildStdin,
+    stdout: ChildStdout,
+    received: LineBuffer,
+    /// The bytes of the last request that are not sent yet.
+    unsent: Vec<u8>,
+    last_msg_id: u64,
+    /// Whether the last request has no response yet.
+    is_busy: bool,
+}
+
+impl Pool {
+    fn take(&self, node: NodeId, client: &str) -> io::Result<Process> {
+        let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(index) = idle
+            .iter()
+            .position(|(name, process)| name == client && process.node == node)
+        {
+            return Ok(idle.swap_remove(index).1);
+        }
+        drop(idle);
+        let (_, program) = self
+            .programs
+            .iter()
+            .find(|(id, _)| *id == node)
+            .ok_or_else(not_configured)?;
+        let log = OpenOptions::new().create(true).append(true).open(&self.log)?;
+        let mut child = program
+            .command()
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(log)
+            .spawn()?;
+        let mut process = Process {
+            node,
+            stdin: child.stdin.take().expect("it is piped"),
+            stdout: child.stdout.take().expect("it is piped"),
+            _child: child,
+            received: LineBuffer::new(RESPONSE_BYTES_MAX),
+            unsent: Vec::new(),
+            last_msg_id: 0,
+            is_busy: false,
+        };
+        let nodes: Vec<String> = self.programs.iter().map(|(id, _)| id.to_string()).collect();
+        let body = [
+            ("type", json!("init")),
+            ("node_id", json!(node.to_string())),
+            ("node_ids", json!(nodes)),
+        ];
+        let body = body
+            .into_iter()
+            .map(|(name, value)| (name.to_owned(), value))
+            .collect();
+        process.begin(client, RequestBody::Other { body, is_read: true });
+        Ok(process)
+    }
+
+    /// Explains why a process cannot be used, with the end of its log.
+    fn failure(&self, error: &io::Error) -> String {
+        let log = std::fs::read(&self.log).unwrap_or_default();
+        let log = String::from_utf8_lossy(&log[log.len().saturating_sub(1024)..]);
+        let last = log.lines().rfind(|line| !line.trim().is_empty());
+        let last = last
+            .map(|line| format!(" ({})", transcript::excerpt(line.as_bytes())))
+            .unwrap_or_default();
+        match error.kind() {
+            io::ErrorKind::InvalidData => {
+                format!("the client program sent {error}; it must write only responses to standard output")
+            }
+            _ => format!(
+                "the client program exited{last}; correct it or its `command`. Its standard error is in {LOG}"
+            ),
+        }
+    }
+}
+
+impl Process {
+    fn begin(&mut self, client: &str, body: RequestBody<'_>) {
+        self.last_msg_id += 1;
+        let request = Request {
+            src: client.into(),
+            dest: self.node.to_string().into(),
+            msg_id: self.last_msg_id,
+            body,
+        };
+        encode_request(&mut self.unsent, &request);
+        self.is_busy = true;
+    }
+
+    /// Waits for the response to the last request. It can be cancelled, and called again.
+    async fn finish(&mut self, body: &RequestBody<'_>) -> io::Result<Reply> {
+        transcript::sent(|| transcript::excerpt(&self.unsent));
+        while !self.unsent.is_empty() {
+            let count = self.stdin.write(&self.unsent).await?;
+            self.unsent.drain(..count);
+        }
+        loop {
+            while let Some(line) = self.received.next_line() {
+                let line = line.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
+                transcript::received(|| transcript::excerpt(line));
+                if let Some(reply) = decode_response(line, body, self.last_msg_id)? {
+                    self.is_busy = false;
+                    return Ok(reply);
+                }
+            }
+            if self.stdout.read_buf(self.received.spare()).await? == 0 {
+                return Err(io::ErrorKind::UnexpectedEof.into());
+            }
+        }
+    }
+
+    async fn call(&mut self, client: &str, call: &Call<'_>) -> io::Result<Completion> {
+        let deadline = Instant::now() + call.timeout;
+        if self.is_busy {
+            let any = RequestBody::Other {
+                body: Map::new(),
+                is_read: true,
+            };
+            let Ok(late) = timeout_at(deadline, self.finish(&any)).await else {
+                let text = "the client program has not responded to its previous request";
+                return Ok(call.error(ErrorCode::TEMPORARILY_UNAVAILABLE, text));
+            };
+            if let (ReplyBody::Error { text, .. }, 1) = (late?.body, self.last_msg_id) {
+                let problem = format!("an error in response to `init`: {text}");
+                return Err(io::Error::new(io::ErrorKind::InvalidData, problem));
+            }
+        }
+        self.begin(client, call.body.clone());
+        Ok(match timeout_at(deadline, self.finish(&call.body)).await {
+            Ok(reply) => Completion::of(reply?, call.body.is_read()),
+            Err(_) => call.error(ErrorCode::TIMEOUT, "no response before the timeout"),
+        })
+    }
+}
+
+/// A process that a client has taken from the pool.
+struct Lease {
+    pool: Arc<Pool>,
+    client: String,
+    process: Option<Process>,
+}
+
+#[async_trait]
+impl Connection for Lease {
+    async fn call(&mut self, call: &Call<'_>) -> Completion {
+        let Some(process) = &mut self.process else {
+            return call.error(ErrorCode::NODE_NOT_FOUND, "the client program has exited");
+        };
+        let result = process.call(&self.client, call).await;
+        result.unwrap_or_else(|error| {
+            self.process = None;
+            Completion {
+                is_unreadable: true,
+                ..call.error(ErrorCode::CRASH, self.pool.failure(&error))
+            }
+        })
+    }
+
+    fn is_usable(&self) -> bool {
+        self.process.is_some()
+    }
+}
+
+impl Drop for Lease {
+    fn drop(&mut self) {
+        let mut idle = self.pool.idle.lock().unwrap_or_else(PoisonError::into_inner);
+        idle.extend(
+            self.process
+                .take()
+                .map(|process| (std::mem::take(&mut self.client), process)),
+        );
+    }
+}
+
+#[async_trait]
+impl Driver for ClientProgram {
+    fn name(&self) -> &'static str {
+        "command"
+    }
+
+    fn versions(&self) -> Option<&'static str> {
+        Some("none")
+    }
+
+    fn configure(&self, settings: &Settings<'_>) -> Result<Option<Box<dyn Driver>>, SettingError> {
+        settings.table.only(&["command"])?;
+        let programs = (settings.hosts.with_clients())
+            .map(|host| Ok((host.id, settings.table.command("command", host, settings.dir)?)));
+        Ok(Some(Box::new(Self(Some(Arc::new(Pool {
+            programs: programs.collect::<Result<_, SettingError>>()?,
+            log: settings.logs.join(LOG),
+            idle: Mutex::default(),
+        }))))))
+    }
+
+    async fn connect(&self, to: Endpoint, client: &str) -> io::Result<Box<dyn Connection>> {
+        let pool = self.0.as_ref().ok_or_else(not_configured)?;
+        let process = pool.take(to.node, client).map_err(|error| {
+            io::Error::other(format!(
+                "the client program cannot be started: {error}; correct `command` in [client]"
+            ))
+        })?;
+        Ok(Box::new(Lease {
+            pool: Arc::clone(pool),
+            client: client.to_owned(),
+            process: Some(process),
+        }))
+    }
+
+    async fn status(&self, of: Endpoint) -> Result<NodeStatus, StatusError> {
+        json_lines::status(&mut *self.status_connection(of).await?, STATUS_TIMEOUT).await
+    }
+
+    async fn leaderless_status(&self, of: Endpoint) -> Result<NodeStatus, StatusError> {
+        json_lines::leaderless_status(&mut *self.status_connection(of).await?, STATUS_TIMEOUT).await
+    }
+
+    /// Waits until the program starts and responds to a status request, even with an error.
+    async fn prepare(&self, at: Endpoint) -> Result<(), StatusError> {
+        let call = Call {
+            body: RequestBody::Other {
+                body: Map::from_iter([("type".to_owned(), json!("status"))]),
+                is_read: true,
+            },
+            timeout: at.timeout,
+        };
+        let completion = self.status_connection(at).await?.call(&call).await;
+        completion
+            .reply
+            .as_ref()
+            .map(drop)
+            .ok_or_else(|| json_lines::no_status(completion))
+    }
+}
+
+/// A client library may have to discover the cluster for a status request, so it gets more time than a server.
+const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
+
+impl ClientProgram {
+    async fn status_connection(&self, of: Endpoint) -> Result<Box<dyn Connection>, StatusError> {
+        self.connect(of, "status")
+            .await
+            .map_err(|error| StatusError::Rejected(error.to_string()))
+    }
+}

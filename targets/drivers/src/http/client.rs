@@ -1,0 +1,205 @@
+//! Operations as the HTTP requests that a system file declares.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use hyper::Uri;
+use serde_json::Value;
+use splitbrain_service::objects::{Content, Kind, Step};
+use splitbrain_service::wire::ErrorCode;
+
+use super::Config;
+use super::mapping::{Received, as_integer};
+use crate::client::{Client, Context, before_write, malformed, unavailable, unsupported};
+use crate::driver::Endpoint;
+use crate::http_client::{HttpClient, Request, Response};
+use crate::optimistic::Lost;
+
+/// Redirects that ask to repeat a request which was not executed (RFC 9110, section 15.4). 302 and 303 may follow its execution.
+const REDIRECTS: [u16; 3] = [301, 307, 308];
+const REDIRECTS_MAX: usize = 3;
+
+pub(super) struct DeclaredClient {
+    config: Arc<Config>,
+    at: Endpoint,
+    own: HttpClient,
+    /// The target of the last redirect.
+    other: Option<HttpClient>,
+}
+
+impl DeclaredClient {
+    pub(super) fn new(config: Arc<Config>, at: Endpoint) -> Self {
+        Self {
+            config,
+            at,
+            own: HttpClient::new(at.addr),
+            other: None,
+        }
+    }
+
+    async fn send(&mut self, mut request: Request) -> Result<Response, Lost> {
+        let mut client = &mut self.own;
+        for _ in 0..=REDIRECTS_MAX {
+            let (response, mut addr) = (client.send(&request).await?, client.addr);
+            let location = response
+                .header("location")
+                .filter(|_| REDIRECTS.contains(&response.status));
+            let Some(location) = location.and_then(|location| location.parse::<Uri>().ok()) else {
+                return Ok(response);
+            };
+            if let Some(host) = location.host() {
+                let address = format!("{host}:{}", location.port_u16().unwrap_or(80));
+                addr = self.config.hosts.resolve(&address).map_err(unavailable)?.1;
+            }
+            request.target = location
+                .path_and_query()
+                .map_or("/", |target| target.as_str())
+                .to_owned();
+            self.other.take_if(|other| other.addr != addr);
+            client = self.other.get_or_insert_with(|| HttpClient::new(addr));
+        }
+        Err(unavailable("too many redirects"))
+    }
+
+    /// Performs a declared operation. Returns `None` for its `missing` or `mismatch` response.
+    async fn perform(
+        &mut self,
+        key: &str,
+        values: &[(&str, Value)],
+        read_mode: &str,
+    ) -> Result<Option<Received>, Lost> {
+        let config = Arc::clone(&self.config);
+        let operation = config.operations.get(key).ok_or_else(unsupported)?;
+        let mut variables = config.hosts.get(self.at.node).variables.clone();
+        let read_mode = if read_mode.is_empty() {
+            &config.first_read_mode
+        } else {
+            read_mode
+        };
+        variables.set("read_mode", &read_mode.into());
+        for (name, value) in values {
+            variables.set(name, value);
+        }
+        let response = self.send(operation.request.render(&variables)?).await?;
+        let received = Received::new(response, variables);
+        if operation.negative.holds_for_result(&received) {
+            return Ok(None);
+        }
+        if operation.definite.holds(&received) {
+            return Err((ErrorCode::ABORT, received.response.describe()));
+        }
+        match &operation.ok {
+            None if received.response.is_success() && !received.looks_like_error() => Ok(Some(received)),
+            Some(ok) if ok.holds_for_result(&received) => Ok(Some(received)),
+            _ if received.response.is_success() => Err((
+                ErrorCode::CRASH,
+                format!(
+                    "{} (if this is not an error, set `ok` or `missing` of `{key}` to match it)",
+                    received.response.describe()
+                ),
+            )),
+            _ => Err((ErrorCode::CRASH, received.response.describe())),
+        }
+    }
+
+    fn misfit(&self, key: &str, received: &Received, expected: &str) -> Lost {
+        malformed(format!(
+            "`{}` does not select {expected} from {}; correct `value`, `missing` or `ok` of `{key}` in [client]",
+            self.config.operations[key].value.0,
+            received.response.describe()
+        ))
+    }
+
+    /// The integer in a response, or `None` if there is no value.
+    fn integer(&self, key: &str, received: Option<&Received>) -> Result<Option<i64>, Lost> {
+        let Some(received) = received else {
+            return Ok(None);
+        };
+        match self.config.operations[key].value.select(received) {
+            Some(Value::Null) => Ok(None),
+            value => (value.as_ref().and_then(as_integer).map(Some))
+                .ok_or_else(|| self.misfit(key, received, "an integer")),
+        }
+    }
+
+    fn list(&self, key: &str, received: &Received) -> Result<Vec<i64>, Lost> {
+        let value = match self.config.operations[key].value.select(received) {
+            Some(Value::String(text)) => serde_json::from_str(&text).ok(),
+            value => value,
+        };
+        let list = value.and_then(|value| value.as_array()?.iter().map(as_integer).collect());
+        list.ok_or_else(|| self.misfit(key, received, "a list of integers"))
+    }
+}
+
+#[async_trait]
+impl Client for DeclaredClient {
+    async fn read(&mut self, key: u64, context: Context<'_>) -> Result<Option<i64>, Lost> {
+        let received = self
+            .perform("read", &[("key", key.into())], context.read_mode)
+            .await?;
+        self.integer("read", received.as_ref())
+    }
+
+    async fn write(&mut self, key: u64, value: i64, _context: Context<'_>) -> Result<(), Lost> {
+        self.perform("write", &[("key", key.into()), ("value", value.into())], "")
+            .await
+            .map(drop)
+    }
+
+    async fn cas(&mut self, key: u64, from: i64, to: i64, context: Context<'_>) -> Result<bool, Lost> {
+        let mut values = vec![
+            ("key", key.into()),
+            ("from", from.into()),
+            ("to", to.into()),
+            ("value", to.into()),
+        ];
+        let config = Arc::clone(&self.config);
+        if let Some(selector) = config
+            .operations
+            .get("read")
+            .and_then(|read| read.version.as_ref())
+        {
+            let received = before_write(context, self.perform("read", &values[..1], "")).await?;
+            let found = self.integer("read", received.as_ref())?;
+            let Some(received) = received.filter(|_| found == Some(from)) else {
+                return Ok(false);
+            };
+            let version = selector
+                .select(&received)
+                .filter(|version| !version.is_null())
+                .ok_or_else(|| {
+                    malformed(format!(
+                        "`{}` selects nothing from {}; correct `version` of `read` in [client]",
+                        selector.0,
+                        received.response.describe()
+                    ))
+                })?;
+            values.push(("version", version));
+        }
+        Ok(self.perform("cas", &values, "").await?.is_some())
+    }
+
+    async fn execute(&mut self, steps: &[Step], context: Context<'_>) -> Result<Vec<Content>, Lost> {
+        let [step] = steps else {
+            return Err(unsupported());
+        };
+        let (key, value) = match (step, step.object().kind) {
+            (Step::Append(_, value), Kind::Set) => ("set-add", Some(*value)),
+            (Step::Read(_), Kind::Set) => ("set-read", None),
+            (Step::Add(_, delta), Kind::Counter) => ("counter-add", Some(*delta)),
+            (Step::Read(_), Kind::Counter) => ("counter-read", None),
+            (Step::Append(_, value), Kind::Queue) => ("enqueue", Some(*value)),
+            (Step::Take(_), _) => ("dequeue", None),
+            (Step::Add(..), Kind::Ids) => ("generate", None),
+            _ => return Err(unsupported()),
+        };
+        let values = Vec::from_iter(value.map(|value| ("value", value.into())));
+        let received = self.perform(key, &values, context.read_mode).await?;
+        Ok(vec![match received {
+            _ if value.is_some() => Content::Nothing,
+            Some(received) if step.object().kind == Kind::Set => Content::List(self.list(key, &received)?),
+            received => (self.integer(key, received.as_ref())?).map_or(Content::Nothing, Content::Number),
+        }])
+    }
+}

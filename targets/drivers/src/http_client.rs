@@ -1,0 +1,147 @@
+//! HTTP/1.1: one connection, one request at a time.
+
+use std::io;
+use std::net::SocketAddr;
+
+use http_body_util::{BodyExt as _, Full, Limited};
+use hyper::body::Bytes;
+use hyper::client::conn::http1::{self, SendRequest};
+use hyper::header::{CONTENT_LENGTH, HOST};
+use hyper::{HeaderMap, Method};
+use hyper_util::rt::TokioIo;
+use splitbrain_service::wire::ErrorCode;
+use tokio::net::TcpStream;
+
+use crate::client::{RESPONSE_BYTES_MAX, malformed};
+use crate::optimistic::Lost;
+use crate::transcript;
+
+/// Opens a connection.
+pub(crate) async fn open(addr: SocketAddr) -> io::Result<SendRequest<Full<Bytes>>> {
+    let stream = TcpStream::connect(addr).await?;
+    stream.set_nodelay(true)?;
+    let (sender, connection) = http1::handshake(TokioIo::new(stream))
+        .await
+        .map_err(io::Error::other)?;
+    // The task ends with the connection, and the sender learns of its errors.
+    tokio::spawn(connection);
+    Ok(sender)
+}
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Request {
+    pub(crate) method: Method,
+    /// The path and the query.
+    pub(crate) target: String,
+    pub(crate) headers: Vec<(String, String)>,
+    pub(crate) body: String,
+}
+
+impl Request {
+    /// Builds the request for the server at `addr`.
+    pub(crate) fn build(&self, addr: SocketAddr) -> hyper::http::Result<hyper::Request<Full<Bytes>>> {
+        let mut request = hyper::Request::builder().method(&self.method).uri(&self.target);
+        for (name, value) in &self.headers {
+            request = request.header(name, value);
+        }
+        let has = |header: &str| {
+            self.headers
+                .iter()
+                .any(|(name, _)| name.eq_ignore_ascii_case(header))
+        };
+        if !has(HOST.as_str()) {
+            request = request.header(HOST, addr.to_string());
+        }
+        if self.body.is_empty() && self.method != Method::GET && !has(CONTENT_LENGTH.as_str()) {
+            request = request.header(CONTENT_LENGTH, 0);
+        }
+        request.body(Full::new(Bytes::from(self.body.clone())))
+    }
+}
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Response {
+    pub(crate) status: u16,
+    pub(crate) headers: HeaderMap,
+    pub(crate) body: String,
+}
+
+impl Response {
+    pub(crate) fn header(&self, name: &str) -> Option<&str> {
+        self.headers.get(name)?.to_str().ok()
+    }
+
+    pub(crate) fn is_success(&self) -> bool {
+        (200..300).contains(&self.status)
+    }
+
+    /// The status and the beginning of the body.
+    pub(crate) fn describe(&self) -> String {
+        let text = format!(
+            "HTTP {} {}",
+            self.status,
+            transcript::excerpt(self.body.as_bytes())
+        );
+        text.trim_end().to_owned()
+    }
+}
+
+/// A client of one server. It reconnects if the server has closed the connection since the last response.
+#[derive(Debug)]
+pub(crate) struct HttpClient {
+    pub(crate) addr: SocketAddr,
+    sender: Option<SendRequest<Full<Bytes>>>,
+}
+
+impl HttpClient {
+    pub(crate) fn new(addr: SocketAddr) -> Self {
+        Self { addr, sender: None }
+    }
+
+    /// Sends a request once.
+    pub(crate) async fn send(&mut self, request: &Request) -> Result<Response, Lost> {
+        let addr = self.addr;
+        let built = request.build(addr);
+        let built = built
+            .map_err(|error| malformed(format!("the request for {} is invalid: {error}", request.target)))?;
+        let mut sender = self.sender.take();
+        if let Some(open) = &mut sender
+            && open.ready().await.is_err()
+        {
+            sender = None;
+        }
+        let unreachable = |error| {
+            (
+                ErrorCode::NODE_NOT_FOUND,
+                format!("cannot connect to {addr}: {error}"),
+            )
+        };
+        let mut sender = match sender {
+            Some(sender) => sender,
+            None => open(addr).await.map_err(unreachable)?,
+        };
+        transcript::sent(|| format!("{addr} {} {} {}", request.method, request.target, request.body));
+        let failed =
+            |error: &dyn std::fmt::Display| (ErrorCode::CRASH, format!("the connection failed: {error}"));
+        let response = sender
+            .send_request(built)
+            .await
+            .map_err(|error| match error.is_parse() {
+                true => malformed(format!(
+                    "{addr} does not speak HTTP/1 without TLS ({error}); check `driver` and `port`"
+                )),
+                false => failed(&error),
+            });
+        let (head, body) = response?.into_parts();
+        let body = Limited::new(body, RESPONSE_BYTES_MAX).collect().await;
+        let body = body.map_err(|error| failed(&error))?.to_bytes();
+        self.sender = Some(sender);
+        let response = Response {
+            status: head.status.as_u16(),
+            headers: head.headers,
+            body: String::from_utf8_lossy(&body).into_owned(),
+        };
+        transcript::received(|| response.describe());
+        Ok(response)
+    }
+}

@@ -1,0 +1,272 @@
+//! Operations as MongoDB commands. Each object is a document with a number `v` or a list `l`.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use async_trait::async_trait;
+use serde_json::{Value, json};
+use splitbrain_consensus::NodeId;
+use splitbrain_service::objects::{Content, Kind, Step};
+use splitbrain_service::wire::ErrorCode;
+use tokio::time::{Instant, timeout_at};
+
+use super::bson::UUID;
+use super::wire::Link;
+use super::{COLLECTION, Config, SECONDARY};
+use crate::client::{
+    Client, Context, ROUTE_INTERVAL, before_write, malformed, register_name, unavailable, unsupported,
+};
+use crate::driver::Endpoint;
+use crate::optimistic::{Lost, name, without_effect};
+use crate::transcript;
+
+/// How many messages a poll returns of each log.
+const POLLED_MAX: u64 = 100;
+
+pub(super) struct MongoClient {
+    config: Arc<Config>,
+    at: Endpoint,
+    /// The session is the same after a reconnection, so the next transaction aborts one that timed out and still holds locks.
+    session: Value,
+    local: Option<Link>,
+    /// The primary, and when the client's own node last confirmed it.
+    primary: Option<(NodeId, Link, Instant)>,
+    server: Option<NodeId>,
+}
+
+impl MongoClient {
+    pub(super) fn new(config: Arc<Config>, at: Endpoint, client: &str) -> Self {
+        let id: Vec<u8> = client.bytes().chain(std::iter::repeat(0)).take(16).collect();
+        Self {
+            config,
+            at,
+            session: json!({"id": {UUID: id}}),
+            local: None,
+            primary: None,
+            server: None,
+        }
+    }
+
+    async fn local(&mut self) -> Result<&mut Link, Lost> {
+        let link = match self.local.take() {
+            Some(link) => link,
+            None => Link::open(self.at.addr).await?,
+        };
+        Ok(self.local.insert(link))
+    }
+
+    /// The connection for an operation.
+    async fn link(&mut self, context: Context<'_>) -> Result<&mut Link, Lost> {
+        if context.read_mode == SECONDARY {
+            self.server = Some(self.at.node);
+            return self.local().await;
+        }
+        let primary = match self.primary.take() {
+            Some(primary) if primary.2.elapsed() < ROUTE_INTERVAL => primary,
+            known => {
+                let route = self.route(known.map(|(_, link, _)| link));
+                before_write(context, transcript::unless_ok(route)).await?
+            }
+        };
+        self.server = Some(primary.0);
+        Ok(&mut self.primary.insert(primary).1)
+    }
+
+    async fn route(&mut self, known: Option<Link>) -> Result<(NodeId, Link, Instant), Lost> {
+        let (config, at) = (Arc::clone(&self.config), self.at);
+        let (node, addr) = config.locate(self.local().await?, at).await?;
+        let link = match known {
+            Some(link) if link.addr == addr => link,
+            _ => {
+                // A paused server accepts connections. A write to it would have an unknown outcome.
+                let mut link = Link::open(addr).await?;
+                link.hello().await?;
+                link
+            }
+        };
+        Ok((node, link, Instant::now()))
+    }
+
+    /// Runs one command outside a transaction.
+    async fn run(&mut self, (name, mut fields): Request, context: Context<'_>) -> Result<Value, Lost> {
+        fields["$db"] = self.config.database.as_str().into();
+        if name == "find" {
+            let left = context.deadline.saturating_duration_since(Instant::now());
+            fields["maxTimeMS"] = (left.as_millis() as u64 + 1).into();
+            match context.read_mode {
+                SECONDARY => fields["$readPreference"] = json!({"mode": "secondaryPreferred"}),
+                level => fields["readConcern"] = json!({"level": level}),
+            }
+        } else {
+            fields["writeConcern"] = self.config.write_concern.clone();
+        }
+        self.link(context).await?.succeed(name, &fields).await
+    }
+
+    async fn transaction(&mut self, steps: &[Step], context: Context<'_>) -> Result<Vec<Content>, Lost> {
+        let (config, session) = (Arc::clone(&self.config), self.session.clone());
+        let number = config.transactions.fetch_add(1, Ordering::Relaxed) + 1;
+        let in_transaction = |mut fields: Value, database: &str| {
+            fields["lsid"] = session.clone();
+            fields["txnNumber"] = number.into();
+            fields["autocommit"] = false.into();
+            fields["$db"] = database.into();
+            fields
+        };
+        let link = self.link(context).await?;
+        let mut contents = Vec::new();
+        for step in steps {
+            let (name, fields) = request_of(step)?;
+            let mut fields = in_transaction(fields, &config.database);
+            if contents.is_empty() {
+                fields["startTransaction"] = true.into();
+                fields["readConcern"] = json!({"level": "snapshot"});
+            }
+            // The server aborts the transaction after an error, and nothing is durable before the commit.
+            let response = match timeout_at(context.deadline, link.succeed(name, &fields)).await {
+                Ok(Err(conflict @ (ErrorCode::TXN_CONFLICT, _))) => return Err(conflict),
+                Ok(response) => response.map_err(without_effect)?,
+                Err(_) => return Err(unavailable("timed out before the commit")),
+            };
+            contents.push(content_of(step, &response)?);
+        }
+        let commit = json!({"commitTransaction": 1, "writeConcern": config.write_concern});
+        // No error of a commit is definite: a router reports those of a shard after the others may have committed.
+        let committed = link
+            .succeed("commitTransaction", &in_transaction(commit, "admin"))
+            .await;
+        committed
+            .map(|_| contents)
+            .map_err(|(_, text)| (ErrorCode::CRASH, text))
+    }
+}
+
+/// The name of a command, and its fields.
+type Request = (&'static str, Value);
+
+fn find(id: &str, projection: &Value) -> Request {
+    let fields = json!({"find": COLLECTION, "filter": {"_id": id}, "projection": projection, "limit": 1, "singleBatch": true});
+    ("find", fields)
+}
+
+fn update(filter: &Value, change: &Value, upsert: bool) -> Request {
+    (
+        "update",
+        json!({"update": COLLECTION, "updates": [{"q": filter, "u": change, "upsert": upsert}]}),
+    )
+}
+
+fn request_of(step: &Step) -> Result<Request, Lost> {
+    let id = name(step.object());
+    let modify = |change: Value, fields: Value, new: bool| {
+        let fields = json!({
+            "findAndModify": COLLECTION, "query": {"_id": id}, "update": change, "fields": fields, "new": new, "upsert": true,
+        });
+        ("findAndModify", fields)
+    };
+    Ok(match step {
+        Step::Read(_) => find(&id, &json!({})),
+        Step::ReadFrom(_, from) => find(&id, &json!({"l": {"$slice": [from, POLLED_MAX]}})),
+        Step::Write(_, value) => update(&json!({"_id": id}), &json!({"$set": {"v": value}}), true),
+        Step::Append(object, value) if object.kind == Kind::Log => modify(
+            json!({"$push": {"l": value}, "$inc": {"v": 1}}),
+            json!({"v": 1}),
+            false,
+        ),
+        Step::Append(_, value) => update(&json!({"_id": id}), &json!({"$push": {"l": value}}), true),
+        // The increment makes it a write even if the queue is empty. A deposed primary can acknowledge a no-op.
+        Step::Take(_) => modify(
+            json!({"$pop": {"l": -1}, "$inc": {"v": 1}}),
+            json!({"l": {"$slice": 1}}),
+            false,
+        ),
+        Step::Add(_, delta) => modify(json!({"$inc": {"v": delta}}), json!({"v": 1}), true),
+        _ => return Err(unsupported()),
+    })
+}
+
+fn content_of(step: &Step, response: &Value) -> Result<Content, Lost> {
+    let content = |value: &Value| match value {
+        Value::Null => Some(Content::Nothing),
+        Value::Array(list) => list
+            .iter()
+            .map(Value::as_i64)
+            .collect::<Option<_>>()
+            .map(Content::List),
+        number => number.as_i64().map(Content::Number),
+    };
+    let content = match step {
+        Step::Read(_) | Step::ReadFrom(..) => {
+            found(response).and_then(|found| content(found.get("l").unwrap_or(&found["v"])))
+        }
+        Step::Append(..) => Some(Content::Number(response["value"]["v"].as_i64().unwrap_or(0))),
+        Step::Take(_) => response.get("value").and_then(|before| content(&before["l"][0])),
+        Step::Add(..) => response["value"]["v"].as_i64().map(Content::Number),
+        _ => Some(Content::Nothing),
+    };
+    content.ok_or_else(|| unexpected(response))
+}
+
+/// The document that a `find` returned, or null if there is none.
+fn found(response: &Value) -> Option<&Value> {
+    let batch = response["cursor"]["firstBatch"].as_array()?;
+    Some(batch.first().unwrap_or(&Value::Null))
+}
+
+fn unexpected(response: &Value) -> Lost {
+    let response = transcript::excerpt(response.to_string().as_bytes());
+    malformed(format!("the response {response} does not match the command"))
+}
+
+#[async_trait]
+impl Client for MongoClient {
+    async fn read(&mut self, key: u64, context: Context<'_>) -> Result<Option<i64>, Lost> {
+        let response = self.run(find(&register_name(key), &json!({})), context).await?;
+        match found(&response) {
+            Some(Value::Null) => Ok(None),
+            Some(document) if document["v"].is_i64() => Ok(document["v"].as_i64()),
+            _ => Err(unexpected(&response)),
+        }
+    }
+
+    async fn write(&mut self, key: u64, value: i64, context: Context<'_>) -> Result<(), Lost> {
+        let request = update(
+            &json!({"_id": register_name(key)}),
+            &json!({"$set": {"v": value}}),
+            true,
+        );
+        self.run(request, context).await.map(drop)
+    }
+
+    async fn cas(&mut self, key: u64, from: i64, to: i64, context: Context<'_>) -> Result<bool, Lost> {
+        let request = update(
+            &json!({"_id": register_name(key), "v": from}),
+            &json!({"$set": {"v": to}}),
+            false,
+        );
+        let response = self.run(request, context).await?;
+        response["n"]
+            .as_i64()
+            .map(|matched| matched > 0)
+            .ok_or_else(|| unexpected(&response))
+    }
+
+    async fn execute(&mut self, steps: &[Step], context: Context<'_>) -> Result<Vec<Content>, Lost> {
+        if steps
+            .iter()
+            .any(|step| matches!(step.object().kind, Kind::Key | Kind::Account))
+        {
+            return self.transaction(steps, context).await;
+        }
+        // Only a poll has several steps, and they only read.
+        let mut contents = Vec::new();
+        for step in steps {
+            contents.push(content_of(step, &self.run(request_of(step)?, context).await?)?);
+        }
+        Ok(contents)
+    }
+
+    fn server(&self) -> Option<NodeId> {
+        self.server
+    }
+}

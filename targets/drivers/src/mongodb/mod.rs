@@ -1,0 +1,199 @@
+//! The driver for MongoDB: a replica set, a router or a single server.
+
+mod bson;
+mod client;
+mod wire;
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::AtomicI64;
+
+use async_trait::async_trait;
+use serde_json::{Map, Value, json};
+use splitbrain_consensus::{NodeId, Role};
+
+use crate::client::{Calls, unavailable, within};
+use crate::driver::{Connection, Driver, Endpoint, ReadMode, not_configured};
+use crate::optimistic::Lost;
+use crate::settings::{Hosts, SettingError, Settings, scalar};
+use crate::status::{NodeStatus, StatusError};
+use client::MongoClient;
+use wire::{Link, accepted};
+
+const COLLECTION: &str = "objects";
+const NAMESPACE_EXISTS: i64 = 48;
+/// The read mode that reads at the client's own node.
+const SECONDARY: &str = "secondary";
+
+/// The workloads in which each operation accesses one document at a time, and those that need transactions.
+const DOCUMENTS: &[&str] = &[
+    "register",
+    "set",
+    "counter",
+    "pn-counter",
+    "log",
+    "queue",
+    "fifo-queue",
+    "unique-ids",
+];
+const TRANSACTIONS: &[&str] = &["list-append", "rw-register", "bank"];
+
+/// The driver for MongoDB.
+#[derive(Debug)]
+pub struct MongoDb(Option<Arc<Config>>);
+
+/// The driver before it is configured.
+pub const MONGODB: MongoDb = MongoDb(None);
+
+#[derive(Debug)]
+struct Config {
+    hosts: Hosts,
+    database: String,
+    write_concern: Value,
+    /// The `settings` of a new replica set.
+    replica_set: Map<String, Value>,
+    /// The last transaction number. One counter serves all sessions, which outlive their connections.
+    transactions: AtomicI64,
+}
+
+impl MongoDb {
+    fn config(&self) -> io::Result<&Arc<Config>> {
+        self.0.as_ref().ok_or_else(not_configured)
+    }
+}
+
+impl Config {
+    /// The primary, according to the server at `at`.
+    async fn locate(&self, link: &mut Link, at: Endpoint) -> Result<(NodeId, SocketAddr), Lost> {
+        let hello = link.hello().await?;
+        match hello["primary"].as_str() {
+            _ if hello["ismaster"] == true => Ok((at.node, at.addr)),
+            Some(primary) => self.hosts.resolve(primary).map_err(unavailable),
+            None => Err(unavailable(format!("{} knows no primary", at.node))),
+        }
+    }
+
+    /// Initiates the replica set if it has no configuration, and creates the collection once there is a primary.
+    async fn prepare(&self, at: Endpoint) -> Result<(), Lost> {
+        let mut link = Link::open(at.addr).await?;
+        let hello = link.hello().await?;
+        if hello["isreplicaset"] == true && hello.get("setName").is_none() && at.node == NodeId(1) {
+            let options = link
+                .succeed("getCmdLineOpts", &json!({"getCmdLineOpts": 1, "$db": "admin"}))
+                .await?;
+            let replication = &options["parsed"]["replication"];
+            let members = self
+                .hosts
+                .with_clients()
+                .map(|host| json!({"_id": host.id.0, "host": format!("{}:{}", host.id, at.addr.port())}));
+            let config = json!({
+                "_id": replication.get("replSet").unwrap_or(&replication["replSetName"]),
+                "members": members.collect::<Vec<_>>(),
+                "settings": self.replica_set,
+            });
+            link.succeed(
+                "replSetInitiate",
+                &json!({"replSetInitiate": config, "$db": "admin"}),
+            )
+            .await?;
+        }
+        let (_, primary) = self.locate(&mut link, at).await?;
+        let create = json!({"create": COLLECTION, "$db": self.database, "writeConcern": {"w": "majority"}});
+        let response = Link::open(primary).await?.run("create", &create).await?;
+        match response["code"].as_i64() {
+            Some(NAMESPACE_EXISTS) => Ok(()),
+            _ => accepted(response).map(drop),
+        }
+    }
+}
+
+#[async_trait]
+impl Driver for MongoDb {
+    fn name(&self) -> &'static str {
+        "mongodb"
+    }
+
+    fn port(&self) -> u16 {
+        27017
+    }
+
+    fn versions(&self) -> Option<&'static str> {
+        Some("none")
+    }
+
+    fn workloads(&self) -> &[&'static str] {
+        &[
+            "register",
+            "list-append",
+            "rw-register",
+            "set",
+            "counter",
+            "pn-counter",
+            "log",
+            "queue",
+            "fifo-queue",
+            "bank",
+            "unique-ids",
+        ]
+    }
+
+    fn read_modes(&self) -> &'static [ReadMode] {
+        const {
+            &[
+                ReadMode::new(
+                    "linearizable",
+                    "linearizable",
+                    "read concern linearizable, at the primary",
+                )
+                .only(DOCUMENTS),
+                ReadMode::new("majority", "legal", "read concern majority, at the primary").only(DOCUMENTS),
+                ReadMode::new("local", "legal", "read concern local, at the primary").only(DOCUMENTS),
+                ReadMode::new(SECONDARY, "legal", "read concern local, at the client's own node")
+                    .only(DOCUMENTS),
+                ReadMode::new(
+                    "snapshot",
+                    "snapshot-isolation",
+                    "transactions with read concern snapshot",
+                )
+                .only(TRANSACTIONS),
+            ]
+        }
+    }
+
+    fn configure(&self, settings: &Settings<'_>) -> Result<Option<Box<dyn Driver>>, SettingError> {
+        let table = &settings.table;
+        table.only(&["database", "write-concern", "replica-set"])?;
+        Ok(Some(Box::new(Self(Some(Arc::new(Config {
+            hosts: settings.hosts.clone(),
+            database: table.text_or("database", "splitbrain")?,
+            write_concern: json!({"w": scalar(table.text_or("write-concern", "majority")?)}),
+            replica_set: table.values("replica-set")?,
+            transactions: AtomicI64::new(0),
+        }))))))
+    }
+
+    async fn connect(&self, to: Endpoint, client: &str) -> io::Result<Box<dyn Connection>> {
+        Ok(Calls::of(MongoClient::new(
+            Arc::clone(self.config()?),
+            to,
+            client,
+        )))
+    }
+
+    async fn status(&self, of: Endpoint) -> Result<NodeStatus, StatusError> {
+        let hello = within(of.timeout, async { Link::open(of.addr).await?.hello().await }).await?;
+        let role = match hello.get("primary") {
+            _ if hello["ismaster"] == true => Role::Leader,
+            Some(_) if hello["secondary"] == true => Role::Follower,
+            _ => Role::Candidate,
+        };
+        let last = &hello["lastWrite"]["opTime"];
+        let term = last["t"].as_u64().unwrap_or(0).max(1);
+        Ok(NodeStatus::new(role, term).at(last["ts"].as_u64().unwrap_or(0)))
+    }
+
+    async fn prepare(&self, at: Endpoint) -> Result<(), StatusError> {
+        within(at.timeout, self.config()?.prepare(at)).await
+    }
+}

@@ -1,0 +1,249 @@
+//! Operations as RESP commands.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use splitbrain_consensus::{NodeId, Role};
+use splitbrain_service::objects::{Content, Kind, Step};
+use splitbrain_service::wire::ErrorCode;
+use tokio::time::Instant;
+
+use super::topology::Report;
+use super::wire::{Command, Frame, Link, command};
+use super::{Config, LOCAL, TAG, accepted};
+use crate::client::{
+    Client, Context, ROUTE_INTERVAL, before_write, integer, malformed, register_name, unavailable,
+    unsupported,
+};
+use crate::driver::Endpoint;
+use crate::optimistic::{Lost, decode, name};
+use crate::transcript;
+
+/// How many messages a poll returns of each log.
+const POLLED_MAX: u64 = 100;
+
+pub(super) struct RespClient {
+    config: Arc<Config>,
+    at: Endpoint,
+    directory: Option<Link>,
+    /// The primary, and when the directory last confirmed it.
+    primary: Option<(NodeId, Link, Instant)>,
+    local: Option<Link>,
+    server: Option<NodeId>,
+}
+
+impl RespClient {
+    pub(super) fn new(config: Arc<Config>, at: Endpoint) -> Self {
+        Self {
+            config,
+            at,
+            directory: None,
+            primary: None,
+            local: None,
+            server: None,
+        }
+    }
+
+    /// The connection for an operation.
+    async fn link(&mut self, context: Context<'_>) -> Result<&mut Link, Lost> {
+        if context.read_mode == LOCAL {
+            let link = match self.local.take() {
+                Some(link) => link,
+                None => {
+                    let mut link = self.config.open(self.at.addr).await?;
+                    // A replica in a Cluster redirects reads without this. Other servers reject it.
+                    link.ask(command(&[&"READONLY"])).await?;
+                    link
+                }
+            };
+            self.server = Some(self.at.node);
+            return Ok(self.local.insert(link));
+        }
+        let primary = match self.primary.take() {
+            Some(primary) if primary.2.elapsed() < ROUTE_INTERVAL => primary,
+            known => {
+                let route = self.route(known.map(|(_, link, _)| link));
+                before_write(context, transcript::unless_ok(route)).await?
+            }
+        };
+        self.server = Some(primary.0);
+        Ok(&mut self.primary.insert(primary).1)
+    }
+
+    async fn route(&mut self, known: Option<Link>) -> Result<(NodeId, Link, Instant), Lost> {
+        let directory = match self.directory.take() {
+            Some(link) => link,
+            None => self.config.open_directory(self.at).await?,
+        };
+        let (node, addr) = self
+            .config
+            .locate(self.directory.insert(directory), self.at)
+            .await?;
+        let mut link = match known {
+            Some(link) if link.addr == addr => link,
+            _ => self.config.open(addr).await?,
+        };
+        // The directory may be out of date, and a replica would serve reads.
+        match Report::of(&mut link).await?.status().role {
+            Role::Leader => Ok((node, link, Instant::now())),
+            _ => Err(unavailable(format!("{node} is no longer the primary"))),
+        }
+    }
+
+    /// Waits for replicas to acknowledge the last write, if the file requires that.
+    async fn replicate(&mut self, context: Context<'_>) -> Result<(), Lost> {
+        let (wait @ 1.., Some((_, link, _))) = (self.config.wait, &mut self.primary) else {
+            return Ok(());
+        };
+        let left_ms = context
+            .deadline
+            .saturating_duration_since(Instant::now())
+            .as_millis()
+            .max(1);
+        match link.ask(command(&[&"WAIT", &wait, &left_ms])).await? {
+            Frame::Integer(count) if count >= i64::from(wait) => Ok(()),
+            other => Err((
+                ErrorCode::CRASH,
+                format!("the write was executed, but WAIT returned {other}"),
+            )),
+        }
+    }
+}
+
+/// Executes commands atomically. Returns `None` if a watched key was modified.
+async fn transaction(link: &mut Link, commands: Vec<Command>) -> Result<Option<Vec<Frame>>, Lost> {
+    let commands = [vec![command(&[&"MULTI"])], commands, vec![command(&[&"EXEC"])]].concat();
+    let mut frames = link.exchange(&commands).await?;
+    let is_error = |frame: &&Frame| matches!(frame, Frame::Error(_));
+    // Without MULTI, the commands ran one by one. An error within EXEC does not roll back the other commands.
+    let partial = |error: &Frame| {
+        (
+            ErrorCode::CRASH,
+            format!("the transaction may be partially applied: {error}"),
+        )
+    };
+    if let Some(error) = frames.first().filter(is_error) {
+        return Err(partial(error));
+    }
+    match accepted(frames.pop().unwrap_or(Frame::Nil))? {
+        Frame::Nil => Ok(None),
+        Frame::Array(results) => match results.iter().find(is_error) {
+            Some(error) => Err(partial(error)),
+            None if results.len() + 2 == commands.len() => Ok(Some(results)),
+            None => Err(unexpected(&Frame::Array(results))),
+        },
+        other => Err(unexpected(&other)),
+    }
+}
+
+fn unexpected(frame: &Frame) -> Lost {
+    malformed(format!("the response {frame} does not match the command"))
+}
+
+fn register(key: u64) -> String {
+    format!("{TAG}{}", register_name(key))
+}
+
+fn value(frame: Frame) -> Result<Option<i64>, Lost> {
+    match accepted(frame)? {
+        Frame::Nil => Ok(None),
+        Frame::Text(text) => integer(&text).map(Some),
+        other => Err(unexpected(&other)),
+    }
+}
+
+/// The command for a step. The lists of transactions are strings, because a read does not say which type it expects.
+fn command_of(step: &Step) -> Result<Command, Lost> {
+    let key = format!("{TAG}{}", name(step.object()));
+    Ok(match (step, step.object().kind) {
+        (Step::Read(_), Kind::Set) => command(&[&"SMEMBERS", &key]),
+        (Step::Read(_), _) => command(&[&"GET", &key]),
+        (Step::ReadFrom(_, from), Kind::Log) => command(&[&"LRANGE", &key, from, &(from + POLLED_MAX - 1)]),
+        (Step::Write(_, value), _) => command(&[&"SET", &key, value]),
+        (Step::Append(_, value), Kind::Set) => command(&[&"SADD", &key, value]),
+        (Step::Append(_, value), Kind::Key) => command(&[&"APPEND", &key, &format!("{value},")]),
+        (Step::Append(_, value), _) => command(&[&"RPUSH", &key, value]),
+        (Step::Take(_), _) => command(&[&"LPOP", &key]),
+        (Step::Add(_, delta), _) => command(&[&"INCRBY", &key, delta]),
+        _ => return Err(unsupported()),
+    })
+}
+
+fn content_of(step: &Step, frame: Frame) -> Result<Content, Lost> {
+    Ok(match (step, accepted(frame)?) {
+        (Step::Write(..), Frame::Text(_)) | (Step::Read(_) | Step::Take(_), Frame::Nil) => Content::Nothing,
+        (Step::Read(_) | Step::Take(_), Frame::Text(text)) => {
+            decode(text.as_bytes()).map_err(|(_, text)| malformed(text))?
+        }
+        (Step::Read(_) | Step::ReadFrom(..), Frame::Array(elements)) => {
+            let element = |frame| value(frame)?.ok_or_else(|| unexpected(&Frame::Nil));
+            Content::List(elements.into_iter().map(element).collect::<Result<_, _>>()?)
+        }
+        (Step::Append(..), Frame::Integer(length)) => Content::Number(length.saturating_sub(1)),
+        (Step::Add(..), Frame::Integer(sum)) => Content::Number(sum),
+        (_, other) => return Err(unexpected(&other)),
+    })
+}
+
+#[async_trait]
+impl Client for RespClient {
+    async fn read(&mut self, key: u64, context: Context<'_>) -> Result<Option<i64>, Lost> {
+        let request = command(&[&"GET", &register(key)]);
+        value(self.link(context).await?.ask(request).await?)
+    }
+
+    async fn write(&mut self, key: u64, value: i64, context: Context<'_>) -> Result<(), Lost> {
+        let request = command(&[&"SET", &register(key), &value]);
+        match accepted(self.link(context).await?.ask(request).await?)? {
+            Frame::Text(text) if text == "OK" => self.replicate(context).await,
+            other => Err(unexpected(&other)),
+        }
+    }
+
+    async fn cas(&mut self, key: u64, from: i64, to: i64, context: Context<'_>) -> Result<bool, Lost> {
+        let (key, link) = (register(key), self.link(context).await?);
+        let compare = async {
+            // UNWATCH ends the watch of an earlier cas that found another value.
+            let commands = [
+                command(&[&"UNWATCH"]),
+                command(&[&"WATCH", &key]),
+                command(&[&"GET", &key]),
+            ];
+            let mut frames = link.exchange(&commands).await?;
+            let found = frames.swap_remove(2);
+            accepted(frames.swap_remove(1))?;
+            value(found)
+        };
+        if before_write(context, compare).await? != Some(from) {
+            return Ok(false);
+        }
+        let set = command(&[&"SET", &key, &to]);
+        match transaction(link, vec![set]).await? {
+            Some(_) => self.replicate(context).await.map(|()| true),
+            None => Ok(false),
+        }
+    }
+
+    async fn execute(&mut self, steps: &[Step], context: Context<'_>) -> Result<Vec<Content>, Lost> {
+        let commands = steps.iter().map(command_of).collect::<Result<Vec<_>, _>>()?;
+        let link = self.link(context).await?;
+        let frames = match commands.len() {
+            1 => link.exchange(&commands).await?,
+            _ => (transaction(link, commands).await?)
+                .ok_or_else(|| (ErrorCode::TXN_CONFLICT, "EXEC returned nil".to_owned()))?,
+        };
+        let contents = steps
+            .iter()
+            .zip(frames)
+            .map(|(step, frame)| content_of(step, frame));
+        let contents = contents.collect::<Result<_, _>>()?;
+        if !steps.iter().all(Step::is_read) {
+            self.replicate(context).await?;
+        }
+        Ok(contents)
+    }
+
+    fn server(&self) -> Option<NodeId> {
+        self.server
+    }
+}

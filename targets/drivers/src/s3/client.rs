@@ -1,0 +1,260 @@
+//! Operations as S3 requests. Conditional PUT implements compare-and-set, and a set is a prefix that is listed.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::SystemTime;
+
+use async_trait::async_trait;
+use hyper::Method;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use splitbrain_consensus::Version;
+use splitbrain_service::objects::{Content, Kind, Objects, Step};
+use splitbrain_service::wire::ErrorCode;
+
+use super::Config;
+use crate::client::{
+    Client, Context, MALFORMED, UNAUTHORIZED, before_write, integer, malformed, register_name, unsupported,
+};
+use crate::http_client::{HttpClient, Request, Response};
+use crate::optimistic::{Lost, decode, encode, name};
+
+/// The prefix of the objects that are the elements of the set.
+const ELEMENT: &str = "Set-";
+/// What a signed query must encode.
+const RESERVED: &AsciiSet = &NON_ALPHANUMERIC
+    .remove(b'-')
+    .remove(b'.')
+    .remove(b'_')
+    .remove(b'~');
+
+pub(super) struct S3Client {
+    config: Arc<Config>,
+    http: HttpClient,
+}
+
+/// The text of each XML element with this name.
+fn elements<'a>(xml: &'a str, name: &str) -> Vec<&'a str> {
+    let tag = format!("<{name}>");
+    xml.split(&tag)
+        .skip(1)
+        .filter_map(|rest| Some(rest.split_once('<')?.0))
+        .collect()
+}
+
+fn has_code(response: &Response, code: &str) -> bool {
+    elements(&response.body, "Code").first() == Some(&code)
+}
+
+/// The response, unless it is an error.
+fn accepted(response: Response) -> Result<Response, Lost> {
+    let first = |name| elements(&response.body, name).first().copied();
+    let text = match (first("Code"), first("Message")) {
+        _ if response.is_success() => return Ok(response),
+        (Some(code), message) => format!("HTTP {} {code}: {}", response.status, message.unwrap_or_default()),
+        (None, _) => response.describe(),
+    };
+    Err(match response.status {
+        403 => (
+            UNAUTHORIZED,
+            format!("{text}; check `access-key`, `secret-key` and `region` in [client]"),
+        ),
+        _ => (ErrorCode::CRASH, text),
+    })
+}
+
+impl S3Client {
+    pub(super) fn new(config: Arc<Config>, addr: SocketAddr) -> Self {
+        Self {
+            config,
+            http: HttpClient::new(addr),
+        }
+    }
+
+    /// Sends a request. `target` follows the name of the bucket.
+    async fn send(
+        &mut self,
+        method: Method,
+        target: &str,
+        header: Option<(&str, &str)>,
+        body: String,
+    ) -> Result<Response, Lost> {
+        let mut request = Request {
+            method,
+            target: format!("/{}{target}", self.config.bucket),
+            headers: Vec::from_iter(header.map(|(name, value)| (name.to_owned(), value.to_owned()))),
+            body,
+        };
+        if let Some(credentials) = &self.config.credentials {
+            credentials.sign(
+                &mut request,
+                &self.http.addr.to_string(),
+                SystemTime::now().into(),
+            );
+        }
+        self.http.send(&request).await
+    }
+
+    pub(super) async fn check_bucket(&mut self) -> Result<(), Lost> {
+        accepted(self.send(Method::HEAD, "", None, String::new()).await?).map(drop)
+    }
+
+    pub(super) async fn create_bucket(&mut self) -> Result<(), Lost> {
+        if self.check_bucket().await.is_err() {
+            accepted(self.send(Method::PUT, "", None, String::new()).await?)?;
+        }
+        self.list().await?;
+        let has_conditions = self.probe_conditions().await?;
+        self.config
+            .has_conditions
+            .store(has_conditions, Ordering::Relaxed);
+        Ok(())
+    }
+
+    /// Whether the store rejects a PUT whose condition is false. Many ignore the headers, and some report that they lack the feature.
+    async fn probe_conditions(&mut self) -> Result<bool, Lost> {
+        const WRONG_ETAG: &str = "\"00000000000000000000000000000000\"";
+        self.put("Probe", None, "1".to_owned()).await?;
+        for condition in [("if-match", WRONG_ETAG), ("if-none-match", "*")] {
+            let response = self
+                .send(Method::PUT, "/Probe", Some(condition), "2".to_owned())
+                .await?;
+            match response.status {
+                412 => {}
+                501 => return Ok(false),
+                _ => return accepted(response).map(|_| false),
+            }
+        }
+        Ok(true)
+    }
+
+    fn require_conditions(&self, code: ErrorCode) -> Result<(), Lost> {
+        let text = "the store does not implement conditional PUT; use the workloads register and set, and list \
+                    only these in `workloads`";
+        self.config
+            .has_conditions
+            .load(Ordering::Relaxed)
+            .then_some(())
+            .ok_or_else(|| (code, text.to_owned()))
+    }
+
+    /// The content and the ETag of an object.
+    async fn get(&mut self, key: &str) -> Result<Option<(String, String)>, Lost> {
+        let response = self
+            .send(Method::GET, &format!("/{key}"), None, String::new())
+            .await?;
+        if has_code(&response, "NoSuchKey") && response.status == 404 {
+            return Ok(None);
+        }
+        let response = accepted(response)?;
+        let etag = response.header("etag").map(str::to_owned);
+        let etag = etag.ok_or_else(|| malformed("an object has no ETag; check `driver` and `port`"))?;
+        Ok(Some((response.body, etag)))
+    }
+
+    /// Writes an object, under a condition if there is one. Returns whether that held.
+    async fn put(&mut self, key: &str, condition: Option<(&str, &str)>, body: String) -> Result<bool, Lost> {
+        let response = self
+            .send(Method::PUT, &format!("/{key}"), condition, body)
+            .await?;
+        let is_rejected = response.status == 412
+            || has_code(&response, "ConditionalRequestConflict")
+            || has_code(&response, "NoSuchKey");
+        match condition {
+            Some(_) if is_rejected => Ok(false),
+            _ => accepted(response).map(|_| true),
+        }
+    }
+
+    async fn list(&mut self) -> Result<Vec<i64>, Lost> {
+        let (mut all, mut token) = (Vec::new(), String::new());
+        loop {
+            let query = format!("?{token}list-type=2&prefix={ELEMENT}");
+            let response = accepted(self.send(Method::GET, &query, None, String::new()).await?)?;
+            if !response.body.contains("<ListBucketResult") {
+                return Err(malformed(format!(
+                    "{} is not an S3 listing; check `driver` and `port`",
+                    response.describe()
+                )));
+            }
+            for key in elements(&response.body, "Key") {
+                all.push(integer(key.trim_start_matches(ELEMENT))?);
+            }
+            if elements(&response.body, "IsTruncated") != ["true"] {
+                return Ok(all);
+            }
+            let next = elements(&response.body, "NextContinuationToken").concat();
+            if next.is_empty() {
+                return Err(malformed("a truncated listing has no continuation token"));
+            }
+            token = format!("continuation-token={}&", utf8_percent_encode(&next, RESERVED));
+        }
+    }
+
+    /// Reads an object, applies a step, and writes the result if the object is unchanged.
+    async fn modify(&mut self, step: &Step, context: Context<'_>) -> Result<Content, Lost> {
+        self.require_conditions(MALFORMED)?;
+        let (object, key) = (step.object(), name(step.object()));
+        let found = before_write(context, self.get(&key)).await?;
+        let before = decode(found.as_ref().map_or(&[][..], |(text, _)| text.as_bytes()));
+        let before = before.map_err(|(_, text)| malformed(text))?;
+        let mut objects = Objects::from_iter([(object.clone(), before.clone())]);
+        let results = objects.execute(Version(0), &[step.clone(), Step::Read(object.clone())]);
+        let Ok(Ok([result, after])) = results.map(<[Content; 2]>::try_from) else {
+            return Err(malformed(format!("the object {key} has the wrong type")));
+        };
+        let condition = found
+            .as_ref()
+            .map_or(("if-none-match", "*"), |(_, etag)| ("if-match", etag));
+        match after == before || self.put(&key, Some(condition), encode(&after)).await? {
+            true => Ok(result),
+            false => Err((
+                ErrorCode::TXN_CONFLICT,
+                "the object was modified concurrently".to_owned(),
+            )),
+        }
+    }
+}
+
+#[async_trait]
+impl Client for S3Client {
+    async fn read(&mut self, key: u64, _context: Context<'_>) -> Result<Option<i64>, Lost> {
+        self.get(&register_name(key))
+            .await?
+            .map(|(text, _)| integer(&text))
+            .transpose()
+    }
+
+    async fn write(&mut self, key: u64, value: i64, _context: Context<'_>) -> Result<(), Lost> {
+        self.put(&register_name(key), None, value.to_string())
+            .await
+            .map(drop)
+    }
+
+    async fn cas(&mut self, key: u64, from: i64, to: i64, context: Context<'_>) -> Result<bool, Lost> {
+        self.require_conditions(ErrorCode::NOT_SUPPORTED)?;
+        let key = register_name(key);
+        match before_write(context, self.get(&key)).await? {
+            Some((text, etag)) if integer(&text)? == from => {
+                self.put(&key, Some(("if-match", &etag)), to.to_string()).await
+            }
+            _ => Ok(false),
+        }
+    }
+
+    async fn execute(&mut self, steps: &[Step], context: Context<'_>) -> Result<Vec<Content>, Lost> {
+        let [step] = steps else {
+            return Err(unsupported());
+        };
+        Ok(vec![match (step, step.object().kind) {
+            (Step::Read(_), Kind::Set) => Content::List(self.list().await?),
+            (Step::Append(_, value), Kind::Set) => {
+                self.put(&format!("{ELEMENT}{value}"), None, value.to_string())
+                    .await?;
+                Content::Nothing
+            }
+            (_, Kind::Counter | Kind::Ids | Kind::Queue) => self.modify(step, context).await?,
+            _ => return Err(unsupported()),
+        }])
+    }
+}

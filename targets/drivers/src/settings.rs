@@ -1,0 +1,341 @@
+//! The `[client]` table of a system file, as a driver receives it.
+
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use serde_json::{Map, Value};
+use splitbrain_consensus::NodeId;
+
+use crate::template::{TemplateError, Variables};
+
+/// An invalid value in a system file.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{message}")]
+pub struct SettingError {
+    /// The keys and list indexes that lead to the value.
+    pub path: Vec<String>,
+    /// The line within a multi-line value, from 1.
+    pub line: usize,
+    /// The cause and the fix.
+    pub message: String,
+}
+
+impl SettingError {
+    /// An error in the value at `path`.
+    pub fn at(path: &[&str], message: impl Into<String>) -> Self {
+        Self {
+            path: path.iter().map(|key| (*key).to_owned()).collect(),
+            line: 1,
+            message: message.into(),
+        }
+    }
+
+    /// An error in the template at `path`.
+    #[must_use]
+    pub fn in_template(path: &[&str], error: TemplateError) -> Self {
+        Self {
+            line: error.line,
+            ..Self::at(path, error.message)
+        }
+    }
+}
+
+/// A node of a cluster that a system file describes.
+#[derive(Clone, Debug)]
+pub struct Host {
+    /// The node.
+    pub id: NodeId,
+    /// Its address.
+    pub ip: IpAddr,
+    /// Whether it has clients. Nodes of additional groups have none.
+    pub has_clients: bool,
+    /// The variables of its templates.
+    pub variables: Variables,
+    /// The environment of commands that are run for it.
+    pub env: Vec<(String, String)>,
+}
+
+/// All nodes of a cluster, in order. There is at least one.
+#[derive(Clone, Debug)]
+pub struct Hosts(pub Vec<Host>);
+
+impl Hosts {
+    /// The node with this id.
+    ///
+    /// # Panics
+    /// If it is not in the cluster.
+    #[must_use]
+    pub fn get(&self, id: NodeId) -> &Host {
+        &self.0[usize::from(id.0) - 1]
+    }
+
+    /// The nodes that have clients.
+    pub fn with_clients(&self) -> impl Iterator<Item = &Host> {
+        self.0.iter().filter(|host| host.has_clients)
+    }
+
+    /// The node with this name or IP address. Drivers connect to nothing else, whatever a server redirects them to.
+    #[must_use]
+    pub fn named(&self, name: &str) -> Option<&Host> {
+        let is_named = |host: &&Host| host.id.to_string() == name || name.parse() == Ok(host.ip);
+        self.0.iter().find(is_named)
+    }
+
+    /// The node and the address that a server refers to as `HOST:PORT`.
+    pub(crate) fn resolve(&self, address: &str) -> io::Result<(NodeId, SocketAddr)> {
+        let resolved = address.rsplit_once(':').and_then(|(name, port)| {
+            let host = self.named(name)?;
+            Some((host.id, SocketAddr::new(host.ip, port.parse().ok()?)))
+        });
+        resolved.ok_or_else(|| {
+            io::Error::other(format!(
+                "the server refers to {address}, which is not a node of the cluster; make it advertise its own name or IP address"
+            ))
+        })
+    }
+}
+
+/// What a driver is configured with.
+#[derive(Clone, Debug)]
+pub struct Settings<'a> {
+    /// The `[client]` table.
+    pub table: Table<'a>,
+    /// The nodes.
+    pub hosts: &'a Hosts,
+    /// Whether the file says that the system has a leader.
+    pub has_leader: bool,
+    /// The names of the file's read modes.
+    pub read_modes: &'a [String],
+    /// The directory of the system file.
+    pub dir: &'a Path,
+    /// The directory for logs.
+    pub logs: &'a Path,
+}
+
+/// A table of a system file. Its strings are templates.
+#[derive(Clone, Debug)]
+pub struct Table<'a> {
+    path: Vec<String>,
+    fields: &'a Map<String, Value>,
+    variables: &'a Variables,
+    /// Keys that are handled for the driver.
+    common: &'static [&'static str],
+}
+
+impl<'a> Table<'a> {
+    /// The `[client]` table.
+    #[must_use]
+    pub fn client(fields: &'a Map<String, Value>, variables: &'a Variables) -> Self {
+        Self {
+            path: vec!["client".to_owned()],
+            fields,
+            variables,
+            common: &["driver", "port", "host", "connect-to", "status"],
+        }
+    }
+
+    /// The same table, with the variables of another node.
+    #[must_use]
+    pub fn at(&self, host: &'a Host) -> Self {
+        Self {
+            variables: &host.variables,
+            ..self.clone()
+        }
+    }
+
+    /// An error in the value of `key`.
+    pub fn error(&self, key: &str, message: impl Into<String>) -> SettingError {
+        SettingError {
+            path: self.path.iter().cloned().chain([key.to_owned()]).collect(),
+            line: 1,
+            message: message.into(),
+        }
+    }
+
+    pub(crate) fn template_error(&self, key: &str, error: TemplateError) -> SettingError {
+        SettingError {
+            line: error.line,
+            ..self.error(key, error.message)
+        }
+    }
+
+    /// Rejects all other keys.
+    ///
+    /// # Errors
+    /// If there is one.
+    pub fn only(&self, keys: &[&str]) -> Result<(), SettingError> {
+        let known = [self.common, keys].concat();
+        match self.fields.keys().find(|key| !known.contains(&key.as_str())) {
+            None => Ok(()),
+            Some(key) => {
+                let message = format!("unknown field `{key}`, expected one of `{}`", known.join("`, `"));
+                Err(self.error(key, message))
+            }
+        }
+    }
+
+    /// The value of `key` as it is written.
+    #[must_use]
+    pub fn raw(&self, key: &str) -> Option<&'a Value> {
+        self.fields.get(key)
+    }
+
+    /// A string, number or boolean as it is written.
+    ///
+    /// # Errors
+    /// If the value is a list or a table.
+    pub fn template(&self, key: &str) -> Result<Option<String>, SettingError> {
+        match self.raw(key) {
+            None => Ok(None),
+            Some(Value::String(text)) => Ok(Some(text.clone())),
+            Some(Value::Array(_) | Value::Object(_)) => {
+                Err(self.error(key, format!("`{key}` must be a string; put it in quotes")))
+            }
+            Some(other) => Ok(Some(other.to_string())),
+        }
+    }
+
+    /// A rendered string.
+    ///
+    /// # Errors
+    /// If the value is no valid template.
+    pub fn text(&self, key: &str) -> Result<Option<String>, SettingError> {
+        let rendered = self
+            .template(key)?
+            .map(|template| self.variables.render(&template));
+        rendered
+            .transpose()
+            .map_err(|error| self.template_error(key, error))
+    }
+
+    /// A rendered string, or the default.
+    ///
+    /// # Errors
+    /// As [`text`](Self::text).
+    pub fn text_or(&self, key: &str, default: &str) -> Result<String, SettingError> {
+        Ok(self.text(key)?.unwrap_or_else(|| default.to_owned()))
+    }
+
+    /// A port or another small number.
+    ///
+    /// # Errors
+    /// If the value is something else.
+    pub fn number(&self, key: &str) -> Result<Option<u16>, SettingError> {
+        let parse = |text: String| {
+            let message = format!("`{key}` is `{text}`; give an integer from 0 to 65535");
+            text.parse().map_err(|_| self.error(key, message))
+        };
+        self.text(key)?.map(parse).transpose()
+    }
+
+    /// A nested table.
+    ///
+    /// # Errors
+    /// If the value is something else.
+    pub fn table(&self, key: &str) -> Result<Option<Self>, SettingError> {
+        match self.raw(key) {
+            None => Ok(None),
+            Some(Value::Object(fields)) => Ok(Some(Self {
+                path: self.error(key, "").path,
+                fields,
+                variables: self.variables,
+                common: &[],
+            })),
+            Some(_) => Err(self.error(
+                key,
+                format!("`{key}` must be a table; write {key} = {{ NAME = VALUE }}"),
+            )),
+        }
+    }
+
+    /// The keys.
+    pub fn keys(&self) -> impl Iterator<Item = &'a str> + use<'a> {
+        self.fields.keys().map(String::as_str)
+    }
+
+    /// A nested table of values that are passed to the server. Those that render as an integer or a boolean become one, and
+    /// empty ones are left out.
+    pub(crate) fn values(&self, key: &str) -> Result<Map<String, Value>, SettingError> {
+        let mut values = Map::new();
+        let Some(table) = self.table(key)? else {
+            return Ok(values);
+        };
+        for name in table.keys() {
+            let text = table.text(name)?.filter(|text| !text.is_empty());
+            values.extend(text.map(|text| (name.to_owned(), scalar(text))));
+        }
+        Ok(values)
+    }
+
+    /// The address of the node that `key` names.
+    pub(crate) fn ip(&self, key: &str, hosts: &Hosts) -> Result<Option<IpAddr>, SettingError> {
+        let find = |name: String| {
+            let message =
+                format!("`{name}` is not a node of the cluster; give the name or IP address of one");
+            hosts
+                .named(&name)
+                .map(|host| host.ip)
+                .ok_or_else(|| self.error(key, message))
+        };
+        self.text(key)?.map(find).transpose()
+    }
+
+    /// The command that `key` gives, for one node.
+    pub(crate) fn command(&self, key: &str, host: &Host, dir: &Path) -> Result<Program, SettingError> {
+        let invalid = || {
+            self.error(
+                key,
+                format!("`{key}` must list a program and its arguments, such as [\"python3\", \"{{{{ dir }}}}/client.py\"]"),
+            )
+        };
+        let mut words = Vec::new();
+        for word in self.raw(key).and_then(Value::as_array).ok_or_else(invalid)? {
+            let arguments = host.variables.arguments(word.as_str().ok_or_else(invalid)?);
+            words.extend(arguments.map_err(|error| self.template_error(key, error))?);
+        }
+        if words.is_empty() {
+            return Err(invalid());
+        }
+        Ok(Program {
+            words,
+            env: host.env.clone(),
+            dir: dir.to_owned(),
+        })
+    }
+}
+
+/// The integer or boolean that a text spells, or else the text.
+pub(crate) fn scalar(text: String) -> Value {
+    match (text.parse::<i64>(), text.parse::<bool>()) {
+        (Ok(integer), _) => integer.into(),
+        (_, Ok(flag)) => flag.into(),
+        _ => text.into(),
+    }
+}
+
+/// A command that runs on the clients' side, in the directory of the system file.
+#[derive(Clone, Debug)]
+pub(crate) struct Program {
+    pub(crate) words: Vec<String>,
+    env: Vec<(String, String)>,
+    dir: PathBuf,
+}
+
+impl Program {
+    pub(crate) fn command(&self) -> tokio::process::Command {
+        let name = &self.words[0];
+        let mut command = Command::new(match name.contains('/') {
+            true => self.dir.join(name),
+            false => name.into(),
+        });
+        command
+            .args(&self.words[1..])
+            .envs(self.env.iter().cloned())
+            .current_dir(&self.dir);
+        let mut command = tokio::process::Command::from(command);
+        command.kill_on_drop(true);
+        command
+    }
+}

@@ -1,0 +1,153 @@
+//! The `status` of a `[client]` table: an HTTP request or a command that reports whether a node is the leader.
+
+use std::net::SocketAddr;
+use std::process::Stdio;
+use std::time::Duration;
+
+use serde_json::Value;
+use splitbrain_consensus::Role;
+
+use crate::client::{malformed, unavailable, within};
+use crate::driver::Endpoint;
+use crate::http::mapping::{Declared, Received, Selector, as_integer};
+use crate::http_client::{HttpClient, Response};
+use crate::optimistic::Lost;
+use crate::settings::{Host, Program, SettingError, Settings, Table};
+use crate::status::{NodeStatus, StatusError};
+use crate::template::Variables;
+use crate::transcript;
+
+/// A command must start first, so it gets more time than a request.
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The status check of one node.
+#[derive(Debug)]
+pub(crate) struct StatusCheck {
+    source: Source,
+    variables: Variables,
+    role: Option<Selector>,
+    /// The role of the leader. Without a selector, the text that its response contains.
+    leader: Option<String>,
+    term: Option<Selector>,
+}
+
+#[derive(Debug)]
+enum Source {
+    Request(Declared, Option<u16>),
+    Command(Program),
+}
+
+impl StatusCheck {
+    pub(crate) fn read(
+        table: &Table<'_>,
+        settings: &Settings<'_>,
+        host: &Host,
+    ) -> Result<Self, SettingError> {
+        let variables = host.variables.clone();
+        let source = match table.raw("command") {
+            Some(_) => {
+                table.only(&["command", "role", "leader", "term"])?;
+                Source::Command(table.command("command", host, settings.dir)?)
+            }
+            None => {
+                let keys = ["port", "command", "role", "leader", "term"];
+                Source::Request(
+                    Declared::read(table, &keys, &settings.table, &variables)?,
+                    table.number("port")?,
+                )
+            }
+        };
+        let (role, leader) = (Selector::read(table, "role", &variables)?, table.text("leader")?);
+        if role.is_some() && leader.is_none() {
+            return Err(table.error(
+                "role",
+                "`role` needs `leader`, the value that it has at the leader",
+            ));
+        }
+        Ok(Self {
+            source,
+            role,
+            leader,
+            term: Selector::read(table, "term", &variables)?,
+            variables,
+        })
+    }
+
+    pub(crate) fn reports_leader(&self) -> bool {
+        self.leader.is_some()
+    }
+
+    pub(crate) async fn run(&self, of: Endpoint) -> Result<NodeStatus, StatusError> {
+        let timeout = match self.source {
+            Source::Request(..) => of.timeout,
+            Source::Command(_) => COMMAND_TIMEOUT,
+        };
+        within(timeout, async { self.interpret(self.fetch(of.addr).await?) }).await
+    }
+
+    async fn fetch(&self, addr: SocketAddr) -> Result<Response, Lost> {
+        let program = match &self.source {
+            Source::Request(request, port) => {
+                let mut client = HttpClient::new(SocketAddr::new(addr.ip(), port.unwrap_or(addr.port())));
+                return client.send(&request.render(&self.variables)?).await;
+            }
+            Source::Command(program) => program,
+        };
+        transcript::sent(|| program.words.join(" "));
+        let output = program.command().stdin(Stdio::null()).output().await;
+        let output = output.map_err(|error| {
+            malformed(format!(
+                "cannot run `{}`: {error}; correct `status` in [client]",
+                program.words[0]
+            ))
+        })?;
+        transcript::received(|| transcript::excerpt(&output.stdout));
+        if !output.status.success() {
+            let text = transcript::excerpt(&[output.stderr, output.stdout].concat());
+            return Err(unavailable(format!(
+                "the status command failed ({}): {text}",
+                output.status
+            )));
+        }
+        Ok(Response {
+            status: 200,
+            body: String::from_utf8_lossy(&output.stdout).into_owned(),
+            ..Response::default()
+        })
+    }
+
+    fn interpret(&self, response: Response) -> Result<NodeStatus, Lost> {
+        let received = Received::new(response, self.variables.clone());
+        let response = &received.response;
+        // Some servers report a follower's role with an error status, so a selected role counts whatever the status is.
+        let is_leader = match (
+            self.role.as_ref().map(|role| (role, role.select(&received))),
+            &self.leader,
+        ) {
+            (Some((_, Some(Value::String(role)))), Some(leader)) => role == *leader,
+            (Some((_, Some(role))), Some(leader)) => {
+                leader.parse::<Value>().is_ok_and(|leader| leader == role)
+            }
+            _ if !response.is_success() => return Err(unavailable(response.describe())),
+            (Some((role, _)), _) => {
+                return Err(malformed(format!(
+                    "`{}` selects nothing from {}; correct `role` of `status` in [client]",
+                    role.0,
+                    response.describe()
+                )));
+            }
+            (None, leader) => leader
+                .as_ref()
+                .is_some_and(|leader| response.body.contains(leader)),
+        };
+        let term = self
+            .term
+            .as_ref()
+            .and_then(|term| as_integer(&term.select(&received)?));
+        let term = term.and_then(|term| u64::try_from(term).ok()).unwrap_or(0).max(1);
+        Ok(NodeStatus::new(
+            if is_leader { Role::Leader } else { Role::Follower },
+            term,
+        ))
+    }
+}

@@ -1,0 +1,259 @@
+//! The Jinja templates and expressions of system files.
+
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use minijinja::syntax::SyntaxConfig;
+use minijinja::value::ValueKind;
+use minijinja::{Environment, Error, ErrorKind, UndefinedBehavior, Value};
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use serde_json::Value as Json;
+
+static ENVIRONMENT: LazyLock<Environment<'static>> = LazyLock::new(|| {
+    let mut environment = Environment::new();
+    let syntax = SyntaxConfig::builder().keep_trailing_newline(true).build();
+    environment.set_syntax(syntax.expect("the delimiters are the default ones"));
+    environment.set_undefined_behavior(UndefinedBehavior::Strict);
+    environment.add_filter("each", each);
+    environment.add_filter("b64encode", |value: Value| STANDARD.encode(value.to_string()));
+    environment.add_filter("b64decode", b64decode);
+    environment.add_filter("urlencode", |value: Value| {
+        utf8_percent_encode(&value.to_string(), NON_ALPHANUMERIC).to_string()
+    });
+    environment
+});
+
+/// Formats each node of a list: `nodes | each("{name}={ip}:2380")`.
+fn each(nodes: &Value, pattern: &str) -> Result<Value, Error> {
+    let mut formatted = Vec::new();
+    for node in nodes.try_iter()? {
+        let mut text = pattern.to_owned();
+        for field in node.try_iter()? {
+            text = text.replace(&format!("{{{field}}}"), &node.get_item(&field)?.to_string());
+        }
+        if text == pattern {
+            let problem = "the pattern of `each` must contain {name}, {ip}, {id}, {index} or {data}";
+            return Err(Error::new(ErrorKind::InvalidOperation, problem));
+        }
+        formatted.push(Value::from(text));
+    }
+    Ok(formatted.into())
+}
+
+fn b64decode(text: &str) -> Result<String, Error> {
+    match STANDARD.decode(text) {
+        Ok(bytes) => Ok(String::from_utf8_lossy(&bytes).into_owned()),
+        Err(_) => Err(Error::new(ErrorKind::InvalidOperation, "the text is not base64")),
+    }
+}
+
+/// Why a template cannot be rendered.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{message}")]
+pub struct TemplateError {
+    /// The cause and the fix.
+    pub message: String,
+    /// The line within the template, from 1.
+    pub line: usize,
+}
+
+/// The values that a template can refer to.
+#[derive(Clone, Debug, Default)]
+pub struct Variables(BTreeMap<Value, Value>);
+
+impl Variables {
+    /// Sets a variable.
+    pub fn set(&mut self, name: &str, value: &Json) {
+        self.0.insert(name.into(), from_json(value));
+    }
+
+    /// Renders a template.
+    ///
+    /// # Errors
+    /// If its syntax is invalid, or it uses an undefined value.
+    pub fn render(&self, template: &str) -> Result<String, TemplateError> {
+        if !template.contains('{') {
+            return Ok(template.to_owned());
+        }
+        let rendered = ENVIRONMENT.render_str(template, self.context());
+        rendered.map_err(|error| self.explain(&error, template))
+    }
+
+    /// Evaluates an expression. An undefined result is `None`.
+    ///
+    /// # Errors
+    /// If its syntax is invalid, or it computes with an undefined value.
+    pub fn evaluate(&self, expression: &str) -> Result<Option<Json>, TemplateError> {
+        Ok(to_json(&self.value(expression)?))
+    }
+
+    /// Whether an expression is true.
+    ///
+    /// # Errors
+    /// As [`evaluate`](Self::evaluate).
+    pub fn holds(&self, expression: &str) -> Result<bool, TemplateError> {
+        Ok(self.value(expression)?.is_true())
+    }
+
+    /// Checks the syntax and the variable names of an expression, without evaluating it.
+    ///
+    /// # Errors
+    /// If either is wrong.
+    pub fn check_expression(&self, expression: &str) -> Result<(), TemplateError> {
+        let template = format!("{{{{ {expression} }}}}");
+        match ENVIRONMENT.compile_expression(expression) {
+            Err(error) => Err(self.explain(&error, &template)),
+            Ok(_) => (self.unknown_variable(&template))
+                .map_or(Ok(()), |message| Err(TemplateError { message, line: 1 })),
+        }
+    }
+
+    /// Renders one word of a command. An expression whose value is a list gives one argument per element, and a template that
+    /// renders as nothing gives none.
+    ///
+    /// # Errors
+    /// As [`render`](Self::render).
+    pub fn arguments(&self, word: &str) -> Result<Vec<String>, TemplateError> {
+        let expression = word.strip_prefix("{{").and_then(|rest| rest.strip_suffix("}}"));
+        if let Some(Ok(list)) = expression.map(|expression| self.value(expression))
+            && matches!(list.kind(), ValueKind::Seq | ValueKind::Iterable)
+            && let Ok(elements) = list.try_iter()
+        {
+            return Ok(elements.map(|element| element.to_string()).collect());
+        }
+        let text = self.render(word)?;
+        Ok(Vec::from_iter(
+            (word.is_empty() || !text.is_empty()).then_some(text),
+        ))
+    }
+
+    fn value(&self, expression: &str) -> Result<Value, TemplateError> {
+        let compiled = ENVIRONMENT.compile_expression(expression);
+        let value = compiled.and_then(|compiled| compiled.eval(self.context()));
+        value.map_err(|error| self.explain(&error, &format!("{{{{ {expression} }}}}")))
+    }
+
+    fn context(&self) -> Value {
+        Value::from_object(self.0.clone())
+    }
+
+    fn unknown_variable(&self, template: &str) -> Option<String> {
+        let used = ENVIRONMENT
+            .template_from_str(template)
+            .ok()?
+            .undeclared_variables(false);
+        let is_known = |name: &String| {
+            self.0.contains_key(&name.into()) || ENVIRONMENT.globals().any(|(global, _)| global == name)
+        };
+        let unknown = used.into_iter().filter(|name| !is_known(name)).min()?;
+        let known: Vec<&str> = self.0.keys().filter_map(Value::as_str).collect();
+        Some(format!(
+            "unknown variable `{unknown}`; use one of {}",
+            known.join(", ")
+        ))
+    }
+
+    fn explain(&self, error: &Error, template: &str) -> TemplateError {
+        let detail = error
+            .detail()
+            .map(|detail| format!(": {detail}"))
+            .unwrap_or_default();
+        let message = match error.kind() {
+            ErrorKind::SyntaxError => format!(
+                "template syntax error{detail}; correct it, or enclose literal text in {{% raw %}} and {{% endraw %}}"
+            ),
+            ErrorKind::UndefinedError => self.unknown_variable(template).unwrap_or_else(|| {
+                format!("undefined value{detail}; check the names of fields and the indexes of lists")
+            }),
+            kind => format!("{kind}{detail}; correct the template"),
+        };
+        TemplateError {
+            message,
+            line: error.line().unwrap_or(1),
+        }
+    }
+}
+
+fn from_json(json: &Json) -> Value {
+    match json {
+        Json::Null => ().into(),
+        Json::Bool(flag) => (*flag).into(),
+        Json::Number(number) => match (number.as_i64(), number.as_u64()) {
+            (Some(integer), _) => integer.into(),
+            (_, Some(integer)) => integer.into(),
+            _ => number.as_f64().into(),
+        },
+        Json::String(text) => text.into(),
+        Json::Array(list) => list.iter().map(from_json).collect(),
+        Json::Object(fields) => {
+            Value::from_pairs(fields.iter().map(|(name, value)| (name, from_json(value))))
+        }
+    }
+}
+
+fn to_json(value: &Value) -> Option<Json> {
+    Some(match value.kind() {
+        ValueKind::Undefined => return None,
+        ValueKind::None => Json::Null,
+        ValueKind::Bool => value.is_true().into(),
+        ValueKind::Number if value.is_integer() && value.as_i64().is_some() => value.as_i64().into(),
+        ValueKind::Seq | ValueKind::Iterable => {
+            let elements = value.try_iter().ok()?.map(|element| to_json(&element));
+            Json::Array(elements.collect::<Option<_>>()?)
+        }
+        _ => value.to_string().into(),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn variables() -> Variables {
+        let mut variables = Variables::default();
+        variables.set(
+            "nodes",
+            &json!([{"name": "n1", "ip": "a"}, {"name": "n2", "ip": "b"}]),
+        );
+        variables.set("index", &json!(0));
+        variables
+    }
+
+    #[test]
+    fn a_word_gives_any_number_of_arguments() {
+        for (word, expected) in [
+            ("${HOME}/{data}", &["${HOME}/{data}"][..]),
+            ("", &[""]),
+            ("{% if index > 0 %}--join{% endif %}", &[]),
+            ("{{ nodes | each('{ip}:1') }}", &["a:1", "b:1"]),
+            ("{{ nodes | each('{name}={ip}') | join(',') }}", &["n1=a,n2=b"]),
+            ("{{ index }}-{{ index }}", &["0-0"]),
+        ] {
+            assert_eq!(variables().arguments(word).unwrap(), expected, "{word}");
+        }
+    }
+
+    #[test]
+    fn errors_name_the_line_and_the_fix() {
+        for (template, line, expected) in [
+            (
+                "a\n{{ idx }}",
+                2,
+                "unknown variable `idx`; use one of index, nodes",
+            ),
+            ("{{ nodes[0].port }}", 1, "check the names of fields"),
+            ("a\nb\n{% if %}", 3, "syntax error"),
+            ("{{ nodes | each('ip') }}", 1, "must contain {name}"),
+        ] {
+            let error = variables().render(template).unwrap_err();
+            assert!(
+                error.line == line && error.message.contains(expected),
+                "{error:?}"
+            );
+        }
+    }
+}

@@ -1,0 +1,202 @@
+//! The outcome that drivers report for scripted responses, and that they never send a write twice.
+
+use std::net::SocketAddr;
+use std::path::Path;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use splitbrain_drivers::settings::{Host, Hosts, Settings, Table};
+use splitbrain_drivers::template::Variables;
+use splitbrain_drivers::wire::{Outcome, RequestBody};
+use splitbrain_drivers::{Call, Completion, Configured, DRIVERS, Driver, Endpoint, NodeId};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpListener;
+
+const WRITE: RequestBody<'_> = RequestBody::Write { key: 1, value: 7 };
+const CAS: RequestBody<'_> = RequestBody::Cas {
+    key: 1,
+    from: 5,
+    to: 7,
+};
+const READ: RequestBody<'_> = RequestBody::Read {
+    key: 1,
+    read_mode: None,
+};
+
+/// Serves the responses in order, one per request, and then closes each connection. Requests are short, so each is one read.
+async fn serve(responses: Vec<String>) -> (SocketAddr, Arc<Mutex<Vec<String>>>) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let (addr, requests) = (listener.local_addr().unwrap(), Arc::new(Mutex::new(Vec::new())));
+    let (responses, seen) = (Arc::new(responses), Arc::clone(&requests));
+    tokio::spawn(async move {
+        loop {
+            let (mut stream, _) = listener.accept().await.unwrap();
+            let (responses, seen) = (Arc::clone(&responses), Arc::clone(&seen));
+            tokio::spawn(async move {
+                let mut buffer = [0; 4096];
+                while let Ok(count @ 1..) = stream.read(&mut buffer).await {
+                    let response = {
+                        let mut seen = seen.lock().unwrap();
+                        seen.push(String::from_utf8_lossy(&buffer[..count]).into_owned());
+                        responses.get(seen.len() - 1)
+                    };
+                    let Some(response) = response else { break };
+                    stream.write_all(response.as_bytes()).await.unwrap();
+                }
+            });
+        }
+    });
+    (addr, requests)
+}
+
+/// Makes one call, and returns its completion and the requests that the server received.
+async fn call(client: &Value, body: RequestBody<'_>, responses: Vec<String>) -> (Completion, Vec<String>) {
+    let ((addr, requests), variables) = (serve(responses).await, Variables::default());
+    let (node, timeout) = (NodeId(1), Duration::from_secs(60));
+    let settings = Settings {
+        table: Table::client(client.as_object().unwrap(), &variables),
+        hosts: &Hosts(vec![Host {
+            id: node,
+            ip: addr.ip(),
+            has_clients: true,
+            variables: variables.clone(),
+            env: Vec::new(),
+        }]),
+        has_leader: false,
+        read_modes: &[],
+        dir: Path::new("/"),
+        logs: Path::new("/"),
+    };
+    let plain = DRIVERS
+        .iter()
+        .find(|driver| client["driver"] == driver.name())
+        .unwrap();
+    let driver = Configured::new(*plain, &settings).unwrap();
+    let mut connection = driver
+        .connect(Endpoint { node, addr, timeout }, "c1")
+        .await
+        .unwrap();
+    let completion = connection.call(&Call { body, timeout }).await;
+    (completion, requests.lock().unwrap().clone())
+}
+
+/// Responses written as `STATUS BODY`, with an optional header line between the two.
+fn http(responses: &[&str]) -> Vec<String> {
+    let response = |text: &&str| {
+        let (status, rest) = text.split_once(' ').unwrap_or((text, ""));
+        let (header, body) = rest.split_at(rest.find('\n').map_or(0, |end| end + 1));
+        format!(
+            "HTTP/1.1 {status} X\r\n{header}content-length: {}\r\n\r\n{body}",
+            body.len()
+        )
+    };
+    responses.iter().map(response).collect()
+}
+
+#[tokio::test]
+async fn only_declared_http_errors_are_definite() {
+    let client = json!({
+        "driver": "http",
+        "definite": [400],
+        "read": {"get": "/{{ key }}", "value": "/v", "version": "headers.etag", "missing": 404},
+        "write": {"put": "/{{ key }}?v={{ value }}", "ok": "'error' not in body and json.status is undefined"},
+        "cas": {"put": "/{{ key }}?if={{ version }}", "body": "{{ to }}", "mismatch": 412},
+    });
+    let five = "200 etag: e5\r\n{\"v\": \"5\"}";
+    for (body, responses, outcome, sent) in [
+        (WRITE, &["200 done"][..], Outcome::Ok, 1),
+        (WRITE, &["200 error"], Outcome::Info, 1),
+        (WRITE, &["400"], Outcome::Fail, 1),
+        (WRITE, &["503"], Outcome::Info, 1),
+        (WRITE, &[], Outcome::Info, 1),
+        (WRITE, &["307 location: /leader\r\n", "200 done"], Outcome::Ok, 2),
+        (WRITE, &["307 location: http://not-a-node/\r\n"], Outcome::Fail, 1),
+        (WRITE, &["303 location: /result\r\n"], Outcome::Info, 1),
+        (CAS, &[five, "200"], Outcome::Ok, 2),
+        (CAS, &[five, "200 {\"error\": null}"], Outcome::Ok, 2),
+        (CAS, &[five, "200 Error: locked"], Outcome::Info, 2),
+        (CAS, &[five, "200 [{\"error\": \"locked\"}]"], Outcome::Info, 2),
+        (CAS, &[five, "412"], Outcome::Fail, 2),
+        (CAS, &[five], Outcome::Info, 2),
+        (CAS, &["404"], Outcome::Fail, 1),
+        (CAS, &["500"], Outcome::Fail, 1),
+    ] {
+        let (completion, requests) = call(&client, body, http(responses)).await;
+        assert_eq!(
+            (completion.outcome, requests.len()),
+            (outcome, sent),
+            "{responses:?}"
+        );
+        assert!(!completion.is_unreadable, "{responses:?}");
+    }
+    assert!(call(&client, CAS, http(&[five])).await.1[1].starts_with("PUT /1?if=e5 "));
+    for body in ["200 {}", "200 <html>", "200 {\"v\": 1.5}"] {
+        assert!(call(&client, READ, http(&[body])).await.0.is_unreadable, "{body}");
+    }
+}
+
+#[tokio::test]
+async fn s3_distinguishes_a_missing_key_from_other_errors() {
+    let client = json!({"driver": "s3"});
+    let (no_key, no_bucket) = ("404 <Code>NoSuchKey</Code>", "404 <Code>NoSuchBucket</Code>");
+    for (body, responses, outcome) in [
+        (READ, &[no_key][..], Outcome::Ok),
+        (READ, &[no_bucket], Outcome::Fail),
+        (WRITE, &["503 <Code>SlowDown</Code>"], Outcome::Info),
+        (WRITE, &["412"], Outcome::Info),
+        (CAS, &["200 etag: a\r\n5", "412"], Outcome::Fail),
+        (CAS, &["200 etag: a\r\n5", "500"], Outcome::Info),
+    ] {
+        let (completion, requests) = call(&client, body, http(responses)).await;
+        assert_eq!(
+            (completion.outcome, requests.len()),
+            (outcome, responses.len()),
+            "{responses:?}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn resp_writes_fail_only_if_they_were_rejected() {
+    // The client asks its node for the primary, and then confirms that role.
+    let route = ["$11\r\nrole:master\r\n$0\r\n\r\n:0\r\n"; 2];
+    let watched = "+OK\r\n+OK\r\n$1\r\n5\r\n";
+    for (wait, body, responses, outcome, sent) in [
+        (0, WRITE, &["+OK\r\n"][..], Outcome::Ok, 1),
+        (0, WRITE, &["-READONLY replica\r\n"], Outcome::Fail, 1),
+        (0, WRITE, &["-MOVED 1 n1:1\r\n"], Outcome::Fail, 1),
+        (0, WRITE, &["-ERR timed out\r\n"], Outcome::Info, 1),
+        (0, WRITE, &[], Outcome::Info, 1),
+        (2, WRITE, &["+OK\r\n", ":1\r\n"], Outcome::Info, 2),
+        (2, WRITE, &["+OK\r\n", "-READONLY replica\r\n"], Outcome::Info, 2),
+        (
+            0,
+            CAS,
+            &[watched, "+OK\r\n+QUEUED\r\n*1\r\n+OK\r\n"],
+            Outcome::Ok,
+            2,
+        ),
+        (0, CAS, &[watched, "+OK\r\n+QUEUED\r\n*-1\r\n"], Outcome::Fail, 2),
+        (
+            0,
+            CAS,
+            &[watched, "-BUSY script\r\n+OK\r\n-BUSY script\r\n"],
+            Outcome::Info,
+            2,
+        ),
+        (0, CAS, &[], Outcome::Fail, 1),
+    ] {
+        let script = route
+            .iter()
+            .chain(responses)
+            .map(|response| (*response).to_owned());
+        let (completion, requests) =
+            call(&json!({"driver": "resp", "wait": wait}), body, script.collect()).await;
+        assert_eq!(
+            (completion.outcome, requests.len()),
+            (outcome, route.len() + sent),
+            "{responses:?}"
+        );
+    }
+}

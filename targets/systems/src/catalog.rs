@@ -1,0 +1,58 @@
+//! The system files that come with the program.
+
+use crate::file::{SystemFile, SystemFileError};
+
+macro_rules! files {
+    ($dir:literal: $($name:literal)*) => {
+        &[$(($name, include_str!(concat!("../", $dir, "/", $name, ".toml")))),*]
+    };
+}
+
+/// The name and the text of each system of the catalog.
+pub const CATALOG: &[(&str, &str)] = files! {
+    "catalog": "valkey-sentinel" "valkey-cluster" "mongodb" "patroni" "seaweedfs" "minio" "rabbitmq" "consul"
+};
+
+/// A file from which to start for each driver that no system of the catalog introduces as well.
+pub const STARTERS: &[(&str, &str)] = files! {
+    "starters": "resp" "s3" "amqp" "http" "postgres" "mysql" "etcd" "zookeeper" "nats" "command" "json-lines"
+};
+
+/// The programs that come with a starter: its name, and the name and the text of each file.
+pub const CLIENT_FILES: &[(&str, &str, &str)] = &[
+    ("command", "client.py", include_str!("../starters/client.py")),
+    ("command", "splitbrain.py", PYTHON_HELPER),
+    ("json-lines", "node.py", include_str!("../starters/node.py")),
+    ("json-lines", "splitbrain.py", PYTHON_HELPER),
+];
+
+const PYTHON_HELPER: &str = include_str!("../starters/splitbrain.py");
+
+/// The JSON Schema of system files.
+pub const SCHEMA: &str = include_str!("../system.schema.json");
+
+/// The system of the catalog that is called `NAME` or `NAME@VERSION`.
+#[must_use]
+pub fn catalog_file(name: &str) -> Option<Result<SystemFile, SystemFileError>> {
+    let (base, version) = name
+        .split_once('@')
+        .map_or((name, None), |(base, version)| (base, Some(version)));
+    let (_, text) = CATALOG.iter().find(|(known, _)| *known == base)?;
+    Some(SystemFile::parse(text).and_then(|mut file| {
+        let (Some(version), Some(install)) = (version, &mut file.install) else {
+            return Ok(file);
+        };
+        if !version.starts_with(|c: char| c.is_ascii_digit())
+            || !version.chars().all(|c| c.is_ascii_alphanumeric() || c == '.')
+        {
+            let message = format!(
+                "the version is invalid; write one such as {base}@{}",
+                install.version
+            );
+            return Err(SystemFileError::Wrong(message));
+        }
+        version.clone_into(&mut install.version);
+        name.clone_into(&mut file.name);
+        Ok(file)
+    }))
+}

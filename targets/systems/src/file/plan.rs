@@ -1,0 +1,473 @@
+//! The templates of a system file, rendered for one cluster.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::path::{Component, Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value, json};
+use splitbrain_consensus::NodeId;
+use splitbrain_drivers::settings::{Host, Hosts, SettingError, Settings, Table};
+use splitbrain_drivers::template::Variables;
+use splitbrain_drivers::{Configured, Driver};
+
+use super::{Install, Ready, Strings, SystemFile, When};
+
+/// The variables that every template has. An option of such a name would be hidden.
+const VARIABLES: [&str; 16] = [
+    "node", "ip", "id", "index", "data", "tmp", "group", "count", "nodes", "peers", "groups", "options",
+    "dir", "seed", "version", "prefix",
+];
+
+/// The directory in which the harness and the supervisor of a node exchange its plan and its state. The sandbox has its own `/run`.
+#[must_use]
+pub fn state_dir(node: NodeId) -> PathBuf {
+    Path::new("/run/nodes").join(node.to_string())
+}
+
+/// The cluster that a plan is made for.
+#[derive(Clone, Copy)]
+pub struct Site<'a> {
+    /// The number of nodes with clients.
+    pub nodes: u16,
+    /// The options that were chosen.
+    pub options: &'a [(String, String)],
+    /// The seed of the run.
+    pub seed: u64,
+    /// The address of a node.
+    pub ip: fn(NodeId) -> IpAddr,
+    /// The data directory of a node.
+    pub data: &'a dyn Fn(NodeId) -> PathBuf,
+    /// The directory of the run.
+    pub logs: &'a Path,
+    /// The directory of the installed packages.
+    pub prefix: Option<&'a Path>,
+}
+
+impl<'a> Site<'a> {
+    /// A cluster that never starts, with which a file is checked.
+    pub(super) fn sample(nodes: u16, options: &'a [(String, String)], prefix: Option<&'a Path>) -> Self {
+        Self {
+            nodes,
+            options,
+            seed: 0,
+            ip: |node| IpAddr::from([10, 77, 0, node.0 as u8]),
+            data: &|node| Path::new("/data").join(node.to_string()),
+            logs: Path::new("/"),
+            prefix,
+        }
+    }
+}
+
+/// Everything that starts a cluster and talks to it.
+pub struct Plan {
+    /// The nodes with clients, then those of groups, with the exempt ones last. Empty for a file in the short form.
+    pub nodes: Vec<NodePlan>,
+    /// The set-up commands that run when all processes are ready.
+    pub after_start: Vec<Task>,
+    /// The command that prints the version.
+    pub version: Option<Task>,
+    /// The driver.
+    pub driver: Configured,
+}
+
+/// What the supervisor of one node does.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct NodePlan {
+    /// The host name.
+    pub name: String,
+    /// The address.
+    pub ip: IpAddr,
+    /// The data directory, in which all commands run.
+    pub data: PathBuf,
+    /// The directory of the system file.
+    pub dir: PathBuf,
+    /// Whether the processes must not see themselves as root.
+    pub unprivileged: bool,
+    /// The path and the content of each file, and whether it is written only once.
+    pub files: Vec<(PathBuf, String, bool)>,
+    /// The commands that run before the first start.
+    pub before_start: Vec<Task>,
+    /// The processes.
+    pub processes: Vec<Task>,
+}
+
+/// A rendered command.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Task {
+    /// Its name in messages.
+    pub name: String,
+    /// The program and its arguments.
+    pub words: Vec<String>,
+    /// Additions to the environment.
+    pub env: Vec<(String, String)>,
+    /// When it is ready.
+    pub ready: Ready,
+    /// Whether a process is restarted when it exits, or a set-up command when it fails.
+    pub repeats: bool,
+}
+
+impl Task {
+    /// The command that runs `words` in the task's environment.
+    #[must_use]
+    pub fn command_of(&self, words: &[String]) -> std::process::Command {
+        let mut command = std::process::Command::new(&words[0]);
+        command.args(&words[1..]).envs(self.env.iter().cloned());
+        command
+    }
+
+    /// The task's own command.
+    #[must_use]
+    pub fn command(&self) -> std::process::Command {
+        self.command_of(&self.words)
+    }
+}
+
+impl Install {
+    /// The conda and the pip specifications, with the version.
+    ///
+    /// # Errors
+    /// If one is no valid template, or could be mistaken for an option or another channel.
+    pub fn packages(&self) -> Result<[Vec<String>; 2], SettingError> {
+        let mut variables = Variables::default();
+        variables.set("version", &self.version.as_str().into());
+        let render = |key: &str, specs: &[String]| {
+            let render = |spec: &String| {
+                let spec = variables
+                    .render(spec)
+                    .map_err(|error| SettingError::in_template(&["install", key], error))?;
+                match spec.starts_with(|c: char| c.is_ascii_alphanumeric()) && !spec.contains(['/', ':']) {
+                    true => Ok(spec),
+                    false => Err(SettingError::at(
+                        &["install", key],
+                        format!("`{spec}` is no package; write NAME=VERSION"),
+                    )),
+                }
+            };
+            specs.iter().map(render).collect::<Result<Vec<_>, _>>()
+        };
+        Ok([render("conda", &self.conda)?, render("pip", &self.pip)?])
+    }
+}
+
+/// Renders the values of one table for one node.
+struct Renderer<'a> {
+    file: &'a SystemFile,
+    host: &'a Host,
+    /// The path of the table.
+    table: Vec<String>,
+}
+
+impl Renderer<'_> {
+    fn path<'a>(&'a self, keys: &[&'a str]) -> Vec<&'a str> {
+        self.table
+            .iter()
+            .map(String::as_str)
+            .chain(keys.iter().copied())
+            .collect()
+    }
+
+    fn text(&self, keys: &[&str], template: &str) -> Result<String, SettingError> {
+        self.host
+            .variables
+            .render(template)
+            .map_err(|error| SettingError::in_template(&self.path(keys), error))
+    }
+
+    fn env(&self, env: &Strings) -> Result<Vec<(String, String)>, SettingError> {
+        let own = env
+            .iter()
+            .map(|(name, value)| Ok((name.clone(), self.text(&["env", name], value)?)));
+        self.host.env.iter().cloned().map(Ok).chain(own).collect()
+    }
+
+    fn words(&self, keys: &[&str], command: &[String]) -> Result<Vec<String>, SettingError> {
+        let mut words = Vec::new();
+        for (index, word) in command.iter().enumerate() {
+            let index = index.to_string();
+            let path = self.path(&[keys, &[&index]].concat());
+            let is_placeholder = |name: &&str| word.replace("${", "").contains(&format!("{{{name}}}"));
+            if let Some(name) = ["data", "node", "ip", "dir"]
+                .into_iter()
+                .find(is_placeholder)
+                .filter(|_| !word.contains("{{"))
+            {
+                return Err(SettingError::at(
+                    &path,
+                    format!("{{{name}}} is not replaced here; write {{{{ {name} }}}}"),
+                ));
+            }
+            let arguments = self.host.variables.arguments(word);
+            words.extend(arguments.map_err(|error| SettingError::in_template(&path, error))?);
+        }
+        match words.first_mut() {
+            Some(program) => *program = self.file.program(program).display().to_string(),
+            None => {
+                return Err(SettingError::at(
+                    &self.path(keys),
+                    "the command is empty; list a program and its arguments",
+                ));
+            }
+        }
+        Ok(words)
+    }
+
+    fn task(&self, key: &str, command: &[String], repeats: bool) -> Result<Task, SettingError> {
+        let words = self.words(&[key], command)?;
+        Ok(Task {
+            name: words[0].rsplit('/').next().unwrap_or_default().to_owned(),
+            words,
+            env: self.host.env.clone(),
+            ready: Ready::default(),
+            repeats,
+        })
+    }
+
+    fn holds(&self, condition: Option<&String>) -> Result<bool, SettingError> {
+        let holds = |expression: &String| {
+            self.host.variables.check_expression(expression)?;
+            self.host.variables.holds(expression)
+        };
+        condition
+            .map_or(Ok(true), holds)
+            .map_err(|error| SettingError::in_template(&self.path(&["if"]), error))
+    }
+}
+
+impl SystemFile {
+    /// Renders all templates.
+    ///
+    /// # Errors
+    /// If one is invalid, or the driver rejects its settings.
+    pub fn plan(&self, driver: &'static dyn Driver, site: &Site<'_>) -> Result<Plan, SettingError> {
+        let (hosts, groups) = self.hosts(site)?;
+        let (mut nodes, mut after_start, mut version) = (Vec::new(), Vec::new(), None);
+        if !self.processes.is_empty() {
+            for (host, group) in hosts.0.iter().zip(&groups) {
+                nodes.push(self.node_plan(host, *group, (site.data)(host.id))?);
+            }
+            for (index, setup) in self
+                .setup
+                .iter()
+                .enumerate()
+                .filter(|(_, setup)| setup.when == When::AfterStart)
+            {
+                for (host, _) in hosts
+                    .0
+                    .iter()
+                    .zip(&groups)
+                    .filter(|(_, group)| **group == setup.group.as_ref())
+                {
+                    let renderer = self.renderer(host, "setup", index);
+                    if renderer.holds(setup.condition.as_ref())? {
+                        after_start.push(renderer.task("command", &setup.command, setup.retry)?);
+                        if !setup.each_node {
+                            break;
+                        }
+                    }
+                }
+            }
+            if !self.version_command.is_empty() {
+                version = Some(self.top_level(&hosts.0[0]).task(
+                    "version-command",
+                    &self.version_command,
+                    false,
+                )?);
+            }
+        }
+        let no_client = Map::new();
+        let settings = Settings {
+            table: Table::client(
+                self.client.as_ref().map_or(&no_client, |client| &client.0),
+                &hosts.0[0].variables,
+            ),
+            hosts: &hosts,
+            has_leader: self.leader,
+            read_modes: &self
+                .read_modes
+                .iter()
+                .map(|mode| mode.name.clone())
+                .collect::<Vec<_>>(),
+            dir: if self.folder.is_absolute() {
+                &self.folder
+            } else {
+                site.logs
+            },
+            logs: site.logs,
+        };
+        Ok(Plan {
+            nodes,
+            after_start,
+            version,
+            driver: Configured::new(driver, &settings)?,
+        })
+    }
+
+    fn top_level<'a>(&'a self, host: &'a Host) -> Renderer<'a> {
+        Renderer {
+            file: self,
+            host,
+            table: Vec::new(),
+        }
+    }
+
+    fn renderer<'a>(&'a self, host: &'a Host, key: &str, index: usize) -> Renderer<'a> {
+        Renderer {
+            table: vec![key.to_owned(), index.to_string()],
+            ..self.top_level(host)
+        }
+    }
+
+    /// The variables that are the same for all nodes, apart from the lists of nodes.
+    fn common_variables(&self, site: &Site<'_>) -> Result<Variables, SettingError> {
+        let (mut variables, options) = (Variables::default(), self.options_with(site.options));
+        for (name, value) in &options {
+            if VARIABLES.contains(&name.as_str()) && !self.processes.is_empty() {
+                let message = format!("an option cannot be called {name}, which is a variable; rename it");
+                return Err(SettingError::at(&["options", name], message));
+            }
+            variables.set(&name.replace(['-', '.'], "_"), &value.as_str().into());
+        }
+        variables.set("options", &json!(options));
+        variables.set("count", &site.nodes.into());
+        variables.set("seed", &site.seed.into());
+        variables.set("dir", &self.folder.to_string_lossy().into());
+        if let (Some(install), Some(prefix)) = (&self.install, site.prefix) {
+            variables.set("version", &install.version.as_str().into());
+            variables.set("prefix", &prefix.to_string_lossy().into());
+        }
+        Ok(variables)
+    }
+
+    /// All nodes, and the group of each.
+    fn hosts(&self, site: &Site<'_>) -> Result<(Hosts, Vec<Option<&String>>), SettingError> {
+        let mut groups = vec![None; site.nodes.into()];
+        for faults in [true, false] {
+            for group in self.groups.iter().filter(|group| group.faults == faults) {
+                groups.extend(vec![Some(&group.name); group.count.into()]);
+            }
+        }
+        let ids = || (1..).map(NodeId).zip(groups.iter().copied());
+        let mut members: BTreeMap<Option<&String>, Vec<Value>> = BTreeMap::new();
+        for (id, group) in ids() {
+            let members = members.entry(group).or_default();
+            members.push(json!({
+                "name": id.to_string(), "ip": (site.ip)(id).to_string(), "id": id.0, "index": members.len(),
+                "data": (site.data)(id).to_string_lossy(),
+            }));
+        }
+        let mut common = self.common_variables(site)?;
+        let named = members
+            .iter()
+            .filter_map(|(group, nodes)| Some(((*group)?.clone(), json!(nodes))));
+        common.set("groups", &named.collect::<Map<_, _>>().into());
+        common.set("nodes", &json!(members[&None]));
+        let path = std::env::var("PATH").unwrap_or_default();
+        let path = site
+            .prefix
+            .map(|prefix| ("PATH".to_owned(), format!("{}/bin:{path}", prefix.display())));
+        let mut hosts = Vec::new();
+        for (id, group) in ids() {
+            let (own, peers): (Vec<&Value>, Vec<&Value>) =
+                members[&group].iter().partition(|node| node["id"] == id.0);
+            let mut variables = common.clone();
+            for (name, field) in [
+                ("node", "name"),
+                ("ip", "ip"),
+                ("id", "id"),
+                ("index", "index"),
+                ("data", "data"),
+            ] {
+                variables.set(name, &own[0][field]);
+            }
+            variables.set("peers", &json!(peers));
+            variables.set("group", &json!(group));
+            variables.set("tmp", &state_dir(id).join("tmp").to_string_lossy().into());
+            let mut host = Host {
+                id,
+                ip: (site.ip)(id),
+                has_clients: group.is_none(),
+                variables,
+                env: Vec::from_iter(path.clone()),
+            };
+            host.env = self.top_level(&host).env(&self.env)?;
+            hosts.push(host);
+        }
+        Ok((Hosts(hosts), groups))
+    }
+
+    fn node_plan(
+        &self,
+        host: &Host,
+        group: Option<&String>,
+        data: PathBuf,
+    ) -> Result<NodePlan, SettingError> {
+        let (mut files, mut before_start, mut processes) = (Vec::new(), Vec::new(), Vec::new());
+        for (index, file) in self.files.iter().enumerate() {
+            let renderer = self.renderer(host, "files", index);
+            if file.group.as_ref() == group && renderer.holds(file.condition.as_ref())? {
+                let path = data.join(renderer.text(&["path"], &file.path)?);
+                let is_within =
+                    |rest: &Path| rest.components().all(|part| matches!(part, Component::Normal(_)));
+                if path == data || !path.strip_prefix(&data).is_ok_and(is_within) {
+                    let message = "the path must be within the data directory; give a relative one, such as server.conf";
+                    return Err(SettingError::at(&renderer.path(&["path"]), message));
+                }
+                files.push((path, renderer.text(&["template"], &file.template)?, file.once));
+            }
+        }
+        for (index, setup) in self
+            .setup
+            .iter()
+            .enumerate()
+            .filter(|(_, setup)| setup.when == When::BeforeStart)
+        {
+            let renderer = self.renderer(host, "setup", index);
+            if setup.group.as_ref() == group && renderer.holds(setup.condition.as_ref())? {
+                before_start.push(renderer.task("command", &setup.command, setup.retry)?);
+            }
+        }
+        for (index, process) in self.processes.iter().enumerate() {
+            let (renderer, ready) = (self.renderer(host, "process", index), &process.ready);
+            if process.group.as_ref() != group || !renderer.holds(process.condition.as_ref())? {
+                continue;
+            }
+            let mut task = renderer.task("command", &process.command, process.restart)?;
+            let text = |key, text: &Option<String>| {
+                text.as_ref()
+                    .map(|text| renderer.text(&["ready", key], text))
+                    .transpose()
+            };
+            task.ready = Ready {
+                port: ready.port,
+                get: text("get", &ready.get)?,
+                log: text("log", &ready.log)?,
+                command: match ready.command.is_empty() {
+                    true => Vec::new(),
+                    false => renderer.words(&["ready", "command"], &ready.command)?,
+                },
+            };
+            task.env = renderer.env(&process.env)?;
+            if !process.name.is_empty() {
+                task.name.clone_from(&process.name);
+            }
+            processes.push(task);
+        }
+        if processes.is_empty() {
+            return Err(SettingError::at(
+                &["process"],
+                format!("{} runs no process; correct the `if` conditions", host.id),
+            ));
+        }
+        Ok(NodePlan {
+            name: host.id.to_string(),
+            ip: host.ip,
+            data,
+            dir: self.folder.clone(),
+            unprivileged: self.unprivileged,
+            files,
+            before_start,
+            processes,
+        })
+    }
+}

@@ -1,0 +1,149 @@
+"""Splitbrain's client protocol for Python 3.9 and later, with no dependencies.
+
+Subclass `Store`, and pass it to `run_client` (driver = "command") or to `serve` (driver = "json-lines").
+
+An exception makes the outcome of a write unknown, which is always safe. Raise `Rejected` only if the request had no
+effect and never will. Turn off the client library's retries of writes: a write that is applied twice looks like a bug
+of the server.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import socketserver
+import sys
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+from typing import Any
+
+Message = dict[str, Any]
+
+NOT_SUPPORTED = 10
+UNAVAILABLE = 11
+UNKNOWN_OUTCOME = 13
+PRECONDITION_FAILED = 22
+
+
+class Rejected(Exception):
+    """The request certainly had no effect."""
+
+
+class Unsupported(Exception):
+    """The store does not implement the request."""
+
+
+@dataclass(frozen=True)
+class Status:
+    """The role of a node: "leader", "follower", or "candidate" if it knows no leader."""
+
+    role: str
+    term: int = 1
+
+
+class Store:
+    """The operations of a system. Override those that it has."""
+
+    def read(self, key: int, read_mode: str) -> int | None:
+        """Returns the value of a register, or None if it was never written."""
+        raise Unsupported("read")
+
+    def write(self, key: int, value: int) -> None:
+        """Sets a register."""
+        raise Unsupported("write")
+
+    def cas(self, key: int, expected: int, value: int) -> bool:
+        """Sets a register if it holds `expected`, atomically. Returns whether it did."""
+        raise Unsupported("cas")
+
+    def status(self) -> Status:
+        """Returns the role of the node. It is needed unless the system file has `leader = false`."""
+        raise Unsupported("status")
+
+    def other(self, request: Message) -> Message:
+        """Returns the fields of the response to a request of another workload (docs/reference/protocol.md)."""
+        raise Unsupported(request["type"])
+
+
+def run_client(connect: Callable[[str], Store]) -> None:
+    """Serves one client on standard input and output.
+
+    `connect` gets the host name of the client's node. It is called again after any exception of unknown outcome.
+    """
+    # Anything that the program or its libraries print goes to the log, not into the protocol.
+    responses = os.fdopen(os.dup(sys.stdout.fileno()), "wb", buffering=0)
+    os.dup2(sys.stderr.fileno(), sys.stdout.fileno())
+    _serve_lines(connect, sys.stdin.buffer, responses.write)
+
+
+def serve(store: Store, host: str, port: int = 7000) -> None:
+    """Serves clients over TCP, forever. Each connection calls `store` from a thread of its own."""
+
+    class Handler(socketserver.StreamRequestHandler):
+        disable_nagle_algorithm = True
+
+        def handle(self) -> None:
+            try:
+                _serve_lines(lambda _: store, self.rfile, self.wfile.write)
+            except ConnectionError:
+                pass
+
+    class Server(socketserver.ThreadingTCPServer):
+        allow_reuse_address = True
+        daemon_threads = True
+        request_queue_size = 1024
+
+    with Server((host, port), Handler) as server:
+        server.serve_forever()
+
+
+def _serve_lines(connect: Callable[[str], Store], lines: Iterable[bytes], send: Callable[[bytes], object]) -> None:
+    store: Store | None = None
+    for line in lines:
+        message = json.loads(line)
+        request = message["body"]
+        try:
+            if request["type"] == "init":
+                response: Message = {}
+            else:
+                store = store if store is not None else _connect(connect, message["dest"])
+                response = _dispatch(store, request)
+        except Rejected as error:
+            response = _error(UNAVAILABLE, str(error))
+        except Unsupported as error:
+            response = _error(NOT_SUPPORTED, f"`{error}` is not implemented")
+        except Exception as error:  # noqa: BLE001 - any failure leaves the outcome unknown
+            # A late response could still arrive on the store's connection.
+            store = None
+            response = _error(UNKNOWN_OUTCOME, repr(error))
+        body = {"type": request["type"] + "_ok", "in_reply_to": request["msg_id"], "version": 0, **response}
+        send(json.dumps({"src": message["dest"], "dest": message["src"], "body": body}).encode() + b"\n")
+
+
+def _connect(connect: Callable[[str], Store], node: str) -> Store:
+    try:
+        return connect(node)
+    except Exception as error:
+        raise Rejected(f"cannot connect: {error!r}") from error
+
+
+def _dispatch(store: Store, request: Message) -> Message:
+    kind = request["type"]
+    if kind == "read" and "workload" not in request:
+        return {"value": store.read(request["key"], request.get("read_mode", ""))}
+    if kind == "write":
+        store.write(request["key"], request["value"])
+        return {}
+    if kind == "cas":
+        was_set = store.cas(request["key"], request["from"], request["to"])
+        if not isinstance(was_set, bool):
+            raise TypeError("cas must return True or False")
+        return {} if was_set else _error(PRECONDITION_FAILED, "the register holds another value")
+    if kind == "status":
+        status = store.status()
+        return {"role": status.role, "term": status.term, "committed": 0, "applied": 0, "last": 0}
+    return store.other(request)
+
+
+def _error(code: int, text: str) -> Message:
+    return {"type": "error", "code": code, "text": text}
