@@ -1,6 +1,7 @@
 //! Tests that run real processes in namespaces. They mostly wait, so `scripts/test` runs several per core.
 
 mod campaign;
+mod catalog;
 mod cluster_claims;
 mod compare;
 mod counterexamples;
