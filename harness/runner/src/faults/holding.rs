@@ -25,6 +25,8 @@ const FIRST_WAIT: Duration = Duration::from_secs(25);
 const LINGER_MAX: Duration = Duration::from_secs(2);
 /// How long the cluster is left alone before a regenerated schedule begins, if the time limit allows.
 const SETTLE: Duration = Duration::from_secs(5);
+/// The same before the second attempt. A leader that was deposed without a successor may have to choose new standbys first.
+const SETTLE_AFTER_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Decides how long faults are held.
 #[derive(Debug)]
@@ -132,7 +134,13 @@ impl Holder {
         let elapsed = self.postponed + Duration::from_millis(now_ms);
         let left =
             (!self.test.has_derived_time_limit).then(|| self.test.time_limit.0.saturating_sub(elapsed));
-        let settle = Span(left.map_or(SETTLE, |left| SETTLE.min(left / 5)));
+        let is_second_attempt = self.timeouts > 0 && self.wait.is_some() && left.is_none();
+        let settle = if is_second_attempt {
+            SETTLE_AFTER_TIMEOUT
+        } else {
+            SETTLE
+        };
+        let settle = Span(left.map_or(settle, |left| settle.min(left / 5)));
         let limit = left.map(|left| Span::millis(Span(left - settle.0).as_millis()));
         let generated = self
             .can_regenerate()
