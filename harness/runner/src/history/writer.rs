@@ -5,6 +5,7 @@ use std::io::{self, BufWriter, Write};
 use serde::Serialize;
 use serde_json::Value;
 use splitbrain_checker::history::{self, Header, NativeWriter, Outcome, VersionScope};
+use splitbrain_service::wire::big_integers;
 
 use super::event::Event;
 use crate::workload::ops::Mark;
@@ -161,6 +162,6 @@ impl<W: Write> JsonLines<W> {
         serde_json::to_writer(&mut self.line, &line)?;
         self.line.push(b'\n');
         self.next_index += 1;
-        self.sink.write_all(&self.line)
+        self.sink.write_all(&big_integers::unwrap(&self.line))
     }
 }

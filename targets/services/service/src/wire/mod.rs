@@ -14,6 +14,7 @@
 //!
 //! Requests of other workloads than registers travel as they are, in Maelstrom's words ([`forms`](crate::forms)).
 
+pub mod big_integers;
 mod digest;
 mod error_codes;
 mod lines;
