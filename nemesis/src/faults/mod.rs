@@ -148,6 +148,9 @@ pub enum FaultError {
     /// The network could not be probed.
     #[error("probing the network failed")]
     Probe(#[source] io::Error),
+    /// The file of blocked links could not be written.
+    #[error("cannot write the file of blocked links")]
+    Publish(#[source] io::Error),
     /// The node is of a system whose clocks cannot be bent.
     #[error("the clock of {0} cannot be skewed: its system does not support clock control")]
     NoClock(Node),

@@ -18,6 +18,9 @@ pub(super) struct Treated {
     plan: Vec<(Node, Vec<Ipv4Addr>)>,
     /// The nodes where it is in force.
     in_force: Vec<Node>,
+    /// The links that it blocks silently, as receiver and sender, and whether the network has been told so.
+    blocks: Vec<(Node, Node)>,
+    is_published: bool,
 }
 
 impl Treated {
@@ -28,6 +31,8 @@ impl Treated {
             treatment,
             plan,
             in_force: Vec::new(),
+            blocks: Vec::new(),
+            is_published: false,
         }
     }
 
@@ -41,11 +46,24 @@ impl Treated {
             let sources: Vec<Ipv4Addr> = sources.iter().map(|from| network.address(*from)).collect();
             (by, sources)
         });
-        Ok(Self::new(Firewall::find()?, treatment, plan.collect()))
+        let is_silent = matches!(treatment, Treatment::Drop | Treatment::Sever);
+        Ok(Self {
+            blocks: grudge.pairs().filter(|_| is_silent).collect(),
+            ..Self::new(Firewall::find()?, treatment, plan.collect())
+        })
+    }
+
+    fn publish(&mut self, network: &Network, is_blocked: bool) -> Result<(), FaultError> {
+        if std::mem::replace(&mut self.is_published, is_blocked) == is_blocked {
+            return Ok(());
+        }
+        let published = network.count_blocked(&self.blocks, if is_blocked { 1 } else { -1 });
+        published.map_err(FaultError::Publish)
     }
 
     /// Puts it in force at all nodes, at once.
     pub(super) fn apply(&mut self, network: &Network) -> Result<(), FaultError> {
+        self.publish(network, true)?;
         let results = parallel::for_each(&self.plan, |(node, peers)| {
             let namespace = Some(network.namespace(*node));
             Ok(self.firewall.add(namespace, self.treatment, peers)?)
@@ -75,7 +93,7 @@ impl Treated {
                 first_error = first_error.and(Err(error));
             }
         }
-        first_error
+        first_error.and_then(|()| self.publish(network, false))
     }
 
     /// What the rules of each node have counted, by peer.

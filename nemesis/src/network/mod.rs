@@ -12,6 +12,7 @@
 //! a new carrier in its own time, and drops what comes before. So the network counts as built once probes have passed
 //! every way.
 
+mod blocked;
 pub mod ear;
 mod links;
 pub(crate) mod loopback;
@@ -20,7 +21,8 @@ mod probe;
 
 use std::io;
 use std::net::Ipv4Addr;
-use std::sync::Arc;
+use std::path::Path;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 pub(crate) use links::NODE_LINK;
@@ -29,6 +31,7 @@ pub use probe::{Arrival, Channel, DATAGRAM_BYTES_MIN, Endpoint, ProbeRound};
 
 use crate::impair::Impairer;
 use crate::node::Node;
+use blocked::BlockedLinks;
 use probe::Probes;
 
 /// The greatest number of nodes. Every node knows every other's hardware address, so the work of building the
@@ -84,6 +87,7 @@ pub struct Network {
     namespaces: Vec<Namespace>,
     probes: Arc<[Probes]>,
     impairers: Arc<[Impairer]>,
+    blocked: Arc<Mutex<Option<BlockedLinks>>>,
 }
 
 impl Network {
@@ -129,6 +133,7 @@ impl Network {
             nodes,
             namespaces,
             probes,
+            blocked: Arc::default(),
         };
         network.wait_until_ready()?;
         Ok(network)
@@ -153,6 +158,24 @@ impl Network {
                 Some(_) => {}
             }
         }
+    }
+
+    /// From now on, keeps the links that partitions block in this file. `blocked.rs` describes it.
+    ///
+    /// # Errors
+    /// If it cannot be written.
+    pub fn publish_blocked_links(&self, path: &Path) -> io::Result<()> {
+        let links = BlockedLinks::create(path, self.nodes.len())?;
+        *self.blocked.lock().unwrap_or_else(PoisonError::into_inner) = Some(links);
+        Ok(())
+    }
+
+    /// Records that `faults` more faults block these links, if they are published.
+    pub(crate) fn count_blocked(&self, links: &[(Node, Node)], faults: i8) -> io::Result<()> {
+        let mut blocked = self.blocked.lock().unwrap_or_else(PoisonError::into_inner);
+        blocked
+            .as_mut()
+            .map_or(Ok(()), |blocked| blocked.change(links, faults))
     }
 
     /// All nodes, in order.
