@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::str::FromStr;
+use std::sync::atomic::{AtomicU16, Ordering};
 
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
@@ -13,12 +14,41 @@ use crate::rng;
 #[serde(try_from = "String", into = "String")]
 pub struct Node(pub u16);
 
+/// The number in the displayed name of the first node.
+static FIRST: AtomicU16 = AtomicU16::new(1);
+
 /// Text that names no node.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("`{0}` is not a node name: expected n1, n2, ...")]
-pub struct NodeNameError(String);
+#[error("`{0}` is not a node name: expected n{1}, n{next}, ...", next = .1 + 1)]
+pub struct NodeNameError(String, u16);
 
 impl Node {
+    /// Makes this process display and parse nodes by names that begin at `first`, 0 or 1. It is for processes that deal with a single
+    /// system. Serialized nodes always begin at `n1`.
+    pub fn display_from(first: u16) {
+        FIRST.store(first, Ordering::Relaxed);
+    }
+
+    /// Its name if the names begin at `first`.
+    #[must_use]
+    pub fn name(self, first: u16) -> String {
+        format!("n{}", self.0.saturating_sub(1) + first)
+    }
+
+    /// The node of this name if the names begin at `first`.
+    ///
+    /// # Errors
+    /// If there can be none.
+    pub fn named(text: &str, first: u16) -> Result<Self, NodeNameError> {
+        let number = text
+            .strip_prefix('n')
+            .and_then(|digits| digits.parse::<u16>().ok());
+        let number = number.and_then(|number| number.checked_sub(first)?.checked_add(1));
+        number
+            .map(Self)
+            .ok_or_else(|| NodeNameError(text.to_owned(), first))
+    }
+
     /// The nodes `n1` to `n<count>`.
     #[must_use]
     pub fn range(count: u16) -> Vec<Self> {
@@ -34,7 +64,7 @@ impl Node {
 
 impl fmt::Display for Node {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "n{}", self.0)
+        f.write_str(&self.name(FIRST.load(Ordering::Relaxed)))
     }
 }
 
@@ -42,11 +72,7 @@ impl FromStr for Node {
     type Err = NodeNameError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let number = text.strip_prefix('n').and_then(|digits| digits.parse().ok());
-        match number {
-            Some(number) if number > 0 => Ok(Self(number)),
-            _ => Err(NodeNameError(text.to_owned())),
-        }
+        Self::named(text, FIRST.load(Ordering::Relaxed))
     }
 }
 
@@ -54,13 +80,13 @@ impl TryFrom<String> for Node {
     type Error = NodeNameError;
 
     fn try_from(text: String) -> Result<Self, Self::Error> {
-        text.parse()
+        Self::named(&text, 1)
     }
 }
 
 impl From<Node> for String {
     fn from(node: Node) -> Self {
-        node.to_string()
+        node.name(1)
     }
 }
 
