@@ -97,6 +97,12 @@ impl Model {
         self.built_in().is_some_and(BuiltIn::is_eventual)
     }
 
+    /// Whether its operations add elements to a set and read all of them.
+    #[must_use]
+    pub fn is_set(self) -> bool {
+        self.is_one_of(&[BuiltIn::Set, BuiltIn::Broadcast])
+    }
+
     /// Whether its operations are transactions, which have isolation levels.
     #[must_use]
     pub fn has_transactions(self) -> bool {
@@ -159,7 +165,7 @@ impl Model {
             Some(M::Counter) => &["add", "inc", "increment", "dec", "decrement"],
             Some(M::Queue | M::FifoQueue | M::Stack) => &["enqueue", "push"],
             Some(M::Bank | M::OverdraftBank) => &["transfer"],
-            Some(M::Kafka) => &["send", "assign", "subscribe", "crash"],
+            Some(M::Kafka) => &["send", "assign", "commit", "subscribe", "crash"],
             _ => &[],
         };
         match (self, &*call.f) {

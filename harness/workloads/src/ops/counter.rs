@@ -7,9 +7,12 @@ use super::set::{by_name, reads};
 use super::{Effect, Mark, Op, OpGenerator, Operations, expect, field, no_greeting, of, request};
 use crate::{Mix, Model, Random, Thread};
 
+// Few different amounts: of additions that nobody answered only the number of each matters then, and is quickly found. Those of a
+// counter from which is also taken seldom cancel each other where some are lost.
+
 /// A counter that only grows.
 pub const COUNTER: Operations = Operations {
-    generator: |mix, seed| Box::new(Counter::new(mix, seed, false)),
+    generator: |mix, seed| Box::new(Counter::new(mix, seed, &[1])),
     model: Model::BuiltIn(BuiltIn::Counter),
     claim: "eventual",
     effect: by_name,
@@ -21,22 +24,22 @@ pub const COUNTER: Operations = Operations {
 
 /// A counter from which is also taken.
 pub const PN_COUNTER: Operations = Operations {
-    generator: |mix, seed| Box::new(Counter::new(mix, seed, true)),
+    generator: |mix, seed| Box::new(Counter::new(mix, seed, &[-2, 3])),
     ..COUNTER
 };
 
-struct Counter {
+pub(super) struct Counter {
     random: Random,
     mix: Mix,
-    takes: bool,
+    deltas: &'static [i64],
 }
 
 impl Counter {
-    fn new(mix: &Mix, seed: u64, takes: bool) -> Self {
+    pub(super) fn new(mix: &Mix, seed: u64, deltas: &'static [i64]) -> Self {
         Self {
             random: Random::new(seed, "workload"),
             mix: mix.clone(),
-            takes,
+            deltas,
         }
     }
 }
@@ -56,12 +59,9 @@ impl OpGenerator for Counter {
         if reads(&mut self.random, &self.mix, reader) {
             return read(None);
         }
-        // Few different amounts: of additions that nobody answered only the number of each matters then, and is quickly found. Those
-        // of a counter from which is also taken seldom cancel each other where some are lost.
-        let delta = Value::from(match self.takes {
-            true if self.random.below(2) == 0 => -2,
-            true => 3,
-            false => 1,
+        let delta = Value::from(match self.deltas {
+            [only] => *only,
+            deltas => deltas[self.random.below(deltas.len() as u64) as usize],
         });
         Op {
             f: "add",

@@ -8,7 +8,7 @@ use splitbrain_checker::model::BuiltIn;
 use splitbrain_collections::SortedMap;
 
 use super::set::reads;
-use super::{Effect, Mark, OWN_RULE, Op, OpGenerator, Operations, field, no_greeting, request};
+use super::{Effect, Mark, OWN_RULE, Op, OpGenerator, Operations, collection, field, no_greeting, request};
 use crate::{Mix, Model, Random, Thread};
 
 /// Messages keep their place, and nobody misses one.
@@ -39,6 +39,62 @@ fn effect(call: &Call) -> Effect {
     }
 }
 
+/// The request that appends `message` to `log`.
+pub(super) fn send(log: String, message: i64) -> Op {
+    Op {
+        f: "send",
+        value: json!([["send", log, message]]),
+        request: request("send", [("key", log.into()), ("msg", message.into())]),
+        effect: Effect::Writes,
+        mark: None,
+    }
+}
+
+/// The request for the messages from these offsets on.
+pub(super) fn poll(offsets: &SortedMap<String, u64>) -> Op {
+    Op {
+        f: "poll",
+        value: json!([["poll"]]),
+        request: request("poll", [("offsets", json!(offsets))]),
+        effect: Effect::Reads,
+        mark: None,
+    }
+}
+
+/// The completion of a [`send`].
+pub(super) fn sent(op: &Op, answer: &Map<String, Value>) -> Result<Value, String> {
+    let offset = field(answer, "send_ok", "offset", "an integer", Value::is_u64)?;
+    Ok(json!([["send", op.value[0][1], [offset, op.value[0][2]]]]))
+}
+
+/// The offset of a polled message.
+pub(super) fn offset(message: &Value) -> Option<u64> {
+    message.as_array().filter(|pair| pair.len() == 2)?[0].as_u64()
+}
+
+/// The messages in the response to a [`poll`], by log.
+pub(super) fn polled(answer: &Map<String, Value>) -> Result<Value, String> {
+    let is_log = |log: &Value| {
+        log.is_null()
+            || log
+                .as_array()
+                .is_some_and(|all| all.iter().all(|pair| offset(pair).is_some()))
+    };
+    let are_logs = |logs: &Value| logs.as_object().is_some_and(|logs| logs.values().all(is_log));
+    let what = "lists of [offset, message] by log";
+    let mut logs = collection(answer, ("poll_ok", "msgs"), what, json!({}), are_logs)?;
+    if let Some(logs) = logs.as_object_mut() {
+        logs.retain(|_, log| !log.is_null());
+    }
+    Ok(logs)
+}
+
+/// Whether `completion` is that of a poll that returned no message.
+pub(super) fn is_at_end(completion: &Value) -> bool {
+    let polled = completion[0].as_array().and_then(|step| step.get(1)?.as_object());
+    polled.is_some_and(|logs| logs.values().all(|log| log.as_array().is_some_and(Vec::is_empty)))
+}
+
 struct Logs {
     random: Random,
     mix: Mix,
@@ -67,13 +123,7 @@ impl Logs {
     }
 
     fn poll(&self, thread: Thread) -> Op {
-        Op {
-            f: "poll",
-            value: json!([["poll"]]),
-            request: request("poll", [("offsets", json!(self.places[&thread]))]),
-            effect: Effect::Reads,
-            mark: None,
-        }
+        poll(&self.places[&thread])
     }
 }
 
@@ -86,39 +136,16 @@ impl OpGenerator for Logs {
             return self.poll(thread);
         }
         self.next += 1;
-        let log = self.random.below(self.mix.keys as u64).to_string();
-        Op {
-            f: "send",
-            value: json!([["send", log, self.next]]),
-            request: request("send", [("key", log.into()), ("msg", self.next.into())]),
-            effect: Effect::Writes,
-            mark: None,
-        }
+        send(self.random.below(self.mix.keys as u64).to_string(), self.next)
     }
 
     fn complete(&mut self, thread: Thread, op: &Op, answer: &Map<String, Value>) -> Result<Value, String> {
         if op.f == "send" {
-            let offset = field(answer, "send_ok", "offset", "an integer", Value::is_u64)?;
-            let sent = &op.value[0];
-            self.acknowledged.extend(sent[2].as_i64());
-            return Ok(json!([["send", sent[1], [offset, sent[2]]]]));
+            let sent = sent(op, answer)?;
+            self.acknowledged.extend(op.value[0][2].as_i64());
+            return Ok(sent);
         }
-        let offset = |message: &Value| message.as_array()?.first()?.as_u64();
-        let is_log = |messages: &Value| {
-            let messages = messages.as_array();
-            let is_pair = |message: &Value| {
-                offset(message).is_some() && message.as_array().is_some_and(|pair| pair.len() == 2)
-            };
-            messages.is_some_and(|all| all.iter().all(is_pair))
-        };
-        let are_logs = |logs: &Value| logs.as_object().is_some_and(|logs| logs.values().all(is_log));
-        let messages = field(
-            answer,
-            "poll_ok",
-            "msgs",
-            "lists of [offset, message] by log",
-            are_logs,
-        )?;
+        let messages = polled(answer)?;
         let places = self.places.entry(thread).or_default();
         for (log, messages) in messages.as_object().into_iter().flatten() {
             let pairs = messages.as_array().into_iter().flatten();
@@ -136,10 +163,7 @@ impl OpGenerator for Logs {
         let Some(before) = before else {
             return Some(self.assign(thread));
         };
-        let polled = before[0].as_array().and_then(|step| step.get(1)?.as_object());
-        let is_at_end =
-            polled.is_some_and(|logs| logs.values().all(|log| log.as_array().is_some_and(Vec::is_empty)));
-        (!is_at_end).then(|| self.poll(thread))
+        (!is_at_end(before)).then(|| self.poll(thread))
     }
 
     fn unread(&self) -> Option<String> {

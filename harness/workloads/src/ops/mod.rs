@@ -5,10 +5,12 @@
 //! generator makes both, and reads what came back. What must hold is the checker's matter: a workload names the model.
 
 mod bank;
+mod consumer_log;
 mod counter;
 mod ids;
 mod lock;
 mod log;
+pub mod maelstrom;
 mod queue;
 mod set;
 mod txn;
@@ -325,6 +327,18 @@ fn field<'a>(
     expect(answer, kind)?;
     let found = answer.get(name).filter(|value| fits(value));
     found.ok_or_else(|| format!("{kind} with {what} as `{name}`"))
+}
+
+/// A field that holds a list or a map. `null` stands for the `empty` one, as Go encodes it.
+fn collection(
+    answer: &Map<String, Value>,
+    (kind, name): (&str, &str),
+    what: &str,
+    empty: Value,
+    fits: impl Fn(&Value) -> bool,
+) -> Result<Value, String> {
+    let found = field(answer, kind, name, what, |value| value.is_null() || fits(value))?;
+    Ok(if found.is_null() { empty } else { found.clone() })
 }
 
 fn is_list_of_integers(value: &Value) -> bool {

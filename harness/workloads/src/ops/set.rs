@@ -1,24 +1,20 @@
 //! A set to which elements are added, and which is read whole: at once, or, where a message is broadcast, in the end.
 
+use std::collections::HashSet;
+
 use serde_json::{Map, Value};
 use splitbrain_checker::call::Call;
 use splitbrain_checker::model::BuiltIn;
 
 use super::{
-    Effect, Mark, Op, OpGenerator, Operations, expect, field, is_list_of_integers, no_greeting, of, request,
+    Effect, Mark, Op, OpGenerator, Operations, collection, expect, is_list_of_integers, no_greeting, of,
+    request,
 };
 use crate::{Mix, Model, Random, Thread};
 
 /// Elements are added.
 pub const SET: Operations = Operations {
-    generator: |mix, seed| {
-        Box::new(Set {
-            random: Random::new(seed, "workload"),
-            mix: mix.clone(),
-            words: &ADD,
-            next: 0,
-        })
-    },
+    generator: |mix, seed| Box::new(Set::new(mix, seed, &ADD)),
     model: Model::BuiltIn(BuiltIn::Set),
     claim: "eventual",
     effect: by_name,
@@ -30,14 +26,7 @@ pub const SET: Operations = Operations {
 
 /// Messages are told to one node, and shall reach all.
 pub const BROADCAST: Operations = Operations {
-    generator: |mix, seed| {
-        Box::new(Set {
-            random: Random::new(seed, "workload"),
-            mix: mix.clone(),
-            words: &TELL,
-            next: 0,
-        })
-    },
+    generator: |mix, seed| Box::new(Set::new(mix, seed, &TELL)),
     model: Model::BuiltIn(BuiltIn::Broadcast),
     greeting: |nodes| request("topology", [("topology", everybody(nodes))]),
     ..SET
@@ -58,7 +47,7 @@ pub(super) fn by_name(call: &Call) -> Effect {
 }
 
 /// What is said for what.
-struct Words {
+pub(super) struct Words {
     workload: &'static str,
     add: &'static str,
     added: &'static str,
@@ -66,7 +55,7 @@ struct Words {
     all: &'static str,
 }
 
-const ADD: Words = Words {
+pub(super) const ADD: Words = Words {
     workload: "set",
     add: "add",
     added: "add_ok",
@@ -74,7 +63,7 @@ const ADD: Words = Words {
     all: "value",
 };
 
-const TELL: Words = Words {
+pub(super) const TELL: Words = Words {
     workload: "broadcast",
     add: "broadcast",
     added: "broadcast_ok",
@@ -84,15 +73,36 @@ const TELL: Words = Words {
 
 /// So many elements are told for each op at most, on average.
 const TOLD: u64 = 400;
+/// The same for Maelstrom programs, whose messages per operation depend on the share of reads.
+const TOLD_BY_MAELSTROM: u64 = 4_000;
 
-struct Set {
+pub(super) struct Set {
     random: Random,
     mix: Mix,
     words: &'static Words,
     next: i64,
+    /// Whether elements begin at 0 and a read may repeat them, as in Maelstrom.
+    is_maelstrom: bool,
 }
 
 impl Set {
+    fn new(mix: &Mix, seed: u64, words: &'static Words) -> Self {
+        Self {
+            random: Random::new(seed, "workload"),
+            mix: mix.clone(),
+            words,
+            next: 0,
+            is_maelstrom: false,
+        }
+    }
+
+    pub(super) fn for_maelstrom(mix: &Mix, seed: u64, words: &'static Words) -> Self {
+        Self {
+            is_maelstrom: true,
+            ..Self::new(mix, seed, words)
+        }
+    }
+
     fn read(&self, mark: Option<Mark>) -> Op {
         Op {
             f: "read",
@@ -114,12 +124,17 @@ impl OpGenerator for Set {
     fn next(&mut self, _thread: Thread, reader: bool) -> Op {
         // Each read tells all elements: where there are many it is seldom asked for, also by readers, so that a history does not grow by
         // their square.
-        let is_due = self.random.below((self.next as u64).max(TOLD)) < TOLD;
+        let told = if self.is_maelstrom {
+            TOLD_BY_MAELSTROM
+        } else {
+            TOLD
+        };
+        let is_due = self.random.below((self.next as u64).max(told)) < told;
         if reads(&mut self.random, &self.mix, reader) && is_due {
             return self.read(None);
         }
         self.next += 1;
-        let value = Value::from(self.next);
+        let value = Value::from(self.next - i64::from(self.is_maelstrom));
         Op {
             f: self.words.add,
             request: request(self.words.add, [(self.words.element, value.clone())]),
@@ -131,14 +146,15 @@ impl OpGenerator for Set {
 
     fn complete(&mut self, _thread: Thread, op: &Op, answer: &Map<String, Value>) -> Result<Value, String> {
         match op.effect {
-            Effect::Reads => field(
-                answer,
-                "read_ok",
-                self.words.all,
-                "a list of integers",
-                is_list_of_integers,
-            )
-            .cloned(),
+            Effect::Reads => {
+                let (name, empty) = (("read_ok", self.words.all), Value::Array(Vec::new()));
+                let mut all = collection(answer, name, "a list of integers", empty, is_list_of_integers)?;
+                if let (true, Some(all)) = (self.is_maelstrom, all.as_array_mut()) {
+                    let mut seen = HashSet::with_capacity(all.len());
+                    all.retain(|element| seen.insert(element.as_i64()));
+                }
+                Ok(all)
+            }
             _ => expect(answer, self.words.added).map(|()| op.value.clone()),
         }
     }

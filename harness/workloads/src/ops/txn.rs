@@ -40,11 +40,14 @@ fn effect(call: &Call) -> Effect {
     }
 }
 
-struct Transactions {
+pub(super) struct Transactions {
     random: Random,
     mix: Mix,
     /// What changes a key.
     write: &'static str,
+    steps_max: u64,
+    /// Whether each key is chosen twice as often as the next one, as in Elle.
+    is_skewed: bool,
     /// The keys in use, each with how often it was written.
     live: Vec<(u64, u64)>,
     next_key: u64,
@@ -58,6 +61,8 @@ impl Transactions {
         Self {
             random: Random::new(seed, "workload"),
             write,
+            steps_max: STEPS_MAX,
+            is_skewed: false,
             live: (0..mix.keys as u64).map(|key| (key, 0)).collect(),
             next_key: mix.keys as u64,
             next_value: 0,
@@ -66,8 +71,19 @@ impl Transactions {
         }
     }
 
+    pub(super) fn for_maelstrom(mix: &Mix, seed: u64, write: &'static str, steps_max: u64) -> Self {
+        Self {
+            steps_max,
+            is_skewed: true,
+            ..Self::new(mix, seed, write)
+        }
+    }
+
     fn step(&mut self, reader: bool) -> Value {
-        let slot = self.random.below(self.live.len() as u64) as usize;
+        let slot = match self.is_skewed {
+            true => self.random.below(u64::MAX).trailing_zeros() as usize % self.live.len(),
+            false => self.random.below(self.live.len() as u64) as usize,
+        };
         let (key, writes) = &mut self.live[slot];
         let weights = self.mix.weights;
         let [read, all] = [weights.read, weights.read + weights.write].map(u64::from);
@@ -87,7 +103,7 @@ impl Transactions {
 
 impl OpGenerator for Transactions {
     fn next(&mut self, _thread: Thread, reader: bool) -> Op {
-        let count = 1 + self.random.below(STEPS_MAX);
+        let count = 1 + self.random.below(self.steps_max);
         let steps: Vec<Value> = (0..count).map(|_| self.step(reader)).collect();
         let effect = match steps.iter().all(|step| step[0] == "r") {
             true => Effect::Reads,

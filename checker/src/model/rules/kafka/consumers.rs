@@ -53,7 +53,7 @@ pub(super) fn follow(
             own.clear();
             continue;
         }
-        if &*call.f == "send" {
+        if matches!(&*call.f, "send" | "commit") {
             continue;
         }
         if call.outcome != Outcome::Ok {

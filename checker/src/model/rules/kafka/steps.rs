@@ -31,12 +31,12 @@ const EXPECTED: &str = "a list of [:send key value] and [:poll {key [[offset val
 pub(super) fn steps(call: &Call) -> Result<Vec<Step<'_>>, String> {
     match &*call.f {
         "send" | "poll" | "txn" => {}
-        "assign" | "subscribe" | "crash" | "debug-topic-partitions" => return Ok(Vec::new()),
+        "assign" | "commit" | "subscribe" | "crash" | "debug-topic-partitions" => return Ok(Vec::new()),
         _ => {
             return Err(no_such(
                 "kafka",
                 call,
-                "send, poll, txn, assign, subscribe and crash",
+                "send, poll, txn, assign, commit, subscribe and crash",
             ));
         }
     }
