@@ -6,10 +6,11 @@ use sha2::{Digest, Sha256};
 use splitbrain_collections::SortedSet;
 
 /// The style sheets of a run's page, in the order of the cascade.
-pub(crate) const STYLES: [&str; 4] = [
+pub(crate) const STYLES: [&str; 5] = [
     include_str!("../assets/tokens.css"),
     include_str!("../assets/page.css"),
     include_str!("../assets/timeline.css"),
+    include_str!("../assets/messages.css"),
     include_str!("../assets/print.css"),
 ];
 
@@ -43,7 +44,7 @@ pub(crate) const CAMPAIGN_SCRIPTS: [&str; 6] = [
 ];
 
 /// The scripts of a run's page, each after those that it uses.
-pub(crate) const SCRIPTS: [&str; 13] = [
+pub(crate) const SCRIPTS: [&str; 14] = [
     include_str!("../assets/copy.js"),
     include_str!("../assets/columns.js"),
     include_str!("../assets/window.js"),
@@ -57,6 +58,7 @@ pub(crate) const SCRIPTS: [&str; 13] = [
     include_str!("../assets/gestures.js"),
     include_str!("../assets/stage.js"),
     include_str!("../assets/timeline.js"),
+    include_str!("../assets/messages.js"),
 ];
 
 /// The style sheets of the page of a checked history.

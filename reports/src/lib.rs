@@ -15,6 +15,7 @@ pub mod comparison;
 mod counterexample;
 mod faults;
 mod format;
+pub mod messages;
 mod page;
 mod plots;
 mod report;

@@ -38,6 +38,7 @@ pub fn run_page(report: &RunReport<'_>) -> String {
             .as_ref()
             .map(|found| CounterexampleView::new(found, span)),
         timeline_json: json_for_script(&data),
+        messages_json: crate::messages::json(report, span),
         shown: shown(&selection, report.history.ops.len()),
         plots: plots(report).into_iter().map(PlotView::new).collect(),
         faults: results
@@ -68,6 +69,7 @@ struct RunPage<'a> {
     has_staleness: bool,
     counterexample: Option<CounterexampleView<'a>>,
     timeline_json: String,
+    messages_json: Option<String>,
     shown: Shown,
     plots: Vec<PlotView>,
     faults: Vec<FaultRow<'a>>,

@@ -3,6 +3,7 @@
 use splitbrain_checker::history::{History, OpIndex};
 
 use crate::faults::{self, Band};
+use crate::messages::Diagram;
 use crate::results::{NemesisEvent, Results};
 
 /// How stale one read was. Both figures are provable lower bounds.
@@ -41,6 +42,8 @@ pub struct RunReport<'a> {
     pub texts: &'a [String],
     /// What the nemesis did, and the roles that the nodes were seen in.
     pub nemesis: &'a [NemesisEvent],
+    /// The messages to draw, for a Maelstrom program.
+    pub diagram: Option<&'a Diagram>,
     /// Staleness of the reads that were judged. Reads that were not stale may be left out.
     pub staleness: &'a [ReadStaleness],
     /// Client threads. A retired process `p` goes on as `p + concurrency`, so this says which processes share a

@@ -4,6 +4,8 @@ use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
+use crate::messages::MessageStats;
+
 /// The verdict of a whole run. In ascending order of precedence: a later one outranks the earlier.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -57,6 +59,19 @@ pub struct OpCounts {
 pub struct LatencyMs {
     /// Median.
     pub p50: f64,
+    /// 99th percentile.
+    pub p99: f64,
+    /// Greatest.
+    pub max: f64,
+}
+
+/// How long elements of a set took from their first appearance until every read had them, in milliseconds.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct StableLatencyMs {
+    /// Median.
+    pub p50: f64,
+    /// 95th percentile.
+    pub p95: f64,
     /// 99th percentile.
     pub p99: f64,
     /// Greatest.
@@ -369,6 +384,15 @@ pub struct Results {
     /// The median time from the start of a fault at the leader to that write, in milliseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failover_ms: Option<f64>,
+    /// The fraction of the requests of the load that succeeded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub availability: Option<f64>,
+    /// The numbers of messages, for a Maelstrom program.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub messages: Option<MessageStats>,
+    /// The stable latencies, for sets and broadcasts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stable_latency_ms: Option<StableLatencyMs>,
     /// The conditions that a pass depends on, besides the claims.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub evidence: Vec<Condition>,
@@ -472,6 +496,24 @@ impl Results {
                 ms / 1e3
             ),
         })
+    }
+
+    /// The figures that Maelstrom also reports, a line each.
+    #[must_use]
+    pub fn maelstrom_figures(&self) -> Vec<String> {
+        // Rounding must not make it look total.
+        let availability =
+            |fraction: f64| format!("availability: {} %", (fraction * 1e4 + 1e-9).floor() / 1e2);
+        let stable = |StableLatencyMs { p50, p95, p99, max }| {
+            format!("stable latency: p50 {p50:.0} ms, p95 {p95:.0} ms, p99 {p99:.0} ms, max {max:.0} ms")
+        };
+        let messages = self.messages.as_ref().map(MessageStats::to_string);
+        let lines = [
+            self.availability.map(availability),
+            messages,
+            self.stable_latency_ms.map(stable),
+        ];
+        lines.into_iter().flatten().collect()
     }
 
     /// Whether it was told how stale reads were: that can be told of registers alone.

@@ -14,6 +14,7 @@ mod hints;
 mod history_file;
 mod init;
 mod list;
+mod maelstrom;
 #[cfg(test)]
 mod reference;
 mod report;
@@ -28,7 +29,7 @@ use std::process::ExitCode;
 
 use clap::{Args, CommandFactory, Parser, Subcommand};
 use clap_complete::Shell;
-use splitbrain_node::{MaelstromArgs, NodeArgs};
+use splitbrain_node::NodeArgs;
 
 use check::CheckArgs;
 
@@ -110,6 +111,9 @@ enum Command {
     /// Plan and execute a matrix of runs, and report new failures
     #[command(subcommand)]
     Campaign(campaign::CampaignCommand),
+    /// Test programs that were written for Maelstrom, with its command line
+    #[command(subcommand)]
+    Maelstrom(maelstrom::MaelstromCommand),
     /// Check recorded histories from Splitbrain, Jepsen, Elle, Knossos or Porcupine
     #[command(after_help = check::MORE)]
     Check(CheckArgs),
@@ -167,9 +171,6 @@ enum Command {
     /// Run one node of a bundled system
     #[command(hide = true)]
     Node(Box<NodeArgs>),
-    /// Run a program that speaks Maelstrom's protocol as one node
-    #[command(hide = true)]
-    Maelstrom(Box<MaelstromArgs>),
     /// Run the processes of one node of a system file
     #[command(hide = true)]
     Supervise { dir: PathBuf },
@@ -301,7 +302,7 @@ fn dispatch(command: Command, files: &[Bundled]) -> Result<ExitCode> {
         }
         Command::Unpack(args) => unpack::unpack(&args, files).map(ExitCode::from),
         Command::Node(args) => Ok(splitbrain_node::main(&args)),
-        Command::Maelstrom(args) => Ok(splitbrain_node::host_maelstrom(&args)),
+        Command::Maelstrom(command) => maelstrom::maelstrom(&command),
     }
 }
 

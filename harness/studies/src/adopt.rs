@@ -45,7 +45,10 @@ pub(crate) fn settle(
     }
     if test.schedule_file.is_some() {
         let asked = folder.join(ASKED);
-        RunFolder::write(&asked, schedule_file::recorded(&test.schedule, &[]).as_bytes())?;
+        RunFolder::write(
+            &asked,
+            schedule_file::recorded(&test.schedule, &[], test.first_node()).as_bytes(),
+        )?;
         test.schedule_file = Some(asked);
     }
     test.command = rerun::command(&test, all_read_modes);

@@ -349,8 +349,12 @@ fn files(test: &Test, extras: &Extras) -> String {
         };
         toml(SYSTEM_FILE, relocatable.to_toml())
     });
-    let schedule = (test.schedule_file.as_ref())
-        .map(|_| toml(SCHEDULE_FILE, schedule_file::recorded(&test.schedule, &[])));
+    let schedule = (test.schedule_file.as_ref()).map(|_| {
+        toml(
+            SCHEDULE_FILE,
+            schedule_file::recorded(&test.schedule, &[], test.first_node()),
+        )
+    });
     let mut text = String::new();
     if !extras.are_original && !extras.files.is_empty() {
         text += "The scripts were read when this report was written and may have changed since the run.\n\n";

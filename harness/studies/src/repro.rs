@@ -202,7 +202,10 @@ fn again(folder: &RunFolder, options: &ReproOptions) -> Result<(Test, bool)> {
         // The file that its faults came from may have changed or gone since; and another version draws others from a seed.
         let path = test.store.join("faults.toml");
         fs::create_dir_all(&test.store).map_err(|error| Failure::not_writable(&test.store, &error))?;
-        RunFolder::write(&path, schedule_file::recorded(&test.schedule, &[]).as_bytes())?;
+        RunFolder::write(
+            &path,
+            schedule_file::recorded(&test.schedule, &[], test.first_node()).as_bytes(),
+        )?;
         test.schedule_file = Some(path);
         test.forget_how_faults_were_drawn();
     }
@@ -256,8 +259,9 @@ mod tests {
         };
         let (again, _) = again(&RunFolder::open(folder.path()).unwrap(), &options).unwrap();
         let file = again.schedule_file.as_ref();
-        let read = file
-            .map(|file| schedule_file::read(file, again.nodes.len(), again.time_limit, again.seed).unwrap());
+        let read = file.map(|file| {
+            schedule_file::read(file, (again.nodes.len(), 1), again.time_limit, again.seed).unwrap()
+        });
         (read, rerun::command(&again, true).contains(" --nemesis "))
     }
 

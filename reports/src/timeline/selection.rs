@@ -236,6 +236,7 @@ mod tests {
 
     fn selected(history: &History, staleness: &[ReadStaleness], limit: usize) -> Selection {
         let report = RunReport {
+            diagram: None,
             title: "",
             started: "",
             version: "",

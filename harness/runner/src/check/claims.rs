@@ -7,7 +7,6 @@ use splitbrain_reports::results::{Claim, ClaimVerdict, Counterexample, LatencyMs
 
 use super::claim_checker::{ClaimChecker, Context, Finding};
 use super::{JudgeOptions, RunHistory};
-use crate::config::defaults::OK_OPS_MIN;
 use crate::config::test_file::{JudgedMode, Test};
 use crate::failure::Result;
 use crate::output;
@@ -151,10 +150,10 @@ fn report(
             "these read modes expose the same objects, so one order must explain all their reads".to_owned();
         claim.reason.insert_str(0, "together: ");
     }
-    if claim.verdict == ClaimVerdict::Valid && reads < OK_OPS_MIN {
+    if claim.verdict == ClaimVerdict::Valid && reads < test.ok_ops_min() {
         (claim.verdict, claim.reason) = (ClaimVerdict::Unknown, checker.too_few_reads(reads));
     }
-    checker.describe(&mut claim, modes, reads >= OK_OPS_MIN, limits);
+    checker.describe(&mut claim, modes, reads >= test.ok_ops_min(), limits);
     let counterexample = finding.counterexample.map(|found| Counterexample {
         read_mode: claim.read_mode.clone(),
         model: claim.claim.clone(),
@@ -207,6 +206,7 @@ mod tests {
 
     use super::*;
     use crate::check::results;
+    use crate::config::defaults::OK_OPS_MIN;
     use crate::config::options::RunOptions;
 
     use ClaimVerdict::{Invalid, Unknown, Valid};

@@ -42,8 +42,16 @@ pub(crate) const RECOVERY: Rule = Rule {
     anomaly: "never-recovered",
 };
 
+/// Enough requests succeed, if the user requires that.
+pub(crate) const AVAILABILITY: Rule = Rule {
+    of: "availability",
+    claim: "sufficient",
+    promise: "the fraction of requests given with --availability succeeds",
+    anomaly: "unavailable",
+};
+
 /// All of them.
-pub const RULES: [Rule; 3] = [NUMBERING, REPLICATION, RECOVERY];
+pub const RULES: [Rule; 4] = [NUMBERING, REPLICATION, RECOVERY, AVAILABILITY];
 
 impl Rule {
     /// The claim, broken for this reason.

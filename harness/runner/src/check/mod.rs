@@ -1,6 +1,7 @@
 //! Checking histories: against the claims of a run, or as the options of `check` ask. The algorithms are in the checker crates.
 
 pub mod anomaly_names;
+pub(crate) mod availability;
 mod call_claims;
 pub mod calls;
 pub mod claim_checker;
@@ -21,6 +22,7 @@ pub mod results;
 pub mod rules;
 mod run_history;
 pub mod shared_versions;
+mod stable_latency;
 mod transactions;
 
 pub use calls::judge_calls;

@@ -107,6 +107,14 @@ impl<'a> RunHistory<'a> {
             .collect()
     }
 
+    /// The stable latencies, if it is a history of a set.
+    #[must_use]
+    pub fn stable_latency(&self) -> Option<splitbrain_reports::results::StableLatencyMs> {
+        let (imported, ops, _) = self.imported.as_ref().filter(|(_, ops, _)| ops.model.is_set())?;
+        let is_read = |call: &Call| (ops.effect)(call) == crate::workload::ops::Effect::Reads;
+        super::stable_latency::stable_latency(calls(imported), is_read)
+    }
+
     /// What checks claims on it.
     #[must_use]
     pub fn checker<'s>(&'s self, context: Context<'s>) -> Box<dyn ClaimChecker + 's> {

@@ -5,7 +5,7 @@ pub(crate) mod crashes;
 pub(crate) mod host_load;
 mod host_names;
 mod isolation;
-pub(crate) mod maelstrom_services;
+pub(crate) mod maelstrom;
 pub(crate) mod membership;
 pub(crate) mod moments;
 pub(crate) mod nodes;

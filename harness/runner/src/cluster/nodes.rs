@@ -18,7 +18,7 @@ use splitbrain_nemesis::process::{
 use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_systems::{CLIENT_PORT, Clocks, NodeAddrs, NodeSpec, Plan, Site, System, SystemFile, Task};
 
-use super::{host_names, maelstrom_services, supervisor};
+use super::{host_names, maelstrom, supervisor};
 use crate::config::catalog;
 use crate::config::test_file::Test;
 use crate::failure::{Failure, Result, host};
@@ -67,6 +67,8 @@ impl Cluster {
     /// # Errors
     /// [`Failure::Host`] if the host refuses something.
     pub(crate) fn build(test: &Test, system: &dyn System, folder: &RunFolder) -> Result<Self> {
+        // This process runs no other cluster.
+        Node::display_from(test.first_node());
         let count = u16::try_from(test.all_nodes().len()).unwrap_or(u16::MAX);
         let file = system.properties().file;
         let network = Network::with_exempt(count, file.map_or(0, |file| file.group_nodes(false)));
@@ -131,7 +133,7 @@ impl Cluster {
                 options: &options,
                 log: NODE_LOG,
                 clock_control: (system.properties().clocks == Clocks::Orders).then_some(clock.as_path()),
-                services: maelstrom_services::address(system),
+                services: test.maelstrom().map(|_| maelstrom::SERVICES),
                 program: test.program(),
             };
             let logs = LogFiles {

@@ -9,6 +9,8 @@ pub(crate) const TIME_LIMIT_DEFAULT: Span = Span::seconds(30);
 /// gives up is back to see what the next leader does.
 pub(crate) const OP_TIMEOUT_DEFAULT: Span = Span::millis(500);
 
+/// How long Maelstrom's clients wait.
+pub const MAELSTROM_OP_TIMEOUT: Span = Span::seconds(5);
 /// What judging a history may take.
 pub const CHECK_TIME_LIMIT_DEFAULT: Span = Span::seconds(60);
 

@@ -29,7 +29,7 @@ pub(super) fn faults(
     options: &RunOptions,
     seed: u64,
     time_limit: Span,
-    nodes: u16,
+    (nodes, first_node): (u16, u16),
 ) -> Result<(ChosenFaults, Schedule)> {
     let says_how = options.fault_time.is_some()
         || options.fault_gap.is_some()
@@ -43,7 +43,7 @@ pub(super) fn faults(
                  --fault-* options",
             ));
         }
-        let schedule = schedule_file::read(path, usize::from(nodes), time_limit, seed)?;
+        let schedule = schedule_file::read(path, (usize::from(nodes), first_node), time_limit, seed)?;
         let chosen = ChosenFaults {
             kinds: schedule.kinds(),
             ..ChosenFaults::default()

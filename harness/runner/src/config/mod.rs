@@ -1,5 +1,6 @@
 //! The first phase of a run: options, names and files are resolved into a [`test_file::Test`].
 
+pub mod availability;
 mod byzantine;
 pub mod catalog;
 pub mod claims;

@@ -11,6 +11,7 @@ use clap::{Args, Command, FromArgMatches as _};
 use serde::Deserialize;
 use splitbrain_systems::input_file::{self, CONFIG_MIB_MAX};
 
+use super::availability::Availability;
 use super::completion;
 use super::fault_weights::FaultWeights;
 use crate::failure::{Failure, Result};
@@ -96,6 +97,15 @@ pub struct RunOptions {
     #[serde(alias = "consistency")]
     pub claim: Option<String>,
 
+    /// Require this fraction of the requests to succeed: total, or a number from 0 to 1 [default: none]
+    #[arg(
+        long,
+        value_name = "FRACTION",
+        env = "SPLITBRAIN_AVAILABILITY",
+        hide_env = true,
+        help_heading = "System"
+    )]
+    pub availability: Option<Availability>,
     /// Workload (see `list workloads`) [default: register, or the system's first workload]
     #[arg(
         long,
@@ -448,6 +458,7 @@ impl RunOptions {
             observers: self.observers.or(lower.observers),
             read_mode: list(self.read_mode, lower.read_mode),
             claim: self.claim.or(lower.claim),
+            availability: self.availability.or(lower.availability),
             workload: self.workload.or(lower.workload),
             concurrency: self.concurrency.or(lower.concurrency),
             rate: self.rate.or(lower.rate),

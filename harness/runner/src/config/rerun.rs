@@ -73,6 +73,9 @@ pub fn arguments(test: &Test, all_read_modes: bool) -> Vec<(&'static str, String
     if let Some(mode) = test.read_modes.iter().find(|mode| mode.claim_overridden) {
         add("claim", mode.claim.clone());
     }
+    if let Some(availability) = test.availability {
+        add("availability", availability.to_string());
+    }
     add("workload", test.workload.clone());
     add("concurrency", test.concurrency.to_string());
     if let Some(rate) = test.rate {
@@ -135,7 +138,8 @@ pub fn arguments(test: &Test, all_read_modes: bool) -> Vec<(&'static str, String
     if test.stop_on_violation {
         add(STOP_ON_VIOLATION, "true".to_owned());
     }
-    if test.op_timeout != OP_TIMEOUT_DEFAULT {
+    let usual_op_timeout = test.system().and_then(super::usual_op_timeout);
+    if test.op_timeout != OP_TIMEOUT_DEFAULT || usual_op_timeout.is_ok_and(|usual| usual != test.op_timeout) {
         add("op-timeout", test.op_timeout.to_string());
     }
     if test.check_time_limit != CHECK_TIME_LIMIT_DEFAULT {

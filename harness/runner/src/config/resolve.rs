@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::path;
 
 use splitbrain_nemesis::network::NODES_MAX;
-use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::schedule::{DRIFT_PPM, FaultKind, Schedule};
 use splitbrain_systems::{Asked, Clocks, MembershipChanges, PROGRAM, ReadModeInfo, System, SystemFile};
 
@@ -16,12 +15,13 @@ use super::byzantine::without_trust_in_nodes;
 use super::catalog::{self, ChosenFaults};
 use super::claims;
 use super::defaults::{
-    CHECK_TIME_LIMIT_DEFAULT, OP_TIMEOUT_DEFAULT, STORE_DEFAULT, TIME_LIMIT_DEFAULT, default_name,
+    CHECK_TIME_LIMIT_DEFAULT, MAELSTROM_OP_TIMEOUT, OP_TIMEOUT_DEFAULT, STORE_DEFAULT, TIME_LIMIT_DEFAULT,
+    default_name,
 };
 use super::levels::one_level;
 use super::options::RunOptions;
 use super::rerun;
-use super::test_file::{JudgedMode, Resolved, Test};
+use super::test_file::{JudgedMode, Resolved, ShownLogs, Test, node_names};
 use super::unused::hidden;
 use crate::failure::{Failure, Result, contradiction};
 use crate::host::HostFacts;
@@ -56,6 +56,7 @@ pub fn resolve(options: RunOptions) -> Result<Test> {
     // The nodes of a file's groups have no clients, like observers without a read mode.
     let file = system.properties().file;
     let observers = observers + file.map_or(0, |file| file.group_nodes(true));
+    let first_node = file.map_or(1, SystemFile::first_node);
     let time_limit = positive("time limit", options.time_limit.unwrap_or(TIME_LIMIT_DEFAULT))?;
     let seed = options.seed.unwrap_or_else(draw_seed);
     let (
@@ -64,7 +65,7 @@ pub fn resolve(options: RunOptions) -> Result<Test> {
             variants,
         },
         schedule,
-    ) = faults(&options, seed, time_limit, voters + observers)?;
+    ) = faults(&options, seed, time_limit, (voters + observers, first_node))?;
     clocks_can_be_bent(system, &nemesis)?;
     disks_can_fail(system, &nemesis)?;
     nodes_can_lie(system, &nemesis)?;
@@ -84,8 +85,12 @@ pub fn resolve(options: RunOptions) -> Result<Test> {
         .as_deref()
         .map(|text| catalog::mutant(system, text))
         .transpose()?;
+    let is_maelstrom = file.and_then(SystemFile::as_maelstrom).is_some();
     let hidden = mutant.and_then(|mutant| hidden(mutant, workload.name));
-    for note in super::unused::notes(&options, workload).into_iter().chain(hidden) {
+    for note in super::unused::notes(&options, workload, is_maelstrom)
+        .into_iter()
+        .chain(hidden)
+    {
         output::note_once(&format!("note: {note}"));
     }
     let system_options = system_options(system, &options.option)?;
@@ -123,10 +128,7 @@ pub fn resolve(options: RunOptions) -> Result<Test> {
         "check time limit",
         options.check_time_limit.unwrap_or(CHECK_TIME_LIMIT_DEFAULT),
     )?;
-    let nodes: Vec<String> = Node::range(voters + observers)
-        .iter()
-        .map(Node::to_string)
-        .collect();
+    let nodes = node_names((voters + observers).into(), first_node);
     let placements = mix.place(&layout, concurrency);
     every_mode_is_read(&placements, mix.weights, &read_modes)?;
     let mut test = Test {
@@ -143,6 +145,7 @@ pub fn resolve(options: RunOptions) -> Result<Test> {
         nodes,
         observers: observers.into(),
         read_modes,
+        availability: options.availability,
         workload: workload.name.to_owned(),
         mix,
         concurrency,
@@ -169,6 +172,7 @@ pub fn resolve(options: RunOptions) -> Result<Test> {
         shrunk_from: None,
         store: options.store.unwrap_or_else(|| STORE_DEFAULT.into()),
         host: HostFacts::gather(),
+        shown_logs: ShownLogs::default(),
         resolved: Resolved {
             system: system.into(),
             workload: workload.into(),
@@ -339,11 +343,13 @@ fn members_can_change(system: &dyn System, schedule: &Schedule, voters: u16, obs
 
 /// The operation timeout in the system's file, or the default one.
 pub fn usual_op_timeout(system: &dyn System) -> Result<Span> {
-    let stated = system
-        .properties()
-        .file
-        .and_then(|file| Some((file, file.op_timeout.as_ref()?)));
-    stated.map_or(Ok(OP_TIMEOUT_DEFAULT), |(file, text)| {
+    let file = system.properties().file;
+    let default = match file.and_then(SystemFile::as_maelstrom) {
+        Some(_) => MAELSTROM_OP_TIMEOUT,
+        None => OP_TIMEOUT_DEFAULT,
+    };
+    let stated = file.and_then(|file| Some((file, file.op_timeout.as_ref()?)));
+    stated.map_or(Ok(default), |(file, text)| {
         text.parse()
             .map_err(|error| catalog::invalid(file, &["op-timeout"], &error))
     })

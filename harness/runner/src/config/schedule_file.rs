@@ -71,7 +71,7 @@ struct Entry {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     alone: bool,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    nodes: Vec<Node>,
+    nodes: Vec<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     seed: Option<Seed>,
 }
@@ -85,12 +85,17 @@ enum Seed {
 }
 
 /// Reads a schedule for a cluster of `nodes` nodes, observers among them, and a load of `time_limit`. Nodes that its faults
-/// let join have the numbers thereafter.
+/// let join have the numbers thereafter. Their names begin at `first_node`.
 ///
 /// # Errors
 /// [`Failure::Usage`], which names the file, if it cannot be read, is no schedule, or contradicts itself, the cluster
 /// or the time limit.
-pub fn read(path: &Path, nodes: usize, time_limit: Span, run_seed: u64) -> Result<Schedule> {
+pub fn read(
+    path: &Path,
+    (nodes, first_node): (usize, u16),
+    time_limit: Span,
+    run_seed: u64,
+) -> Result<Schedule> {
     let fail = |error: &dyn std::fmt::Display| {
         Failure::Usage(format!("cannot use the schedule {}: {error}", path.display()))
     };
@@ -101,7 +106,11 @@ pub fn read(path: &Path, nodes: usize, time_limit: Span, run_seed: u64) -> Resul
     }
     let mut events = Vec::new();
     for (id, entry) in (0..).zip(file.fault) {
-        events.push(entry.scheduled(id, run_seed).map_err(|error| fail(&error))?);
+        events.push(
+            entry
+                .scheduled(id, run_seed, first_node)
+                .map_err(|error| fail(&error))?,
+        );
     }
     let schedule = Schedule {
         events,
@@ -128,7 +137,7 @@ pub fn read(path: &Path, nodes: usize, time_limit: Span, run_seed: u64) -> Resul
 /// # Panics
 /// Never: all fields can be written as TOML.
 #[must_use]
-pub fn recorded(schedule: &Schedule, faults: &[Fault]) -> String {
+pub fn recorded(schedule: &Schedule, faults: &[Fault], first_node: u16) -> String {
     let entry = |scheduled: &ScheduledFault| {
         let struck = faults.iter().find(|fault| fault.id == scheduled.id);
         let chosen = struck.filter(|_| scheduled.variant.chooses_when_it_strikes());
@@ -141,8 +150,12 @@ pub fn recorded(schedule: &Schedule, faults: &[Fault]) -> String {
             when: scheduled.when,
             alone: scheduled.alone,
             nodes: match scheduled.nodes.is_empty() {
-                true => nodes.iter().filter_map(|node| node.parse().ok()).collect(),
-                false => scheduled.nodes.clone(),
+                true => nodes
+                    .iter()
+                    .filter(|node| Node::named(node, first_node).is_ok())
+                    .cloned()
+                    .collect(),
+                false => scheduled.nodes.iter().map(|node| node.name(first_node)).collect(),
             },
             seed: Some(Seed::of(scheduled.seed)),
         }
@@ -156,7 +169,12 @@ pub fn recorded(schedule: &Schedule, faults: &[Fault]) -> String {
 }
 
 impl Entry {
-    fn scheduled(self, id: u32, run_seed: u64) -> std::result::Result<ScheduledFault, String> {
+    fn scheduled(
+        self,
+        id: u32,
+        run_seed: u64,
+        first_node: u16,
+    ) -> std::result::Result<ScheduledFault, String> {
         let what = format!("variant of {}", self.kind);
         let known = FaultVariant::all(self.kind);
         let variant = names::find(&what, &self.variant, &known, |variant| variant.name());
@@ -167,6 +185,8 @@ impl Entry {
                 .ok_or_else(|| format!("the seed of fault {id} is not an integer from 0 to {}", u64::MAX))?,
             None => mix_seed(run_seed, &format!("fault {id}")),
         };
+        let nodes = self.nodes.iter().map(|name| Node::named(name, first_node));
+        let nodes: std::result::Result<_, _> = nodes.collect();
         Ok(ScheduledFault {
             id,
             variant,
@@ -174,7 +194,7 @@ impl Entry {
             stop_ms: self.stop.as_millis(),
             when: self.when,
             alone: self.alone,
-            nodes: self.nodes,
+            nodes: nodes.map_err(|error| format!("in fault {id}: {error}"))?,
             seed,
         })
     }
@@ -205,7 +225,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("faults.toml");
         fs::write(&path, text).unwrap();
-        read(&path, 5, Span::seconds(30), 7)
+        read(&path, (5, 1), Span::seconds(30), 7)
     }
 
     fn fault(more: &str) -> String {
@@ -230,7 +250,7 @@ mod tests {
             evidence: Vec::new(),
         };
         let faults: Vec<Fault> = drawn.events.iter().map(struck).collect();
-        let again = parse(&recorded(&drawn, &faults)).unwrap();
+        let again = parse(&recorded(&drawn, &faults, 1)).unwrap();
         let expected: Vec<ScheduledFault> = drawn
             .events
             .iter()
@@ -244,7 +264,7 @@ mod tests {
             .collect();
         assert_eq!(again.events, expected);
         // Played again, it is recorded as it was.
-        assert_eq!(recorded(&again, &faults), recorded(&drawn, &faults));
+        assert_eq!(recorded(&again, &faults, 1), recorded(&drawn, &faults, 1));
     }
 
     #[test]

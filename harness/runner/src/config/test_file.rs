@@ -9,15 +9,17 @@ use serde::{Deserialize, Serialize};
 use splitbrain_checker::history::{DataModel, Header, VersionScope};
 use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::schedule::{FaultKind, FaultVariant, Schedule};
-use splitbrain_systems::{PROGRAM, System, SystemFile};
+use splitbrain_systems::{Maelstrom, PROGRAM, System, SystemFile};
 
+use super::availability::Availability;
 use super::catalog;
+use super::defaults::OK_OPS_MIN;
 use super::fault_weights::FaultWeights;
 use super::registry::registry;
 use crate::failure::{Failure, Result};
 use crate::host::HostFacts;
 use crate::units::{Span, SpanRange, Timing};
-use crate::workload::{Layout, Mix, Operations, Placement, Spacing, Weights, Workload};
+use crate::workload::{Layout, Mix, OpGenerator, Operations, Placement, Spacing, Weights, Workload, ops};
 
 /// The configuration of one run, everything looked up and nothing left to default.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -49,6 +51,9 @@ pub struct Test {
     pub observers: usize,
     /// The read modes in use.
     pub read_modes: Vec<JudgedMode>,
+    /// The fraction of requests that must succeed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub availability: Option<Availability>,
     /// The workload's name.
     pub workload: String,
     /// Its mix.
@@ -118,9 +123,23 @@ pub struct Test {
     pub store: PathBuf,
     /// The host.
     pub host: HostFacts,
+    /// What is copied to the terminal while a Maelstrom program runs.
+    #[serde(skip)]
+    pub shown_logs: ShownLogs,
     /// The system and the workload themselves.
     #[serde(skip)]
     pub(super) resolved: Resolved,
+}
+
+/// The logs that a run of a Maelstrom program can show.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ShownLogs {
+    /// The standard error of the nodes.
+    pub stderr: bool,
+    /// Each message when it is sent.
+    pub sent: bool,
+    /// Each message when it is received.
+    pub received: bool,
 }
 
 /// What the names of a test refer to. A new test has both from the start. A stored one resolves them on first use, because its results
@@ -270,9 +289,43 @@ impl Test {
     /// The names of all nodes: those of the cluster, and those that faults let join it.
     #[must_use]
     pub fn all_nodes(&self) -> Vec<String> {
-        let count = self.nodes.len() + self.schedule.spares();
-        let nodes = Node::range(u16::try_from(count).unwrap_or(u16::MAX));
-        nodes.iter().map(Node::to_string).collect()
+        node_names(self.nodes.len() + self.schedule.spares(), self.first_node())
+    }
+
+    /// The number in the name of the first node.
+    #[must_use]
+    pub fn first_node(&self) -> u16 {
+        self.own_system.as_ref().map_or(1, SystemFile::first_node)
+    }
+
+    /// How its system is run, if that is a Maelstrom program.
+    #[must_use]
+    pub fn maelstrom(&self) -> Option<Maelstrom> {
+        self.own_system.as_ref()?.as_maelstrom()
+    }
+
+    /// The least ok operations of each kind in each phase. Maelstrom's own runs are slow, and require one.
+    #[must_use]
+    pub fn ok_ops_min(&self) -> u64 {
+        self.maelstrom().map_or(OK_OPS_MIN, |_| 1)
+    }
+
+    /// The generator of its operations.
+    ///
+    /// # Errors
+    /// [`Failure::Usage`] if this program does not know the workload.
+    pub fn generator(&self) -> Result<Box<dyn OpGenerator>> {
+        let workload = self.workload()?;
+        Ok(match self.maelstrom() {
+            Some(table) => ops::maelstrom::generator(workload, &self.mix, self.seed, table.max_txn_length),
+            None => workload.generator(&self.mix, self.seed),
+        })
+    }
+
+    /// The request that each connection begins with. The host of a Maelstrom program sends it instead, once.
+    #[must_use]
+    pub fn greeting(&self) -> Option<serde_json::Map<String, serde_json::Value>> {
+        (self.ops().filter(|_| self.maelstrom().is_none())?.greeting)(&self.nodes)
     }
 
     /// The header of its history.
@@ -430,6 +483,13 @@ impl Test {
         let rows = shrunk_from.chain(rows);
         rows.map(|(name, value)| (name.to_owned(), value)).collect()
     }
+}
+
+/// The names of so many nodes, if they begin at `first`.
+#[must_use]
+pub fn node_names(count: usize, first: u16) -> Vec<String> {
+    let nodes = Node::range(u16::try_from(count).unwrap_or(u16::MAX));
+    nodes.iter().map(|node| node.name(first)).collect()
 }
 
 /// Names the program that recorded a run with this `command`, if it is another one. That program may know more names.

@@ -8,11 +8,13 @@ use super::options::RunOptions;
 use crate::workload::Workload;
 
 /// Of each option that changes nothing with this workload, why, in a sentence.
-pub(super) fn notes(options: &RunOptions, workload: &Workload) -> Vec<String> {
+pub(super) fn notes(options: &RunOptions, workload: &Workload, is_maelstrom: bool) -> Vec<String> {
     let name = workload.name;
     let ops = workload.ops;
     let has_keys = ops.is_none_or(|ops| ops.model.has_keys());
     let has_readers = ops.is_none_or(|ops| ops.have_readers());
+    // Maelstrom programs get new logs too.
+    let replaces_keys = ops.is_none_or(|ops| ops.model.replaces_keys()) || (is_maelstrom && has_keys);
     let keeps_keys = match has_keys {
         true => "never replaces a key",
         false => "has no keys",
@@ -21,7 +23,7 @@ pub(super) fn notes(options: &RunOptions, workload: &Workload) -> Vec<String> {
         ("keys", options.keys.is_some() && !has_keys, "has no keys"),
         (
             "ops-per-key",
-            options.ops_per_key.is_some() && ops.is_some_and(|ops| !ops.model.replaces_keys()),
+            options.ops_per_key.is_some() && !replaces_keys,
             keeps_keys,
         ),
         (
@@ -81,7 +83,7 @@ mod tests {
     fn notes_on(line: &str) -> Vec<String> {
         let options = RunOptions::from_command(&format!("splitbrain run {line}")).unwrap();
         let workload = catalog::workload(options.workload.as_deref().unwrap_or("register")).unwrap();
-        notes(&options, workload)
+        notes(&options, workload, false)
     }
 
     #[test]

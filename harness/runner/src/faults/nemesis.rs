@@ -15,7 +15,6 @@ use super::holding::Holder;
 use crate::cluster::membership::Roster;
 use crate::cluster::nodes::Cluster;
 use crate::cluster::view::View;
-use crate::config::defaults::OK_OPS_MIN;
 use crate::config::test_file::Test;
 use crate::config::time_scale::TimeScale;
 use crate::history::{Clock, NemesisLog};
@@ -55,7 +54,7 @@ impl Context {
     /// the first fault is due. Returns by how much that fault is late. Clients that are never served may be what the run is to show,
     /// so the wait is limited.
     fn wait_for_load(&self, schedule: &Schedule, stop: &StopRequest) -> Duration {
-        let is_served = || self.load.served.has(OK_OPS_MIN, self.test.weights());
+        let is_served = || self.load.served.has(self.test.ok_ops_min(), self.test.weights());
         let first_ms = schedule.events.iter().map(|fault| fault.start_ms).min();
         let Some(first_ms) = first_ms.filter(|_| schedule.waits_for_load) else {
             return Duration::ZERO;

@@ -37,14 +37,13 @@ impl Clients {
     /// # Errors
     /// [`Failure::Usage`] if there is no such workload.
     pub(crate) fn start(test: &Test, cluster: &Cluster, pen: Pen) -> Result<Self> {
-        let workload = test.workload()?;
         let pace = match test.rate {
             Some(rate) => Pace::open(Arrivals::new(rate, test.arrivals, test.seed), pen.clock()),
             None => Pace::Closed {
                 reader_interval: test.mix.reader_interval.0,
             },
         };
-        let generator = workload.generator(&test.mix, test.seed);
+        let generator = test.generator()?;
         let (nodes, read_modes) = (test.all_nodes(), test.read_modes.len());
         let load = Arc::new(Load::new(
             generator,
@@ -75,7 +74,7 @@ impl Clients {
                 driver: cluster.driver(),
                 has_sessions: system.has_sessions(),
                 has_versions: catalog::versions(system) != Some(VersionScope::None),
-                greeting: workload.ops.and_then(|ops| (ops.greeting)(&test.nodes)),
+                greeting: test.greeting(),
             });
             let client = Client::new(Thread(thread), place, session, Arc::clone(&load));
             tasks.spawn(client.run(stopped.clone()));

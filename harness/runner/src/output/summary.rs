@@ -162,6 +162,7 @@ fn load(results: &Results, width: usize) -> String {
         lines.push(faults(&results.faults, results.faults_scheduled));
     }
     lines.extend(results.failovers_in_words());
+    lines.extend(results.maelstrom_figures());
     if results.claims.iter().any(|claim| claim.claim_overridden) {
         lines.push("* checked against the claim given with --consistency".to_owned());
     }

@@ -2,6 +2,7 @@
 
 pub mod coverage;
 pub(crate) mod junit;
+pub(crate) mod messages;
 pub mod quorums;
 pub mod redraw;
 pub mod responders;

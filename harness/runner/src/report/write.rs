@@ -70,6 +70,10 @@ pub fn write_report(
     );
     // Staleness is defined only for registers.
     let staleness = test.ops().is_none().then(|| stale_reads(&ordered.history));
+    // Only runs of Maelstrom programs have one, until they are compacted.
+    let diagram = std::fs::read(folder.messages())
+        .ok()
+        .and_then(|json| serde_json::from_slice(&json).ok());
     let report = RunReport {
         title: &test.name,
         started: &test.started,
@@ -78,6 +82,7 @@ pub fn write_report(
         history: &run.history,
         texts: &run.texts(),
         nemesis,
+        diagram: diagram.as_ref(),
         staleness: &staleness.unwrap_or_default(),
         concurrency: test.concurrency as u64,
         configuration: &configuration,

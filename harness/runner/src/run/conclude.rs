@@ -10,8 +10,9 @@ use splitbrain_reports::results::{
 use super::record::Recorded;
 use super::{capture, notes};
 use crate::check::anomaly_names::claims_the_newest;
+use crate::check::availability::Served;
 use crate::check::claims::{Checked, check_claims};
-use crate::check::invariants::{RECOVERY, REPLICATION};
+use crate::check::invariants::{AVAILABILITY, RECOVERY, REPLICATION};
 use crate::check::lost::lost;
 use crate::check::shared_versions::{Ordered, Writes};
 use crate::check::{JudgeOptions, RunHistory, results};
@@ -24,6 +25,7 @@ use crate::failure::Result;
 use crate::faults::failovers;
 use crate::history::read_nemesis;
 use crate::output;
+use crate::report::messages::{Journals, Summary};
 use crate::report::responders::Scene;
 use crate::report::write;
 use crate::store::RunFolder;
@@ -59,9 +61,18 @@ pub(super) fn conclude(
         .recovery
         .as_ref()
         .and_then(|recovery| recovery.failure.as_ref());
+    let served = Served::of(history, after.load_end_ns);
+    // A crash or an error of the harness is the better explanation for failed requests.
+    let is_complete = troubles.is_empty() && recorded.deaths.is_empty() && after.interrupted.is_none();
+    let unavailable = test
+        .availability
+        .filter(|_| is_complete)
+        .and_then(|required| served.shortfall(required));
+    let messages = messages(test, folder, (history, &checked), &mut troubles);
     for (rule, found) in [
         (REPLICATION, replicas.difference.as_ref()),
         (RECOVERY, unrecovered),
+        (AVAILABILITY, unavailable.as_ref()),
     ] {
         let broken = |reason: &String| rule.broken(&test.system, reason.clone(), Vec::new());
         checked.claims.extend(found.map(broken));
@@ -86,7 +97,9 @@ pub(super) fn conclude(
     if verdict == RunVerdict::Violation && test.ops().is_none() {
         reason.insert_str(0, &lost_writes(test, history)?);
     }
-    let (verdict, reason) = match unpromised(system, decision::liars(&faults), test.layout().voters) {
+    let excuse = unpromised(system, decision::liars(&faults), test.layout().voters);
+    let excuse = excuse.or_else(|| messages.as_ref()?.misnamed());
+    let (verdict, reason) = match excuse {
         Some(why) => {
             decision::excuse(&mut checked.claims, &why);
             decision::without_promise(verdict, &reason, &why, !recorded.deaths.is_empty())
@@ -122,6 +135,9 @@ pub(super) fn conclude(
         failovers: changes.map(|changes| changes.len() as u64),
         failover_ms: changes.and_then(|changes| failovers::median_ms(changes, &faults)),
         faults,
+        availability: served.fraction(),
+        messages: messages.as_ref().map(|messages| messages.stats),
+        stable_latency_ms: run.stable_latency(),
         evidence,
         system_error: system_error.filter(|_| verdict == RunVerdict::HarnessError),
         counterexample: checked.counterexample,
@@ -141,7 +157,9 @@ pub(super) fn conclude(
             results.notes.push(notes::UNDECIDED.to_owned());
         }
     }
-    results.notes.extend(dropped);
+    results
+        .notes
+        .extend(messages.iter().flat_map(Summary::notes).chain(dropped));
     let mut unwritten = Vec::new();
     let nemesis = read_nemesis(&folder.nemesis()).unwrap_or_else(|failure| {
         unwritten.push(failure.to_string());
@@ -164,7 +182,7 @@ pub(super) fn conclude(
         write::write_report(folder, test, &results, &run, &nemesis),
     ];
     if !test.schedule.events.is_empty() {
-        let recorded = schedule_file::recorded(&test.schedule, &results.faults);
+        let recorded = schedule_file::recorded(&test.schedule, &results.faults, test.first_node());
         written.push(RunFolder::write(&folder.schedule(), recorded.as_bytes()));
     }
     unwritten.extend(
@@ -202,6 +220,24 @@ fn read_back(
             ..History::default()
         })
     })
+}
+
+/// Summarizes the messages of a Maelstrom program, and stores its diagram. If that fails, it is one of the `troubles`.
+fn messages(
+    test: &Test,
+    folder: &RunFolder,
+    (history, checked): (&History, &Checked),
+    troubles: &mut Vec<String>,
+) -> Option<Summary> {
+    test.maelstrom()?;
+    let summary =
+        Journals::of(test, folder).summarize(history.ops.len() as u64, checked.counterexample.as_ref());
+    let summary = summary.map_err(|error| crate::failure::host("reading the message journals", &error));
+    let stored = summary.and_then(|summary| {
+        let json = serde_json::to_vec(&summary.diagram).expect("messages are plain data");
+        RunFolder::write(&folder.messages(), &json).map(|()| summary)
+    });
+    stored.map_err(|failure| troubles.push(failure.to_string())).ok()
 }
 
 /// The claims and their verdicts. If they cannot be checked, that is one of the `troubles`.

@@ -237,7 +237,7 @@ impl<'a> Stage<'a> {
     /// Tries one operation of each kind of the workload, in each read mode.
     async fn sample(&self, view: &View, index: usize) -> Result<Vec<Exchange>> {
         let (test, workload, thread) = (&*self.test, self.test.workload()?, Thread(0));
-        let mut generator = workload.generator(&test.mix, test.seed);
+        let mut generator = test.generator()?;
         if workload.ops.is_some_and(|ops| ops.model.has_transactions()) {
             (0..index * SKIPPED_TRANSACTIONS).for_each(|_| drop(generator.next(thread, false)));
         }
@@ -258,7 +258,7 @@ impl<'a> Stage<'a> {
                 driver: self.cluster.driver(),
                 has_sessions: self.system.has_sessions(),
                 has_versions: test.versions()? != Some(VersionScope::None),
-                greeting: workload.ops.and_then(|ops| (ops.greeting)(&test.nodes)),
+                greeting: test.greeting(),
             });
             let mut tried = BTreeSet::new();
             for _ in 0..SAMPLES {

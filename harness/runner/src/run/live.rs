@@ -21,7 +21,6 @@ use crate::cluster::nodes::Cluster;
 use crate::cluster::recovery::{Limits, Recovery, recover};
 use crate::cluster::replicas::{Comparison, LastReads};
 use crate::cluster::view::View;
-use crate::config::defaults::OK_OPS_MIN;
 use crate::config::test_file::Test;
 use crate::config::time_scale::TimeScale;
 use crate::exit::Exit;
@@ -353,7 +352,9 @@ impl Stage<'_> {
         let system = self.system;
         let (members, cluster, weights) = (self.members(), Arc::clone(&self.cluster), self.test.weights());
         let limits = Limits::new(system, &self.scale, start_up, self.test.time_limit.0);
-        let had_faults = !self.test.schedule.events.is_empty();
+        // The few operations of a slow Maelstrom run may all be of one kind.
+        let may_go_on = !self.test.schedule.events.is_empty() || self.test.maelstrom().is_some();
+        let ok_ops_min = self.test.ok_ops_min();
         let recovered = async {
             let mut recovery = recover(view, members, &cluster, system, limits).await;
             if recovery == Recovery::default() {
@@ -363,10 +364,10 @@ impl Stage<'_> {
                 let rejoined_by = cluster.set_up().map(|_| Instant::now() + REJOIN_WAIT);
                 let awaits_node =
                     || rejoined_by.is_some_and(|by| Instant::now() < by) && !load.served.has_resumed();
-                let awaits_service = || !load.served.has(OK_OPS_MIN, weights) && Instant::now() < deadline;
+                let awaits_service = || !load.served.has(ok_ops_min, weights) && Instant::now() < deadline;
                 let pending = || cluster.set_up().map_or_else(Vec::new, |_| cluster.pending());
                 let awaits_process = || !pending().is_empty() && Instant::now() < deadline;
-                while had_faults && (awaits_service() || awaits_node() || awaits_process()) {
+                while may_go_on && (awaits_service() || awaits_node() || awaits_process()) {
                     time::sleep(TICK).await;
                 }
                 let doubt = |(node, what)| format!("{node} still waited for {what}");

@@ -20,6 +20,7 @@ mod notes;
 mod preflight;
 mod record;
 mod set_up;
+mod shown_logs;
 mod start_up;
 
 use std::path::{Path, PathBuf};
@@ -34,7 +35,7 @@ use splitbrain_reports::results::{Results, RunVerdict};
 use splitbrain_systems::{Clocks, Missing};
 use tokio::runtime;
 
-use crate::config::test_file::Test;
+use crate::config::test_file::{Test, node_names};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::fetch;
@@ -158,9 +159,9 @@ fn inside(test: &Test, json: bool, junit: Option<&Junit<'_>>) -> Result<Exit> {
         .build();
     let runtime = runtime.map_err(|error| crate::failure::host("starting the runtime", &error))?;
     let exempt = test.own_system.as_ref().map_or(0, |file| file.group_nodes(false));
-    let logged = (1..=test.all_nodes().len() + usize::from(exempt)).map(|number| format!("n{number}"));
-    let limits = Limits::from_environment()?.enforce(&folder, &logged.collect::<Vec<_>>())?;
-    let recorded = runtime.block_on(record(test, &folder));
+    let logged = node_names(test.all_nodes().len() + usize::from(exempt), test.first_node());
+    let limits = Limits::from_environment()?.enforce(&folder, &logged)?;
+    let recorded = shown_logs::show_during(test, &folder, || runtime.block_on(record(test, &folder)));
     let dropped = limits.finish();
     let recorded = recorded.inspect_err(|failure| {
         // There is nothing to judge; the files still say why. Ignore a second failure.

@@ -17,8 +17,8 @@ use crate::config::catalog;
 use crate::output;
 use crate::workload::Weights;
 
-/// A key that no workload uses.
-const KEY: u64 = 1 << 40;
+/// A key that no workload uses, and that fits into a signed integer of 32 bits.
+const KEY: u64 = (1 << 31) - 1;
 /// A value that is never written to it. A node that lags behind may still hold any that was.
 const NEVER_WRITTEN: i64 = 4;
 /// How long a system that has just started may be unable to answer.
@@ -93,6 +93,10 @@ impl Stage<'_> {
         else {
             return (Ok(()), Vec::new());
         };
+        if file.maelstrom.is_some() {
+            // Maelstrom sends nothing but the load.
+            return (Ok(()), Vec::new());
+        }
         let must_succeed = file.client.is_some();
         let mut preflight = Preflight {
             driver: self.cluster.driver(),

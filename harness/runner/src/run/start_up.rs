@@ -6,6 +6,7 @@ use std::time::Duration;
 use splitbrain_collections::SortIndirect as _;
 use splitbrain_consensus::NodeId;
 use splitbrain_drivers::{NodeStatus, StatusError};
+use splitbrain_nemesis::node::Node;
 use splitbrain_reports::results::SystemError;
 use splitbrain_systems::System;
 use tokio::task::JoinSet;
@@ -13,7 +14,7 @@ use tokio::time;
 
 use super::live::{Aftermath, Stage, UNTOLD, ticks};
 use crate::cluster::crashes::Symptoms;
-use crate::cluster::maelstrom_services;
+use crate::cluster::maelstrom;
 use crate::cluster::nodes::Cluster;
 use crate::cluster::view::{View, ask, watch};
 use crate::failure::{Failure, Result};
@@ -52,7 +53,7 @@ impl Stage<'_> {
         let nodes = output::plural(self.test.nodes.len() as u64, "node");
         self.progress
             .phase(&format!("starting {nodes} of {}", self.test.system));
-        maelstrom_services::start(self.system, self.test.seed, watchers).await?;
+        maelstrom::prepare(&self.test, &self.cluster, self.pen.clock(), watchers).await?;
         self.cluster.start()
     }
 
@@ -136,6 +137,7 @@ impl Stage<'_> {
         };
         let mut problem = format!("{what} within {} s", self.scale.start_timeout().as_secs());
         for (id, answer) in statuses(&self.cluster, has_leader).await {
+            let id = Node(id.0);
             problem += &match answer {
                 Ok(status) if has_leader => format!("; {id} reports the role {}", status.role.name()),
                 Ok(_) => format!("; {id} responded"),

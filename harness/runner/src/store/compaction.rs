@@ -26,7 +26,14 @@ use crate::failure::{Failure, Result};
 const DEPTH_MAX: usize = 8;
 /// What goes: what a run wrote of itself and nobody will look for in one that passed. Whatever else lies in its folder, such
 /// as what `repro` added, stays.
-const REMOVED: &[&str] = &["history.jsonl", "report.html", "splitbrain.log", "plots", "nodes"];
+const REMOVED: &[&str] = &[
+    "history.jsonl",
+    "report.html",
+    "splitbrain.log",
+    "plots",
+    "nodes",
+    "messages.json",
+];
 /// The history of a run that was made smaller.
 pub const COMPRESSED: &str = "history.jsonl.gz";
 /// The unit of `st_blocks`, whatever the file system.

@@ -128,6 +128,12 @@ impl RunFolder {
         logs.filter(|log| self.path.join(log).is_file()).collect()
     }
 
+    /// The messages that the report of a Maelstrom program shows.
+    #[must_use]
+    pub fn messages(&self) -> PathBuf {
+        self.path.join("messages.json")
+    }
+
     /// Writes a file whole: under another name first, so that nobody ever reads a half-written one.
     ///
     /// # Errors

@@ -61,7 +61,10 @@ fn measure(
         folder.path().join("calibration.toml"),
     );
     let schedule = calibrate::schedule(fault.variant, scale.failover_wait());
-    RunFolder::write(&file, schedule_file::recorded(&schedule, &[]).as_bytes())?;
+    RunFolder::write(
+        &file,
+        schedule_file::recorded(&schedule, &[], run.test.first_node()).as_bytes(),
+    )?;
     let mut run = run.clone();
     run.test.forget_how_faults_were_drawn();
     (run.test.schedule_file, run.test.time_limit) = (Some(file.clone()), calibrate::LOAD);

@@ -253,11 +253,17 @@ impl<'a> Search<'a> {
         self.first.get_or_insert(trial.seed);
         let store = self.folder.join(TRIED);
         fs::create_dir_all(&store).map_err(|error| Failure::not_writable(&store, &error))?;
+        let first_node = self
+            .field
+            .system
+            .properties()
+            .file
+            .map_or(1, splitbrain_systems::SystemFile::first_node);
         let mut command = this_program()?;
         command
             .args(["run", "--json", "--sights", "--stop-on-violation"])
             .args(&self.arguments)
-            .args(fitted.arguments(&self.faults(&trial))?)
+            .args(fitted.arguments(&self.faults(&trial), first_node)?)
             .args(
                 self.pacing
                     .failover_time()

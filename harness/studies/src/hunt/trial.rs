@@ -31,7 +31,7 @@ impl Trial {
     ///
     /// # Errors
     /// [`crate::failure::Failure::Host`] if the file cannot be written.
-    pub(super) fn arguments(&self, faults: &Path) -> Result<Vec<String>> {
+    pub(super) fn arguments(&self, faults: &Path, first_node: u16) -> Result<Vec<String>> {
         let mut arguments = vec![
             format!("--nodes={}", self.nodes),
             format!("--time-limit={}ms", self.load_ms),
@@ -42,7 +42,10 @@ impl Trial {
         }
         arguments.extend(self.load.iter().map(|(flag, value)| format!("--{flag}={value}")));
         if !self.schedule.events.is_empty() {
-            RunFolder::write(faults, schedule_file::recorded(&self.schedule, &[]).as_bytes())?;
+            RunFolder::write(
+                faults,
+                schedule_file::recorded(&self.schedule, &[], first_node).as_bytes(),
+            )?;
             arguments.push(format!("--schedule={}", faults.display()));
         }
         Ok(arguments)

@@ -128,6 +128,7 @@ pub fn shrink(options: &ShrinkOptions) -> Result<Exit> {
         return Err(Failure::Usage(format!("--{name} must be more than 0")));
     }
     let stored = Stored::open(&options.run)?;
+    splitbrain_nemesis::node::Node::display_from(stored.test.first_node());
     if options.same_nodes && stored.test.schedule.events.is_empty() {
         return Err(Failure::Input(format!(
             "{} had no faults; omit --same-nodes",

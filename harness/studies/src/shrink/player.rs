@@ -147,7 +147,10 @@ impl Play for Player {
         if !test.schedule.events.is_empty() {
             self.setups += 1;
             let path = self.store.join(format!("faults-{}.toml", self.setups));
-            RunFolder::write(&path, schedule_file::recorded(&test.schedule, &[]).as_bytes())?;
+            RunFolder::write(
+                &path,
+                schedule_file::recorded(&test.schedule, &[], test.first_node()).as_bytes(),
+            )?;
             test.schedule_file = Some(path);
         }
         let arguments = rerun::arguments(&test, setup.all_read_modes()).into_iter();

@@ -1,6 +1,5 @@
 //! A run that can be made smaller: what it is, in numbers, and the same with less of something. Pure.
 
-use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::schedule::Schedule;
 
 use super::timeline::Timeline;
@@ -51,7 +50,7 @@ impl Setup {
 
     /// What tells it from any other.
     pub(super) fn fingerprint(&self) -> String {
-        let faults = crate::schedule_file::recorded(&self.test.schedule, &[]);
+        let faults = crate::schedule_file::recorded(&self.test.schedule, &[], self.test.first_node());
         rerun::command(&self.test, self.all_read_modes) + &faults
     }
 
@@ -136,7 +135,7 @@ impl Setup {
         }
         let mut setup = self.clone();
         let count = u16::try_from(voters + observers).ok()?;
-        setup.test.nodes = Node::range(count).iter().map(Node::to_string).collect();
+        setup.test.nodes = crate::test_file::node_names(count.into(), self.test.first_node());
         setup.test.observers = observers;
         let asks_nobody = observers == 0 && self.test.read_modes.iter().any(|mode| mode.on_observers);
         let is_possible = setup.test.schedule.validate(usize::from(count)).is_ok();
@@ -183,7 +182,11 @@ mod tests {
         let mut test = setup.test().clone();
         if !test.schedule.events.is_empty() {
             let path = folder.path().join("faults.toml");
-            std::fs::write(&path, crate::schedule_file::recorded(&test.schedule, &[])).unwrap();
+            std::fs::write(
+                &path,
+                crate::schedule_file::recorded(&test.schedule, &[], test.first_node()),
+            )
+            .unwrap();
             test.schedule_file = Some(path);
         }
         let command = rerun::command(&test, setup.all_read_modes());

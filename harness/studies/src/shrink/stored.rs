@@ -96,7 +96,12 @@ fn as_played(folder: &RunFolder, test: &Test) -> Result<Schedule> {
             test.schedule.events.len()
         )));
     }
-    let read = schedule_file::read(&path, test.nodes.len(), test.time_limit, test.seed);
+    let read = schedule_file::read(
+        &path,
+        (test.nodes.len(), test.first_node()),
+        test.time_limit,
+        test.seed,
+    );
     let schedule = read.map_err(|failure| Failure::Input(failure.to_string()))?;
     if schedule.events.len() != test.schedule.events.len() {
         return Err(Failure::Input(format!(

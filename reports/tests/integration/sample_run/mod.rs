@@ -46,6 +46,7 @@ impl MadeUp {
             history: &self.history,
             texts: &[],
             nemesis: &self.nemesis,
+            diagram: None,
             staleness: &self.staleness,
             concurrency: self.concurrency,
             configuration: &self.configuration,

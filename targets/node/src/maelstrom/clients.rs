@@ -1,86 +1,75 @@
-//! The clients of a hosted program: each has a connection, and for the program a name.
+//! The clients of a hosted program. Each has a connection, and a name that the program sees.
 
-use std::fmt;
-use std::io;
-use std::str::FromStr;
+use std::fs::File;
+use std::io::{self, Write as _};
+use std::path::Path;
 
+use serde_json::value::RawValue;
+use serde_json::{Map, Value};
 use splitbrain_consensus::NodeId;
-use splitbrain_service::wire::LineBuffer;
+use splitbrain_service::wire::{LineBuffer, big_integers};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 
 use super::Event;
-use super::translate::{Asked, asked};
+use super::settings::SHARED_DIR;
+use super::translate::{Asked, Words, answer, asked};
 
-/// A connection of a client, in the whole cluster and for all lives of its nodes: an answer that comes late is never taken for
-/// one to somebody else. Its number ends with that of the node that it is connected to.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) struct ClientId(u64);
+/// Where the responses for a client go, and in which form.
+pub(super) struct Client {
+    node: NodeId,
+    words: Words,
+    lines: mpsc::UnboundedSender<Vec<u8>>,
+}
 
-impl ClientId {
-    fn new(number: u64, node: NodeId) -> Self {
-        Self(number << 16 | u64::from(node.0))
-    }
-
-    /// The node that it is connected to.
-    pub(super) fn node(self) -> NodeId {
-        NodeId(self.0 as u16)
+impl Client {
+    pub(super) fn respond(&self, body: &RawValue) {
+        // A body that is nested too deeply or has a number out of range becomes an empty one, which fits no request.
+        let body: Map<String, Value> =
+            serde_json::from_slice(&big_integers::wrap(body.get().as_bytes())).unwrap_or_default();
+        // The client may have disconnected.
+        let _ = self.lines.send(answer(self.node, &body, self.words));
     }
 }
 
-impl fmt::Display for ClientId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "c{}", self.0)
-    }
+/// A client number that is new in all lives of all nodes, so that a late response is never taken for that to another request. The
+/// length of a file counts the clients of this node.
+fn new_number(me: NodeId, nodes: usize) -> io::Result<u64> {
+    let path = Path::new(SHARED_DIR).join(format!("clients-{}", me.0));
+    let mut file = File::options().create(true).append(true).open(path)?;
+    file.write_all(b".")?;
+    Ok(file.metadata()?.len() * nodes as u64 + u64::from(me.0) - 1)
 }
 
-impl FromStr for ClientId {
-    type Err = ();
-
-    fn from_str(name: &str) -> Result<Self, ()> {
-        let digits = name.strip_prefix('c').ok_or(())?;
-        digits.parse().map(Self).map_err(drop)
-    }
-}
-
-/// Accepts clients for ever, and numbers them from `first` on.
-pub(super) async fn accept_clients(
-    listener: TcpListener,
-    me: NodeId,
-    first: u64,
-    events: mpsc::Sender<Event>,
-) {
-    for number in first.. {
+/// Accepts clients forever.
+pub(super) async fn accept(listener: TcpListener, me: NodeId, nodes: usize, events: mpsc::Sender<Event>) {
+    loop {
         let Ok((stream, _)) = listener.accept().await else {
             // No descriptor is left for one more connection. Others will end.
             tokio::time::sleep(std::time::Duration::from_millis(100)).await;
             continue;
         };
-        let (client, events) = (ClientId::new(number, me), events.clone());
-        tokio::spawn(async move {
-            // A connection that breaks has ended.
-            let _ = serve(stream, client, me, &events).await;
-            let _ = events.send(Event::Left(client)).await;
-        });
+        let events = events.clone();
+        // A client reconnects after any error.
+        tokio::spawn(async move { serve(stream, me, nodes, &events).await });
     }
 }
 
 async fn serve(
     mut stream: TcpStream,
-    client: ClientId,
     me: NodeId,
+    nodes: usize,
     events: &mpsc::Sender<Event>,
 ) -> io::Result<()> {
     stream.set_nodelay(true)?;
-    let gone = |_| io::Error::from(io::ErrorKind::BrokenPipe);
-    let (lines, mut answers) = mpsc::unbounded_channel();
-    events.send(Event::Joined(client, lines)).await.map_err(gone)?;
+    let (lines, mut responses) = mpsc::unbounded_channel::<Vec<u8>>();
     let (mut reader, mut writer) = stream.split();
-    let mut received = LineBuffer::default();
+    // Connections for status requests need no number.
+    let (mut received, mut number) = (LineBuffer::default(), None);
     loop {
         tokio::select! {
-            Some(answer) = answers.recv() => writer.write_all(&answer).await?,
+            Some(response) = responses.recv() => writer.write_all(&response).await?,
             read = reader.read_buf(received.spare()) => {
                 if read? == 0 {
                     return Ok(());
@@ -89,9 +78,12 @@ async fn serve(
                     let line = line.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
                     match asked(line, me) {
                         Asked::Program(body, words) => {
-                            events.send(Event::Asked(client, body, words)).await.map_err(gone)?;
+                            let number = *number.insert(number.map_or_else(|| new_number(me, nodes), Ok)?);
+                            let client = Client { node: me, words, lines: lines.clone() };
+                            let sent = events.send(Event::FromClient(number, body.into(), client)).await;
+                            sent.map_err(|_| io::ErrorKind::BrokenPipe)?;
                         }
-                        Asked::Host(answer) => writer.write_all(&answer).await?,
+                        Asked::Host(response) => writer.write_all(&response).await?,
                     }
                 }
             }

@@ -1,5 +1,5 @@
 //! Hosts a program that was written for Maelstrom: one that reads and writes its messages as lines of JSON on standard input and
-//! output, and knows nothing of sockets.
+//! output.
 //!
 //! ```text
 //!  clients ──lines──▶ ┌──────┐ ──stdin──▶ ┌─────────┐
@@ -10,50 +10,52 @@
 //!                     services
 //! ```
 //!
-//! A message to another node goes over the network to that node's host, so whatever befalls the network befalls it. It may be
-//! lost there, as in Maelstrom's own network. A message to one of Maelstrom's [`services`] goes to where these are. The program is a child in the process group of its host: what kills or pauses one
-//! strikes both.
+//! Messages to other nodes cross the real network, so every network fault applies to them. The host drops those that a partition
+//! blocks, which TCP would only delay. The program is in the process group of its host, so a kill or a pause affects both.
 
 mod clients;
+pub mod journal;
+mod links;
+mod packet;
+mod program;
+mod router;
 mod services;
+pub mod settings;
 mod translate;
 
 use std::collections::HashMap;
 use std::convert::Infallible;
+use std::fs::{self, File};
+use std::io;
 use std::net::SocketAddr;
-use std::process::{ExitCode, Stdio};
-use std::time::{Duration, Instant};
+use std::os::unix::fs::FileExt as _;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::time::Duration;
 
-use nix::time::{ClockId, clock_gettime};
-use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value, json};
-use splitbrain_collections::SortedSet;
-use splitbrain_consensus::{Incarnation, NodeId};
-use splitbrain_service::wire::{ErrorCode, node_named};
-use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWriteExt, BufReader};
+use serde_json::Value;
+use splitbrain_consensus::NodeId;
 use tokio::net::TcpListener;
-use tokio::process::{Child, ChildStdin, Command};
 use tokio::sync::mpsc;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 use crate::args::peer;
-use crate::peers::{Outbound, accept_peers};
-use clients::{ClientId, accept_clients};
+use clients::Client;
+use journal::Journal;
+use packet::Packet;
+use program::Program;
+use router::{Output, Router};
 pub use services::serve as serve_services;
-use translate::Words;
+use settings::{BLOCKED_FILE, SETTINGS_FILE, SHARED_DIR, Settings, monotonic_ns};
 
-/// How long the program may take to answer `init`.
-const INIT_PATIENCE: Duration = Duration::from_secs(10);
-/// How long a program that ends may take to do so after it has closed its output.
-const END_PATIENCE: Duration = Duration::from_secs(1);
+/// How long the program may take to respond to `init`, as in Maelstrom, and again to `topology`.
+const INIT_TIMEOUT: Duration = Duration::from_secs(10);
 /// How many events may wait for the host.
 const EVENTS_MAX: usize = 8192;
-/// Who sends `init`. No client has this name.
-const HOST: &str = "c0";
-/// How much of a wrong line is shown.
-const SHOWN_MAX: usize = 200;
+/// How many events or messages are handled with one write.
+const BATCH_MAX: usize = 256;
 
-/// What a host is told when it is started.
+/// The arguments of a host.
 #[derive(Clone, Debug, clap::Args)]
 pub struct MaelstromArgs {
     /// The number of this node, from 1 up.
@@ -62,44 +64,38 @@ pub struct MaelstromArgs {
     /// Where to listen for clients.
     #[arg(long)]
     client_addr: SocketAddr,
-    /// Where each node listens for other nodes, this one included. Repeat for each.
+    /// Where each node listens for other nodes, this one included. Repeat for each, in order.
     #[arg(long = "peer", value_name = "ID=ADDR", value_parser = peer, required = true)]
     peers: Vec<(NodeId, SocketAddr)>,
-    /// Where Maelstrom's services are, if there are any.
+    /// Where Maelstrom's services are.
     #[arg(long, value_name = "ADDR")]
-    services: Option<SocketAddr>,
+    services: SocketAddr,
+    /// The working directory of the program.
+    #[arg(long)]
+    dir: Option<PathBuf>,
     /// The program with its arguments.
     #[arg(last = true, required = true)]
     program: Vec<String>,
 }
 
-/// A message of a program.
-#[derive(Clone, Debug, Deserialize, Serialize)]
-struct Message {
-    src: String,
-    dest: String,
-    body: Map<String, Value>,
-}
-
 /// What happens to a host.
 enum Event {
-    /// The program wrote a line; none is left where it has closed its output.
-    Said(Option<String>),
-    /// The host of another node sent a line, or one of the services.
-    Arrived(String),
-    /// A client has come. Lines for it go there.
-    Joined(ClientId, mpsc::UnboundedSender<Vec<u8>>),
-    /// A client asks something of the program, and wants to be told in these words.
-    Asked(ClientId, Map<String, Value>, Words),
-    /// A client has gone.
-    Left(ClientId),
+    FromProgram(String),
+    OutputClosed,
+    FromPeer(Packet),
+    FromService(String),
+    /// A request of the client with this number, and where its response goes.
+    FromClient(u64, Value, Client),
+    /// The host of the receiver does not listen.
+    Refused(Packet),
+    /// The host cannot continue, for this reason.
+    Failed(String),
 }
 
 /// Why a host ends.
 enum End {
-    /// The program ended with this status. The last words are its own.
+    /// The program exited with this status. Its own output explains why.
     Program(u8),
-    /// The host says this.
     Problem(String),
 }
 
@@ -109,293 +105,164 @@ impl From<String> for End {
     }
 }
 
-/// The host as a process. Ends only where the program does, or cannot go on.
+/// Runs a host until its program exits or misbehaves.
 #[must_use]
 pub fn main(args: &MaelstromArgs) -> ExitCode {
-    tracing_subscriber::fmt()
-        .with_max_level(tracing::Level::WARN)
-        .with_writer(std::io::stderr)
-        .with_ansi(false)
-        .with_target(false)
-        .init();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let ended = match runtime {
-        Ok(runtime) => runtime.block_on(host(args)),
+        Ok(runtime) => runtime.block_on(run(args)),
         Err(error) => Err(format!("cannot start: {error}").into()),
     };
     match ended {
         Ok(never) => match never {},
         Err(End::Program(status)) => status.into(),
         Err(End::Problem(problem)) => {
-            tracing::error!("{problem}");
+            let _ = io::Write::write_all(&mut io::stderr(), format!("error: {problem}\n").as_bytes());
             ExitCode::FAILURE
         }
     }
 }
 
-async fn host(args: &MaelstromArgs) -> Result<Infallible, End> {
-    let me = NodeId(args.id);
-    let addrs: splitbrain_collections::SortedMap<NodeId, SocketAddr> = args.peers.iter().copied().collect();
-    let own = addrs.get(&me);
-    let own = own.ok_or_else(|| "no --peer gives the address of this node".to_owned())?;
-    let listen = async |addr: SocketAddr| {
-        let listener = TcpListener::bind(addr).await;
-        listener.map_err(|error| format!("cannot listen on {addr}: {error}"))
-    };
+async fn listen(addr: SocketAddr) -> Result<TcpListener, String> {
+    let listener = TcpListener::bind(addr).await;
+    listener.map_err(|error| format!("cannot listen on {addr}: {error}"))
+}
+
+async fn run(args: &MaelstromArgs) -> Result<Infallible, End> {
     let (events, mut inbox) = mpsc::channel(EVENTS_MAX);
-    let others: SortedSet<NodeId> = addrs.keys().copied().collect();
-    tokio::spawn(accept_peers(
-        listen(*own).await?,
-        me,
-        others,
-        events.clone(),
-        |_, frame| postcard::from_bytes(frame).map(Event::Arrived),
-    ));
-
-    let mut program = start(&args.program)?;
-    let (input, lines) = mpsc::unbounded_channel();
-    let (stdin, stdout) = (program.stdin.take(), program.stdout.take());
-    tokio::spawn(write(stdin.expect("it is piped"), lines));
-    tokio::spawn(read(stdout.expect("it is piped"), events.clone()));
-
-    // Later for each life, whatever befalls the wall clock: peers refuse one that seems to be earlier.
-    let life = clock_gettime(ClockId::CLOCK_MONOTONIC).expect("Linux has this clock");
-    let life = Duration::from(life).as_millis() as u64;
-    let services = args.services.map(|at| {
-        let (requests, queue) = mpsc::channel(EVENTS_MAX);
-        tokio::spawn(services::carry(at, queue, events.clone()));
-        requests
-    });
-    let mut host = Host {
-        me,
-        nodes: addrs.keys().copied().collect(),
-        input,
-        peers: Outbound::start(me, Incarnation(life), &addrs, 1),
-        services,
-        clients: HashMap::new(),
-        is_ready: false,
-    };
-    host.init();
-    let patience = sleep(INIT_PATIENCE);
-    tokio::pin!(patience);
-    let mut listens = false;
+    let mut host = Host::start(args, &events).await?;
+    let (mut batch, mut awaited) = (Vec::new(), Some("init".to_owned()));
+    let start_timeout = sleep(INIT_TIMEOUT);
+    tokio::pin!(start_timeout);
     loop {
-        tokio::select! {
-            event = inbox.recv() => match event.expect("this function has a sender") {
-                Event::Said(None) => return Err(end(program).await),
-                event => host.take(event)?,
-            },
-            () = &mut patience, if !host.is_ready => {
-                let seconds = INIT_PATIENCE.as_secs();
-                return Err(format!("the program did not respond to `init` within {seconds} s").into());
+        host.send_outputs()?;
+        if host.router.awaited() != awaited.as_deref() {
+            awaited = host.router.awaited().map(str::to_owned);
+            start_timeout.set(sleep(INIT_TIMEOUT));
+            if awaited.is_none() {
+                // The runner starts the load only when every host listens.
+                let listener = listen(args.client_addr).await?;
+                tokio::spawn(clients::accept(
+                    listener,
+                    NodeId(args.id),
+                    args.peers.len(),
+                    events.clone(),
+                ));
             }
         }
-        if host.is_ready && !listens {
-            // Clients that come earlier find nobody, and try again.
-            let listener = listen(args.client_addr).await?;
-            tokio::spawn(accept_clients(listener, me, life, events.clone()));
-            listens = true;
+        let due_ns = host.router.next_due_ns();
+        let until_due = Duration::from_nanos(due_ns.unwrap_or(0).saturating_sub(host.now_ns()));
+        tokio::select! {
+            _ = inbox.recv_many(&mut batch, BATCH_MAX) => {}
+            () = sleep(until_due), if due_ns.is_some() => {}
+            () = &mut start_timeout, if awaited.is_some() => {
+                let (kind, seconds) = (awaited.unwrap_or_default(), INIT_TIMEOUT.as_secs());
+                return Err(format!(
+                    "the program did not respond to `{kind}` within {seconds} s; it must print a `{kind}_ok` message with \
+                     `in_reply_to` and a newline to standard output, and flush it"
+                ).into());
+            }
+        }
+        host.router.advance(host.now_ns())?;
+        for event in batch.drain(..) {
+            if let Event::OutputClosed = event {
+                host.send_outputs()?;
+                return Err(host.program.end().await);
+            }
+            host.take(event)?;
         }
     }
 }
 
-fn start(program: &[String]) -> Result<Child, String> {
-    let (name, arguments) = program.split_first().ok_or("no program was specified")?;
-    let mut command = Command::new(name);
-    command
-        .args(arguments)
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .kill_on_drop(true);
-    command
-        .spawn()
-        .map_err(|error| format!("cannot start `{name}`: {error}"))
-}
-
-/// How a program has ended that has closed its output.
-async fn end(mut program: Child) -> End {
-    let Ok(Ok(status)) = timeout(END_PATIENCE, program.wait()).await else {
-        return End::Problem("the program closed its standard output".to_owned());
-    };
-    let code = status.code().and_then(|code| u8::try_from(code).ok());
-    code.map_or_else(
-        || End::Problem(format!("the program exited: {status}")),
-        End::Program,
-    )
-}
-
-async fn write(mut stdin: ChildStdin, mut lines: mpsc::UnboundedReceiver<String>) {
-    while let Some(mut line) = lines.recv().await {
-        line.push('\n');
-        // A program that reads no more has ended, or will: its output tells.
-        if stdin.write_all(line.as_bytes()).await.is_err() {
-            return;
-        }
-    }
-}
-
-async fn read(stdout: impl AsyncRead + Unpin, events: mpsc::Sender<Event>) {
-    let mut lines = BufReader::new(stdout).split(b'\n');
-    loop {
-        let line = lines.next_segment().await.unwrap_or_default();
-        // What is no text is no message either, and is shown as far as it can be.
-        let line = line.map(|line| String::from_utf8_lossy(&line).into_owned());
-        let is_last = line.is_none();
-        if events.send(Event::Said(line)).await.is_err() || is_last {
-            return;
-        }
-    }
-}
-
-/// A client that has come.
-struct Listener {
-    lines: mpsc::UnboundedSender<Vec<u8>>,
-    /// In which words it has asked last. A client has one workload.
-    words: Words,
-}
-
-/// Where messages go.
+/// The router and the ends of its connections.
 struct Host {
-    me: NodeId,
-    /// All nodes, in order.
-    nodes: Vec<NodeId>,
-    /// The program's standard input.
-    input: mpsc::UnboundedSender<String>,
-    peers: Outbound,
-    /// What the program asks of Maelstrom's services.
-    services: Option<mpsc::Sender<String>>,
-    clients: HashMap<ClientId, Listener>,
-    /// Whether the program has answered `init`.
-    is_ready: bool,
+    me: usize,
+    origin_ns: u64,
+    router: Router,
+    program: Program,
+    services: mpsc::UnboundedSender<String>,
+    peers: Vec<mpsc::UnboundedSender<links::Outgoing>>,
+    clients: HashMap<u64, Client>,
+    blocked: File,
 }
 
 impl Host {
-    /// Tells the program who it is.
-    fn init(&self) {
-        let names: Vec<String> = self.nodes.iter().map(NodeId::to_string).collect();
-        let body = json!({"type": "init", "msg_id": 1, "node_id": self.me.to_string(), "node_ids": names});
-        self.tell(HOST, body.as_object().expect("it is one").clone());
+    async fn start(args: &MaelstromArgs, events: &mpsc::Sender<Event>) -> Result<Self, String> {
+        let (me, shared) = (usize::from(args.id) - 1, Path::new(SHARED_DIR));
+        let no_files = |error: io::Error| {
+            format!("cannot open the files of the run: {error}; only a run can start this command")
+        };
+        let settings = fs::read(shared.join(SETTINGS_FILE))
+            .and_then(|json| Ok(serde_json::from_slice::<Settings>(&json)?));
+        let settings = settings.map_err(no_files)?;
+        let (Some((_, own)), Some(journal)) = (args.peers.get(me), settings.journals.get(me)) else {
+            return Err("no --peer gives the address of this node".to_owned());
+        };
+        let journal = Journal::open(journal, args.peers.len()).map_err(no_files)?;
+        tokio::spawn(links::accept(listen(*own).await?, events.clone()));
+        let link = |(_, addr): &(NodeId, SocketAddr)| {
+            let (sender, queue) = mpsc::unbounded_channel();
+            tokio::spawn(links::send(*addr, queue, events.clone()));
+            sender
+        };
+        let (services, queue) = mpsc::unbounded_channel();
+        tokio::spawn(services::carry(args.services, queue, events.clone()));
+        let origin_ns = settings.origin_ns;
+        Ok(Self {
+            me,
+            origin_ns,
+            blocked: File::open(shared.join(BLOCKED_FILE)).map_err(no_files)?,
+            program: Program::start(&args.program, args.dir.as_deref(), events.clone())?,
+            router: Router::new(settings, me, journal, monotonic_ns().saturating_sub(origin_ns)),
+            services,
+            peers: args.peers.iter().map(link).collect(),
+            clients: HashMap::new(),
+        })
     }
 
-    /// Hands a message to the program.
-    fn tell(&self, src: &str, body: Map<String, Value>) {
-        let message = Message {
-            src: src.to_owned(),
-            dest: self.me.to_string(),
-            body,
-        };
-        let line = serde_json::to_string(&message).expect("text and JSON");
-        // Where the program has ended, its output tells.
-        let _ = self.input.send(line);
+    /// The time on the history's clock.
+    fn now_ns(&self) -> u64 {
+        monotonic_ns().saturating_sub(self.origin_ns)
     }
 
     fn take(&mut self, event: Event) -> Result<(), String> {
         match event {
-            Event::Said(Some(line)) if line.trim().is_empty() => {}
-            Event::Said(Some(line)) => {
-                let message = serde_json::from_str(&line).map_err(|error| {
-                    let shown: String = line.chars().take(SHOWN_MAX).collect();
-                    format!(
-                        "the program printed a line that is not a message; standard output is for messages \
-                         only, so log to standard error: {shown} ({error})"
-                    )
-                })?;
-                self.send(&message, line)?;
+            Event::FromProgram(line) => self.router.take_from_program(&line)?,
+            Event::FromPeer(packet) => self.router.take_from_peer(packet)?,
+            Event::FromService(line) => self.router.take_from_service(&line)?,
+            Event::FromClient(number, body, client) => {
+                self.clients.insert(number, client);
+                self.router.take_request(number, &body);
             }
-            Event::Said(None) => {}
-            // Only hosts send here, and they have read the line.
-            Event::Arrived(line) => {
-                if let Ok(message) = serde_json::from_str(&line) {
-                    self.deliver(&message, line);
-                }
-            }
-            Event::Joined(client, lines) => {
-                let words = Words::default();
-                self.clients.insert(client, Listener { lines, words });
-            }
-            Event::Asked(client, body, words) => {
-                if let Some(listener) = self.clients.get_mut(&client) {
-                    listener.words = words;
-                }
-                self.tell(&client.to_string(), body);
-            }
-            Event::Left(client) => drop(self.clients.remove(&client)),
+            Event::Refused(packet) => self.router.drop_message(&packet, "the receiver is down"),
+            Event::Failed(problem) => return Err(problem),
+            Event::OutputClosed => {}
         }
         Ok(())
     }
 
-    /// Sends a message of the program to where it is meant for.
-    fn send(&mut self, message: &Message, line: String) -> Result<(), String> {
-        if message.dest == HOST {
-            return self.begin(&message.body);
+    /// Queues the router's outputs and writes its journal. They leave only afterwards, when this task yields.
+    fn send_outputs(&mut self) -> Result<(), String> {
+        let outputs = std::mem::take(&mut self.router.outputs);
+        let mut links = vec![[0; 2]; self.peers.len()];
+        if outputs.iter().any(|output| matches!(output, Output::Peer(..))) {
+            let offset = (2 * self.me * links.len()) as u64;
+            let read = self.blocked.read_exact_at(links.as_flattened_mut(), offset);
+            read.map_err(|error| format!("cannot read the blocked links: {error}"))?;
         }
-        let services = self.services.as_ref();
-        if let Some(services) = services.filter(|_| services::has(&message.dest)) {
-            // What is too much at once is lost.
-            let _ = services.try_send(line);
-            return Ok(());
-        }
-        let client = message.dest.parse::<ClientId>().ok();
-        match client.map(ClientId::node).or(node_named(&message.dest)) {
-            Some(node) if node == self.me => self.deliver(message, line),
-            Some(node) if self.peers.knows(node) => self.peers.send(node, line, Instant::now()),
-            _ => self.refuse(message),
-        }
-        Ok(())
-    }
-
-    /// The program's answer to `init`.
-    fn begin(&mut self, body: &Map<String, Value>) -> Result<(), String> {
-        if body.get("type").and_then(Value::as_str) != Some("init_ok") {
-            let answer = Value::Object(body.clone());
-            return Err(format!(
-                "the program responded to `init` with {answer}, expected init_ok"
-            ));
-        }
-        self.is_ready = true;
-        Ok(())
-    }
-
-    /// Hands a message to whom it is meant for: the program, or a client of this host.
-    fn deliver(&self, message: &Message, line: String) {
-        match message.dest.parse::<ClientId>() {
-            Err(()) => drop(self.input.send(line)),
-            Ok(client) => {
-                // One that has left hears no more.
-                if let Some(Listener { lines, words }) = self.clients.get(&client) {
-                    let _ = lines.send(translate::answer(self.me, &message.body, *words));
-                }
+        for output in outputs {
+            // The tasks behind these queues end only with the host.
+            match output {
+                Output::Program(line) => self.program.send(line)?,
+                Output::Services(line) => drop(self.services.send(line)),
+                Output::Peer(host, packet) => match links[host] {
+                    [0, changes] => drop(self.peers[host].send((changes, packet))),
+                    _ => self.router.drop_message(&packet, "partition"),
+                },
+                Output::Client(number, body) => self.clients[&number].respond(&body),
             }
         }
-    }
-
-    /// Answers a request to somebody who is not here.
-    fn refuse(&self, message: &Message) {
-        let Some(request) = message.body.get("msg_id") else {
-            return;
-        };
-        let text = format!(
-            "unknown destination {}: expected a node, a client, or one of the services lin-kv, seq-kv, \
-             lww-kv and lin-tso",
-            message.dest
-        );
-        let body = json!({"type": "error", "in_reply_to": request, "code": ErrorCode::NOT_SUPPORTED.0, "text": text});
-        self.tell(&message.dest, body.as_object().expect("it is one").clone());
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[tokio::test]
-    async fn what_is_no_text_does_not_look_like_the_end() {
-        let (events, mut inbox) = mpsc::channel(EVENTS_MAX);
-        read(&b"\xff{}\n{}"[..], events).await;
-        let mut said = Vec::new();
-        while let Some(Event::Said(line)) = inbox.recv().await {
-            said.push(line);
-        }
-        assert_eq!(said, [Some("\u{fffd}{}".to_owned()), Some("{}".to_owned()), None]);
+        let written = self.router.journal.flush();
+        written.map_err(|error| format!("cannot write the message journal: {error}"))
     }
 }

@@ -2,7 +2,7 @@
 
 use splitbrain_drivers::settings::SettingError;
 
-use super::{FileReadMode, Process, Protocol, SystemFile};
+use super::{FileReadMode, Process, SystemFile};
 
 /// The names that no file may take: those of the first systems. A file may share its name with a later one, because the file may be older.
 const TAKEN: [&str; 4] = ["raft", "zab", "etcd", "zookeeper"];
@@ -34,9 +34,19 @@ fn check_plain_name(name: &str, path: &[&str]) -> Checked {
 impl SystemFile {
     /// Fills in what the file leaves no choice about.
     pub(super) fn normalize(&mut self) -> Checked {
-        if self.protocol != Protocol::Maelstrom {
-            return Ok(());
-        }
+        let Some(maelstrom) = self.as_maelstrom() else {
+            let message =
+                "this table is for Maelstrom programs; remove it, or set `protocol = \"maelstrom\"`";
+            return require(self.maelstrom.is_none(), &["maelstrom"], message);
+        };
+        let message = "node names begin at n0 or n1; set it to 0 or 1";
+        require(maelstrom.first_node <= 1, &["maelstrom", "first-node"], message)?;
+        let message = "a transaction needs a micro-operation; set it to at least 1";
+        require(
+            maelstrom.max_txn_length > 0,
+            &["maelstrom", "max-txn-length"],
+            message,
+        )?;
         let has_no_versions = self.versions.as_deref().is_none_or(|versions| versions == "none");
         require(
             has_no_versions,

@@ -5,6 +5,7 @@
 
 mod check;
 mod location;
+mod maelstrom;
 mod placeholders;
 mod plan;
 mod system;
@@ -18,6 +19,7 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+pub use maelstrom::{LatencyDistribution, Maelstrom, Topology};
 pub use placeholders::PLACEHOLDERS;
 pub use plan::{NodePlan, Plan, Site, Task, state_dir};
 pub use system::register;
@@ -48,6 +50,9 @@ pub struct SystemFile {
     /// What a node speaks.
     #[serde(default, skip_serializing_if = "is_default")]
     pub protocol: Protocol,
+    /// How a Maelstrom program is run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub maelstrom: Option<Maelstrom>,
     /// Whether one of its nodes leads. Its driver must also be able to find out which.
     #[serde(default = "yes", skip_serializing_if = "is_yes")]
     pub leader: bool,
@@ -192,6 +197,18 @@ impl SystemFile {
     pub fn reference(&self) -> String {
         self.path()
             .map_or_else(|| self.name.clone(), |path| path.display().to_string())
+    }
+
+    /// How it is run, if it is a Maelstrom program.
+    #[must_use]
+    pub fn as_maelstrom(&self) -> Option<Maelstrom> {
+        (self.protocol == Protocol::Maelstrom).then(|| self.maelstrom.unwrap_or_default())
+    }
+
+    /// The number in the name of its first node.
+    #[must_use]
+    pub fn first_node(&self) -> u16 {
+        self.maelstrom.map_or(1, |maelstrom| maelstrom.first_node)
     }
 
     /// The number of additional nodes that are subject to faults, or that are exempt from them.

@@ -102,7 +102,7 @@ impl SystemFile {
             .collect();
         let value = |name: &str| {
             Some(match name {
-                "node" => at.id.to_string(),
+                "node" => format!("n{}", at.id.0 - 1 + self.first_node()),
                 "client" => at.client.to_string(),
                 "peer" => at.peer.to_string(),
                 "peers" => peers.join(","),

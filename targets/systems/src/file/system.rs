@@ -241,6 +241,9 @@ impl System for Registered {
             Protocol::Lines => Command::new(program),
             Protocol::Maelstrom => {
                 let mut host = maelstrom_host(spec);
+                if self.own.maelstrom.is_some() {
+                    host.arg("--dir").arg(spec.data);
+                }
                 host.arg("--").arg(program);
                 host
             }
@@ -313,7 +316,7 @@ fn maelstrom_host(spec: &NodeSpec<'_>) -> Command {
     let mut command = Command::new(spec.binary);
     let at = spec.addrs();
     command
-        .arg("maelstrom")
+        .args(["maelstrom", "node"])
         .arg(format!("--id={}", at.id.0))
         .arg(format!("--client-addr={}", at.client));
     for node in spec.nodes {

@@ -6,7 +6,6 @@ use splitbrain_checker::history::{Action, History, Op, Outcome};
 use splitbrain_reports::results::{Condition, Fault};
 
 use super::observed::{Observed, SEE_LOGS, condition};
-use crate::config::defaults::OK_OPS_MIN;
 
 /// The times before the first fault, and after the last one.
 fn quiet_ns(faults: &[Fault]) -> [Range<u64>; 2] {
@@ -38,6 +37,7 @@ pub(crate) fn conditions(run: &Observed<'_>) -> Vec<Condition> {
 
 fn served(run: &Observed<'_>, name: &str, when: &str, period: &Range<u64>) -> Condition {
     let (test, weights) = (run.test, run.weights);
+    let least = test.ok_ops_min();
     // Clients that only read do so whatever the weights, and without reads every claim holds.
     let mut counts: Vec<(String, bool, u64)> = vec![
         ("writes".to_owned(), weights.write > 0, 0),
@@ -64,13 +64,13 @@ fn served(run: &Observed<'_>, name: &str, when: &str, period: &Range<u64>) -> Co
     }
     let short = counts
         .iter()
-        .filter(|(_, wanted, count)| *wanted && *count < OK_OPS_MIN);
+        .filter(|(_, wanted, count)| *wanted && *count < least);
     let short: Vec<String> = short
         .map(|(kind, _, count)| format!("{count} ok {kind}"))
         .collect();
     let problem = (!short.is_empty()).then(|| {
         format!(
-            "only {} {when} (at least {OK_OPS_MIN} of each are needed)",
+            "only {} {when} (at least {least} of each are needed)",
             short.join(", ")
         )
     });

@@ -22,16 +22,13 @@ const SILENCE_MAX: Duration = Duration::from_secs(1);
 /// cannot be delivered is lost, as on the way to another node.
 pub(in super::super) async fn carry(
     at: SocketAddr,
-    mut requests: mpsc::Receiver<String>,
+    mut requests: mpsc::UnboundedReceiver<String>,
     events: mpsc::Sender<Event>,
 ) {
     while let Some(first) = requests.recv().await {
         match timeout(CONNECT_TIMEOUT, TcpStream::connect(at)).await {
-            Ok(Ok(stream)) => {
-                if let Err(error) = converse(stream, first, &mut requests, &events).await {
-                    tracing::info!("lost the connection to the services: {error}");
-                }
-            }
+            // The next request opens a new connection.
+            Ok(Ok(stream)) => drop(converse(stream, first, &mut requests, &events).await),
             // What was asked meanwhile is as outdated as the first.
             Ok(Err(_)) | Err(_) => while requests.try_recv().is_ok() {},
         }
@@ -41,7 +38,7 @@ pub(in super::super) async fn carry(
 async fn converse(
     mut stream: TcpStream,
     first: String,
-    requests: &mut mpsc::Receiver<String>,
+    requests: &mut mpsc::UnboundedReceiver<String>,
     events: &mpsc::Sender<Event>,
 ) -> io::Result<()> {
     watch(&stream)?;
@@ -59,7 +56,7 @@ async fn converse(
         let mut answers = BufReader::new(reader).lines();
         while let Some(answer) = answers.next_line().await? {
             // The host that takes them is gone only when all ends.
-            let _ = events.send(Event::Arrived(answer)).await;
+            let _ = events.send(Event::FromService(answer)).await;
         }
         Err(io::ErrorKind::UnexpectedEof.into())
     };

@@ -14,14 +14,15 @@ use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use serde_json::{Value, json};
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value, json};
 use splitbrain_collections::SortedMap;
+use splitbrain_service::wire::big_integers;
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval, sleep};
 
-use super::Message;
 use last_write_wins::LastWriteWins;
 pub(super) use link::carry;
 use request::{Request, not_served};
@@ -31,6 +32,14 @@ use sequential::Sequential;
 const GOSSIP_INTERVAL: Duration = Duration::from_millis(20);
 /// How long to wait when the system has no descriptor left for a connection.
 const ACCEPT_RETRY: Duration = Duration::from_millis(100);
+
+/// A request to a service, or its response.
+#[derive(Deserialize, Serialize)]
+struct Message {
+    src: String,
+    dest: String,
+    body: Map<String, Value>,
+}
 
 /// The services.
 struct Services {
@@ -118,10 +127,10 @@ async fn converse(mut stream: TcpStream, services: Arc<Mutex<Services>>) -> io::
     let (reader, mut writer) = stream.split();
     let mut lines = BufReader::new(reader).lines();
     while let Some(line) = lines.next_line().await? {
-        let message = serde_json::from_str(&line)?;
+        let message = serde_json::from_slice(&big_integers::wrap(line.as_bytes()))?;
         let answer = locked(&services).take(message);
         if let Some(answer) = answer {
-            let mut line = serde_json::to_vec(&answer)?;
+            let mut line = big_integers::unwrap(&serde_json::to_vec(&answer)?).into_owned();
             line.push(b'\n');
             writer.write_all(&line).await?;
         }
@@ -180,21 +189,21 @@ mod tests {
     async fn a_host_carries_what_its_program_asks() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let at = listener.local_addr().unwrap();
-        let (requests, queue) = mpsc::channel(8);
+        let (requests, queue) = mpsc::unbounded_channel();
         let (events, mut inbox) = mpsc::channel(8);
         tokio::spawn(carry(at, queue, events));
         let mut served = tokio::spawn(serve(listener, 1));
         for life in 0..2 {
             let request = r#"{"src":"n1","dest":"lin-tso","body":{"type":"ts","msg_id":1}}"#;
             let answer = loop {
-                requests.send(request.to_owned()).await.unwrap();
+                requests.send(request.to_owned()).unwrap();
                 let answer = tokio::time::timeout(Duration::from_millis(500), inbox.recv()).await;
                 if let Ok(answer) = answer {
                     break answer;
                 }
                 assert_eq!(life, 1, "nothing is lost while nothing is wrong");
             };
-            let Some(Event::Arrived(line)) = answer else {
+            let Some(Event::FromService(line)) = answer else {
                 panic!("it is an answer");
             };
             assert!(line.contains("ts_ok"), "{line}");

@@ -50,11 +50,7 @@ impl Sequential {
     /// Answers a request of a client.
     pub(super) fn answer(&mut self, client: &str, request: &Request) -> Value {
         let seen = self.seen.get(client).copied().unwrap_or(0).max(self.oldest());
-        // Every other time it sees nothing new: at the end of a run few changes are left that it could lack.
-        let mut state = match self.rng.next_u64() % 2 {
-            0 => seen,
-            _ => seen + self.rng.next_u64() % (self.newest - seen + 1),
-        };
+        let mut state = seen + self.rng.next_u64() % (self.newest - seen + 1);
         let mut done = request.act(self.held(&request.key, state));
         if done.change.is_some() {
             // To change the past would change what others have seen.
