@@ -7,7 +7,7 @@
 use rustc_hash::FxHashSet;
 
 use crate::budget::{Budget, Spent};
-use crate::lower::{Effect, KeyOps, NIL};
+use crate::lower::{Effect, KeyOp, KeyOps, NIL};
 
 /// Whether there is a linearization.
 pub(crate) fn is_linearizable(key: &KeyOps, budget: &Budget) -> Result<bool, Spent> {
@@ -73,6 +73,13 @@ impl Frame {
                 return None;
             }
             if done[at / 64] >> (at % 64) & 1 == 1 {
+                continue;
+            }
+            // Of equal ops of unknown outcome, the first to begin can stand in for the others.
+            let stands_in = |(i, other): (usize, &KeyOp)| {
+                other.is_optional() && other.effect == op.effect && done[i / 64] >> (i % 64) & 1 == 0
+            };
+            if op.is_optional() && key.ops[..at].iter().enumerate().any(stands_in) {
                 continue;
             }
             if let Some(value) = apply(self.value, op.effect) {

@@ -37,7 +37,13 @@ pub(crate) fn search<M: Model>(model: &M, ops: &[TimedOp<M::Op>], bytes_max: usi
         let Some(first_return) = open_ends.min() else {
             return Searched::Found;
         };
-        for at in (0..ops.len()).filter(|at| is_open(*at) && ops[*at].start_ns <= first_return) {
+        let may_come = |at: &usize| is_open(*at) && ops[*at].start_ns <= first_return;
+        for at in (0..ops.len()).filter(may_come) {
+            // Equal ops of unknown outcome that have been invoked can swap places, so one of them is enough.
+            let is_alike = |other: usize| ops[other].end_ns.is_none() && ops[other].op == ops[at].op;
+            if ops[at].end_ns.is_none() && (0..at).filter(may_come).any(is_alike) {
+                continue;
+            }
             for after in model.step(&state, &ops[at].op) {
                 let mut done = done.clone();
                 done[at / 64] |= 1 << (at % 64);

@@ -5,7 +5,7 @@
 //! 2017), and pure ops as soon as they fit. Where it fails it goes back to the last choice, as Wing and Gong do, for so many
 //! steps as it is allowed. So it finds a linearization, or nothing: that there is none is for the frontier to say.
 
-use rustc_hash::FxHashSet;
+use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::{Model, TimedOp};
 use crate::budget::{Budget, Spent};
@@ -32,8 +32,8 @@ struct Dive<'a, M: Model> {
     ops: &'a [TimedOp<M::Op>],
     /// Ops that returned, in the order of their returns.
     returns: &'a [u32],
-    /// Ops of unknown outcome.
-    optional: Vec<u32>,
+    /// Ops of unknown outcome, equal ones together. They are taken in the order of their starts.
+    optional: Vec<Vec<u32>>,
     is_taken: Vec<bool>,
     /// The ops that returned and were not taken, as a ring in the order of their starts: the one after each, and the one before
     /// it. It begins behind the last op.
@@ -64,11 +64,17 @@ pub(crate) fn dive<M: Model>(
         let next = ring[(at + 1) % ring.len()];
         (after[*op as usize], before[next as usize]) = (next, *op);
     }
+    let (mut kinds, mut alike) = (FxHashMap::default(), Vec::new());
+    for at in optional {
+        let kind = *kinds.entry(ops[at as usize].op).or_insert(alike.len());
+        alike.resize_with(kinds.len(), Vec::new);
+        alike[kind].push(at);
+    }
     let mut dive = Dive {
         model,
         ops,
         returns: &returns,
-        optional,
+        optional: alike,
         is_taken: vec![false; ops.len()],
         after,
         before,
@@ -187,19 +193,17 @@ impl<M: Model> Dive<'_, M> {
     fn others(&self, state: u32, settled: usize) -> Vec<Choice> {
         let wanted = self.returns[settled];
         let TimedOp { op: action, end, .. } = self.ops[wanted as usize];
-        let is_free = |at: &&u32| !self.is_taken[**at as usize] && self.ops[**at as usize].start <= end;
+        let has_begun = |at: &u32| self.ops[*at as usize].start <= end;
         let mut steps = Vec::new();
         for at in self.under_way(settled).iter().filter(|at| **at != wanted) {
             self.add_steps(state, *at, &mut steps);
         }
         let required = steps.len();
-        for at in self
-            .optional
-            .iter()
-            .take_while(|at| self.ops[**at as usize].start <= end)
-            .filter(is_free)
-        {
-            self.add_steps(state, *at, &mut steps);
+        for alike in self.optional.iter().take_while(|alike| has_begun(&alike[0])) {
+            let next = alike.get(alike.partition_point(|at| self.is_taken[*at as usize]));
+            if let Some(at) = next.filter(|at| has_begun(at)) {
+                self.add_steps(state, *at, &mut steps);
+            }
         }
         let mut choices: Vec<(bool, bool, Choice)> = (0..)
             .zip(steps)

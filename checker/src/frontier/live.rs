@@ -2,7 +2,7 @@
 
 use rustc_hash::FxHashMap;
 
-use super::table::{Layout, Spot};
+use super::table::{Field, Layout, Spot};
 use super::{Model, TimedOp};
 use crate::lower::NEVER;
 
@@ -22,7 +22,7 @@ pub(super) struct LiveOp {
     pub(super) slot: u32,
     pub(super) traits: Traits,
     kind: u32,
-    end: u64,
+    pub(super) end: u64,
 }
 
 impl LiveOp {
@@ -76,11 +76,10 @@ impl Wanted {
     }
 }
 
-/// Optional ops that are all alike. Which of them were used does not matter, only how many: the used mask has a
-/// run of bits for each kind, set from the first on, so that "used no more of any kind" is "is a subset".
+/// Optional ops that are all alike. Which of them were used does not matter, only how many.
 #[derive(Debug, Default)]
 struct Optional {
-    first_bit: u32,
+    field: Field,
     count: u32,
     /// Those called so far.
     called: Vec<u32>,
@@ -90,9 +89,15 @@ struct Optional {
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Choice {
     Required(LiveOp),
-    /// An op, and the bit that says that it was used.
-    Optional(u32, Spot, Traits),
+    /// An op, the counter of its kind, and what it costs to use it.
+    Optional(u32, (Field, u64), Traits),
 }
+
+/// What an optional op costs in a beam. One that overwrites costs twice as much, because it can replace more others.
+pub(super) const COST: u64 = 16;
+
+/// The last op of a kind costs this much more, the one before it half of that, and so on.
+const SCARCITY_COST: u64 = 2 * COST;
 
 #[derive(Debug)]
 pub(super) struct Live {
@@ -140,19 +145,21 @@ impl Live {
         for traits in &mut traits {
             traits.is_lazy &= may_hide;
         }
-        let mut used = 0;
-        for kind in &mut optional {
-            kind.first_bit = used;
-            used += kind.count;
-        }
+        let counted = optional.iter().filter(|kind| kind.count > 0).count();
+        let most = optional.iter().map(|kind| kind.count).max().unwrap_or(0);
+        let field_bits = u32::BITS - most.leading_zeros() + 1;
         let words = |wanted: bool, bits: usize| if wanted { bits.div_ceil(64) } else { 0 };
         let layout = Layout {
             eager_words: words(traits.iter().any(|t| !t.is_pure && !t.is_lazy), width),
             // One more: see `Live::blind_end`.
             pending_words: words(true, width + 1),
             taken_words: words(traits.iter().any(|t| t.is_lazy), width),
-            used_words: words(true, used as usize),
+            used_words: counted.div_ceil((u64::BITS / field_bits) as usize),
+            field_bits,
         };
+        for (number, kind) in (0..).zip(optional.iter_mut().filter(|kind| kind.count > 0)) {
+            kind.field = layout.field(number);
+        }
         let width = u32::try_from(width).expect("ops are counted by a u32");
         Self {
             layout,
@@ -285,12 +292,11 @@ impl Live {
             if choices[..required].iter().any(is_kind) {
                 continue;
             }
-            let unused = (optional.first_bit..)
-                .zip(&optional.called)
-                .map(|(bit, op)| (*op, self.layout.used(bit)))
-                .find(|(_, spot)| !spot.is_set(row));
-            if let Some((op, spot)) = unused {
-                choices.push(Choice::Optional(op, spot, self.traits[*kind as usize]));
+            let unused = &optional.called[self.layout.used(row, optional.field)..];
+            if let Some(op) = unused.first() {
+                let traits = self.traits[*kind as usize];
+                let cost = (COST + SCARCITY_COST / unused.len() as u64) << u32::from(traits.overwrites);
+                choices.push(Choice::Optional(*op, (optional.field, cost), traits));
             }
         }
     }

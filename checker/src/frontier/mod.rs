@@ -2,7 +2,7 @@
 //!
 //! It walks through the events in the order of time and keeps the set of all configurations that the object may
 //! be in: Lowe's just-in-time linearization ("Testing for linearizability", 2017, section 4), which linearizes
-//! an op no earlier than some return makes it necessary. Seven rules keep the set small:
+//! an op no earlier than some return makes it necessary. Eight rules keep the set small:
 //!
 //! 1. Slots of the masks are recycled on return, so masks are as wide as the concurrency, not the history.
 //! 2. A pure op (a read, a failed compare) that fits the state is linearized at once: that never hurts, as it
@@ -21,6 +21,8 @@
 //!    extends to it. It follows that of two ops that overwrite, one right after the other, the first is never taken
 //!    unless it was seen. A *sink* is a state that no op changes but one that overwrites: there all lazy ops
 //!    can be hidden, too.
+//! 8. Where all mutators commute and fit every state, as the additions to a counter do, one is taken before its return only on
+//!    the way to a state that a pending pure op fits: otherwise it can as well be taken later.
 //!
 //! Rule 7 loses no linearization, if the return of a lazy op that can be hidden goes both ways: it stays hidden, or it
 //! is taken. Take one, and call those lazy ops hidden that come before one that overwrites with nothing but lazy ones
@@ -35,7 +37,11 @@ mod model;
 mod paths;
 mod search;
 mod table;
+#[cfg(test)]
+mod tests;
+mod widening;
 
 pub(crate) use dive::dive;
 pub(crate) use model::{Model, Register, TimedOp, register_ops};
-pub(crate) use search::{Answer, search};
+pub(crate) use search::Answer;
+pub(crate) use widening::search;

@@ -35,6 +35,17 @@ pub(crate) trait Model {
         None
     }
 
+    /// Whether all ops that are not pure fit every state, and commute.
+    fn commutes(&self) -> bool {
+        false
+    }
+
+    /// Whether some ops may lead from `state` to one that `op`, which is pure, fits. Asked only where ops commute.
+    fn may_reach(&self, state: u32, op: Self::Op) -> bool {
+        let _ = (state, op);
+        true
+    }
+
     /// Whether `op`, which is pure, answers so in `state`.
     fn fits(&self, state: u32, op: Self::Op) -> bool {
         let mut fits = false;

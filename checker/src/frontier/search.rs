@@ -2,9 +2,9 @@
 
 use rustc_hash::FxHashSet;
 
-use super::live::{Choice, Live, LiveOp, Wanted};
+use super::live::{COST, Choice, Live, LiveOp, Wanted};
 use super::paths::{OPS_MAX, Paths, START};
-use super::table::{Layout, Table};
+use super::table::{Layout, Precision, Table};
 use super::{Model, TimedOp};
 use crate::budget::{Budget, Spent};
 use crate::lower::NEVER;
@@ -24,7 +24,8 @@ pub(crate) enum Answer {
 pub(crate) struct Stuck {
     /// No configuration survives the return of this op.
     pub(crate) culprit: u32,
-    /// The configurations until then, a few of them: the state, and the ops in the order that led to it.
+    /// The configurations until then, a few of them: the state, and the ops in the order that led to it. There are none
+    /// if an earlier op may be a culprit as well.
     pub(crate) dead: Vec<(u32, Vec<u32>)>,
     /// The longest orders that have all that had returned before the culprit, one for each op that had not and could
     /// come before it: again the state that each leads to, and the ops.
@@ -40,20 +41,38 @@ const LONGEST_MAX: usize = 16;
 /// Those are chosen from so many, counted by their ops.
 const LOOKED_AT_OPS_MAX: usize = 4_000_000;
 
-/// Searches for a linearization of `ops`, which are in the order of their starts. With `trace` it tells orders.
-pub(crate) fn search<M: Model>(
+/// One walk through a history.
+pub(super) struct Walk {
+    pub(super) answer: Answer,
+    /// Whether a configuration was dropped that might have led on.
+    pub(super) is_lossy: bool,
+    /// How many configurations were expanded.
+    pub(super) steps: usize,
+}
+
+/// A beam drops configurations that cost this much more than the cheapest one, for each unit of its width.
+const SLACK: u64 = 3 * COST;
+
+/// Walks through `ops`, which are in the order of their starts. With `trace` it reports orders.
+///
+/// # Errors
+/// The limit that was reached, or [`Spent::Untold`] after `steps_max` steps.
+pub(super) fn walk<M: Model>(
     model: &M,
     ops: &[TimedOp<M::Op>],
     budget: &Budget,
     trace: bool,
-) -> Result<Answer, Spent> {
+    precision: Precision,
+    steps_max: usize,
+) -> Result<Walk, Spent> {
     let mut returns: Vec<u32> = (0..)
         .zip(ops)
         .filter(|(_, op)| op.end != NEVER)
         .map(|(i, _)| i)
         .collect();
     returns.sort_by_ints(|i| (ops[*i as usize].end, *i));
-    let mut search = Search::new(model, ops, &returns, budget, trace);
+    let mut search = Search::new(model, ops, &returns, budget, trace, precision);
+    search.steps_max = steps_max;
     let mut next_call = 0;
     let count = returns.len();
     for (explained, op) in returns.into_iter().enumerate() {
@@ -64,22 +83,30 @@ pub(crate) fn search<M: Model>(
         }
         let completed = search.complete(op as usize);
         if !completed.inspect_err(|_| budget.reach(explained, count))? {
-            return Ok(Answer::Stuck(Stuck {
+            return Ok(search.ended(Answer::Stuck(Stuck {
                 culprit: ops[op as usize].tag,
                 dead: search.dead(),
                 longest: match trace {
                     true => search.longest(),
                     false => Vec::new(),
                 },
-            }));
+            })));
         }
     }
-    Ok(Answer::Linearizable(search.order(search.current_paths[0])))
+    Ok(search.ended(Answer::Linearizable(search.order(search.current_paths[0]))))
 }
 
 struct Search<'a, M: Model> {
     model: &'a M,
     sink: Option<u32>,
+    commutes: bool,
+    precision: Precision,
+    /// What a configuration may cost in this expansion, and whether one was dropped for that.
+    cost_max: u64,
+    is_capped: bool,
+    was_capped: bool,
+    steps: usize,
+    steps_max: usize,
     ops: &'a [TimedOp<M::Op>],
     budget: &'a Budget,
     layout: Layout,
@@ -104,6 +131,7 @@ impl<'a, M: Model> Search<'a, M> {
         returns: &[u32],
         budget: &'a Budget,
         trace: bool,
+        precision: Precision,
     ) -> Self {
         assert!(ops.len() < OPS_MAX, "a file holds fewer ops");
         let live = Live::new(model, ops, concurrency(ops, returns));
@@ -113,6 +141,13 @@ impl<'a, M: Model> Search<'a, M> {
         Self {
             model,
             sink: model.sink(),
+            commutes: model.commutes(),
+            precision,
+            cost_max: u64::MAX,
+            is_capped: false,
+            was_capped: false,
+            steps: 0,
+            steps_max: usize::MAX,
             ops,
             budget,
             layout,
@@ -120,11 +155,19 @@ impl<'a, M: Model> Search<'a, M> {
             current,
             current_paths: vec![START],
             paths: Paths::new(trace),
-            next: Table::new(layout),
-            open: Table::new(layout),
+            next: Table::new(layout, precision),
+            open: Table::new(layout, precision),
             row: Vec::new(),
             successor: Vec::new(),
             choices: Vec::new(),
+        }
+    }
+
+    fn ended(&self, answer: Answer) -> Walk {
+        Walk {
+            answer,
+            is_lossy: self.was_capped || self.next.is_lossy() || self.open.is_lossy(),
+            steps: self.steps,
         }
     }
 
@@ -152,7 +195,7 @@ impl<'a, M: Model> Search<'a, M> {
         let wanted = live.wanted(self.layout);
         let stride = self.layout.stride();
         if self.current.chunks_exact(stride).any(|row| !wanted.is_in(row)) {
-            self.expand(wanted)?;
+            self.expand_cheapest(wanted)?;
             if self.next.len() == 0 {
                 // What died stays, to be told of.
                 return Ok(false);
@@ -274,6 +317,25 @@ impl<'a, M: Model> Search<'a, M> {
         told
     }
 
+    /// Expands. A beam first tries few optional ops, and more only if none of those configurations survives.
+    fn expand_cheapest(&mut self, wanted: Wanted) -> Result<(), Spent> {
+        let Precision::Beam(width) = self.precision else {
+            return self.expand(wanted);
+        };
+        let rows = self.current.chunks_exact(self.layout.stride());
+        let cheapest = rows.map(|row| self.layout.cost(row)).min().unwrap_or(0);
+        let mut slack = SLACK * (u64::from(width) + 1);
+        loop {
+            (self.cost_max, self.is_capped) = (cheapest.saturating_add(slack), false);
+            self.expand(wanted)?;
+            if self.next.len() > 0 || !self.is_capped {
+                self.was_capped |= self.is_capped;
+                return Ok(());
+            }
+            slack = slack.saturating_mul(2);
+        }
+    }
+
     /// Fills `next` with all that is reachable from the current configurations and needs `wanted` no more, each path
     /// ending where it has it.
     fn expand(&mut self, wanted: Wanted) -> Result<(), Spent> {
@@ -295,6 +357,10 @@ impl<'a, M: Model> Search<'a, M> {
                 row.clear();
                 row.extend_from_slice(stored);
                 self.successors(&row, path, wanted);
+                self.steps += 1;
+                if self.steps > self.steps_max {
+                    return Err(Spent::Untold);
+                }
                 self.budget.spend(self.bytes())?;
             }
             number += 1;
@@ -308,6 +374,14 @@ impl<'a, M: Model> Search<'a, M> {
         let mut choices = std::mem::take(&mut self.choices);
         self.live.choices(row, &mut choices);
         let is_blind_end = self.live.blind_end().is_set(row);
+        if self.commutes {
+            // Rule 8.
+            let is_awaited = self.is_awaited(row);
+            choices.retain(|choice| match choice {
+                Choice::Required(live) if live.op == wanted.op => !is_blind_end,
+                _ => is_awaited,
+            });
+        }
         for choice in &choices {
             let (Choice::Required(LiveOp { traits, .. }) | Choice::Optional(_, _, traits)) = choice;
             // Nobody has seen what it would overwrite: that might as well be hidden.
@@ -316,6 +390,19 @@ impl<'a, M: Model> Search<'a, M> {
             }
         }
         self.choices = choices;
+    }
+
+    /// Whether further steps from `row` may lead to a state that a pending pure op fits.
+    fn is_awaited(&self, row: &[u64]) -> bool {
+        let pending = self
+            .live
+            .pure()
+            .iter()
+            .filter(|live| live.missing(self.layout).is_set(row));
+
+        // No configuration gets past the return of the first one without it.
+        let first = pending.map(|live| (live.end, live.op)).min();
+        first.is_some_and(|(_, op)| self.model.may_reach(state(row), self.ops[op as usize].op))
     }
 
     fn apply(&mut self, row: &[u64], path: u32, choice: Choice, wanted: Wanted) {
@@ -343,13 +430,19 @@ impl<'a, M: Model> Search<'a, M> {
                         self.layout.taken(live.slot).set(&mut successor);
                     }
                 }
-                Choice::Optional(_, used, _) => used.set(&mut successor),
+                Choice::Optional(_, (field, cost), _) => {
+                    self.layout.spend(&mut successor, field, cost);
+                    if self.layout.cost(&successor) > self.cost_max {
+                        self.is_capped = true;
+                        return;
+                    }
+                }
             }
             if traits.overwrites || self.sink == Some(after) {
                 self.live.hide_all(&mut successor);
             }
             let mut path = *path_with_op.get_or_insert_with(|| self.paths.extend(path, op));
-            let mut is_seen = !traits.is_lazy;
+            let mut is_seen = !traits.is_lazy && !self.commutes;
             if after != before {
                 let count = self.linearize_pure(&mut successor, after, &mut path);
                 is_seen |= count > 0;

@@ -13,8 +13,29 @@ pub(super) struct Layout {
     pub(super) pending_words: usize,
     /// Live ops that are lazy, and were taken.
     pub(super) taken_words: usize,
-    /// Optional ops that were used.
+    /// How many optional ops of each kind were used: see [`Field`]. If there are any, one more word has their cost.
     pub(super) used_words: usize,
+    /// The width of a [`Field`], in bits.
+    pub(super) field_bits: u32,
+}
+
+/// A counter in a row. Its top bit stays clear, so that one subtraction compares all counters of a word.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Field {
+    word: usize,
+    shift: u32,
+}
+
+/// What a table does with rows that differ only in the optional ops that they used.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Precision {
+    /// Keeps all that are not dominated.
+    Exact,
+    /// Keeps this many of the cheapest. A linearization that is found is one, but some may be missed.
+    Beam(u8),
+    /// Merges them into one that used the minimum of each kind. No linearization is missed, but one that is found may use
+    /// an op twice.
+    Relaxed,
 }
 
 /// A bit of a row: the word, and the bit in it.
@@ -47,7 +68,11 @@ impl Spot {
 
 impl Layout {
     pub(super) fn stride(self) -> usize {
-        self.group_words() + self.pending_words + self.taken_words + self.used_words
+        self.first_used() + self.used_words + usize::from(self.used_words > 0)
+    }
+
+    fn first_used(self) -> usize {
+        self.group_words() + self.pending_words + self.taken_words
     }
 
     /// The words that two rows must share for one to dominate the other.
@@ -67,8 +92,38 @@ impl Layout {
         Spot::new(self.group_words() + self.pending_words, slot)
     }
 
-    pub(super) fn used(self, bit: u32) -> Spot {
-        Spot::new(self.group_words() + self.pending_words + self.taken_words, bit)
+    /// The counter with this number.
+    pub(super) fn field(self, number: u32) -> Field {
+        let per_word = u64::BITS / self.field_bits;
+        Field {
+            word: self.first_used() + (number / per_word) as usize,
+            shift: number % per_word * self.field_bits,
+        }
+    }
+
+    pub(super) fn used(self, row: &[u64], field: Field) -> usize {
+        (row[field.word] >> field.shift & ((1 << self.field_bits) - 1)) as usize
+    }
+
+    /// Counts one more optional op.
+    pub(super) fn spend(self, row: &mut [u64], field: Field, cost: u64) {
+        row[field.word] += 1 << field.shift;
+        row[self.stride() - 1] += cost;
+    }
+
+    /// What the optional ops of a row cost together.
+    pub(super) fn cost(self, row: &[u64]) -> u64 {
+        if self.used_words > 0 {
+            row[self.stride() - 1]
+        } else {
+            0
+        }
+    }
+
+    /// The top bits of all fields of a word.
+    fn guards(self) -> u64 {
+        let fields = 1..=u64::BITS / self.field_bits;
+        fields.fold(0, |guards, field| guards | 1 << (field * self.field_bits - 1))
     }
 }
 
@@ -81,6 +136,13 @@ const NONE: u32 = u32::MAX;
 #[derive(Debug)]
 pub(super) struct Table {
     layout: Layout,
+    precision: Precision,
+    guards: u64,
+    /// Whether a row was dropped that no other dominates.
+    is_lossy: bool,
+    /// For each row, how many cheaper ones a beam prefers to it.
+    beaten: Vec<u8>,
+    merged: Vec<u64>,
     rows: Vec<u64>,
     /// The next row of the same group.
     links: Vec<u32>,
@@ -98,7 +160,7 @@ struct Bucket {
 }
 
 impl Table {
-    pub(super) fn new(layout: Layout) -> Self {
+    pub(super) fn new(layout: Layout, precision: Precision) -> Self {
         let buckets = vec![
             Bucket {
                 generation: 0,
@@ -108,6 +170,11 @@ impl Table {
         ];
         Self {
             layout,
+            precision,
+            guards: layout.guards(),
+            is_lossy: false,
+            beaten: Vec::new(),
+            merged: Vec::new(),
             rows: Vec::new(),
             links: Vec::new(),
             paths: Vec::new(),
@@ -120,6 +187,7 @@ impl Table {
     pub(super) fn clear(&mut self) {
         self.rows.clear();
         self.links.clear();
+        self.beaten.clear();
         self.paths.clear();
         self.groups = 0;
         if self.generation == u32::MAX {
@@ -130,6 +198,11 @@ impl Table {
             self.generation = 0;
         }
         self.generation += 1;
+    }
+
+    /// Whether a row was ever dropped that no other dominates.
+    pub(super) fn is_lossy(&self) -> bool {
+        self.is_lossy
     }
 
     /// Rows ever inserted since the last clearing, dead ones included.
@@ -166,12 +239,18 @@ impl Table {
         let bucket = self.find(row);
         let head = self.buckets[bucket].head;
         let fresh = self.buckets[bucket].generation != self.generation;
-        if !fresh && !self.admit(head, row) {
+        let head = if fresh { NONE } else { head };
+        let Some(beaten) = self.admit(head, row) else {
             return;
-        }
+        };
         let number = u32::try_from(self.links.len()).expect("the memory budget ends a search long before");
-        self.rows.extend_from_slice(row);
-        self.links.push(if fresh { NONE } else { head });
+        self.rows
+            .extend_from_slice(if self.merged.is_empty() { row } else { &self.merged });
+        self.links.push(head);
+        self.beaten.push(beaten);
+        if !fresh {
+            self.evict(number);
+        }
         self.paths.push(path);
         self.groups += usize::from(fresh);
         self.buckets[bucket] = Bucket {
@@ -180,29 +259,70 @@ impl Table {
         };
     }
 
-    /// Whether no row of the group dominates `row`; marks dead those that `row` dominates.
-    fn admit(&mut self, head: u32, row: &[u64]) -> bool {
-        let (stride, group_words) = (self.layout.stride(), self.layout.group_words());
-        let used = &row[group_words..];
-        let mut at = head;
+    /// Whether the masks of `a` are subsets of those of `b`, and if so, whether it also used no more of any kind.
+    #[inline]
+    fn compare(&self, a: &[u64], b: &[u64]) -> Option<bool> {
+        let (masks, used) = (self.layout.group_words(), self.layout.first_used());
+        let pairs = |from: usize, to: usize| a[from..to].iter().zip(&b[from..to]);
+        let no_more = |(a, b): (&u64, &u64)| ((b | self.guards) - a) & self.guards == self.guards;
+        let is_subset = pairs(masks, used).all(|(a, b)| a & !b == 0);
+        is_subset.then(|| pairs(used, used + self.layout.used_words).all(no_more))
+    }
+
+    /// How many rows of the group a beam prefers to `row`, or `None` if it is not to be stored. What replaces it is left in
+    /// `merged`.
+    fn admit(&mut self, mut at: u32, row: &[u64]) -> Option<u8> {
+        let (layout, stride) = (self.layout, self.layout.stride());
+        let mut beaten = 0_u8;
+        self.merged.clear();
         while at != NONE {
-            let stored = &mut self.rows[at as usize * stride..(at as usize + 1) * stride];
-            if stored[0] != DEAD {
-                let (mut subset, mut superset) = (true, true);
-                for (s, u) in stored[group_words..].iter().zip(used) {
-                    subset &= s & !u == 0;
-                    superset &= u & !s == 0;
-                }
-                if subset {
-                    return false;
-                }
-                if superset {
-                    stored[0] = DEAD;
-                }
-            }
+            let stored = &self.rows[at as usize * stride..][..stride];
             at = self.links[at as usize];
+            match (self.compare(stored, row), self.precision) {
+                (Some(true), _) => return None,
+                (Some(false), Precision::Beam(_)) if layout.cost(stored) <= layout.cost(row) => {
+                    beaten = beaten.saturating_add(1)
+                }
+                (Some(false), Precision::Relaxed) if self.compare(row, stored).is_some() => {
+                    self.merged.clear();
+                    self.merged.extend_from_slice(row);
+                    for word in layout.first_used()..stride - 1 {
+                        let no_less = ((row[word] | self.guards) - stored[word]) & self.guards;
+                        let of_stored = no_less - (no_less >> (layout.field_bits - 1));
+                        self.merged[word] = stored[word] & of_stored | row[word] & !of_stored;
+                    }
+                }
+                _ => {}
+            }
         }
-        true
+        let is_dropped = matches!(self.precision, Precision::Beam(width) if beaten >= width);
+        self.is_lossy |= is_dropped;
+        (!is_dropped).then_some(beaten)
+    }
+
+    /// Removes from its group the rows that the newest one replaces.
+    fn evict(&mut self, newest: u32) {
+        let (layout, stride) = (self.layout, self.layout.stride());
+        let mut before = newest as usize;
+        while self.links[before] != NONE {
+            let at = self.links[before] as usize;
+            let (row, stored) = (&self.rows[newest as usize * stride..], &self.rows[at * stride..]);
+            let is_dead = match (self.compare(row, stored), self.precision) {
+                (Some(true), _) => true,
+                (Some(false), Precision::Beam(width)) if layout.cost(row) <= layout.cost(stored) => {
+                    self.beaten[at] += 1;
+                    self.is_lossy |= self.beaten[at] >= width;
+                    self.beaten[at] >= width
+                }
+                _ => false,
+            };
+            if is_dead {
+                self.rows[at * stride] = DEAD;
+                self.links[before] = self.links[at];
+            } else {
+                before = at;
+            }
+        }
     }
 
     /// The bucket of the row's group, or the free one where it belongs.
@@ -269,13 +389,15 @@ fn hash(words: &[u64]) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use super::{Layout, Table};
+    use super::{Layout, Precision, Table};
 
+    /// A row is the state, a mask, counters of four bits, and the cost.
     const LAYOUT: Layout = Layout {
         eager_words: 1,
         pending_words: 0,
         taken_words: 0,
         used_words: 1,
+        field_bits: 4,
     };
 
     fn stored(table: &Table) -> Vec<Vec<u64>> {
@@ -286,27 +408,44 @@ mod tests {
 
     #[test]
     fn a_row_with_fewer_used_ops_dominates() {
-        let mut table = Table::new(LAYOUT);
-        table.insert(&[1, 0, 0b011], 0);
-        table.insert(&[1, 0, 0b110], 0);
-        table.insert(&[1, 0, 0b111], 0);
-        assert_eq!(stored(&table), [[1, 0, 0b011], [1, 0, 0b110]]);
-        table.insert(&[1, 0, 0b010], 0);
-        assert_eq!(stored(&table), [[1, 0, 0b010]]);
+        let mut table = Table::new(LAYOUT, Precision::Exact);
+        table.insert(&[1, 0, 0x012, 3], 0);
+        table.insert(&[1, 0, 0x110, 2], 0);
+        table.insert(&[1, 0, 0x114, 6], 0);
+        assert_eq!(stored(&table), [[1, 0, 0x012, 3], [1, 0, 0x110, 2]]);
+        table.insert(&[1, 0, 0x010, 1], 0);
+        assert_eq!(stored(&table), [[1, 0, 0x010, 1]]);
         assert!(table.row(0).is_none());
-        table.insert(&[1, 1, 0b111], 0);
-        table.insert(&[2, 0, 0b111], 0);
-        assert_eq!(stored(&table), [[1, 0, 0b010], [1, 1, 0b111], [2, 0, 0b111]]);
+        table.insert(&[1, 1, 0x111, 3], 0);
+        table.insert(&[2, 0, 0x111, 3], 0);
+        assert_eq!(stored(&table).len(), 3);
+        assert!(!table.is_lossy());
+    }
+
+    #[test]
+    fn a_beam_keeps_the_cheapest_rows_and_a_relaxation_their_minimum() {
+        let filled = |precision| {
+            let mut table = Table::new(LAYOUT, precision);
+            for row in [[1, 0, 0x172, 9], [1, 0, 0x351, 8], [1, 0, 0x247, 7]] {
+                table.insert(&row, 0);
+            }
+            (
+                stored(&table).iter().map(|row| row[2]).collect::<Vec<_>>(),
+                table.is_lossy(),
+            )
+        };
+        assert_eq!(filled(Precision::Beam(2)), (vec![0x247, 0x351], true));
+        assert_eq!(filled(Precision::Relaxed), (vec![0x141], false));
     }
 
     #[test]
     fn a_set_survives_growth_and_forgets_on_clearing() {
-        let mut table = Table::new(LAYOUT);
+        let mut table = Table::new(LAYOUT, Precision::Exact);
         for round in 0..3_u64 {
             table.clear();
             for state in 0..1000 {
-                table.insert(&[state, round, 1], 0);
-                table.insert(&[state, round, 1], 0);
+                table.insert(&[state, round, 1, 1], 0);
+                table.insert(&[state, round, 1, 1], 0);
             }
             assert_eq!(table.len(), 1000);
             assert_eq!(stored(&table).len(), 1000);

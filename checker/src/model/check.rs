@@ -144,7 +144,7 @@ pub(super) fn explain<S>(
         Refuted::BySearch { culprit, dead } => {
             let blame = Blame {
                 culprit,
-                is_first: true,
+                is_first: !dead.is_empty(),
                 kept: None,
             };
             (blame, dead)

@@ -1,6 +1,6 @@
 //! A counter: `add n`, `increment`, `decrement`, and `read`. It is 0 at first, or what [`Calls::initial`] says.
 
-use super::lower::{BadCall, Named, Part, answer, int, may_have_happened, no_such, objects};
+use super::lower::{BadCall, Named, Object, Part, answer, int, may_have_happened, no_such, objects};
 use super::why::Case;
 use super::{Model, TimedOp};
 use crate::call::{Call, Calls, Datum};
@@ -13,6 +13,8 @@ pub(super) enum Op {
 
 pub(super) struct Counter {
     pub(super) initial: i64,
+    /// Whether the count never decreases: no addition is negative, and their sum does not overflow.
+    grows: bool,
 }
 
 impl Model for Counter {
@@ -34,6 +36,14 @@ impl Model for Counter {
     fn is_pure(&self, op: &Op) -> bool {
         matches!(op, Op::Read(_) | Op::Add(0))
     }
+
+    fn commutes(&self) -> bool {
+        true
+    }
+
+    fn may_reach(&self, count: &i64, op: &Op) -> bool {
+        !matches!(op, Op::Read(seen) if self.grows && seen <= count)
+    }
 }
 
 impl Named for Counter {
@@ -50,10 +60,17 @@ impl Named for Counter {
             None => Ok(op(call)?.map(|op| (call.key.clone(), op))),
         })?;
         let initial = calls.initial.as_ref().and_then(Datum::as_int).unwrap_or(0);
-        Ok(objects
-            .into_iter()
-            .map(|object| object.by(Self { initial }))
-            .collect())
+        let part = |object: Object<Op>| {
+            let total = object.ops.iter().try_fold(initial, |sum, op| match op.op {
+                Op::Add(more) => sum.checked_add(more).filter(|_| more >= 0),
+                Op::Read(_) => Some(sum),
+            });
+            object.by(Self {
+                initial,
+                grows: total.is_some(),
+            })
+        };
+        Ok(objects.into_iter().map(part).collect())
     }
 
     fn show(&self, count: &i64) -> String {

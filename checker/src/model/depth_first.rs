@@ -32,6 +32,16 @@ pub(super) fn is_linearizable<M: Model>(
             if is_done(at) || op.start_ns > limit {
                 continue;
             }
+            // Of equal ops of unknown outcome, any that has begun can stand in for the others.
+            let stands_in = |other: usize| {
+                !is_done(other)
+                    && ops[other].end_ns.is_none()
+                    && ops[other].start_ns <= limit
+                    && ops[other].op == op.op
+            };
+            if op.end_ns.is_none() && (0..at).any(stands_in) {
+                continue;
+            }
             let mut with = done.clone();
             with[at / 64] |= 1 << (at % 64);
             for after in model.step(&state, &op.op) {

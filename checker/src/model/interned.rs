@@ -82,6 +82,7 @@ impl<'a, M: Model> Interned<'a, M> {
         let flags = |is: fn(&M, &M::Op) -> bool| self.ops.iter().map(|op| is(self.model, op)).collect();
         Machine {
             source: self,
+            commutes: self.model.commutes(),
             pure: flags(M::is_pure),
             blind: flags(M::is_blind),
             overwrites: flags(M::overwrites),
@@ -95,6 +96,7 @@ impl<'a, M: Model> Interned<'a, M> {
 /// Where a [`Machine`] learns of a step that was not taken before.
 trait Source {
     fn successors(&self, state: u32, op: u32) -> Vec<u32>;
+    fn may_reach(&self, state: u32, op: u32) -> bool;
     fn bytes(&self) -> usize;
 }
 
@@ -102,6 +104,13 @@ impl<M: Model> Source for Interned<'_, M> {
     fn successors(&self, state: u32, op: u32) -> Vec<u32> {
         let after = self.model.step(&self.state(state), &self.ops[op as usize]);
         after.iter().map(|state| self.number(state)).collect()
+    }
+
+    fn may_reach(&self, state: u32, op: u32) -> bool {
+        self.model.may_reach(
+            &self.states.borrow().things[state as usize],
+            &self.ops[op as usize],
+        )
     }
 
     fn bytes(&self) -> usize {
@@ -113,6 +122,7 @@ impl<M: Model> Source for Interned<'_, M> {
 /// compiled for it once.
 pub(super) struct Machine<'a> {
     source: &'a dyn Source,
+    commutes: bool,
     pure: Vec<bool>,
     blind: Vec<bool>,
     overwrites: Vec<bool>,
@@ -165,6 +175,14 @@ impl frontier::Model for Machine<'_> {
 
     fn sink(&self) -> Option<u32> {
         self.sink
+    }
+
+    fn commutes(&self) -> bool {
+        self.commutes
+    }
+
+    fn may_reach(&self, state: u32, op: u32) -> bool {
+        self.source.may_reach(state, op)
     }
 
     fn bytes(&self) -> usize {

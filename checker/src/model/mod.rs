@@ -142,6 +142,19 @@ pub trait Model {
         None
     }
 
+    /// Whether all ops that are not pure succeed in every state and commute, as the additions to a counter do. The search then
+    /// does not try their orders.
+    fn commutes(&self) -> bool {
+        false
+    }
+
+    /// Whether some ops may lead from `state` to a state in which `op`, which is pure, succeeds. It is asked only where ops
+    /// [commute](Self::commutes), and `true` is always correct.
+    fn may_reach(&self, state: &Self::State, op: &Self::Op) -> bool {
+        let _ = (state, op);
+        true
+    }
+
     /// Decides about `ops` without a search, where an exact and faster way is known. Their ends are never before their
     /// starts.
     ///

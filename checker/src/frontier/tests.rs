@@ -1,0 +1,76 @@
+//! The beam and the relaxation bound brute force from both sides, and together decide what the exact walk cannot.
+
+use super::search::walk;
+use super::table::Precision;
+use super::{Answer, Register, register_ops, search};
+use crate::budget::Budget;
+use crate::certificate::{certify, verify_registers};
+use crate::history::History;
+use crate::linearizable::{Options, check_linearizable};
+use crate::lower::split;
+use crate::testing::generate::{Choices, Shape, linearizable, spoil};
+use crate::testing::{brute_force, cases, show};
+
+fn history(seed: u64, ops: usize, processes: u64, info: u64, spoils: u64) -> History {
+    let mut choices = Choices::new(seed);
+    let shape = Shape {
+        ops,
+        processes,
+        unique: false,
+        silent_failures: seed.is_multiple_of(5),
+        reads: 45,
+        info,
+    };
+    let mut history = linearizable(&mut choices, shape);
+    (0..spoils).for_each(|_| spoil(&mut choices, &mut history));
+    history
+}
+
+#[test]
+fn a_beam_finds_only_linearizations_and_a_relaxation_misses_none() {
+    let budget = Budget::new(None, 1 << 30);
+    let (mut missed, mut invented, mut refuted) = (0, 0, 0);
+    for seed in 0..cases(6000) {
+        let is_small = seed % 2 == 0;
+        let history = history(seed, if is_small { 10 } else { 50 }, 1 + seed % 3, 50, seed % 13);
+        let ops = register_ops(&split(&history)[0]);
+        let holds = |precision| {
+            let walk =
+                walk(&Register, &ops, &budget, false, precision, usize::MAX).expect("there is no limit");
+            (matches!(walk.answer, Answer::Linearizable(_)), walk.is_lossy)
+        };
+        let (exact, _) = holds(Precision::Exact);
+        let ((beam, is_lossy), (relaxed, _)) = (holds(Precision::Beam(1)), holds(Precision::Relaxed));
+        let together = matches!(
+            search(&Register, &ops, &budget, true),
+            Ok(Answer::Linearizable(_))
+        );
+        let is_right = beam <= exact && exact <= relaxed && (is_lossy || beam == exact) && together == exact;
+        assert!(is_right, "seed {seed}: {}", show(&history));
+        assert!(
+            !is_small || exact == brute_force::is_linearizable(&history.ops),
+            "seed {seed}: {}",
+            show(&history)
+        );
+        missed += u32::from(exact && !beam);
+        invented += u32::from(relaxed && !exact);
+        refuted += u32::from(!relaxed);
+    }
+    assert!(
+        missed > 0 && invented > 0 && refuted > 500,
+        "{missed} missed, {invented} invented, {refuted} refuted"
+    );
+}
+
+#[test]
+fn histories_with_many_timeouts_are_decided_with_witnesses() {
+    let options = Options::default();
+    for seed in 0..cases(60) {
+        let (ops, processes, spoils) = if seed < 3 { (1500, 10, 0) } else { (60, 3, 10) };
+        let history = history(seed, ops, processes, 30, spoils);
+        let verdict = check_linearizable(&history, &options).verdict;
+        assert!(spoils > 0 || verdict.is_valid(), "seed {seed}: {verdict:?}");
+        let certificate = certify(&history, &verdict, &options).expect("there is a verdict");
+        assert_eq!(verify_registers(&history, &certificate), Ok(()), "seed {seed}");
+    }
+}
