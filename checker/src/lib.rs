@@ -51,6 +51,7 @@ mod ledger;
 pub mod linearizable;
 mod lower;
 pub mod model;
+mod necessary;
 pub mod ongoing;
 pub mod orders;
 mod parallel;

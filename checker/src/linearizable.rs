@@ -7,6 +7,7 @@ use crate::counterexample::{Counterexample, explain};
 use crate::frontier::{self, Register, register_ops};
 use crate::history::{History, Key, OpIndex};
 use crate::lower::{KeyOps, split};
+use crate::necessary::{self, Access};
 use crate::parallel;
 use crate::recent;
 use crate::sort::SortByInts;
@@ -17,6 +18,9 @@ const MAX_EXPLAINED_KEYS: usize = 8;
 
 /// How long a short window may be looked for in a long history that is not linearizable.
 const RECENT_TIME: Duration = Duration::from_secs(5);
+
+/// How long a check with a time limit searches other keys, once one is known to be invalid.
+const REFUTED_SEARCH_TIME: Duration = Duration::from_secs(1);
 
 /// What a check may cost.
 #[derive(Clone, Debug)]
@@ -214,21 +218,38 @@ fn decide_all(history: &History, options: &Options, deadline: Option<Instant>) -
     let memory_bytes = options.memory_limit_bytes / threads;
     // Longest first, so that no long key starts when all others are done.
     keys.sort_by_ints(|key| std::cmp::Reverse(key.ops.len()));
-    let decide_key = |key: KeyOps| {
-        let budget = Budget::new(deadline, memory_bytes);
-        let (algorithm, decision) = decide(&key, &budget);
-        Decided {
-            reached: budget.reached(),
-            key,
-            algorithm,
-            decision,
+    let each = |decided: Vec<Decided>, act: &(dyn Fn(Decided) -> Decided + Sync)| match threads {
+        1 => decided.into_iter().map(act).collect(),
+        _ => parallel::map(decided, act),
+    };
+    let open = |key| Decided {
+        key,
+        algorithm: Algorithm::Frontier,
+        decision: Decision::GaveUp(Spent::Untold),
+        reached: None,
+    };
+    // No search begins until every key had the checks that need none.
+    let decided = each(keys.into_iter().map(open).collect(), &|mut found| {
+        if let Some(decided) = without_search(&found.key, &Budget::new(deadline, memory_bytes)) {
+            (found.algorithm, found.decision) = decided;
         }
-    };
-    let mut decided: Vec<Decided> = if threads > 1 {
-        parallel::map(keys, decide_key)
-    } else {
-        keys.into_iter().map(decide_key).collect()
-    };
+        found
+    });
+    let mut deadline = deadline;
+    if decided
+        .iter()
+        .any(|found| found.decision.linearizable() == Ok(false))
+    {
+        deadline = deadline.map(|deadline| deadline.min(Instant::now() + REFUTED_SEARCH_TIME));
+    }
+    let mut decided = each(decided, &|mut found| {
+        if found.decision.linearizable() == Err(Spent::Untold) {
+            let budget = Budget::new(deadline, memory_bytes);
+            found.decision = by_search(&found.key, &budget);
+            found.reached = budget.reached();
+        }
+        found
+    });
     decided.sort_by_ints(|decided| decided.key.key.0);
     decided
 }
@@ -289,21 +310,50 @@ impl Decision {
 /// Decides a key by zones where they apply. Elsewhere one linearization is looked for, which most valid histories have at
 /// hand, and then all, by the frontier search.
 pub(crate) fn decide(key: &KeyOps, budget: &Budget) -> (Algorithm, Decision) {
+    without_search(key, budget).unwrap_or_else(|| (Algorithm::Frontier, by_search(key, budget)))
+}
+
+/// Decides a key by zones, or refutes it by a necessary condition.
+fn without_search(key: &KeyOps, budget: &Budget) -> Option<(Algorithm, Decision)> {
     if let Err(spent) = budget.look() {
-        return (Algorithm::Zones, Decision::GaveUp(spent));
+        return Some((Algorithm::Zones, Decision::GaveUp(spent)));
     }
     match zones::check(key) {
-        zones::Answer::Linearizable => (Algorithm::Zones, Decision::Linearizable),
-        zones::Answer::Violations(witnesses) => (Algorithm::Zones, Decision::Witnesses(witnesses)),
+        zones::Answer::Linearizable => Some((Algorithm::Zones, Decision::Linearizable)),
+        zones::Answer::Violations(witnesses) => Some((Algorithm::Zones, Decision::Witnesses(witnesses))),
         zones::Answer::NotApplicable => {
-            let ops = register_ops(key);
-            let decision = match frontier::dive(&Register, &ops, DIVE_STEPS_PER_OP * ops.len(), budget) {
-                Ok(Some(_)) => Decision::Linearizable,
-                // Where a limit was reached, the frontier finds the same, and tells how far it came.
-                Ok(None) | Err(_) => by_frontier(key, budget),
-            };
-            (Algorithm::Frontier, decision)
+            Some((Algorithm::Frontier, Decision::Witnesses(vec![impossible(key)?])))
         }
+    }
+}
+
+/// An op that saw a value which had not been written, or had been overwritten, with the writes that show it.
+fn impossible(key: &KeyOps) -> Option<Witness> {
+    let intervals: Vec<(u64, u64)> = key.ops.iter().map(|op| (op.start, op.end)).collect();
+    let found = necessary::check(&intervals, &|op, each| {
+        let effect = key.ops[op as usize].effect;
+        effect
+            .observes()
+            .into_iter()
+            .for_each(|value| each(Access::Sees(0, value)));
+        effect
+            .writes()
+            .into_iter()
+            .for_each(|value| each(Access::Writes(0, value)));
+    })?;
+    let mut ops = found.because;
+    ops.sort_unstable();
+    let as_writes = ops.clone();
+    ops.insert(ops.partition_point(|op| *op < found.culprit), found.culprit);
+    Some(Witness { ops, as_writes })
+}
+
+fn by_search(key: &KeyOps, budget: &Budget) -> Decision {
+    let ops = register_ops(key);
+    match frontier::dive(&Register, &ops, DIVE_STEPS_PER_OP * ops.len(), budget) {
+        Ok(Some(_)) => Decision::Linearizable,
+        // Where a limit was reached, the frontier finds the same, and tells how far it came.
+        Ok(None) | Err(_) => by_frontier(key, budget),
     }
 }
 

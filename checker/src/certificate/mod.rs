@@ -35,6 +35,11 @@
 //! An op that takes part saw a value that no op may have written; or a failed cas says that it found the very
 //! value that it expected.
 //!
+//! For the other models, an op that returned saw a value of a register, or an element of a collection, that cannot have been
+//! there: no op that was invoked by then writes it, or all that do returned before a write of another value was invoked, which
+//! returned before the op was. Or it read a counter outside the bounds that the additions allow, counted from the beginning or
+//! from the last read that returned before it began.
+//!
 //! # Invalid, by a part of the history
 //!
 //! A few ops of one object, of which a plain exhaustive search finds no linearization, and the check that every
@@ -82,6 +87,7 @@ mod cycle;
 mod make;
 mod register;
 mod registers;
+pub(crate) mod response;
 pub(crate) mod search;
 pub(crate) mod sub_history;
 mod witness;

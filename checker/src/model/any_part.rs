@@ -9,7 +9,9 @@ use super::why::Case;
 use super::{Flaw, Shortcut, certify, validate};
 use crate::budget::{Budget, Spent};
 use crate::call::{Calls, Datum};
-use crate::certificate::{Counted, Refusal};
+use crate::certificate::{Counted, Refusal, response};
+use crate::lower::NEVER;
+use crate::necessary::{self, Access, Impossible};
 
 /// Splits a history into the parts of one model.
 pub(super) type Lower = fn(&Calls) -> Result<Vec<Box<dyn AnyPart>>, BadCall>;
@@ -30,6 +32,15 @@ pub(super) trait AnyPart: Sync {
     fn subject(&self) -> Box<dyn Subject + '_>;
     /// See [`decide`].
     fn decide(&self, calls: &Calls, budget: &Budget) -> Decided<String>;
+    /// The interval of each op.
+    fn intervals(&self) -> Vec<(u64, u64)>;
+
+    /// See [`Named::accesses`].
+    fn accesses(&self, op: u32, each: &mut dyn FnMut(Access));
+
+    /// Whether the model decides the part without a search.
+    fn has_shortcut(&self, budget: &Budget) -> bool;
+
     /// A linearization, or the longest partial ones.
     fn orders(&self, calls: &Calls, budget: &Budget) -> Result<Found<String>, Spent>;
     /// See [`Named::why`].
@@ -40,6 +51,27 @@ pub(super) trait AnyPart: Sync {
     fn validate(&self, order: &[u32]) -> Result<(), Flaw>;
     /// Whether these calls prove that the part is not linearizable.
     fn verify_sub_history(&self, ops: &[Counted]) -> Result<(), Refusal>;
+}
+
+/// The search decides a part of at most this many ops at once, and finds the first op that cannot be explained.
+const SEARCHED_OPS_MAX: usize = 24;
+
+impl dyn AnyPart {
+    /// An op that violates a [necessary condition](necessary).
+    pub(super) fn impossible(&self) -> Option<Impossible> {
+        necessary::check(&self.intervals(), &|op, each| self.accesses(op, each))
+    }
+
+    /// Whether the validator confirms that of an op.
+    pub(super) fn is_impossible(&self, op: u32) -> bool {
+        response::is_impossible(&self.intervals(), &|op, each| self.accesses(op, each), op)
+    }
+
+    /// The same as `impossible`, for a part that would otherwise need a long search.
+    pub(super) fn refuted_early(&self, budget: &Budget) -> Option<Impossible> {
+        let found = (self.calls().len() > SEARCHED_OPS_MAX).then(|| self.impossible())??;
+        (!self.has_shortcut(budget)).then_some(found)
+    }
 }
 
 impl<M: Named> Part<M> {
@@ -68,6 +100,21 @@ impl<M: Named<Op: Sync>> AnyPart for Part<M> {
 
     fn decide(&self, calls: &Calls, budget: &Budget) -> Decided<String> {
         decide(&self.model, &self.ops, budget).map(|state, order| self.state_after(calls, state, order))
+    }
+
+    fn intervals(&self) -> Vec<(u64, u64)> {
+        self.ops
+            .iter()
+            .map(|op| (op.start_ns, op.end_ns.unwrap_or(NEVER)))
+            .collect()
+    }
+
+    fn accesses(&self, op: u32, each: &mut dyn FnMut(Access)) {
+        self.model.accesses(&self.ops[op as usize].op, each);
+    }
+
+    fn has_shortcut(&self, budget: &Budget) -> bool {
+        matches!(self.model.shortcut(&self.ops, budget), Ok(Some(_)))
     }
 
     fn orders(&self, calls: &Calls, budget: &Budget) -> Result<Found<String>, Spent> {

@@ -10,7 +10,9 @@ use super::lists::ListAppend;
 use super::lock::{FencedLock, Lock};
 use super::lower::{BadCall, no_such};
 use super::multi_register::MultiRegister;
-use super::parts::{check_parts, decide_parts, find_orders, verify_certificate, verify_parts};
+use super::parts::{
+    by_one_response, check_parts, decide_parts, find_orders, verify_certificate, verify_parts,
+};
 use super::queue::{Any, First, Last, Queue};
 use super::register::Register;
 use super::report::{CallReport, CallVerdict};
@@ -312,7 +314,13 @@ impl BuiltIn {
                 let labels = lower(calls)?.iter().map(|part| part.label()).collect();
                 Some(certify::valid(labels, orders))
             }
-            CallVerdict::Invalid(found) => Some(certify::invalid(calls, found)),
+            CallVerdict::Invalid(found) => Some(match by_one_response(lower, calls, found)? {
+                Some(proof) => Certificate::Invalid {
+                    object: found.object.clone(),
+                    proof,
+                },
+                None => certify::invalid(calls, found),
+            }),
             CallVerdict::Unknown(_) | CallVerdict::Disagreement(_) => None,
         })
     }
@@ -332,6 +340,24 @@ impl BuiltIn {
             Some(lower) => verify_certificate(lower, calls, certificate),
             None => Ok(Err(Refusal::NoObject(self.name()))),
         }
+    }
+
+    /// For each object, whether a necessary condition refutes it, whether the validator confirms that, and whether the
+    /// validator rejects any of its responses.
+    #[cfg(test)]
+    pub(crate) fn conditions(self, calls: &Calls) -> Vec<(Option<bool>, bool)> {
+        let parts = self
+            .lower()
+            .and_then(|lower| lower(calls).ok())
+            .unwrap_or_default();
+        let of = |part: Box<dyn super::any_part::AnyPart>| {
+            let is_confirmed = part.impossible().map(|found| part.is_impossible(found.culprit));
+            (
+                is_confirmed,
+                (0..part.calls().len() as u32).any(|op| part.is_impossible(op)),
+            )
+        };
+        parts.into_iter().map(of).collect()
     }
 
     /// The reasons that would be given if each call that returned were the culprit. None of them is true of a

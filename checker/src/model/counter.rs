@@ -4,6 +4,7 @@ use super::lower::{BadCall, Named, Object, Part, answer, int, may_have_happened,
 use super::why::Case;
 use super::{Model, TimedOp};
 use crate::call::{Call, Calls, Datum};
+use crate::necessary::Access;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Op {
@@ -75,6 +76,13 @@ impl Named for Counter {
 
     fn show(&self, count: &i64) -> String {
         count.to_string()
+    }
+
+    fn accesses(&self, op: &Op, each: &mut dyn FnMut(Access)) {
+        each(match *op {
+            Op::Add(more) => Access::Adds(more),
+            Op::Read(seen) => Access::Counts(seen.wrapping_sub(self.initial)),
+        });
     }
 
     /// The count was never so low, or so high: after all ops before it, or after a read before it.

@@ -13,6 +13,7 @@ use super::{Model, Shortcut, TimedOp, append_order};
 use crate::budget::{Budget, Spent};
 use crate::call::{Call, Calls, Datum};
 use crate::history::Outcome;
+use crate::necessary::Access;
 
 /// A read of a list, as the node of what it returned, or an append of an element to it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -188,6 +189,20 @@ impl Named for ListAppend {
             held.into_iter()
                 .map(|list| format!("[{}]", self.names.list(list))),
         )
+    }
+
+    fn accesses(&self, op: &Op, each: &mut dyn FnMut(Access)) {
+        let cell = |key: u32, element: u32| u64::from(key) << 32 | u64::from(element);
+        for step in op {
+            match *step {
+                Step::Append(key, element) => each(Access::Writes(cell(key, element), 1)),
+                Step::Read(key, node) => {
+                    let list = self.lists[key as usize].tree.elements(node).into_iter();
+                    let of_others = list.filter(|element| !op.contains(&Step::Append(key, *element)));
+                    of_others.for_each(|element| each(Access::Sees(cell(key, element), 1)));
+                }
+            }
+        }
     }
 
     fn why(&self, case: &Case<'_, Op>) -> Option<String> {

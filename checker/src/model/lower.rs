@@ -9,6 +9,7 @@ use super::why::Case;
 use super::{Model, TimedOp};
 use crate::call::{Call, Calls, Datum, short};
 use crate::history::{Outcome, sane_interval};
+use crate::necessary::Access;
 
 /// A call that is none of its model's.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -51,6 +52,11 @@ pub(super) trait Named: Model + Sized + Sync {
     fn why(&self, case: &Case<'_, Self::Op>) -> Option<String> {
         let _ = case;
         None
+    }
+
+    /// Describes an op for the conditions that are checked before a search. An op that changes a cell must report it.
+    fn accesses(&self, op: &Self::Op, each: &mut dyn FnMut(Access)) {
+        let _ = (op, each);
     }
 
     /// With which values the object may have begun, where `ops` saw what it cannot have held otherwise.

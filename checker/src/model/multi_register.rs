@@ -15,6 +15,7 @@ use super::why::{Case, Change, Question, deed, value};
 use super::{Model, TimedOp};
 use crate::call::{Call, Calls, Datum};
 use crate::history::Outcome;
+use crate::necessary::Access;
 
 /// One read or write of a transaction: the register and the value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -104,6 +105,20 @@ impl Named for MultiRegister {
             .map(|(key, value)| format!("{key} {}", self.names.of(*value)))
             .collect();
         format!("{{{}}}", held.join(", "))
+    }
+
+    fn accesses(&self, op: &Op, each: &mut dyn FnMut(Access)) {
+        for (at, step) in op.iter().enumerate() {
+            match *step {
+                Step::Read(key, value) if written(&op[..at], key).is_none() => {
+                    each(Access::Sees(key.into(), value))
+                }
+                Step::Write(key, value) if written(&op[at + 1..], key).is_none() => {
+                    each(Access::Writes(key.into(), value))
+                }
+                _ => {}
+            }
+        }
     }
 
     fn why(&self, case: &Case<'_, Op>) -> Option<String> {

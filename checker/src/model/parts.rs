@@ -15,6 +15,7 @@ use crate::budget::{Budget, Spent, Undecided};
 use crate::call::Calls;
 use crate::certificate::{Certificate, Linearization, Proof, Refusal};
 use crate::linearizable::{Options, is_worth_threads};
+use crate::necessary::Impossible;
 use crate::orders::{FoundOrder, ObjectOrders, OrdersEnd};
 use crate::parallel;
 use crate::sort::SortByInts;
@@ -29,8 +30,11 @@ pub(super) fn decide_parts(
 ) -> Result<Result<bool, Spent>, BadCall> {
     let deadline = options.time_limit.map(|limit| Instant::now() + limit);
     let budget = Budget::new(deadline, options.memory_limit_bytes);
-    let mut spent = None;
-    for part in lower(calls)? {
+    let (parts, mut spent) = (lower(calls)?, None);
+    if parts.iter().any(|part| part.refuted_early(&budget).is_some()) {
+        return Ok(Ok(false));
+    }
+    for part in parts {
         match part.subject().refute(&budget) {
             Ok(None) => {}
             Ok(Some(_)) => return Ok(Ok(false)),
@@ -50,6 +54,15 @@ pub(super) fn check_parts(lower: Lower, calls: &Calls, options: &Options) -> Res
         false => 1,
     };
     let budget = Budget::new(deadline, options.memory_limit_bytes / threads);
+    if let Some(verdict) = parts
+        .iter()
+        .find_map(|part| refuted_early(calls, &**part, &budget))
+    {
+        return Ok(CallReport {
+            objects: parts.len(),
+            verdict,
+        });
+    }
     // Longest first, so that no long one starts when all others are done.
     let mut longest: Vec<usize> = (0..parts.len()).collect();
     longest.sort_by_ints(|at| std::cmp::Reverse(parts[*at].calls().len()));
@@ -66,6 +79,50 @@ pub(super) fn check_parts(lower: Lower, calls: &Calls, options: &Options) -> Res
         objects: parts.len(),
         verdict: together(calls, &parts, decided, &budget, options),
     })
+}
+
+/// The verdict on a part that violates a necessary condition.
+fn refuted_early(calls: &Calls, part: &(dyn AnyPart + 'static), budget: &Budget) -> Option<CallVerdict> {
+    let Impossible {
+        culprit,
+        because: mut ops,
+    } = part.refuted_early(budget)?;
+    if !part.is_impossible(culprit) {
+        return Some(CallVerdict::Disagreement(part.label()));
+    }
+    ops.push(culprit);
+    ops.sort_unstable();
+    let stuck = super::Stuck {
+        culprit,
+        dead: Vec::new(),
+        ops,
+        minimal: true,
+        spent: None,
+        verified: true,
+    };
+    Some(CallVerdict::Invalid(Box::new(counterexample(
+        calls, part, &stuck,
+    ))))
+}
+
+/// The proof by one response, where that is how the counterexample was found.
+pub(super) fn by_one_response(
+    lower: Lower,
+    calls: &Calls,
+    found: &CallsCounterexample,
+) -> Result<Option<Proof>, BadCall> {
+    let is_it = |part: &(dyn AnyPart + 'static)| {
+        let op = part.calls().binary_search(&found.culprit).ok()?;
+        Some(part.refuted_early(&Budget::new(None, usize::MAX))?.culprit as usize == op)
+    };
+    let proof = Proof::UnwrittenValue {
+        op: found.culprit,
+        happened: Vec::new(),
+    };
+    Ok(lower(calls)?
+        .iter()
+        .any(|part| is_it(&**part) == Some(true))
+        .then_some(proof))
 }
 
 /// Does something with each of `items`, in parallel where that pays, each with a budget of its own to count in.
@@ -278,6 +335,16 @@ pub(super) fn verify_certificate(
             match (named.next(), proof) {
                 (None, _) => Err(Refusal::of_object(object.as_deref())),
                 (Some(part), Proof::SubHistory { ops }) => part.verify_sub_history(ops),
+                (Some(part), Proof::UnwrittenValue { op, happened }) if happened.is_empty() => {
+                    place(part.calls(), *op).and_then(|at| {
+                        let why = || {
+                            Refusal::DoesNotFollow(format!(
+                                "the response of op {op} is not impossible by itself"
+                            ))
+                        };
+                        part.is_impossible(at as u32).then_some(()).ok_or_else(why)
+                    })
+                }
                 (Some(_), Proof::Cycle(_)) => Err(Refusal::NotForModel("a cycle")),
                 (Some(_), _) => Err(Refusal::NotForModel("one response")),
             }

@@ -12,6 +12,7 @@ use super::{Model, Shortcut, TimedOp};
 use crate::budget::{Budget, Spent};
 use crate::call::{Call, Calls, Datum};
 use crate::lower::NEVER;
+use crate::necessary::Access;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Op {
@@ -195,6 +196,15 @@ impl<D: Discipline> Named for Queue<D> {
 
     fn show(&self, elements: &Vec<u32>) -> String {
         format!("[{}]", self.names.list(elements.iter().copied()))
+    }
+
+    fn accesses(&self, op: &Op, each: &mut dyn FnMut(Access)) {
+        // The cell of an element says whether it was ever inserted.
+        match *op {
+            Op::Insert(element) => each(Access::Writes(element.into(), 1)),
+            Op::Remove(element) => each(Access::Sees(element.into(), 1)),
+            Op::RemoveSome | Op::Empty => {}
+        }
     }
 
     fn why(&self, case: &Case<'_, Op>) -> Option<String> {

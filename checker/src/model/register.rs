@@ -7,6 +7,7 @@ use super::why::{Case, Change, Question, deed, value};
 use super::{Model, TimedOp};
 use crate::call::{Call, Calls, Datum};
 use crate::history::Outcome;
+use crate::necessary::Access;
 
 /// What an op does to the register. Values are numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -81,6 +82,15 @@ impl Named for Register {
 
     fn show(&self, held: &u32) -> String {
         self.names.of(*held).to_string()
+    }
+
+    fn accesses(&self, op: &Op, each: &mut dyn FnMut(Access)) {
+        if let Op::Read(value) | Op::Cas { from: value, .. } = *op {
+            each(Access::Sees(0, value));
+        }
+        if let Op::Write(value) | Op::Cas { to: value, .. } = *op {
+            each(Access::Writes(0, value));
+        }
     }
 
     fn why(&self, case: &Case<'_, Op>) -> Option<String> {

@@ -9,6 +9,7 @@ use super::why::{Case, Change, QUESTIONS_MAX, Question, value};
 use super::{Model, Shortcut, TimedOp, grow_only};
 use crate::budget::{Budget, Spent};
 use crate::call::{Call, Calls, Datum};
+use crate::necessary::Access;
 use rustc_hash::FxHashSet;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -141,6 +142,18 @@ impl Named for Set {
 
     fn show(&self, elements: &Vec<u32>) -> String {
         format!("#{{{}}}", self.names.list(elements.iter().copied()))
+    }
+
+    fn accesses(&self, op: &Op, each: &mut dyn FnMut(Access)) {
+        match op {
+            Op::Add(element) => each(Access::Writes((*element).into(), 1)),
+            Op::Remove(element) => each(Access::Writes((*element).into(), 0)),
+            Op::Contains(element, is_in) => each(Access::Sees((*element).into(), (*is_in).into())),
+            Op::Read(all) => all
+                .iter()
+                .for_each(|element| each(Access::Sees((*element).into(), 1))),
+            Op::Nothing => {}
+        }
     }
 
     fn why(&self, case: &Case<'_, Op>) -> Option<String> {

@@ -350,3 +350,31 @@ fn no_reason_is_told_of_what_is_linearizable() {
         assert!(told > cases(600) / 50, "{model}: {told}");
     }
 }
+
+#[test]
+fn necessary_conditions_refute_only_what_brute_force_refutes() {
+    let mut refuted = std::collections::BTreeSet::new();
+    for (place, model) in all() {
+        for seed in 0..cases(1500) {
+            let mut history = sample(
+                &mut Choices::new(seed + (place << 32)),
+                *model,
+                seed % 4 > 0,
+                false,
+            );
+            if *model == BuiltIn::Counter && seed % 2 == 0 {
+                history.initial = Some(Datum::Int(1));
+            }
+            let calls: Vec<&Call> = history.calls.iter().collect();
+            for (is_confirmed, is_rejected) in model.conditions(&history) {
+                assert_ne!(is_confirmed, Some(false), "{model} {seed}: {calls:#?}");
+                assert!(
+                    !is_rejected || !brute(*model, &calls, history.initial.as_ref()),
+                    "{model} {seed}: {calls:#?}"
+                );
+                refuted.extend(is_confirmed.map(|_| *model));
+            }
+        }
+    }
+    assert!(refuted.len() >= 9, "{refuted:?}");
+}
