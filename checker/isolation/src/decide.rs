@@ -360,15 +360,13 @@ fn miss(facts: &Facts, graph: &Graph, kinds: Kinds, missed: Missed, level: Level
     named(facts, steps, level, pairs)
 }
 
-/// Names a cycle by its steps, if these alone break the level; else by the level.
-fn named(facts: &Facts, steps: Steps, level: Level, pairs: &[Pair]) -> Cycle {
+/// The anomaly that these steps form, and the order that they rely on.
+pub(crate) fn shape(steps: &Steps) -> (AnomalyKind, Order) {
     let has = |kind: Kind| steps.iter().any(|(_, other)| *other == kind);
     let is_missed = |at: usize| matches!(steps[at % steps.len()].1, Kind::ReadWrite | Kind::Update);
     let missed = (0..steps.len()).filter(|at| is_missed(*at)).count();
-    // What did not return may have been undone, unless nobody reads such.
-    let have_returned = steps.iter().all(|(txn, _)| facts.is_ok[*txn as usize]);
     let kind = if missed == 0 {
-        if has(Kind::WriteRead) || !have_returned {
+        if has(Kind::WriteRead) {
             AnomalyKind::G1c
         } else {
             AnomalyKind::G0
@@ -389,6 +387,18 @@ fn named(facts: &Facts, steps: Steps, level: Level, pairs: &[Pair]) -> Cycle {
     } else {
         Order::Free
     };
+    (kind, order)
+}
+
+/// Names a cycle by its steps, if these alone break the level; else by the level.
+fn named(facts: &Facts, steps: Steps, level: Level, pairs: &[Pair]) -> Cycle {
+    let has = |kind: Kind| steps.iter().any(|(_, other)| *other == kind);
+    let is_missed = |at: usize| matches!(steps[at].1, Kind::ReadWrite | Kind::Update);
+    let (mut kind, order) = shape(&steps);
+    // What did not return may have been undone, unless nobody reads such.
+    if kind == AnomalyKind::G0 && !steps.iter().all(|(txn, _)| facts.is_ok[*txn as usize]) {
+        kind = AnomalyKind::G1c;
+    }
     // By the order of appends alone the one saw less than what the other left.
     let is_plain = |at: usize| {
         let next = steps[(at + 1) % steps.len()].0;
@@ -430,7 +440,7 @@ fn ranks(facts: &Facts, pairs: &[Pair], level: Level) -> Option<Vec<u32>> {
 }
 
 /// The pairs of versions that the steps of a cycle stand on and that are not known; `None` if that cannot be told.
-fn guesses(facts: &Facts, whole: &Facts, pairs: &[Pair], steps: &Steps) -> Option<Vec<Pair>> {
+pub(crate) fn guesses(facts: &Facts, whole: &Facts, pairs: &[Pair], steps: &Steps) -> Option<Vec<Pair>> {
     let is_known = |(before, after): &(Version, Version)| {
         let place = |pair: &Pair| (pair.key, pair.before, pair.after);
         let wanted = (before.key, before.version, after.version);

@@ -118,6 +118,8 @@ impl<'t> Flat<'t> {
                 is_shown: vec![false; self.txns.len()],
                 order: Lists::with_capacity(self.is_list.len(), writes.len()),
                 anomalies: Anomalies::default(),
+                suspicious: Anomalies::default(),
+                ambiguous: Vec::new(),
                 unclear: None,
                 unused: None,
             },

@@ -25,6 +25,7 @@
 //! sets and counters, also all in one history. `docs/reference/isolation.md` has the levels, the anomalies, and what cannot be
 //! seen in a history.
 
+mod ambiguous;
 mod anomaly;
 mod check;
 mod clocks;
@@ -41,6 +42,7 @@ mod limits;
 mod lists;
 mod messages;
 mod micro_ops;
+mod naming;
 mod numbers;
 mod observe;
 mod observed;

@@ -89,7 +89,7 @@ impl<'a> List<'_, 'a> {
                     self.txns.reads[longest_read as usize],
                 );
                 let key = self.txns.keys[one.key as usize];
-                self.observed.note(AnomalyKind::IncompatibleOrder, &[one.txn, other.txn], || {
+                self.observed.suspect(AnomalyKind::IncompatibleOrder, &[one.txn, other.txn], &|| {
                     let differing = [&view.list[common], &list[common]];
                     let (one, other) = (listed(one.value, &differing), listed(other.value, &differing));
                     format!("T1 read {one} from {key} and T2 read {other}, and neither is a prefix of the other")
@@ -110,8 +110,7 @@ impl<'a> List<'_, 'a> {
                 Some((last, before)) if same(last, write.value) => (list, own) = (before, write.earlier),
                 _ => {
                     let key = self.txns.keys[read.key as usize];
-                    self.observed.note(AnomalyKind::Internal, &[read.txn], || {
-                        let (list, own) = (listed(read.value, &[write.value]), shown(write.value));
+                    self.observed.suspect(AnomalyKind::Internal, &[read.txn], &|| { let (list, own) = (listed(read.value, &[write.value]), shown(write.value));
                         format!("T1 appended {own} to {key} and then read {list}, which does not end with its own appends; yet it committed")
                     });
                     self.observed.without_own.insert(at);

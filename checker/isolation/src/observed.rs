@@ -27,6 +27,10 @@ pub(crate) struct Observed {
     /// By key the writes whose order is known. They come before all others.
     pub(crate) order: Lists<u32>,
     pub(crate) anomalies: Anomalies,
+    /// Those that weak levels allow, but that no correct database shows.
+    pub(crate) suspicious: Anomalies,
+    /// The reads of registers whose value several transactions may have left.
+    pub(crate) ambiguous: Vec<u32>,
     /// Why some reads tell nothing, though they may.
     pub(crate) unclear: Option<String>,
     /// Why some versions that the system told were not used.
@@ -42,32 +46,29 @@ impl Observed {
             is_shown: vec![false; txns.calls.calls.len()],
             order: Lists::with_capacity(txns.keys.len(), 0),
             anomalies: Anomalies::default(),
+            suspicious: Anomalies::default(),
+            ambiguous: Vec::new(),
             unclear: None,
             unused: None,
         };
         for (at, read) in txns.reads.iter().enumerate() {
             if !txns.is_list[read.key as usize] {
                 let version = txns.versions.of_reads.get(&(at as u32)).copied();
-                observed.seen[at] = observed.register(txns, written, read, version);
+                observed.seen[at] = observed.register(txns, written, at as u32, version);
             }
         }
         observed
     }
 
-    fn register(
-        &mut self,
-        txns: &Txns<'_>,
-        written: &Written<'_>,
-        read: &Read<'_>,
-        version: Option<i64>,
-    ) -> u32 {
+    fn register(&mut self, txns: &Txns<'_>, written: &Written<'_>, at: u32, version: Option<i64>) -> u32 {
+        let read = &txns.reads[at as usize];
         let key = txns.keys[read.key as usize];
         if read.own != NONE {
             let own = txns.writes[read.own as usize].value;
             if same(own, read.value) {
                 return NOTHING;
             }
-            self.note(AnomalyKind::Internal, &[read.txn], || {
+            self.suspect(AnomalyKind::Internal, &[read.txn], &|| {
                 let (value, own) = (shown(read.value), shown(own));
                 match txns.members.contains_key(&read.key) {
                     true => format!("T1 read {key} without {own}, though it had added that itself"),
@@ -102,6 +103,7 @@ impl Observed {
             if let Some(write) = version.and_then(|version| written.numbered(read.key, read.value, version)) {
                 return self.writer(txns, read, write, read.value);
             }
+            self.ambiguous.push(at);
             self.unclear(txns, read.key, read.value);
             return NOTHING;
         }
@@ -166,6 +168,12 @@ impl Observed {
                 shown(value)
             )
         });
+    }
+
+    /// Notes an anomaly that is reported even if the level that was asked for allows it.
+    pub(crate) fn suspect(&mut self, kind: AnomalyKind, calls: &[u32], tell: &dyn Fn() -> String) {
+        self.anomalies.note(kind, calls, tell);
+        self.suspicious.note(kind, calls, tell);
     }
 
     pub(crate) fn note(&mut self, kind: AnomalyKind, calls: &[u32], tell: impl FnOnce() -> String) {

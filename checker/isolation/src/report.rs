@@ -5,6 +5,7 @@ use splitbrain_checker::codec::Transactions;
 use splitbrain_checker::model::BadCall;
 use splitbrain_collections::SortIndirect as _;
 
+use crate::ambiguous;
 use crate::anomaly::{Anomalies, Anomaly};
 use crate::decide::{Found, Judge};
 use crate::explain::explain;
@@ -13,6 +14,7 @@ use crate::flat::{self, Flat};
 use crate::graph::TXNS_MAX;
 use crate::level::{Isolation, Level, Order};
 use crate::limits::{Limits, Options};
+use crate::naming;
 use crate::observe::observe;
 use crate::quick;
 use crate::told::Told;
@@ -37,6 +39,9 @@ pub struct Report {
     pub levels: Vec<(Level, Standing)>,
     /// What is wrong, one of each name, the worst first.
     pub anomalies: Vec<Anomaly>,
+    /// Anomalies that the levels which were looked at may allow, but that usually come from a bug: a transaction that missed its own
+    /// write, and reads of a list in incompatible orders.
+    pub suspicious: Vec<Anomaly>,
     /// Why a level may be undecided that no limit kept from being decided.
     pub unclear: Option<String>,
     /// The limit that kept a level from being decided, if one did.
@@ -83,6 +88,7 @@ pub fn check_transactions(txns: &Transactions, level: Level, options: &Options) 
         return Some(Report {
             levels: vec![(level, Standing::Held)],
             anomalies: Vec::new(),
+            suspicious: Vec::new(),
             unclear: None,
             limit: None,
             unused: None,
@@ -103,6 +109,7 @@ pub(crate) fn check_traceable(calls: &Calls, wanted: &[Level], limits: &Limits) 
             return Ok(Report {
                 levels: wanted.iter().map(|level| (*level, Standing::Undecided)).collect(),
                 anomalies: Vec::new(),
+                suspicious: Vec::new(),
                 unclear: None,
                 limit: Some(spent.to_string()),
                 unused: None,
@@ -115,11 +122,17 @@ pub(crate) fn check_traceable(calls: &Calls, wanted: &[Level], limits: &Limits) 
     let anomalies = std::mem::take(&mut observed.anomalies);
     let levels = Levels {
         reads_tell_order: txns.is_list.contains(&true) || !txns.versions.of_reads.is_empty(),
-        ..Levels::new(&txns, anomalies, observed.unclear)
+        ..Levels::new(&txns, anomalies, observed.unclear.clone())
     };
+    let mut report = levels.report(&facts, wanted, limits, txns.groups());
+    drop(facts);
+    ambiguous::resolve(&txns, &mut observed, &mut report, limits, &|observed, wanted| {
+        Levels::new(&txns, Anomalies::default(), None).report(&Facts::of(&txns, observed), wanted, limits, 0)
+    });
     Ok(Report {
         unused: observed.unused,
-        ..levels.report(&facts, wanted, limits, txns.groups())
+        suspicious: observed.suspicious.0,
+        ..report
     })
 }
 
@@ -135,6 +148,9 @@ struct Levels<'t> {
 
 /// Of so many transactions that are on cycles all anomalies are looked for, also where the levels are broken anyway.
 const THOROUGH_MAX: usize = 20_000;
+
+/// At most this many cycles of a level are minimized to find their names.
+const RENAMED_MAX: usize = 4;
 
 impl<'t> Levels<'t> {
     fn new(txns: &'t dyn Told, anomalies: Anomalies, unclear: Option<String>) -> Self {
@@ -162,6 +178,7 @@ impl<'t> Levels<'t> {
         Report {
             levels,
             anomalies,
+            suspicious: Vec::new(),
             unclear: self.unclear,
             limit: limits
                 .reached()
@@ -272,11 +289,17 @@ impl<'t> Levels<'t> {
                 Found::Broken(cycles) => {
                     self.mark(*level, Standing::Broken);
                     let mut found = Anomalies::default();
-                    for cycle in cycles
+                    let (named, others): (Vec<_>, Vec<_>) = cycles
                         .iter()
-                        .filter(|cycle| known.is_none() || !cycle.is_inferred)
-                    {
+                        .partition(|cycle| naming::is_well_named(cycle, *level));
+                    for cycle in named.iter().filter(|cycle| known.is_none() || !cycle.is_inferred) {
                         found.count(explain(self.txns, facts, cycle));
+                    }
+                    let others = others
+                        .into_iter()
+                        .filter(|cycle| known.is_none() || !cycle.is_inferred);
+                    for cycle in others.take(RENAMED_MAX) {
+                        found.count(naming::anomaly(self.txns, facts, cycle, *level, limits));
                     }
                     self.anomalies.merge(found.0);
                 }

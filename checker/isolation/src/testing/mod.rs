@@ -10,8 +10,10 @@ mod execution;
 mod flat;
 pub(crate) mod generate;
 mod limits;
+mod names;
 mod registers;
 mod relation;
+mod repeated;
 mod visible;
 mod witnesses;
 

@@ -4,11 +4,13 @@ use splitbrain_checker::call::Calls;
 use splitbrain_collections::SortedSet;
 
 use super::Proof;
+use crate::anomaly::Anomaly;
 use crate::counters;
 use crate::decide::{Found, Judge};
 use crate::facts::Facts;
 use crate::level::{Isolation, Level, Order};
 use crate::limits::{Limits, Options, Spent};
+use crate::naming::fewest;
 use crate::observe::observe;
 use crate::report::{Report, Standing};
 use crate::txns::Txns;
@@ -30,16 +32,20 @@ pub fn prove(calls: &Calls, report: &Report, level: Level, options: &Options) ->
     let txns = txns.map_err(|spent| spent.to_string())?;
     let facts = Facts::of(&txns, &observe(&txns));
     let anomalies = report.anomalies.iter().filter(|anomaly| anomaly.breaks(level));
+    let is_cycle = |anomaly: &Anomaly| anomaly.cycle.is_some() || anomaly.steps.len() > 1;
     let proof = match (
         report.standing(level),
-        anomalies.min_by_key(|anomaly| anomaly.cycle.is_some()),
+        anomalies.min_by_key(|anomaly| is_cycle(anomaly)),
     ) {
         (Some(Standing::Held), _) => Proof::Valid {
             commits: commits(&facts, level, &limits).map_err(|spent| spent.to_string())?,
         },
         (Some(Standing::Broken), Some(anomaly)) => Proof::Invalid {
-            transactions: match anomaly.cycle {
-                Some(_) => fewest(&facts, &anomaly.calls, level, &limits),
+            transactions: match is_cycle(anomaly)
+                .then(|| fewest(&facts, &anomaly.calls, level, &limits, usize::MAX))
+                .flatten()
+            {
+                Some(part) => part.call,
                 None => SortedSet::from_iter(anomaly.calls.clone()).into_iter().collect(),
             },
         },
@@ -62,30 +68,4 @@ fn commits(facts: &Facts, level: Level, limits: &Limits) -> Result<Vec<u32>, Spe
         .chain([level])
         .find_map(|level| Judge::new(facts, limits).commits(level));
     found.ok_or_else(|| limits.reached().unwrap_or(Spent::Untold))
-}
-
-/// Calls that break the level by themselves, and of which none can be left out. Mostly they are those of the `cycle`; but what orders
-/// two writes of a register may take others.
-fn fewest(facts: &Facts, cycle: &[u32], level: Level, limits: &Limits) -> Vec<u32> {
-    let is_broken = |part: &Facts| matches!(Judge::new(part, limits).decide(level), Found::Broken(_));
-    let cycle: Vec<u32> = cycle
-        .iter()
-        .filter_map(|call| Some(facts.call.binary_search(call).ok()? as u32))
-        .collect();
-    let is_near = facts.with_writers(&cycle);
-    let near = facts.only(|txn| is_near[txn as usize]);
-    let mut part = if is_broken(&near) { near } else { facts.clone() };
-    let mut chunk = part.len();
-    while chunk > 1 {
-        chunk = chunk.div_ceil(2);
-        let mut from = 0;
-        while from < part.len() && limits.look(0).is_ok() {
-            let smaller = part.only(|txn| !(from..from + chunk).contains(&(txn as usize)));
-            match is_broken(&smaller) {
-                true => part = smaller,
-                false => from += chunk,
-            }
-        }
-    }
-    part.call
 }

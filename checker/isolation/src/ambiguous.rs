@@ -1,0 +1,149 @@
+//! Reads of registers whose value several transactions may have left, as after a delete or a repeated write.
+//!
+//! A level holds if it does for some choice of the write that each such read saw, and is violated if it is for every choice. The
+//! likeliest choice is tried first, and all others if they are few.
+
+use rustc_hash::FxHashMap;
+use splitbrain_checker::call::Datum;
+use splitbrain_checker::history::Outcome;
+use splitbrain_collections::SortIndirect as _;
+
+use crate::anomaly::{Anomaly, AnomalyKind};
+use crate::level::{Isolation, Level};
+use crate::limits::Limits;
+use crate::observed::{INITIAL, Observed};
+use crate::report::{Report, Standing};
+use crate::txns::Txns;
+
+/// All choices are tried if their number times that of the transactions is at most this.
+const WORK_MAX: usize = 1 << 16;
+
+/// Decides the levels that `report` left undecided, as far as it can. `check` decides levels where no read is ambiguous.
+pub(crate) fn resolve(
+    txns: &Txns<'_>,
+    observed: &mut Observed,
+    report: &mut Report,
+    limits: &Limits,
+    check: &dyn Fn(&Observed, &[Level]) -> Report,
+) {
+    let mut open = report.those(Standing::Undecided);
+    open.retain(|level| level.isolation != Isolation::ReadUncommitted);
+    let is_plain = !txns.is_list.contains(&true)
+        && txns.members.is_empty()
+        && txns.versions.of_writes.is_empty()
+        && txns.versions.of_reads.is_empty();
+    if !is_plain || open.is_empty() || observed.ambiguous.is_empty() {
+        return;
+    }
+    let Some((candidates, is_complete)) = candidates(txns, &observed.ambiguous) else {
+        return;
+    };
+    let is_shown = observed.is_shown.clone();
+    let mut choice = vec![0; candidates.len()];
+    // For each level, an anomaly of the likeliest choice, as long as every choice so far violates the level.
+    let mut broken: Vec<(Level, Anomaly)> = Vec::new();
+    let mut is_first = true;
+    loop {
+        observed.is_shown.clone_from(&is_shown);
+        for ((read, writes), chosen) in observed.ambiguous.iter().zip(&candidates).zip(&choice) {
+            observed.seen[*read as usize] = writes[*chosen];
+            if let Some(write) = txns.writes.get(writes[*chosen] as usize) {
+                observed.is_shown[write.txn as usize] = true;
+            }
+        }
+        let found = check(observed, &open);
+        if std::mem::take(&mut is_first) {
+            let of = |level: &Level| {
+                Some((
+                    *level,
+                    found
+                        .anomalies
+                        .iter()
+                        .find(|anomaly| anomaly.breaks(*level))?
+                        .clone(),
+                ))
+            };
+            broken = open.iter().filter_map(of).collect();
+        }
+        broken.retain(|(level, _)| found.standing(*level) == Some(Standing::Broken));
+        for level in found.those(Standing::Held) {
+            decide(report, level, Standing::Held);
+            open.retain(|other| *other != level);
+        }
+        if open.is_empty() || !is_complete || limits.look(0).is_err() {
+            return;
+        }
+        let Some(next) = (0..choice.len()).find(|at| choice[*at] + 1 < candidates[*at].len()) else {
+            break;
+        };
+        choice[..next].fill(0);
+        choice[next] += 1;
+    }
+    let weakest = Level::weakest(&broken.iter().map(|(level, _)| *level).collect::<Vec<_>>());
+    for (level, example) in broken {
+        decide(report, level, Standing::Broken);
+        if weakest.contains(&level) {
+            let steps = example.steps.join("; ");
+            let sentence = format!(
+                "some values were written more than once, and whichever of those writes were read, {level} is violated; for example, {steps}"
+            );
+            let kind = AnomalyKind::against(level.isolation);
+            report
+                .anomalies
+                .push(Anomaly::told(kind, level.order, &example.calls, sentence));
+        }
+    }
+    report
+        .anomalies
+        .sort_indirect_by_key(|anomaly| (anomaly.order, anomaly.kind));
+    report
+        .anomalies
+        .dedup_by_key(|anomaly| (anomaly.order, anomaly.kind));
+}
+
+fn decide(report: &mut Report, level: Level, standing: Standing) {
+    report
+        .levels
+        .iter_mut()
+        .filter(|(other, _)| *other == level)
+        .for_each(|(_, known)| *known = standing);
+}
+
+/// For each read the writes that it may have seen, the likeliest first, and whether these are all. `None` if one has none.
+fn candidates(txns: &Txns<'_>, reads: &[u32]) -> Option<(Vec<Vec<u32>>, bool)> {
+    let mut by_value: FxHashMap<(u32, &Datum), Vec<u32>> = FxHashMap::default();
+    for (at, write) in (0..).zip(&txns.writes) {
+        if write.is_last && txns.outcome(write.txn) != Outcome::Fail {
+            by_value.entry((write.key, write.value)).or_default().push(at);
+        }
+    }
+    let of = |read: &u32, most: usize| -> Vec<u32> {
+        let read = &txns.reads[*read as usize];
+        let writes = by_value
+            .get(&(read.key, read.value))
+            .map_or(&[][..], Vec::as_slice);
+        let txn = |write: &u32| txns.writes[*write as usize].txn;
+        let (before, after) = writes.split_at(writes.partition_point(|write| txn(write) < read.txn));
+        let initial = (read.value == txns.calls.initial.as_ref().unwrap_or(&Datum::Nil)).then_some(&INITIAL);
+        let after = after.iter().filter(|write| txn(write) != read.txn);
+        before
+            .iter()
+            .rev()
+            .chain(initial)
+            .chain(after)
+            .copied()
+            .take(most)
+            .collect()
+    };
+    let work = |work: usize, read| {
+        Some(work * of(read, WORK_MAX).len()).filter(|work| (1..=WORK_MAX).contains(work))
+    };
+    let is_complete = reads.iter().try_fold(txns.outcomes.len(), work).is_some();
+    let all: Vec<Vec<u32>> = reads
+        .iter()
+        .map(|read| of(read, if is_complete { WORK_MAX } else { 1 }))
+        .collect();
+    all.iter()
+        .all(|writes| !writes.is_empty())
+        .then_some((all, is_complete))
+}

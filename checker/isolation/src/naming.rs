@@ -1,0 +1,183 @@
+//! Finds a cycle that has the shape of the anomaly that it is reported as.
+//!
+//! The search reasons with what a level implies for the order of writes, so the cycle that it ends with may have any shape. An
+//! anomaly is a claim about every order: a history has G-single only if each order of its writes has a cycle with at most one
+//! anti-dependency. Such a cycle is found in the order that satisfies the strongest level that does hold.
+
+use crate::anomaly::{Anomaly, AnomalyKind};
+use crate::decide::{Cycle, Found, Judge, guesses, shape};
+use crate::explain::explain;
+use crate::facts::Facts;
+use crate::graph::{Kind, Steps};
+use crate::level::{Isolation, Level, Order};
+use crate::limits::Limits;
+use crate::told::Told;
+
+/// Each of these forbids cycles of one more shape than the one before it.
+const CHAIN: [Isolation; 5] = [
+    Isolation::ReadCommitted,
+    Isolation::CursorStability,
+    Isolation::ParallelSnapshotIsolation,
+    Isolation::SnapshotIsolation,
+    Isolation::Serializable,
+];
+
+/// A history of more transactions is not minimized as a whole only to name an anomaly.
+const MINIMIZED_MAX: usize = 20_000;
+
+/// Whether a cycle that violates `level` can be reported as it is. Weak levels have anomalies that no shape defines.
+pub(crate) fn is_well_named(cycle: &Cycle, level: Level) -> bool {
+    let has_shape = named_by_shape(&cycle.steps) == Some((cycle.kind, cycle.order));
+    // Without an anti-dependency, the name also depends on whether the transactions returned.
+    let is_flow = matches!(cycle.kind, AnomalyKind::G0 | AnomalyKind::G1c);
+    level.isolation.is_quick() || (!cycle.is_inferred && (has_shape || is_flow))
+}
+
+/// The anomaly that these steps are an instance of. A lost update is one anti-dependency, closed by a write.
+fn named_by_shape(steps: &Steps) -> Option<(AnomalyKind, Order)> {
+    let (kind, order) = shape(steps);
+    let is_plain = matches!(
+        steps[..],
+        [(_, Kind::Update), (_, Kind::WriteWrite | Kind::Inferred)]
+            | [(_, Kind::WriteWrite | Kind::Inferred), (_, Kind::Update)]
+    );
+    (kind != AnomalyKind::LostUpdate || is_plain).then_some((kind, order))
+}
+
+/// The anomaly behind a cycle that violates `level` and is not [well named](is_well_named).
+pub(crate) fn anomaly(
+    txns: &dyn Told,
+    facts: &Facts,
+    cycle: &Cycle,
+    level: Level,
+    limits: &Limits,
+) -> Anomaly {
+    let found = explain(txns, facts, cycle);
+    let part = fewest(facts, &found.calls, level, limits, MINIMIZED_MAX);
+    let renamed = part.and_then(|part| of_part(txns, &part, level, limits));
+    // The steps still prove the violation, but their drawing would contradict its name.
+    renamed.unwrap_or(Anomaly { cycle: None, ..found })
+}
+
+fn of_part(txns: &dyn Told, part: &Facts, level: Level, limits: &Limits) -> Option<Anomaly> {
+    let chain = |order| CHAIN.map(|isolation| Level { isolation, order });
+    let levels: Vec<Level> = Order::ALL.into_iter().flat_map(chain).collect();
+    let found: Vec<Found> = levels
+        .iter()
+        .map(|level| Judge::new(part, limits).decide(*level))
+        .collect();
+    let with = |is_held: bool| {
+        let all = levels.iter().zip(&found);
+        all.filter(move |(_, found)| {
+            matches!((found, is_held), (Found::Held, true) | (Found::Broken(_), false))
+        })
+    };
+    let claim = |facts: &Facts, cycle: &Cycle| {
+        let (kind, order) = named_by_shape(&cycle.steps)?;
+        let is_true = |(other, found): (&Level, &Found)| {
+            !kind.breaks(order, *other) || matches!(found, Found::Broken(_))
+        };
+        let is_claimed = kind.breaks(order, level) && levels.iter().zip(&found).all(is_true);
+        is_claimed.then(|| {
+            explain(
+                txns,
+                facts,
+                &Cycle {
+                    kind,
+                    order,
+                    ..cycle.clone()
+                },
+            )
+        })
+    };
+    let assuming = |held: Level| {
+        let mut ranks = vec![0; part.len()];
+        for (rank, call) in (0..).zip(Judge::new(part, limits).commits(held)?) {
+            ranks[part.call.binary_search(&call).ok()?] = rank;
+        }
+        let whole = part.ranked(&ranks);
+        let cycles = with(false).flat_map(|(broken, _)| cycles(Judge::new(&whole, limits).decide(*broken)));
+        lost_update(&whole).into_iter().chain(cycles).find_map(|cycle| {
+            let mut anomaly = claim(&whole, &cycle)?;
+            if guesses(part, &whole, &[], &cycle.steps).is_none_or(|guesses| !guesses.is_empty()) {
+                let assumed =
+                    " (assuming this order of the writes: every other order also has a forbidden cycle)";
+                anomaly.steps.last_mut()?.push_str(assumed);
+            }
+            Some(anomaly)
+        })
+    };
+    // A cycle that the search found gives a reason for each order that it relies on, so it is preferred.
+    let mut known = with(false).flat_map(|(_, found)| cycles(found.clone()));
+    let mut anomaly = known
+        .find_map(|cycle| claim(part, &cycle))
+        .or_else(|| with(true).rev().find_map(|(held, _)| assuming(*held)))?;
+    let others: Vec<u32> = part
+        .call
+        .iter()
+        .copied()
+        .filter(|call| !anomaly.calls.contains(call))
+        .collect();
+    anomaly.calls.extend(others);
+    Some(anomaly)
+}
+
+fn cycles(found: Found) -> Vec<Cycle> {
+    match found {
+        Found::Broken(cycles) => cycles,
+        Found::Held | Found::Undecided => Vec::new(),
+    }
+}
+
+/// In a total order of writes, a transaction whose write does not directly follow the version that it read.
+fn lost_update(whole: &Facts) -> Option<Cycle> {
+    (0..whole.len() as u32).find_map(|txn| {
+        let updates = whole.seen.of(txn as usize).iter().filter(|seen| seen.updates);
+        let mut next = updates.filter_map(|seen| {
+            let other = *whole
+                .writers
+                .of(seen.of.key as usize)
+                .get(seen.of.version as usize)?;
+            (other != txn && whole.left(txn, seen.of.key)?.version > seen.of.version + 1).then_some(other)
+        });
+        Some(Cycle {
+            kind: AnomalyKind::LostUpdate,
+            order: Order::Free,
+            steps: vec![(txn, Kind::Update), (next.next()?, Kind::WriteWrite)],
+            is_inferred: false,
+            pairs: Vec::new(),
+        })
+    })
+}
+
+/// Transactions that violate the level by themselves, and of which none can be left out. Mostly they are among the `calls` of a
+/// cycle, but what orders two writes of a register may take others: these are looked for among at most `whole_max`.
+pub(crate) fn fewest(
+    facts: &Facts,
+    calls: &[u32],
+    level: Level,
+    limits: &Limits,
+    whole_max: usize,
+) -> Option<Facts> {
+    let is_broken = |part: &Facts| matches!(Judge::new(part, limits).decide(level), Found::Broken(_));
+    let cycle: Vec<u32> = calls
+        .iter()
+        .filter_map(|call| Some(facts.call.binary_search(call).ok()? as u32))
+        .collect();
+    let is_near = facts.with_writers(&cycle);
+    let near = Some(facts.only(|txn| is_near[txn as usize])).filter(is_broken);
+    let mut part = near.or_else(|| (facts.len() <= whole_max).then(|| facts.clone()))?;
+    let mut chunk = part.len();
+    while chunk > 1 {
+        chunk = chunk.div_ceil(2);
+        let mut from = 0;
+        while from < part.len() && limits.look(0).is_ok() {
+            let smaller = part.only(|txn| !(from..from + chunk).contains(&(txn as usize)));
+            match is_broken(&smaller) {
+                true => part = smaller,
+                false => from += chunk,
+            }
+        }
+    }
+    Some(part)
+}

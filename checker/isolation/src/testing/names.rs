@@ -1,0 +1,64 @@
+//! Each printed cycle has the shape of its name, by a classification that reads only the drawing.
+
+use super::generate::{Objects, history};
+use super::{Shown, calls, cases};
+use crate::{Anomaly, Level, Options, Standing, check_level, check_levels};
+
+/// Adya's names for a cycle of these dependencies, with Elle's suffix.
+fn names(edges: &[&str]) -> Vec<String> {
+    let is_rw = |at: usize| edges[at % edges.len()] == "rw";
+    let names: &[&str] = match (0..edges.len()).filter(|at| is_rw(*at)).count() {
+        0 if edges.contains(&"wr") => &["G1c"],
+        // Among transactions of unknown outcome, only read committed forbids it.
+        0 => &["G0", "G1c"],
+        1 if edges.len() == 2 && edges.contains(&"ww") => &["G-single", "lost-update"],
+        1 => &["G-single"],
+        _ if (0..edges.len()).any(|at| is_rw(at) && is_rw(at + 1)) => &["G2-item"],
+        _ => &["G-nonadjacent"],
+    };
+    let order = ["realtime", "process"]
+        .into_iter()
+        .find(|order| edges.contains(order));
+    let suffix = order.map_or(String::new(), |order| format!("-{order}"));
+    names.iter().map(|name| format!("{name}{suffix}")).collect()
+}
+
+#[test]
+fn every_printed_cycle_is_of_the_named_kind() {
+    let strong: Vec<Level> = Level::all().filter(|level| !level.isolation.is_quick()).collect();
+    let (mut drawn, mut undrawn) = (0, 0);
+    for seed in 0..cases(6000) {
+        let objects = [Objects::Lists, Objects::Registers, Objects::Both][seed as usize % 3];
+        let txns = history(seed, objects, 8);
+        let (calls, level) = (calls(&txns), strong[seed as usize / 3 % strong.len()]);
+        let report = check_level(&calls, level, &Options::default()).expect("they are transactions");
+        if report.anomalies.is_empty() {
+            continue;
+        }
+        let all = check_levels(&calls, &Options::default()).expect("they are transactions");
+        let is_cycle =
+            |anomaly: &&Anomaly| anomaly.steps.len() > 1 && anomaly.to_string().starts_with(['G', 'l']);
+        for anomaly in report.anomalies.iter().chain(&all.anomalies).filter(is_cycle) {
+            let edges: Vec<&str> = anomaly.dependencies().map(|(_, edge)| edge).collect();
+            let is_right = edges.is_empty() || names(&edges).contains(&anomaly.to_string());
+            let is_true = all
+                .levels
+                .iter()
+                .all(|(level, standing)| !anomaly.breaks(*level) || *standing == Standing::Broken);
+            assert!(
+                is_right && is_true,
+                "{level}, seed {seed}: {anomaly:#?}\n{}",
+                Shown(&txns)
+            );
+            *(if edges.is_empty() {
+                &mut undrawn
+            } else {
+                &mut drawn
+            }) += 1;
+        }
+    }
+    assert!(
+        drawn > 1000 && undrawn * 50 < drawn,
+        "{drawn} cycles were drawn, and {undrawn} were not"
+    );
+}

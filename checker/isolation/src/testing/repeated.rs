@@ -1,0 +1,60 @@
+//! Histories with repeated values and deletes, against the search of the checker and against the same history with unique values.
+
+use splitbrain_checker::linearizable::Options as SearchOptions;
+use splitbrain_checker::model::{BuiltIn, decide_calls};
+
+use super::generate::{Objects, history};
+use super::{Did, Shown, calls, cases};
+use crate::{Level, Options, Standing, check_levels};
+
+#[test]
+fn repeated_values_are_decided_as_by_the_search_and_lose_no_level() {
+    let (mut decided, mut broken) = (0, 0);
+    for seed in 0..cases(1200) {
+        let mut txns = history(seed, Objects::Registers, 5);
+        let unique = check_levels(&calls(&txns), &Options::default()).expect("they are transactions");
+        for did in txns.iter_mut().flat_map(|txn| &mut txn.did) {
+            match did {
+                Did::Write(_, value) => *value %= 2,
+                Did::Read(_, value) => *value = Some(value.unwrap_or(0) % 2),
+                Did::Append(..) | Did::List(..) => {}
+            }
+        }
+        // Writing 0 deletes.
+        let mut calls = calls(&txns);
+        calls.initial = Some(splitbrain_checker::call::Datum::Int(0));
+        let report = check_levels(&calls, &Options::default()).expect("they are transactions");
+        for level in unique.those(Standing::Held) {
+            assert_ne!(
+                report.standing(level),
+                Some(Standing::Broken),
+                "{level}, seed {seed}\n{}",
+                Shown(&txns)
+            );
+        }
+        for anomaly in &report.anomalies {
+            assert!(
+                !report
+                    .those(Standing::Held)
+                    .iter()
+                    .any(|level| anomaly.breaks(*level)),
+                "seed {seed}"
+            );
+        }
+        let holds = decide_calls(&calls, BuiltIn::MultiRegister, &SearchOptions::default());
+        if let Some(standing @ (Standing::Held | Standing::Broken)) = report.standing(Level::STRICT) {
+            assert_eq!(
+                holds,
+                Ok(Ok(standing == Standing::Held)),
+                "seed {seed}\n{}",
+                Shown(&txns)
+            );
+            decided += 1;
+            broken += u64::from(standing == Standing::Broken);
+        }
+    }
+    assert!(
+        decided * 100 > cases(1200) * 97 && broken * 10 > decided,
+        "{decided} decided, {broken} violated"
+    );
+}
