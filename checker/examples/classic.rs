@@ -37,7 +37,12 @@ fn main() -> Result<(), &'static str> {
     let (mut held, mut invoked) = (vec![None], 0);
     while invoked < ops || clients.iter().any(|(_, open)| open.is_some()) {
         let (process, open) = &mut clients[below(CLIENTS) as usize];
-        let print = |kind: &str, op: &Open| println!("{{:process {process}, :type :{kind}, :f :{}, :value {}}}", op.f, op.value);
+        let print = |kind: &str, op: &Open| {
+            println!(
+                "{{:process {process}, :type :{kind}, :f :{}, :value {}}}",
+                op.f, op.value
+            )
+        };
         match open {
             None if invoked < ops => {
                 let (from, to) = (below(VALUES), below(VALUES));
@@ -46,7 +51,16 @@ fn main() -> Result<(), &'static str> {
                     1 => ("write", to.to_string()),
                     _ => ("cas", format!("[{from} {to}]")),
                 };
-                print("invoke", open.insert(Open { f, from, to, value, outcome: None }));
+                print(
+                    "invoke",
+                    open.insert(Open {
+                        f,
+                        from,
+                        to,
+                        value,
+                        outcome: None,
+                    }),
+                );
                 invoked += 1;
             }
             None => {}
@@ -55,12 +69,19 @@ fn main() -> Result<(), &'static str> {
                 let succeeds = op.f != "cas" || held.last() == Some(&Some(op.from));
                 if op.f == "read" && !times_out {
                     let is_stale = stale_from.take_if(|from| *from <= invoked).is_some();
-                    let seen = held[(held.len() - 1).saturating_sub(if is_stale { STALE_CHANGES } else { 0 })];
+                    let seen =
+                        held[(held.len() - 1).saturating_sub(if is_stale { STALE_CHANGES } else { 0 })];
                     op.value = seen.map_or("nil".to_owned(), |value: u64| value.to_string());
                 } else if op.f != "read" && succeeds && (!times_out || below(2) == 0) {
                     held.push(Some(op.to));
                 }
-                op.outcome = Some(if times_out { "info" } else if succeeds { "ok" } else { "fail" });
+                op.outcome = Some(if times_out {
+                    "info"
+                } else if succeeds {
+                    "ok"
+                } else {
+                    "fail"
+                });
             }
             Some(op) => {
                 print(op.outcome.unwrap_or("info"), op);

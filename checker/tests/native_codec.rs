@@ -192,6 +192,17 @@ fn a_mark_before_the_text_and_blank_lines_after_it_are_passed_over() {
 }
 
 #[test]
+fn blank_lines_between_events_are_skipped_and_counted() {
+    let text = String::from_utf8(written())
+        .expect("it is text")
+        .replace('\n', "\n \r\n");
+    let parsed = read(text.as_bytes()).expect("it is whole");
+    assert_eq!(parsed.history, read(&written()).expect("it is whole").history);
+    let error = read(format!("{text}rubbish\n").as_bytes()).expect_err("the last line is no event");
+    assert_eq!(error.line, text.lines().count() as u64 + 1);
+}
+
+#[test]
 fn an_op_without_completion_is_info() {
     let parsed = read(&written()).expect("the file is whole");
     let last = parsed.history.ops.last().expect("has ops");

@@ -17,7 +17,7 @@ pub use excerpt::excerpt;
 pub use marks::Marks;
 pub(crate) use number::number;
 pub(crate) use pair::{CallEvent, CallsBuilder};
-pub(crate) use steps::name_transactions;
+pub(crate) use steps::{name_transactions, spell_deletes};
 
 use std::borrow::Cow;
 use std::fmt;

@@ -34,3 +34,24 @@ pub(crate) fn name_transactions(calls: &mut [Call]) {
         }
     }
 }
+
+/// Rewrites each `[:delete key]` in the value of a `txn`, which may be paired with a key, as a write of nil.
+pub(crate) fn spell_deletes(value: &mut Datum) {
+    let (Datum::Vector(steps) | Datum::List(steps)) = value else {
+        return;
+    };
+    if let [key, Datum::Vector(inner)] = &mut steps[..]
+        && sequence(key).is_none()
+    {
+        return inner.iter_mut().for_each(spell_delete);
+    }
+    steps.iter_mut().for_each(spell_delete);
+}
+
+fn spell_delete(step: &mut Datum) {
+    if let Some([f, key] | [f, key, Datum::Nil]) = sequence(step)
+        && matches!(f.as_name(), Some("delete" | "del" | "d"))
+    {
+        *step = Datum::Vector(vec![Datum::Keyword("w".into()), key.clone(), Datum::Nil]);
+    }
+}

@@ -9,6 +9,9 @@ const FIX_VALUE: &str = "repeat the value of the invocation, or complete with ni
 const FIX_TXN: &str =
     "the completion must have the same steps as the invocation, with the values that the reads returned";
 
+/// Matching reordered steps takes quadratic time.
+const REORDERED_MAX: usize = 1000;
+
 /// Fills in what a call was made with from what it completed with, where it happened. What a call that failed, or whose outcome
 /// nobody knows, completes with says nothing of that.
 pub(super) fn settle(call: &mut Call) -> Result<(), CallError> {
@@ -87,7 +90,16 @@ fn same_steps(asked: &Datum, told: &Datum) -> Result<(), CallError> {
         (Some(asked), Some(told)) => !is_same_step(&asked, &told),
         _ => false,
     };
-    match asked.into_iter().zip(told).find(differs) {
+    let first = asked.iter().copied().zip(told.iter().copied()).find(differs);
+    // Some clients list the steps in the order in which they ran them, which is the one that counts.
+    let is_reordered = || {
+        let mut left = told.clone();
+        asked.iter().all(|asked| {
+            let same = left.iter().position(|told| !differs(&(asked, told)));
+            same.map(|at| left.swap_remove(at)).is_some()
+        })
+    };
+    match first.filter(|_| asked.len() > REORDERED_MAX || !is_reordered()) {
         Some((asked, told)) => Err(contradiction(&short(&asked.to_string()), told, FIX_TXN)),
         None => Ok(()),
     }

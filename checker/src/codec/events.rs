@@ -42,7 +42,7 @@ pub(super) fn read_edn(
             }
             Next::Unfinished if !source.is_ended() => source.fill()?,
             Next::Unfinished => return collector.cut_off(source.line(), source.rest().len()),
-            Next::Broken(error) => return Err(syntax(source.line_of(error.at), error.message)),
+            Next::Broken(error) => return Err(source.syntax(error.at, &error.message)),
         }
     }
     if close.is_some() {
@@ -52,10 +52,6 @@ pub(super) fn read_edn(
         true => Err((1, Problem::Empty)),
         false => Ok(()),
     }
-}
-
-fn syntax(line: u64, message: String) -> (u64, Problem) {
-    (line, Problem::Syntax { column: 0, message })
 }
 
 /// Whether the ops are in a vector or list: what closes it.
@@ -73,7 +69,7 @@ fn enter(source: &mut Source<impl Read>) -> Result<Option<char>, (u64, Problem)>
             }
             Err(error) if error.is_unfinished && !source.is_ended() => {}
             Err(error) if error.at + ESCAPE_BYTES > source.rest().len() && !source.is_ended() => {}
-            Err(error) => return Err(syntax(source.line_of(error.at), error.message)),
+            Err(error) => return Err(source.syntax(error.at, &error.message)),
         }
         source.fill()?;
     }
@@ -113,14 +109,10 @@ fn next(source: &Source<impl Read>, close: Option<char>) -> Next {
 fn nothing_more(source: &mut Source<impl Read>) -> Result<(), (u64, Problem)> {
     loop {
         source.skip(|c| is_blank(c) || c == ',')?;
-        let line = source.line();
         match next(source, None) {
             Next::End(_) => return Ok(()),
             Next::Unfinished if !source.is_ended() => source.fill()?,
-            _ => {
-                let message = "unexpected data after the end of the list of ops".to_owned();
-                return Err(syntax(line, message));
-            }
+            _ => return Err(source.syntax(0, "unexpected data after the end of the list of ops")),
         }
     }
 }

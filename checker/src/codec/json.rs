@@ -41,7 +41,7 @@ pub(super) fn read(source: &mut Source<impl Read>, collector: &mut Collector) ->
         }
         if in_array && !is_first {
             if !source.rest().starts_with(',') {
-                return Err(syntax(source.line(), "a comma is missing between two ops"));
+                return Err(source.syntax(0, "a comma is missing between two ops"));
             }
             source.consume(1);
             source.skip(is_blank)?;
@@ -66,18 +66,10 @@ pub(super) fn read(source: &mut Source<impl Read>, collector: &mut Collector) ->
     }
     source.skip(is_blank)?;
     match (source.rest().is_empty(), collector.lines.is_empty()) {
-        (false, _) => Err(syntax(
-            source.line(),
-            "unexpected data after the end of the array of ops",
-        )),
+        (false, _) => Err(source.syntax(0, "unexpected data after the end of the array of ops")),
         (true, true) => Err((1, Problem::Empty)),
         (true, false) => Ok(()),
     }
-}
-
-fn syntax(line: u64, message: &str) -> (u64, Problem) {
-    let message = message.to_owned();
-    (line, Problem::Syntax { column: 0, message })
 }
 
 /// The next value, and where it ends in the window; `None` where the input ends before it.
@@ -91,9 +83,10 @@ fn next(source: &mut Source<impl Read>) -> Result<Option<(Datum, usize)>, (u64, 
             Some(Ok(value)) if end < text.len() || source.is_ended() => return Ok(Some((value, end))),
             Some(Err(error)) if !error.is_eof() && (is_sure || source.is_ended()) => {
                 // The parser counts lines from the start of the op.
-                let line = source.line() + error.line().saturating_sub(1) as u64;
+                let lines = text.split_inclusive('\n').take(error.line().saturating_sub(1));
+                let at = lines.map(str::len).sum::<usize>() + error.column().saturating_sub(1);
                 let text = error.to_string();
-                return Err(syntax(line, text.split(" at line ").next().unwrap_or(&text)));
+                return Err(source.syntax(at, text.split(" at line ").next().unwrap_or(&text)));
             }
             Some(Err(_)) | None if source.is_ended() => return Ok(None),
             Some(Err(error)) => is_sure = !error.is_eof(),

@@ -45,6 +45,14 @@ fn tells(call: &Call) -> Option<bool> {
 /// Splits pairs where every value is one, and returns the versions of the calls where they have any. Keys are told from
 /// values that are pairs themselves by ops that are invoked without a value of their own.
 pub(super) fn split(calls: &mut Calls) -> Result<Vec<Option<Version>>, (u64, CallError)> {
+    for call in calls
+        .calls
+        .iter_mut()
+        .filter(|call| &*call.f == "cas" && call.key.is_none())
+    {
+        nest_cas(&mut call.argument);
+        call.answer.iter_mut().for_each(nest_cas);
+    }
     let has_key = calls.calls.first().is_some_and(|call| call.key.is_some());
     for call in &mut calls.calls {
         if let Some(key) = call.key.take() {
@@ -79,6 +87,16 @@ pub(super) fn split(calls: &mut Calls) -> Result<Vec<Option<Version>>, (u64, Cal
         split_keys(calls)?;
     }
     Ok(Vec::new())
+}
+
+/// Rewrites `[key from to]` as `[key [from to]]`.
+fn nest_cas(value: &mut Datum) {
+    if let Datum::Vector(items) = value
+        && items.len() == 3
+    {
+        let pair = items.split_off(1);
+        items.push(Datum::Vector(pair));
+    }
 }
 
 /// Takes the key out of every value.

@@ -36,7 +36,7 @@ pub use export::{ExportError, KeyPart, Loss, each_key, export, export_calls};
 pub use registers::to_registers;
 pub use transactions::{Deed, Interval, MicroOp, Transactions, read_plume, read_transactions};
 
-use crate::call::{CallEvent, Calls, CallsBuilder, Marks, name_transactions};
+use crate::call::{CallEvent, Calls, CallsBuilder, Marks, name_transactions, spell_deletes};
 use crate::history::{
     History, Parsed, Problem, ReadError, Version, VersionScope, Warning, read_native_in_scope,
 };
@@ -284,16 +284,30 @@ struct Collector {
 impl Collector {
     /// Takes the op that ends on `line`.
     fn take(&mut self, fields: Fields, line: u64) -> Result<(), (u64, Problem)> {
-        self.marks.note(
-            self.lines.len() as u64,
-            fields.is_final,
-            fields.seeks_to_beginning,
-        );
+        let marks = (fields.is_final, fields.seeks_to_beginning);
         let event = fields.event().map_err(|why| (line, Problem::Shape(why)))?;
-        self.push(event, line)
+        self.push_marked(event, line, marks)
     }
 
     fn push(&mut self, event: CallEvent, line: u64) -> Result<(), (u64, Problem)> {
+        self.push_marked(event, line, (false, false))
+    }
+
+    fn push_marked(
+        &mut self,
+        mut event: CallEvent,
+        line: u64,
+        (mut is_final, seeks): (bool, bool),
+    ) -> Result<(), (u64, Problem)> {
+        if !self.is_verbatim {
+            if &*event.f == "final-read" {
+                (event.f, is_final) = (self.names.of("read"), true);
+            }
+            if &*event.f == "txn" {
+                event.value.iter_mut().for_each(spell_deletes);
+            }
+        }
+        self.marks.note(self.lines.len() as u64, is_final, seeks);
         let room = self.lines.try_reserve(1).and_then(|()| self.builder.reserve());
         room.map_err(|_| (line, Problem::OutOfMemory))?;
         self.lines.push(u32::try_from(line).unwrap_or(u32::MAX));

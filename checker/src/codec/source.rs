@@ -20,6 +20,8 @@ pub(super) struct Source<R> {
     at: usize,
     /// The line of that byte, counted from 1.
     line: u64,
+    /// How many characters of its first line come before the window.
+    column: usize,
     /// Bytes at the end of what was read that are the beginning of a character.
     partial: Vec<u8>,
     is_ended: bool,
@@ -35,6 +37,7 @@ impl<R: Read> Source<R> {
             window: String::new(),
             at: 0,
             line: 1,
+            column: 0,
             partial: Vec::new(),
             is_ended: false,
             left: max_bytes,
@@ -62,6 +65,22 @@ impl<R: Read> Source<R> {
         self.line + before.iter().filter(|byte| **byte == b'\n').count() as u64
     }
 
+    /// A syntax error at a byte of [`Source::rest`], with its line.
+    pub(super) fn syntax(&self, at: usize, message: &str) -> (u64, Problem) {
+        let (column, message) = (self.column_of(at) + 1, message.to_owned());
+        (self.line_of(at), Problem::Syntax { column, message })
+    }
+
+    /// How many characters of its line come before a byte of [`Source::rest`].
+    fn column_of(&self, at: usize) -> usize {
+        let before = &self.window.as_bytes()[..self.window.len().min(self.at + at)];
+        let start = before.iter().rposition(|byte| *byte == b'\n');
+        let line = &before[start.map_or(0, |newline| newline + 1)..];
+        // Continuation bytes of UTF-8 begin no character.
+        line.iter().filter(|byte| **byte & 0xc0 != 0x80).count()
+            + if start.is_none() { self.column } else { 0 }
+    }
+
     /// Uses so many bytes.
     pub(super) fn consume(&mut self, bytes: usize) {
         self.line = self.line_of(bytes);
@@ -86,6 +105,7 @@ impl<R: Read> Source<R> {
         if self.rest().len() > MAX_OP_BYTES {
             return Err((self.line, Problem::OpTooLong));
         }
+        self.column = self.column_of(0);
         self.window.drain(..self.at);
         self.at = 0;
         let wanted = self.window.len().max(CHUNK_BYTES);

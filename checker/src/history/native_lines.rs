@@ -37,7 +37,7 @@ pub(super) fn for_each_line(
     number: &mut u64,
     mut take_line: impl FnMut(Line<'_>) -> Result<(), Problem>,
 ) -> Result<Option<Warning>, Problem> {
-    let (mut window, mut blank) = (Vec::new(), None);
+    let (mut window, mut blank) = (Vec::new(), 0);
     loop {
         // What was read before a failure counts, as it would if it had been read line by line.
         let more = fill(input, sizes.window, &mut window);
@@ -97,28 +97,23 @@ fn after_last_newline(text: &[u8]) -> Option<usize> {
 /// Lines that were parsed, and why there are no more of them.
 struct Chunk<'a> {
     lines: Vec<Line<'a>>,
+    /// For each blank line, how many of `lines` come before it, and its length.
+    blanks: Vec<(u32, u32)>,
     end: Option<End>,
 }
 
 /// What ends the reading.
 enum End {
     Problem(Problem),
-    CutOff {
-        bytes: usize,
-    },
-    /// So many bytes of blank lines, up to the end of the chunk, and what is wrong with the first if others follow.
-    Blank {
-        bytes: usize,
-        problem: Problem,
-    },
+    CutOff { bytes: usize },
 }
 
-/// `blank` is the number of the line from which on there are only blank ones, and what is wrong with it if others follow.
+/// `blank_bytes` counts the blank lines since the last event, so that input without an end is refused.
 fn take_lines(
     text: &[u8],
     chunk_bytes: usize,
     number: &mut u64,
-    blank: &mut Option<(u64, Problem)>,
+    blank_bytes: &mut usize,
     take_line: &mut impl FnMut(Line<'_>) -> Result<(), Problem>,
 ) -> Result<Option<Warning>, Problem> {
     let chunks = split(text, chunk_bytes);
@@ -128,25 +123,25 @@ fn take_lines(
         _ => parallel::map(chunks, parse_chunk),
     };
     for chunk in parsed {
-        // Nor do they go on for ever.
-        let goes_on = match chunk.end {
-            Some(End::Blank { bytes, .. }) => !chunk.lines.is_empty() || bytes > MAX_LINE_BYTES,
-            _ => true,
-        };
-        if let Some((line, problem)) = blank.take_if(|_| goes_on) {
-            *number = line;
-            return Err(problem);
-        }
-        for line in chunk.lines {
-            *number += 1;
-            take_line(line)?;
+        let mut blanks = chunk.blanks.into_iter().peekable();
+        for (at, line) in (0..).zip(chunk.lines.into_iter().map(Some).chain([None])) {
+            while let Some((_, bytes)) = blanks.next_if(|(before, _)| *before == at) {
+                *number += 1;
+                *blank_bytes += bytes as usize;
+                if *blank_bytes > MAX_LINE_BYTES {
+                    return Err(Problem::LineTooLong);
+                }
+            }
+            if let Some(line) = line {
+                (*number, *blank_bytes) = (*number + 1, 0);
+                take_line(line)?;
+            }
         }
         if let Some(end) = chunk.end {
             *number += 1;
             match end {
                 End::Problem(problem) => return Err(problem),
                 End::CutOff { bytes } => return Ok(Some(Warning::CutOff { line: *number, bytes })),
-                End::Blank { problem, .. } => drop(blank.get_or_insert((*number, problem))),
             }
         }
     }
@@ -173,6 +168,7 @@ fn split(mut text: &[u8], size: usize) -> Vec<&[u8]> {
 fn parse_chunk(mut text: &[u8]) -> Chunk<'_> {
     let mut chunk = Chunk {
         lines: Vec::new(),
+        blanks: Vec::new(),
         end: None,
     };
     while !text.is_empty() && chunk.end.is_none() {
@@ -186,11 +182,8 @@ fn parse_chunk(mut text: &[u8]) -> Chunk<'_> {
                 let line = first_line(text);
                 match parse_any(line) {
                     Ok(line) => chunk.lines.push(line),
-                    Err(_) if text.trim_ascii().is_empty() => {
-                        let bytes = text.len();
-                        let problem =
-                            parse_line(line).map_or_else(|problem| problem, |_| Problem::LineTooLong);
-                        chunk.end = Some(End::Blank { bytes, problem });
+                    Err(_) if line.trim_ascii().is_empty() => {
+                        chunk.blanks.push((chunk.lines.len() as u32, line.len() as u32))
                     }
                     Err(end) => chunk.end = Some(end),
                 }

@@ -36,19 +36,15 @@ fn read_line_by_line(input: &mut impl BufRead, number: &mut u64) -> Result<Parse
     let names = Names::new(&header);
     let mut warnings = Vec::new();
     let mut events = 0;
-    let mut blank: Option<(u64, Problem)> = None;
+
     loop {
         *number += 1;
         let Some((text, is_ended)) = next_line(input)? else {
             break;
         };
         let is_blank = text.trim_ascii().is_empty();
-        if let Some((line, problem)) = blank.take_if(|_| !is_blank) {
-            *number = line;
-            return Err(problem);
-        }
         match parse_line(&text) {
-            Err(problem) if is_blank => drop(blank.get_or_insert((*number, problem))),
+            Err(_) if is_blank => {}
             Ok(line) => {
                 line.check_index(events)?;
                 builder.push(&line.into_event(&header, &names, &builder)?)?;
