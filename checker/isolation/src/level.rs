@@ -269,14 +269,31 @@ impl FromStr for Level {
     type Err = UnknownLevel;
 
     fn from_str(name: &str) -> Result<Self, UnknownLevel> {
-        // Other names for the same.
-        let name = match name {
+        // Elle writes levels as keywords, and also knows them by Adya's names.
+        let plain = name.trim_start_matches(':').to_ascii_lowercase();
+        let prefix = ["strong-session-", "strong-"]
+            .into_iter()
+            .find(|prefix| plain.starts_with(prefix))
+            .unwrap_or("");
+        let isolation = match &plain[prefix.len()..] {
+            "pl-1" => "read-uncommitted",
+            "pl-2" => "read-committed",
+            "pl-cs" => "cursor-stability",
+            "pl-2.99" => "repeatable-read",
+            "pl-2+" | "consistent-view" => "parallel-snapshot-isolation",
+            "pl-si" => "snapshot-isolation",
+            "pl-3" | "conflict-serializable" => "serializable",
+            "pl-ss" => "strict-serializable",
+            other => other,
+        };
+        let plain = format!("{prefix}{isolation}");
+        let plain = match &*plain {
             "strong-serializable" => "strict-serializable",
             "strong-session-causal" => "causal",
-            name => name,
+            other => other,
         };
         Self::all()
-            .find(|level| level.name() == name)
+            .find(|level| level.name() == plain)
             .ok_or_else(|| UnknownLevel(name.to_owned()))
     }
 }

@@ -30,10 +30,6 @@ pub(super) fn detect(input: &mut impl Read, head: &mut Vec<u8>) -> Result<Format
 
 /// Whether the first lines have as many commas each, and more than one.
 fn is_table(head: &str) -> bool {
-    // So do the reads and writes in which AWDIT has them.
-    if ["r(", "w("].iter().any(|start| head.starts_with(start)) {
-        return false;
-    }
     let commas = |line: &str| line.matches(',').count();
     let mut lines = head.lines().map(commas);
     let first = lines.next().unwrap_or(0);
@@ -44,6 +40,25 @@ fn is_table(head: &str) -> bool {
 fn format_of(head: &str) -> Option<Format> {
     let start = head.trim_start_matches(|c: char| is_blank(c) || c == ',');
     let inner = start.strip_prefix(['[', '(']).map_or(start, str::trim_start);
+    if ["r(", "w(", "R(", "W("]
+        .iter()
+        .any(|step| start.starts_with(step))
+    {
+        return Some(Format::Plume);
+    }
+    let first = start
+        .lines()
+        .map(str::trim)
+        .find(|line| !line.is_empty() && !line.starts_with("//"));
+    let step = first.and_then(|line| line.strip_prefix('[')?.split_whitespace().next());
+    let is_step =
+        |step: &str| !step.starts_with(['{', '#', ';']) && (step.contains(":=") || step.contains("=="));
+    let is_nested = start.starts_with('[') && inner.starts_with('[');
+    let has_sessions = head.contains("\"events\"")
+        && (is_nested || head.contains("\"params\"") || head.contains("\"committed\""));
+    if step.is_some_and(is_step) || (has_sessions && !head.contains("\"type\"")) {
+        return Some(Format::Dbcop);
+    }
     if head.contains(knossos::OLD_MARK) {
         return Some(Format::KnossosLog);
     }

@@ -7,8 +7,9 @@
 //! | `elle-json` | one JSON array of ops, as elle-cli takes it |
 //! | `knossos-log` | lines of a Jepsen log or `history.txt` with `:invoke`, `:ok`, `:fail`, `:info` between tabs |
 //! | `porcupine-kv` | Porcupine's key-value histories: EDN maps with a `:key`, without times |
+//! | `plume`, `dbcop`, `cobra` | Sessions of transactions, as those isolation checkers read them |
 //!
-//! All are streamed: beside the ops that were read, one op's text is in memory at a time, and that has a bound.
+//! All but the last three are streamed: beside the ops that were read, one op's text is in memory at a time, and that has a bound.
 
 mod complete;
 mod detect;
@@ -22,6 +23,7 @@ mod keys;
 mod knossos;
 mod plain;
 mod registers;
+mod sessions;
 mod source;
 mod transactions;
 
@@ -34,6 +36,7 @@ use std::str::FromStr;
 pub use edn::edn_value;
 pub use export::{ExportError, KeyPart, Loss, each_key, export, export_calls};
 pub use registers::to_registers;
+pub use sessions::read_cobra;
 pub use transactions::{Deed, Interval, MicroOp, Transactions, read_plume, read_transactions};
 
 use crate::call::{CallEvent, Calls, CallsBuilder, Marks, name_transactions, spell_deletes};
@@ -63,10 +66,16 @@ pub enum Format {
     KnossosLog,
     /// Porcupine's key-value histories.
     PorcupineKv,
+    /// The text format of Plume, PolySI and AWDIT.
+    Plume,
+    /// dbcop's JSON, or its text format.
+    Dbcop,
+    /// The binary log of one of Cobra's clients. See [`read_cobra`] for several.
+    Cobra,
 }
 
 impl Format {
-    /// All of them.
+    /// Those that record invocations and completions.
     pub const ALL: [Self; 5] = [
         Self::Native,
         Self::JepsenEdn,
@@ -74,6 +83,30 @@ impl Format {
         Self::KnossosLog,
         Self::PorcupineKv,
     ];
+
+    /// All that can be read.
+    pub const READABLE: &'static [Self] = &[
+        Self::Native,
+        Self::JepsenEdn,
+        Self::ElleJson,
+        Self::KnossosLog,
+        Self::PorcupineKv,
+        Self::Plume,
+        Self::Dbcop,
+        Self::Cobra,
+    ];
+
+    /// Whether it records only the order of each session, and not that of real time.
+    #[must_use]
+    pub fn has_only_sessions(self) -> bool {
+        !Self::ALL.contains(&self)
+    }
+
+    /// The names of all that can be read.
+    pub(crate) fn names() -> String {
+        let names: Vec<&str> = Self::READABLE.iter().map(|format| format.name()).collect();
+        names.join(", ")
+    }
 
     /// Its name, as on the command line.
     #[must_use]
@@ -84,6 +117,9 @@ impl Format {
             Self::ElleJson => "elle-json",
             Self::KnossosLog => "knossos-log",
             Self::PorcupineKv => "porcupine-kv",
+            Self::Plume => "plume",
+            Self::Dbcop => "dbcop",
+            Self::Cobra => "cobra",
         }
     }
 }
@@ -96,15 +132,16 @@ impl fmt::Display for Format {
 
 /// A name that is no [`Format`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("unknown format `{0}`; known: {known}", known = Format::ALL.map(Format::name).join(", "))]
+#[error("unknown format `{0}`; known: {known}", known = Format::names())]
 pub struct UnknownFormat(String);
 
 impl FromStr for Format {
     type Err = UnknownFormat;
 
     fn from_str(name: &str) -> Result<Self, UnknownFormat> {
-        Self::ALL
-            .into_iter()
+        Self::READABLE
+            .iter()
+            .copied()
             .find(|format| format.name() == name)
             .ok_or_else(|| UnknownFormat(name.to_owned()))
     }
@@ -227,6 +264,9 @@ fn read_any(
         line,
         problem,
     };
+    if format == Some(Format::Cobra) {
+        return sessions::read(input, Format::Cobra).map_err(failed);
+    }
     let mut input = Text::of(input).map_err(|problem| match problem {
         Problem::Io(_) => failed((0, problem)),
         _ => failed((1, problem)),
@@ -236,7 +276,10 @@ fn read_any(
         Some(format) => format,
         None => detect::detect(&mut input, &mut head).map_err(failed)?,
     };
-    let input = Cursor::new(head).chain(input);
+    let mut input = Cursor::new(head).chain(input);
+    if format.has_only_sessions() {
+        return sessions::read(&mut input, format).map_err(failed);
+    }
     if format == Format::Native {
         let input = BufReader::with_capacity(1 << 18, input);
         let (mut parsed, versions) = read_native_in_scope(input, name)?;
@@ -257,11 +300,9 @@ fn read_any(
     };
     let mut source = Source::new(input, MAX_BYTES);
     let read = match format {
-        Format::Native | Format::JepsenEdn | Format::PorcupineKv => {
-            events::read_edn(&mut source, &mut collector)
-        }
         Format::ElleJson => json::read(&mut source, &mut collector),
         Format::KnossosLog => knossos::read(&mut source, &mut collector),
+        _ => events::read_edn(&mut source, &mut collector),
     };
     read.map_err(failed)?;
     collector.finish(format).map_err(failed)

@@ -127,7 +127,7 @@ pub enum Problem {
     #[error(
         "unrecognized format; known: {known}; if it is one of them, specify it with --format, otherwise see \
          docs/reference/histories.md for the history formats",
-        known = crate::codec::Format::ALL.map(crate::codec::Format::name).join(", ")
+        known = crate::codec::Format::names()
     )]
     UnknownFormat,
     /// The file is a table with commas between its columns.

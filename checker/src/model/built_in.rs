@@ -29,7 +29,7 @@ macro_rules! models {
     (
         $($(#[doc = $doc:literal])+ $variant:ident = $name:literal $(| $alias:literal)? => $model:ty,)+
         by rules:
-        $($(#[doc = $rule_doc:literal])+ $ruled:ident = $rule_name:literal => $rule:path,)+
+        $($(#[doc = $rule_doc:literal])+ $ruled:ident = $rule_name:literal $(| $rule_alias:literal)? => $rule:path,)+
     ) => {
         /// A model by name.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -63,7 +63,7 @@ macro_rules! models {
             fn named(name: &str) -> Option<Self> {
                 match name {
                     $($name $(| $alias)? => Some(Self::$variant),)+
-                    $($rule_name => Some(Self::$ruled),)+
+                    $($rule_name $(| $rule_alias)? => Some(Self::$ruled),)+
                     _ => None,
                 }
             }
@@ -85,7 +85,7 @@ models! {
     /// A register with read, write and `cas [from to]`.
     CasRegister = "cas-register" => Register,
     /// Registers that transactions read and write together.
-    MultiRegister = "multi-register" => MultiRegister,
+    MultiRegister = "multi-register" | "rw-register" => MultiRegister,
     /// Strings by key, with get, put and append.
     Kv = "kv" => KeyValue,
     /// A set with add, remove, contains and read.
@@ -118,7 +118,7 @@ models! {
     /// Reads in transactions that all see the writes to different keys in one order.
     LongFork = "long-fork" => rules::long_fork,
     /// A set in which nothing is seen without what had been added before it.
-    CausalReverse = "causal-reverse" => rules::causal_reverse,
+    CausalReverse = "causal-reverse" | "comments" => rules::causal_reverse,
     /// Pairs of insertions, each of which rules out the other.
     AdyaG2 = "adya-g2" => rules::adya,
     /// A lock whose leases end, and a register that it guards.
@@ -127,6 +127,8 @@ models! {
     Watch = "watch" => rules::watch,
     /// What is sent comes back.
     Echo = "echo" => rules::echo,
+/// A set in which every element that was acknowledged or read is eventually in all reads.
+SetFull = "set-full" => rules::set_full,
 }
 
 impl fmt::Display for BuiltIn {

@@ -89,7 +89,7 @@ pub use check::{ModelVerdict, Stuck, check_model};
 pub use drain::expand_drains;
 pub use lower::BadCall;
 pub use report::{CallReport, CallVerdict, CallsCounterexample, DeadConfiguration};
-pub use rules::{RuleReport, RuleVerdict, Violation, check_eventual, check_rule};
+pub use rules::{RuleReport, RuleVerdict, Violation, check_eventual, check_rule, check_sessions};
 pub use validate::{Flaw, validate};
 
 use std::fmt::Debug;

@@ -8,7 +8,7 @@ use super::any_part::{AnyPart, Lower};
 use super::certify::place;
 use super::check::{Decided, Refuted, explain};
 use super::lower::BadCall;
-use super::report::{CallReport, CallVerdict, CallsCounterexample, DeadConfiguration};
+use super::report::{CallReport, CallVerdict, CallsCounterexample, DeadConfiguration, UNSPECIFIC};
 use super::search::Found;
 use super::why::deed;
 use crate::budget::{Budget, Spent, Undecided};
@@ -232,7 +232,7 @@ fn counterexample(calls: &Calls, part: &dyn AnyPart, stuck: &super::Stuck<String
             )
         });
         format!(
-            "no order of the ops explains {}{state}",
+            "{UNSPECIFIC} {}{state}",
             deed(&calls.calls[part.calls()[stuck.culprit as usize] as usize])
         )
     });

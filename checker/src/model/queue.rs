@@ -481,7 +481,10 @@ mod tests {
             ops.push(op(Op::Remove(20), start + 2, Some(start + 6)));
         }
         let budget = Budget::new(None, 1 << 20);
-        assert!(by_search(&queue, &ops, &budget, false).is_err());
+        assert!(matches!(
+            by_search(&queue, &ops, &budget, false),
+            Ok(Found::Linearizable(_))
+        ));
         assert_eq!(Typed::new(&queue, &ops).refute(&budget), Ok(None));
     }
 

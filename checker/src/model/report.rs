@@ -45,7 +45,16 @@ pub struct CallsCounterexample {
     pub dead: Vec<DeadConfiguration>,
 }
 
+/// How a reason begins that names no cause.
+pub(super) const UNSPECIFIC: &str = "no order of the ops explains";
+
 impl CallsCounterexample {
+    /// Whether the reason names a cause, rather than only the call that no order explains.
+    #[must_use]
+    pub fn has_specific_reason(&self) -> bool {
+        !self.reason.starts_with(UNSPECIFIC)
+    }
+
     /// Whether one of its calls counts as of unknown outcome, though it returned: it had not when the culprit did, and may
     /// yet happen. Of calls that returned at one moment the later ones had not.
     #[must_use]

@@ -14,6 +14,7 @@ mod ongoing;
 mod regular;
 mod rules;
 mod scopes;
+mod sessions;
 mod times;
 mod weak_models;
 

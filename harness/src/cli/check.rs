@@ -28,13 +28,17 @@ use crate::workload::Model;
 pub(super) const MORE: &str = "\
 Exit codes: 0 valid, 1 violation, 2 invalid file or option, 3 unknown. With several files, the worst result applies.";
 
+/// The default for formats that record sessions but no times.
+const WITHOUT_TIMES: &str = "strong-session-serializable";
+
 /// The arguments of `check`.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct CheckArgs {
     /// History files or run directories; `-` is standard input
     #[arg(required = true, value_name = "FILE")]
     files: Vec<PathBuf>,
-    /// Input format: native, jepsen-edn, elle-json, knossos-log or porcupine-kv [default: detected]
+    /// Input format: native, jepsen-edn, elle-json, knossos-log, porcupine-kv, plume, dbcop or cobra
+    /// [default: detected]
     #[arg(long)]
     format: Option<Format>,
     #[command(flatten)]
@@ -54,12 +58,30 @@ pub(crate) struct CheckArgs {
 
 /// Checks every file; exits by the worst.
 pub(super) fn check(args: &CheckArgs) -> Result<Exit> {
-    let model = match args.by.consistency() {
+    let names = args
+        .by
+        .consistency()
+        .into_iter()
+        .flat_map(|names| names.split(','));
+    let with = |name: &str| args.with_consistency(name.trim().trim_start_matches(':'));
+    let mut each: Vec<CheckArgs> = names.map(with).collect();
+    if each.len() > 1 && (args.html.is_some() || args.witness.is_used()) {
+        let message =
+            "--html, --witness and --verify require a single consistency model; give one to --consistency";
+        return Err(Failure::Usage(message.to_owned()));
+    }
+    each.extend(each.is_empty().then(|| args.clone()));
+    let wanted = |args: &CheckArgs| match args.by.consistency() {
         // `eventual` is judged of calls alone, by rules of its own.
-        Some(name) if !args.by.is_eventual() => Some(isolation::wanted(name)?),
-        _ => None,
+        Some(name) if !args.by.is_eventual() => isolation::wanted(name).map(Some),
+        _ => Ok(None),
     };
-    if let Some(exit) = witness::verify(args, &args.files, model.unwrap_or(Consistency::Linearizable))? {
+    let models: Vec<Option<Consistency>> = each.iter().map(wanted).collect::<Result<_>>()?;
+    if let Some(exit) = witness::verify(
+        &each[0],
+        &args.files,
+        models[0].unwrap_or(Consistency::Linearizable),
+    )? {
         return Ok(exit);
     }
     visualise::admits(args)?;
@@ -76,28 +98,39 @@ pub(super) fn check(args: &CheckArgs) -> Result<Exit> {
     let mut worst = Exit::Pass;
     let mut found = Vec::new();
     for file in &args.files {
-        let exit = match check_file(file, model, args) {
-            Ok(checked) => {
-                let report = &checked.report;
-                found.push(Some(report.verdict));
-                output::print(&if args.json {
-                    json(report)
-                } else {
-                    prose(report, args.explain)
-                });
-                exit(report.verdict).worst(checked.write(file, args))
-            }
-            // One bad file does not keep the others from being judged.
-            Err(failure) => {
-                found.push(None);
-                output::note(&format!("error: {failure}"));
-                if args.json {
-                    output::print(&unreadable(file, &failure));
+        let (mut read, mut verdicts) = (None, Vec::new());
+        for (args, model) in each.iter().zip(&models) {
+            let exit = match check_file(file, *model, args, &mut read) {
+                Ok(checked) => {
+                    let report = &checked.report;
+                    verdicts.push(Some(report.verdict));
+                    output::print(&if args.json {
+                        json(report)
+                    } else {
+                        prose(report, args.explain)
+                    });
+                    exit(report.verdict).worst(checked.write(file, read.as_ref(), args))
                 }
-                failure.exit()
+                // One bad file does not keep the others from being judged.
+                Err(failure) => {
+                    verdicts.push(None);
+                    output::note(&format!("error: {failure}"));
+                    if args.json {
+                        output::print(&unreadable(file, &failure));
+                    }
+                    failure.exit()
+                }
+            };
+            worst = worst.worst(exit);
+            if verdicts.last() == Some(&None) && read.is_none() {
+                break;
             }
-        };
-        worst = worst.worst(exit);
+        }
+        let by_precedence = [Some(ClaimVerdict::Invalid), None, Some(ClaimVerdict::Unknown)];
+        let of_file = by_precedence
+            .into_iter()
+            .find(|verdict| verdicts.contains(verdict));
+        found.push(of_file.unwrap_or(Some(ClaimVerdict::Valid)));
     }
     match summary(&args.files, &found) {
         Some(summary) if args.json => output::note(&summary),
@@ -115,19 +148,35 @@ pub(super) fn exit(verdict: ClaimVerdict) -> Exit {
     }
 }
 
-fn check_file(file: &Path, asked: Option<Consistency>, args: &CheckArgs) -> Result<Checked> {
+/// `kept` holds what was read of the file, for the next model and for the HTML page.
+fn check_file(
+    file: &Path,
+    asked: Option<Consistency>,
+    args: &CheckArgs,
+    kept: &mut Option<Imported>,
+) -> Result<Checked> {
     if let Some(checked) = check_flat(file, asked, args) {
         return Ok(checked);
     }
     let started = Instant::now();
-    let model = check_claim::model_of(file, &args.by());
-    let mut read = history_file::read(file, args.format, model)?;
+    let read = &*match kept {
+        Some(read) => read,
+        None => {
+            let model = check_claim::model_of(file, &args.by());
+            let mut read = history_file::read(file, args.format, model)?;
+            if !matches!(model, Some(Model::Custom(_))) {
+                calls::begin(&mut read, args.by.initial(), file)?;
+            }
+            kept.insert(read)
+        }
+    };
     // The limit is for judging: a pipe may be slow.
-    let by = &args.by().for_part(1);
-    if !matches!(model, Some(Model::Custom(_))) {
-        calls::begin(&mut read, by.initial(), file)?;
+    let by = &match args.by.consistency() {
+        None if read.format.has_only_sessions() => args.with_consistency(WITHOUT_TIMES).by(),
+        _ => args.by(),
     }
-    rules::admits(&read, file, by)?;
+    .for_part(1);
+    rules::admits(read, file, by)?;
     let parse_ms = started.elapsed().as_secs_f64() * 1e3;
     let started = Instant::now();
     let (model, consistency, judged) = match &read.content {
@@ -143,11 +192,11 @@ fn check_file(file: &Path, asked: Option<Consistency>, args: &CheckArgs) -> Resu
             }
             (model.into(), consistency, judged)
         }
-        Content::Calls(calls) => match check_claim::judge_run(&read, file, by)? {
+        Content::Calls(calls) => match check_claim::judge_run(read, file, by)? {
             Some(judged) => judged,
             None => {
                 let consistency = asked.unwrap_or(Consistency::Linearizable);
-                let (model, judged) = calls::judge(&read, calls, file, consistency, by)?;
+                let (model, judged) = calls::judge(read, calls, file, consistency, by)?;
                 (model, rules::held_to(model, consistency.name(), by), judged)
             }
         },
@@ -164,10 +213,10 @@ fn check_file(file: &Path, asked: Option<Consistency>, args: &CheckArgs) -> Resu
         },
         isolation: model
             .built_in()
-            .and_then(|model| IsolationReport::of(&read, model, judged.verdict, by)),
+            .and_then(|model| IsolationReport::of(read, model, judged.verdict, by)),
         initial: by.initial().map(Datum::to_string),
         verdict: judged.verdict,
-        reason: judged.reason + &caveats(&read),
+        reason: judged.reason + &caveats(read),
         warnings: judged.warnings,
         undecided: judged.undecided,
         ops: judged.ops,
@@ -179,7 +228,7 @@ fn check_file(file: &Path, asked: Option<Consistency>, args: &CheckArgs) -> Resu
     };
     Ok(Checked {
         report,
-        read: Some(read),
+
         model,
         certificate: judged.certificate,
     })
@@ -188,7 +237,7 @@ fn check_file(file: &Path, asked: Option<Consistency>, args: &CheckArgs) -> Resu
 /// Checks transactions in flat arrays, where these suffice for all that is asked.
 fn check_flat(file: &Path, asked: Option<Consistency>, args: &CheckArgs) -> Option<Checked> {
     let is_other = !matches!(asked, None | Some(Consistency::Linearizable))
-        || !matches!(args.format, None | Some(Format::JepsenEdn))
+        || !matches!(args.format, None | Some(Format::JepsenEdn | Format::Plume))
         || args.by.asks_for_more()
         || args.html.is_some()
         || args.witness.is_used();
@@ -199,11 +248,22 @@ fn check_flat(file: &Path, asked: Option<Consistency>, args: &CheckArgs) -> Opti
     let txns = flat::read(&history_file::history_of(file))?;
     let parse_ms = started.elapsed().as_secs_f64() * 1e3;
     let started = Instant::now();
+    // Only Plume's format has an initial value.
+    let format = if txns.initial().is_some() {
+        Format::Plume
+    } else {
+        Format::JepsenEdn
+    };
+    let args = &match args.by.consistency() {
+        _ if args.format.is_some_and(|asked| asked != format) => return None,
+        None if format.has_only_sessions() => args.with_consistency(WITHOUT_TIMES),
+        _ => args.clone(),
+    };
     let (model, judged) = flat::judge(&txns, file, &args.by().for_part(1))?;
     let check_ms = started.elapsed().as_secs_f64() * 1e3;
     let report = FileReport {
         file: file.display().to_string(),
-        format: Format::JepsenEdn.name(),
+        format: format.name(),
         model: model.name(),
         consistency: args
             .by
@@ -225,7 +285,7 @@ fn check_flat(file: &Path, asked: Option<Consistency>, args: &CheckArgs) -> Opti
     };
     Some(Checked {
         report,
-        read: None,
+
         model: model.into(),
         certificate: None,
     })
@@ -234,8 +294,7 @@ fn check_flat(file: &Path, asked: Option<Consistency>, args: &CheckArgs) -> Opti
 /// A file that was checked.
 struct Checked {
     report: FileReport,
-    /// What was read, for a page of it.
-    read: Option<Imported>,
+
     model: Model,
     /// What shows the verdict, where a witness is wanted.
     certificate: Option<Certified>,
@@ -243,8 +302,8 @@ struct Checked {
 
 impl Checked {
     /// Writes the page and the witness that are asked for. Whatever becomes of them, the verdict stands, and was told.
-    fn write(self, file: &Path, args: &CheckArgs) -> Exit {
-        let page = args.html.as_ref().zip(self.read.as_ref()).map(|(html, read)| {
+    fn write(self, file: &Path, read: Option<&Imported>, args: &CheckArgs) -> Exit {
+        let page = args.html.as_ref().zip(read).map(|(html, read)| {
             visualise::write(html, read, self.model, &self.report, args).map(|()| Exit::Pass)
         });
         let witness = args.witness.write(file, &self.report.about(), self.certificate);
@@ -271,6 +330,13 @@ pub(super) fn caveats(read: &Imported) -> String {
 }
 
 impl CheckArgs {
+    fn with_consistency(&self, name: &str) -> Self {
+        Self {
+            by: self.by.with_consistency(name),
+            ..self.clone()
+        }
+    }
+
     /// What the histories are judged by.
     pub(super) fn by(&self) -> JudgeOptions {
         self.by.with_certificate(self.witness.is_wanted())

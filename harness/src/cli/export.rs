@@ -38,7 +38,7 @@ pub(super) struct ExportArgs {
 
 /// Writes the history, and says on stderr what the format cannot hold of it.
 pub(super) fn export(args: &ExportArgs) -> Result<Exit> {
-    if matches!(args.to, Format::KnossosLog | Format::PorcupineKv) {
+    if !matches!(args.to, Format::Native | Format::JepsenEdn | Format::ElleJson) {
         return Err(Failure::Usage(ExportError::ReadOnly(args.to).to_string()));
     }
     if let Some(out) = args

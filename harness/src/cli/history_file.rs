@@ -1,5 +1,6 @@
 //! The history that a command is given: a file, the folder of a run, or `-` for standard input.
 
+use std::collections::BinaryHeap;
 use std::fs::{self, File};
 use std::io::{self, Cursor, Read};
 use std::path::{Path, PathBuf};
@@ -75,7 +76,7 @@ pub(super) fn import(file: &Path, format: Option<Format>, model: Option<Model>) 
         return read_from(io::stdin().lock(), format, model, STDIN);
     }
     if file.is_dir() && in_folder(file).is_none() {
-        return Err(no_history(file));
+        return cobra_logs(file)?.ok_or_else(|| no_history(file));
     }
     let path = history_of(file);
     if let Some((packed, name)) = compaction::compressed(&path) {
@@ -86,6 +87,25 @@ pub(super) fn import(file: &Path, format: Option<Format>, model: Option<Model>) 
         Ok(file) => read_from(file, format, model, &name),
         Err(error) => Err(Failure::Input(format!("{name}: cannot be read: {error}"))),
     }
+}
+
+/// The history of a directory of Cobra's logs, if it is one.
+fn cobra_logs(folder: &Path) -> Result<Option<Imported>> {
+    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
+    let is_log = |name: &str| {
+        name.strip_prefix('T')
+            .and_then(|rest| rest.strip_suffix(".log")?.parse::<u64>().ok())
+    };
+    let numbered = entries.filter_map(|entry| Some((is_log(entry.file_name().to_str()?)?, entry.path())));
+    let mut logs = Vec::new();
+    for (_, path) in numbered.collect::<BinaryHeap<_>>().into_sorted_vec() {
+        let name = path.display().to_string();
+        let log =
+            fs::read(&path).map_err(|error| Failure::Input(format!("{name}: cannot be read: {error}")))?;
+        logs.push((name, log));
+    }
+    let read = (!logs.is_empty()).then(|| codec::read_cobra(&logs)).transpose();
+    read.map_err(|error| Failure::Input(error.to_string()))
 }
 
 fn read_from(

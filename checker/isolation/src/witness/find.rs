@@ -6,7 +6,7 @@ use splitbrain_collections::SortedSet;
 use super::Proof;
 use crate::anomaly::Anomaly;
 use crate::counters;
-use crate::decide::{Found, Judge};
+use crate::decide::Judge;
 use crate::facts::Facts;
 use crate::level::{Isolation, Level, Order};
 use crate::limits::{Limits, Options, Spent};

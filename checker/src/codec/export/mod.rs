@@ -102,7 +102,7 @@ pub fn export_calls(calls: &Calls, format: Format, mut sink: impl Write) -> Resu
             }
             sink.write_all(b"\n]\n")?;
         }
-        Format::KnossosLog | Format::PorcupineKv => return Err(ExportError::ReadOnly(format)),
+        _ => return Err(ExportError::ReadOnly(format)),
     }
     sink.flush()?;
     Ok(loss::of_calls(calls, format))

@@ -15,6 +15,8 @@ mod growing;
 mod kafka;
 mod leased_lock;
 mod long_fork;
+mod sessions;
+mod set_full;
 mod unique_ids;
 mod watch;
 
@@ -29,6 +31,7 @@ pub(super) use findings::{Example, Findings};
 pub(super) use kafka::{check as kafka, is_on_logs};
 pub(super) use leased_lock::check as leased_lock;
 pub(super) use long_fork::check as long_fork;
+pub(super) use set_full::check as set_full;
 pub(super) use unique_ids::check as unique_ids;
 pub(super) use watch::check as watch;
 
@@ -37,6 +40,7 @@ use super::lower::BadCall;
 use super::report::{CallReport, CallVerdict, CallsCounterexample};
 use crate::budget::{Budget, Spent, Undecided};
 use crate::call::{Calls, Datum, Marks};
+use crate::consistency::Consistency;
 use crate::linearizable::Options;
 
 /// What a rule found on a history. Calls are given by their positions.
@@ -115,7 +119,7 @@ pub fn check_rule(
     run(
         calls,
         marks,
-        model.rule().ok_or_else(|| no_rule(model, "of its own"))?,
+        &model.rule().ok_or_else(|| no_rule(model, "of its own"))?,
         options,
     )
 }
@@ -136,7 +140,22 @@ pub fn check_eventual(
     run(
         calls,
         marks,
-        rule.ok_or_else(|| no_rule(model, "for the final state"))?,
+        &rule.ok_or_else(|| no_rule(model, "for the final state"))?,
+        options,
+    )
+}
+
+/// Checks the session guarantees that `model` implies on registers without versions, and that every value that was read had been
+/// written. They hold if some order of the writes satisfies them. A value that was written twice makes the verdict unknown, unless
+/// the other values show a violation.
+///
+/// # Errors
+/// If a call is not one of a register.
+pub fn check_sessions(calls: &Calls, model: Consistency, options: &Options) -> Result<RuleReport, BadCall> {
+    run(
+        calls,
+        &Marks::default(),
+        &|whole| sessions::check(whole, model),
         options,
     )
 }
@@ -157,7 +176,12 @@ fn no_rule(model: BuiltIn, what: &str) -> BadCall {
     }
 }
 
-fn run(calls: &Calls, marks: &Marks, rule: Rule, options: &Options) -> Result<RuleReport, BadCall> {
+fn run(
+    calls: &Calls,
+    marks: &Marks,
+    rule: &dyn Fn(&Whole<'_>) -> Result<RuleReport, Stop>,
+    options: &Options,
+) -> Result<RuleReport, BadCall> {
     let deadline = options.time_limit.map(|limit| Instant::now() + limit);
     let whole = Whole {
         calls,

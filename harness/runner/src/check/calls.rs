@@ -9,13 +9,15 @@ use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::{Action, DataModel, History, Op, Parsed, VersionScope};
 use splitbrain_checker::model::{BuiltIn, CallVerdict, check_calls, expand_drains};
 use splitbrain_collections::SortedSet;
-use splitbrain_isolation::Level;
+use splitbrain_isolation::{Isolation, Level, Order};
 use splitbrain_reports::results::ClaimVerdict;
 
 use super::counterexample::{bad_call, counterexample};
 use super::explanation::Explanation;
 use super::registers::judge_registers;
-use super::{Certified, JudgeOptions, Judged, JudgedCalls, Left, isolation, observations, rules};
+use super::{
+    Certified, JudgeOptions, Judged, JudgedCalls, Left, isolation, observations, rules, unversioned,
+};
 use crate::config::rerun::quoted;
 use crate::failure::{Failure, Result};
 use crate::output;
@@ -93,7 +95,7 @@ pub fn judge(
             .map_or_else(custom, |model| model.admits_initial(initial)))
         .map_err(|why| Failure::Usage(format!("--initial {initial}: {why}")))?;
     }
-    if !calls.has_times {
+    if !calls.has_times && !read.format.has_only_sessions() {
         output::note(&no_times(file));
     }
     note_injectors(calls, file);
@@ -122,12 +124,17 @@ fn by_built_in(
     consistency: Consistency,
     options: &JudgeOptions,
 ) -> Result<Judged> {
+    let is_register = matches!(model, BuiltIn::Register | BuiltIn::CasRegister);
     if let Some(level) = options.level() {
+        if is_register && level.isolation == Isolation::Causal && level.order == Order::Session {
+            return unversioned::by_level(read, calls, file, level, options);
+        }
         return isolation::judge(read, calls, file, model, level, options);
     }
     if let Some(judged) = rules::judge(read, calls, model, file, consistency, options)? {
         return Ok(judged);
     }
+    let is_unversioned = is_register && consistency != Consistency::Linearizable && read.versions.is_none();
     if let Some(history) = registers(read, model) {
         let mut judged = judge_registers(
             &history,
@@ -137,6 +144,9 @@ fn by_built_in(
             consistency,
             options,
         );
+        if is_unversioned && judged.verdict == ClaimVerdict::Unknown {
+            return unversioned::judge(read, calls, file, consistency, options);
+        }
         if let Some(found) = &mut judged.counterexample {
             found.untimed = !calls.has_times;
             if calls.calls.iter().all(|call| call.key.is_none()) {
@@ -148,6 +158,9 @@ fn by_built_in(
         }
         return Ok(judged);
     }
+    if is_unversioned {
+        return unversioned::judge(read, calls, file, consistency, options);
+    }
     if let (Some(initial), true) = (&calls.initial, consistency != Consistency::Linearizable) {
         return Err(Failure::Usage(format!(
             "`{consistency}` is checked using versions, which start from nil; omit --initial {initial}, or \
@@ -156,8 +169,7 @@ fn by_built_in(
     }
     if consistency != Consistency::Linearizable {
         return Err(Failure::Usage(format!(
-            "{} can only be checked for `linearizable`{}: `{consistency}` is checked using versions, which \
-             only registers report",
+            "{} can only be checked for `linearizable`{}: `{consistency}` applies only to registers",
             file.display(),
             if isolation::has_transactions(model) {
                 " or an isolation level"
@@ -187,6 +199,19 @@ fn by_built_in(
     let mut judged = of_calls(calls, model, &report.verdict, report.objects);
     if let (CallVerdict::Unknown(_), Some(strict)) = (&report.verdict, &strict) {
         judged = strict.broken(calls).unwrap_or(judged);
+    }
+    if let (CallVerdict::Invalid(found), Some(strict)) = (&report.verdict, &strict)
+        && !found.has_specific_reason()
+        && let Some(mut specific) = strict.broken(calls)
+    {
+        specific
+            .counterexample
+            .iter_mut()
+            .for_each(|found| consistency.name().clone_into(&mut found.model));
+        judged = Judged {
+            explanation: judged.explanation,
+            ..specific
+        };
     }
     if options.certifies() {
         let certificate = model.certificate(calls, &report.verdict);

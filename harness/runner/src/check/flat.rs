@@ -5,7 +5,7 @@ use std::fs::File;
 use std::path::Path;
 
 use splitbrain_checker::call::Calls;
-use splitbrain_checker::codec::{Deed, Transactions, read_transactions};
+use splitbrain_checker::codec::{Deed, Transactions, read_plume, read_transactions};
 use splitbrain_checker::history::Outcome;
 use splitbrain_checker::model::BuiltIn;
 use splitbrain_isolation::{Anomaly, Level, Report, Standing, check_transactions};
@@ -20,7 +20,12 @@ use crate::output;
 #[must_use]
 pub fn read(file: &Path) -> Option<Transactions> {
     let is_file = file.metadata().is_ok_and(|metadata| metadata.is_file());
-    read_transactions(WithinRoom::new(File::open(file).ok().filter(|_| is_file)?))
+    let open = || {
+        is_file
+            .then(|| File::open(file).ok().map(WithinRoom::new))
+            .flatten()
+    };
+    read_transactions(open()?).or_else(|| read_plume(open()?))
 }
 
 /// Judges them by the level asked for, or tells that they are strictly serializable, if they are.
@@ -32,6 +37,10 @@ pub fn judge(txns: &Transactions, file: &Path, options: &JudgeOptions) -> Option
     // Whoever looks at the calls next has a time limit of their own, so this may not take long.
     let limits = limits(&options.for_part(if is_last { 1 } else { 4 }));
     let report = check_transactions(txns, level, &limits)?;
+    let has_time = !options.limits().time_limit.is_some_and(|left| left.is_zero());
+    if has_time && report.standing(level) == Some(Standing::Undecided) && !is_too_long(file) {
+        return None;
+    }
     let judged = match held(txns, &report).filter(|_| asked.is_none()) {
         Some(held) => held,
         None if is_last => judged_by(txns.len(), &report, level, |anomaly, reason| {
@@ -39,7 +48,7 @@ pub fn judge(txns: &Transactions, file: &Path, options: &JudgeOptions) -> Option
         }),
         None => return None,
     };
-    if !txns.has_times() {
+    if !txns.has_times() && txns.initial().is_none() {
         output::note(&super::calls::no_times(file));
     }
     Some((model(txns), judged))

@@ -6,9 +6,10 @@ use serde::Serialize;
 use splitbrain_checker::call::Calls;
 use splitbrain_checker::codec::{Content, Imported};
 use splitbrain_checker::consistency::Consistency;
-use splitbrain_checker::model::{BuiltIn, CallsCounterexample};
+use splitbrain_checker::model::{BuiltIn, CallVerdict, CallsCounterexample, check_calls};
+use splitbrain_collections::SortedMap;
 use splitbrain_isolation::{
-    Anomaly, Isolation, Level, Options, Report, Standing, check_level, check_levels, prove,
+    Anomaly, Isolation, Level, Options, Order, Report, Standing, check_level, check_levels, prove,
 };
 use splitbrain_reports::results::{ClaimVerdict, Counterexample, CycleStep};
 
@@ -82,8 +83,12 @@ pub fn judge(
             file.display()
         )));
     }
-    let report = check_level(calls, level, &limits(options)).map_err(|bad| bad_call(read, file, &bad))?;
-    let judged = judged_by_calls(calls, &report, level);
+    let report = check_level(calls, level, &limits(&options.but_for_part(4)))
+        .map_err(|bad| bad_call(read, file, &bad))?;
+    let mut judged = judged_by_calls(calls, &report, level);
+    if judged.verdict == ClaimVerdict::Unknown && has_transactions(model) {
+        judged = by_other_means(calls, model, level, &report, options).unwrap_or(judged);
+    }
     // Levels know no overdrafts. Serializable transfers make none, since each looks at the balance first.
     if model == BuiltIn::Bank
         && level.isolation == Isolation::Serializable
@@ -103,7 +108,49 @@ pub fn judge(
     })
 }
 
-fn judged_by_calls(calls: &Calls, report: &Report, level: Level) -> Judged {
+/// What `check` would find out about an undecided level if none had been named: by the search for a serial order, which needs no
+/// unique values, or by the other levels.
+fn by_other_means(
+    calls: &Calls,
+    model: BuiltIn,
+    level: Level,
+    report: &Report,
+    options: &JudgeOptions,
+) -> Option<Judged> {
+    let txns = calls.calls.len();
+    match check_calls(calls, model, &options.but_for_part(4).limits()).map(|found| found.verdict) {
+        Ok(CallVerdict::Valid(_)) if level.order == Order::Free || has_serial_sessions(calls) => {
+            let reason = format!("held over {}", output::plural(txns as u64, "transaction"));
+            return Some(judged(txns, ClaimVerdict::Valid, reason));
+        }
+        Ok(CallVerdict::Invalid(found)) if level == Level::STRICT => {
+            let mut shown = counterexample(calls, &found);
+            level.name().clone_into(&mut shown.model);
+            return Some(Judged {
+                counterexample: Some(shown),
+                ..judged(txns, ClaimVerdict::Invalid, found.reason)
+            });
+        }
+        _ => {}
+    }
+    report.limit.as_ref()?;
+    let mut all = check_levels(calls, &limits(options)).ok()?;
+    all.anomalies.retain(|anomaly| anomaly.breaks(level));
+    Some(judged_by_calls(calls, &all, level)).filter(|judged| judged.verdict != ClaimVerdict::Unknown)
+}
+
+/// Whether each transaction returned before the next of its process began, so that real time implies the order of sessions.
+fn has_serial_sessions(calls: &Calls) -> bool {
+    let mut ends = SortedMap::new();
+    calls.calls.iter().all(|call| {
+        let end = ends.entry(&call.process).or_insert(None);
+        let is_after = *end < Some(call.invoked_ns);
+        *end = call.end_ns().max(*end);
+        is_after
+    })
+}
+
+pub(super) fn judged_by_calls(calls: &Calls, report: &Report, level: Level) -> Judged {
     judged_by(calls.calls.len(), report, level, |anomaly, reason| {
         shown(calls, &anomaly.calls, level, reason)
     })
@@ -118,7 +165,7 @@ pub(super) fn judged_by(
 ) -> Judged {
     let count = output::plural(txns as u64, "transaction");
     let anomaly = report.anomalies.first();
-    let (verdict, reason) = match report.standing(level) {
+    let (verdict, mut reason) = match report.standing(level) {
         Some(Standing::Held) => (ClaimVerdict::Valid, format!("held over {count}")),
         Some(Standing::Broken) => (ClaimVerdict::Invalid, anomaly.map_or_else(String::new, in_words)),
         _ => {
@@ -127,6 +174,18 @@ pub(super) fn judged_by(
             (ClaimVerdict::Unknown, whys.join("; "))
         }
     };
+    let mut warnings: Vec<String> = report.unused.iter().cloned().collect();
+    for found in report
+        .suspicious
+        .iter()
+        .filter(|_| verdict == ClaimVerdict::Valid)
+    {
+        reason.push_str(&format!(", despite the anomaly `{found}`"));
+        warnings.push(format!(
+            "{level} allows this anomaly, but it usually indicates a bug: {}",
+            in_words(found)
+        ));
+    }
     let step = |(txn, dependency): (&str, &str)| CycleStep {
         txn: txn.to_owned(),
         dependency: dependency.to_owned(),
@@ -137,7 +196,7 @@ pub(super) fn judged_by(
     });
     Judged {
         counterexample,
-        warnings: report.unused.iter().cloned().collect(),
+        warnings,
         ..judged(txns, verdict, reason)
     }
 }

@@ -22,6 +22,7 @@ pub mod rules;
 mod run_history;
 pub mod shared_versions;
 mod transactions;
+mod unversioned;
 
 pub use calls::judge_calls;
 pub use options::JudgeOptions;

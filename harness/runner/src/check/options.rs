@@ -26,7 +26,7 @@ const MEMORY_LIMIT: usize = 4 << 30;
 pub struct JudgeOptions {
     /// Data model: register, cas-register, multi-register, kv, set, counter, queue, fifo-queue, stack, lock,
     /// fenced-lock or list-append; or a workload with its own invariant: bank, overdraft-bank, unique-ids, kafka,
-    /// broadcast, long-fork, causal-reverse, adya-g2, leased-lock, watch or echo [default: inferred from the
+    /// broadcast, set-full, long-fork, causal-reverse, adya-g2, leased-lock, watch or echo [default: inferred from the
     /// operations]
     #[arg(long, value_parser = model)]
     model: Option<Model>,
@@ -34,9 +34,9 @@ pub struct JudgeOptions {
     /// as '{0 10, 1 10}', or their total [default: inferred from the reads]
     #[arg(long, value_name = "VALUE", value_parser = value, allow_negative_numbers = true)]
     initial: Option<Datum>,
-    /// Consistency model or isolation level to check (see `list models`) [default: linearizable; for a run
-    /// directory, the claim of each read mode]
-    #[arg(long, visible_alias = "claim", value_name = "MODEL", env = "SPLITBRAIN_CONSISTENCY", hide_env = true, add = completion::consistency())]
+    /// Consistency models or isolation levels to check, separated by commas (see `list models`) [default:
+    /// linearizable; for a run directory, the claim of each read mode]
+    #[arg(long, visible_alias = "claim", aliases = ["consistency-models"], value_name = "MODEL", env = "SPLITBRAIN_CONSISTENCY", hide_env = true, add = completion::consistency())]
     consistency: Option<String>,
     /// Check only the reads of this read mode [default: each mode separately]
     #[arg(long, value_name = "MODE")]
@@ -89,6 +89,15 @@ impl JudgeOptions {
             consistency: (!is_usual).then(|| claim.to_owned()),
             read_mode: None,
             is_of_run: true,
+            ..self.clone()
+        }
+    }
+
+    /// The same, for this consistency model or isolation level.
+    #[must_use]
+    pub fn with_consistency(&self, name: &str) -> Self {
+        Self {
+            consistency: Some(name.to_owned()),
             ..self.clone()
         }
     }

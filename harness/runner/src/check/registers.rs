@@ -2,6 +2,7 @@
 
 use splitbrain_checker::certificate::certify;
 use splitbrain_checker::consistency::{Consistency, Models};
+use splitbrain_checker::counterexample::AnomalyClass;
 use splitbrain_checker::history::{History, VersionScope};
 use splitbrain_checker::linearizable::{UnknownReason, Verdict};
 use splitbrain_reports::results::ClaimVerdict;
@@ -32,6 +33,18 @@ pub fn judge_registers(
     let mut checked = Models::new(history, versions, &options.limits()).check(consistency);
     if let Some(naming) = naming {
         checked = naming.name(checked);
+    }
+    if let Verdict::Invalid(found) = &mut checked
+        && found.class == AnomalyClass::NoLinearization
+    {
+        let steps = found
+            .cycle_in_words(history)
+            .into_iter()
+            .filter(|step| step.depth == 0);
+        let steps: Vec<String> = steps.map(|step| step.text).collect();
+        if !steps.is_empty() {
+            found.reason = format!("{}: {}", found.reason, steps.join("; "));
+        }
     }
     let found = checked.counterexample();
     // Of several modes the reads of all together show it, once those of each have.

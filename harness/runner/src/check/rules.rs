@@ -177,7 +177,7 @@ pub(super) fn by_custom(
     Ok(judged)
 }
 
-fn judged(calls: &Calls, report: RuleReport, rule: &str, model: Model, is_named: bool) -> Judged {
+pub(super) fn judged(calls: &Calls, report: RuleReport, rule: &str, model: Model, is_named: bool) -> Judged {
     let ops = calls.calls.len();
     let RuleReport {
         verdict,

@@ -1,0 +1,344 @@
+//! The session guarantees (Terry et al., PDIS 1994) on registers without versions.
+//!
+//! Where each value is written once, a read identifies its write, and each guarantee says that some writes come before others.
+//! The guarantees hold if one order of the writes satisfies all of that, with each cas directly after the write that it expected.
+
+use rustc_hash::FxHashMap;
+
+use super::{Example, Findings, RuleReport, Stop, Whole};
+use crate::call::Datum;
+use crate::consistency::Consistency;
+use crate::model::TimedOp;
+use crate::model::lower::Named;
+use crate::model::register::{Op, Register};
+use crate::model::why::deed;
+
+const KINDS: [&str; 4] = [
+    "phantom-value",
+    "future-read",
+    "double-cas",
+    "session-order-violation",
+];
+
+/// A reason names at most this many steps of a cycle.
+const STEPS_SHOWN: usize = 6;
+
+/// A write comes before another, because a process did `earlier` before `later`. Both are calls.
+#[derive(Clone, Copy)]
+struct Edge {
+    to: usize,
+    earlier: usize,
+    later: usize,
+}
+
+/// What a call did. A write is known by its call, and the initial value of a key by a number after those.
+#[derive(Clone, Copy, Default)]
+struct Did {
+    key: usize,
+    saw: Option<usize>,
+    writes: bool,
+    has_returned: bool,
+    took_effect: bool,
+}
+
+pub(super) fn check(whole: &Whole<'_>, model: Consistency) -> Result<RuleReport, Stop> {
+    let (calls, parts) = (&whole.calls.calls, Register::parts(whole.calls)?);
+    let mut findings = Findings::new(&["ok"], &KINDS);
+    let mut did = vec![Did::default(); calls.len()];
+    for (key, part) in parts.iter().enumerate() {
+        whole.budget.spend_steps(part.ops.len(), 0)?;
+        identify(whole, key, &part.ops, &part.calls, &mut did, &mut findings);
+    }
+    findings.count("ok", did.iter().filter(|did| did.has_returned).count() as u64);
+    let mut order = Order::new(&did, parts.len());
+    for (cas, write) in (0..did.len())
+        .filter_map(|at| Some((at, did[at].saw.filter(|_| did[at].writes && did[at].took_effect)?)))
+    {
+        if let Some(other) = order.next[write].replace(cas) {
+            let reason = format!(
+                "{} and {} both replaced a value that was written only once",
+                deed(&calls[other]),
+                deed(&calls[cas])
+            );
+            findings.found("double-cas", || Example::new([other as u32, cas as u32], reason));
+            return Ok(findings.report(parts.len()));
+        }
+    }
+    order.chain();
+    // By process and key, its last read and its writes. By process, the writes that its next write must follow, each with its call.
+    let mut last: FxHashMap<(&Datum, usize), (Option<usize>, Vec<usize>)> = FxHashMap::default();
+    let mut before_write: FxHashMap<&Datum, Vec<(usize, usize)>> = FxHashMap::default();
+
+    for (at, (call, op)) in calls
+        .iter()
+        .zip(&did)
+        .enumerate()
+        .filter(|(_, (_, op))| op.took_effect)
+    {
+        let (read, wrote) = last.entry((&call.process, op.key)).or_default();
+        let since = before_write.entry(&call.process).or_default();
+        match op.saw {
+            _ if op.writes => {
+                for (write, earlier) in since.iter().filter(|_| model.implies(Consistency::Session)) {
+                    order.link(
+                        *write,
+                        Edge {
+                            to: at,
+                            earlier: *earlier,
+                            later: at,
+                        },
+                    );
+                }
+                if op.has_returned {
+                    wrote.push(at);
+                    *since = vec![(at, at)];
+                }
+            }
+            Some(seen) => {
+                let read_before = read
+                    .and_then(|read| Some((did[read].saw?, read)))
+                    .filter(|_| model.implies(Consistency::MonotonicReads));
+                let own = wrote
+                    .iter()
+                    .map(|write| (*write, *write))
+                    .filter(|_| model.implies(Consistency::ReadYourWrites));
+                for (write, earlier) in read_before.into_iter().chain(own) {
+                    if write != seen {
+                        order.link(
+                            write,
+                            Edge {
+                                to: seen,
+                                earlier,
+                                later: at,
+                            },
+                        );
+                    }
+                }
+                *read = Some(at);
+                // What follows the write that was read follows those before it as well.
+                if model.implies(Consistency::MonotonicReads) {
+                    wrote.clear();
+                } else if wrote.contains(&seen) {
+                    *wrote = vec![seen];
+                }
+                whole
+                    .budget
+                    .spend_steps(1 + wrote.len(), order.count * size_of::<Edge>())?;
+                since.push((seen, at));
+            }
+            None => {}
+        }
+    }
+    match order.sort() {
+        Ok(true) => {}
+        Ok(false) => findings.doubt(|| "found neither an order of the writes that keeps each cas after its write, nor a proof that none exists".to_owned()),
+        Err(cycle) => findings.found("session-order-violation", || {
+            let step = |edge: &Edge| match did[edge.later].saw.filter(|_| edge.earlier == edge.later) {
+                Some(_) => format!("{} succeeded", deed(&calls[edge.later])),
+                None => format!("{} came before its {}", deed(&calls[edge.earlier]), calls[edge.later]),
+            };
+            let steps: Vec<String> = cycle.iter().take(STEPS_SHOWN).map(step).collect();
+            let more = if cycle.len() > STEPS_SHOWN { "; and so on" } else { "" };
+            let ops = cycle.iter().flat_map(|edge| [edge.earlier, edge.later]);
+            let ops = ops.flat_map(|op| [did[op].saw.filter(|write| *write < did.len()), Some(op)]).flatten();
+            let mut ops: Vec<u32> = ops.map(|op| op as u32).collect();
+            ops.sort_unstable();
+            Example::new(ops, format!("no order of the writes satisfies the sessions: {}{more}", steps.join("; ")))
+        }),
+    }
+    Ok(findings.report(parts.len()))
+}
+
+/// Finds the write that each op of a key saw, and the ops of unknown outcome that therefore took effect.
+fn identify(
+    whole: &Whole<'_>,
+    key: usize,
+    ops: &[TimedOp<Op>],
+    calls: &[u32],
+    did: &mut [Did],
+    findings: &mut Findings,
+) {
+    let (initial, mut writers) = (did.len() + key, FxHashMap::<u32, Vec<usize>>::default());
+    let mut open = Vec::new();
+    for (at, op) in ops.iter().enumerate() {
+        let has_returned = op.end_ns.is_some();
+        let writes = match op.op {
+            Op::Write(value) => Some(value),
+            Op::Cas { from, to } => Some(to).filter(|to| *to != from),
+            Op::Read(_) | Op::NotHeld(_) => None,
+        };
+        writes
+            .into_iter()
+            .for_each(|value| writers.entry(value).or_default().push(at));
+        did[calls[at] as usize] = Did {
+            key,
+            saw: None,
+            writes: writes.is_some(),
+            has_returned,
+            took_effect: has_returned,
+        };
+        open.extend(has_returned.then_some(at));
+    }
+    open.reverse();
+    while let Some(at) = open.pop() {
+        let (number, call) = (calls[at], &whole.calls.calls[calls[at] as usize]);
+        let value = match ops[at].op {
+            Op::Read(value) | Op::Cas { from: value, .. } => value,
+            Op::Write(_) => continue,
+            Op::NotHeld(_) => {
+                findings.doubt(|| "a failed cas does not report the value that it found".to_owned());
+                continue;
+            }
+        };
+        match (value, writers.get(&value).map_or(&[][..], Vec::as_slice)) {
+            (0, []) => did[number as usize].saw = Some(initial),
+            (_, []) => findings.found("phantom-value", || {
+                Example::new([number], format!("{} saw a value that no op wrote", deed(call)))
+            }),
+            (1.., [write]) if ops[at].end_ns.is_some_and(|end| end < ops[*write].start_ns) => {
+                findings.found("future-read", || {
+                    Example::new(
+                        [calls[*write], number],
+                        format!("{} returned before the write of its value began", deed(call)),
+                    )
+                })
+            }
+            (1.., [write]) => {
+                did[number as usize].saw = Some(calls[*write] as usize);
+                open.extend(
+                    (!std::mem::replace(&mut did[calls[*write] as usize].took_effect, true))
+                        .then_some(*write),
+                );
+            }
+            _ => findings.doubt(|| {
+                format!(
+                    "the value that {} saw was written more than once; write unique values",
+                    deed(call)
+                )
+            }),
+        }
+    }
+}
+
+/// What must come before what, among the writes and the initial values.
+struct Order<'a> {
+    did: &'a [Did],
+    edges: Vec<Vec<Edge>>,
+    /// The cas that replaced each write, and the first and last write of its chain of cas.
+    next: Vec<Option<usize>>,
+    ends: Vec<(usize, usize)>,
+    spans_keys: bool,
+    count: usize,
+}
+
+impl<'a> Order<'a> {
+    fn new(did: &'a [Did], keys: usize) -> Self {
+        let nodes = did.len() + keys;
+        Self {
+            did,
+            edges: vec![Vec::new(); nodes],
+            next: vec![None; nodes],
+            ends: (0..nodes).map(|node| (node, node)).collect(),
+            spans_keys: false,
+            count: 0,
+        }
+    }
+
+    fn key(&self, node: usize) -> usize {
+        self.did
+            .get(node)
+            .map_or_else(|| node - self.did.len(), |did| did.key)
+    }
+
+    /// Links the chains of cas, and puts that of each initial value before all others of its key.
+    fn chain(&mut self) {
+        let is_first = |node: &usize| {
+            self.did
+                .get(*node)
+                .is_none_or(|did| did.writes && did.took_effect && did.saw.is_none())
+        };
+        let firsts: Vec<usize> = (0..self.next.len()).filter(is_first).collect();
+        for first in &firsts {
+            let chain: Vec<usize> = std::iter::successors(Some(*first), |node| self.next[*node]).collect();
+            chain
+                .iter()
+                .for_each(|node| self.ends[*node] = (*first, chain[chain.len() - 1]));
+        }
+        for (write, cas) in self
+            .next
+            .iter()
+            .enumerate()
+            .filter_map(|(write, cas)| Some((write, (*cas)?)))
+        {
+            self.edges[write].push(Edge {
+                to: cas,
+                earlier: cas,
+                later: cas,
+            });
+        }
+        for first in firsts.into_iter().filter(|first| *first < self.did.len()) {
+            self.link(
+                self.did.len() + self.key(first),
+                Edge {
+                    to: first,
+                    earlier: usize::MAX,
+                    later: first,
+                },
+            );
+        }
+    }
+
+    /// Nothing of the same key comes within a chain of cas, so an edge between two chains orders them as wholes.
+    fn link(&mut self, mut from: usize, mut edge: Edge) {
+        if self.key(from) != self.key(edge.to) {
+            self.spans_keys = true;
+        } else if self.ends[from] != self.ends[edge.to] {
+            (from, edge.to) = (self.ends[from].1, self.ends[edge.to].0);
+        }
+        self.edges[from].push(edge);
+        self.count += 1;
+    }
+
+    /// Whether an order was found that keeps the chains together, or else a cycle.
+    fn sort(&self) -> Result<bool, Vec<Edge>> {
+        let mut waiting = vec![0_u32; self.edges.len()];
+        self.edges.iter().flatten().for_each(|edge| waiting[edge.to] += 1);
+        let mut free: Vec<usize> = (0..waiting.len()).filter(|node| waiting[*node] == 0).collect();
+        let (mut last, mut is_together) = (FxHashMap::default(), true);
+        while let Some(node) = free.pop() {
+            if self.did.get(node).is_none_or(|did| did.writes && did.took_effect) {
+                let before = last.insert(self.key(node), node);
+                is_together &= before
+                    .and_then(|before| self.next[before])
+                    .is_none_or(|next| next == node);
+            }
+            // The edge to the next cas is the first, so that cas is taken next.
+            for edge in self.edges[node].iter().rev() {
+                waiting[edge.to] -= 1;
+                free.extend((waiting[edge.to] == 0).then_some(edge.to));
+            }
+        }
+        // Each node that is left has an edge from another one, so following these backward ends in a cycle.
+        let mut from = vec![None; waiting.len()];
+        for node in (0..waiting.len()).filter(|node| waiting[*node] > 0) {
+            self.edges[node]
+                .iter()
+                .for_each(|edge| _ = from[edge.to].get_or_insert((node, *edge)));
+        }
+        let Some(left) = waiting.iter().position(|count| *count > 0) else {
+            return Ok(is_together || !self.spans_keys);
+        };
+        let back = |(node, _): &(usize, Edge)| from[*node];
+        let on_cycle = std::iter::successors(from[left], back).nth(waiting.len());
+        let rest = std::iter::successors(on_cycle.as_ref().and_then(back), back)
+            .take_while(|step| Some(step.0) != on_cycle.map(|first| first.0));
+        let mut cycle: Vec<Edge> = on_cycle
+            .into_iter()
+            .chain(rest)
+            .map(|(_, edge)| edge)
+            .filter(|edge| edge.earlier != usize::MAX)
+            .collect();
+        cycle.reverse();
+        Err(cycle)
+    }
+}

@@ -1,0 +1,174 @@
+//! Jepsen's `set-full`: the fate of each element of a set that is read throughout the history.
+//!
+//! An element is *known* once its addition or a read of it has returned. It is *stable* if the last read to begin has it, and
+//! *stale* if, in addition, a read that began after it was known lacks it. It is *lost* if the last read lacks it although it
+//! began after the element was known, and otherwise *never read*. Stale elements are counted, but are no violation.
+
+use rustc_hash::FxHashMap;
+
+use super::{Example, Findings, RuleReport, Stop, Whole};
+use crate::call::Datum;
+use crate::model::lower::{BadCall, Named, Part};
+use crate::model::set::{Op, Set, doubled};
+use crate::model::why::{deed, value};
+use crate::sort::SortByInts;
+
+/// The figures for the time from when an element is known until no more read lacks it, with their percentiles.
+const LATENCIES: [(&str, usize); 4] = [
+    ("stable-latency-p50-ms", 50),
+    ("stable-latency-p95-ms", 95),
+    ("stable-latency-p99-ms", 99),
+    ("stable-latency-max-ms", 100),
+];
+
+pub(in crate::model) fn check(whole: &Whole<'_>) -> Result<RuleReport, Stop> {
+    let mut figures = vec!["added", "stable", "stale", "never-read"];
+    figures.extend(
+        LATENCIES
+            .iter()
+            .filter(|_| whole.calls.has_times)
+            .map(|(name, _)| *name),
+    );
+    let mut findings = Findings::new(&figures, &["lost", "unexpected", "duplicated"]);
+    let is_other = |f: &str| matches!(f, "remove" | "contains");
+    if let Some((at, call)) = (0..).zip(&whole.calls.calls).find(|(_, call)| is_other(&call.f)) {
+        let why = format!(
+            "the model `set-full` has no `{}`, only add and read; use --model set",
+            call.f
+        );
+        return Err(BadCall::of(at, call, why).into());
+    }
+    let (parts, mut latencies_ns) = (Set::parts(whole.calls)?, Vec::new());
+    for part in &parts {
+        judge(whole, part, &mut findings, &mut latencies_ns)?;
+    }
+    latencies_ns.sort_unstable();
+    match latencies_ns.len() {
+        0 => findings.doubt(|| "no element became stable; read the set after adding to it".to_owned()),
+        count if whole.calls.has_times => {
+            for (name, percent) in LATENCIES {
+                findings.count(
+                    name,
+                    latencies_ns[(count * percent / 100).min(count - 1)] / 1_000_000,
+                );
+            }
+        }
+        _ => {}
+    }
+    Ok(findings.report(parts.len()))
+}
+
+struct Element {
+    /// When its first addition was invoked.
+    added_ns: u64,
+    /// When it became known, and by which op.
+    known: Option<(u64, usize)>,
+}
+
+fn judge(
+    whole: &Whole<'_>,
+    part: &Part<Set>,
+    findings: &mut Findings,
+    latencies_ns: &mut Vec<u64>,
+) -> Result<(), Stop> {
+    let call = |at: usize| &whole.calls.calls[part.calls[at] as usize];
+    let example = |ops: &[usize], reason: String| Example {
+        object: part.label.clone(),
+        ..Example::new(ops.iter().map(|at| part.calls[*at]).collect::<Vec<_>>(), reason)
+    };
+    let name = |element: u32| value(part.model.name(element));
+    let who = |read: usize| -> &Datum { &call(read).process };
+    let mut elements: FxHashMap<u32, Element> = FxHashMap::default();
+    let (mut open, mut reads) = (Vec::new(), Vec::new());
+    let learn = |element: &mut Element, at: usize| {
+        element.known = element
+            .known
+            .into_iter()
+            .chain(part.ops[at].end_ns.map(|end| (end, at)))
+            .min();
+    };
+    for (at, op) in part.ops.iter().enumerate() {
+        match &op.op {
+            Op::Add(number) => {
+                let element = elements.entry(*number).or_insert_with(|| {
+                    open.push(*number);
+                    Element {
+                        added_ns: op.start_ns,
+                        known: None,
+                    }
+                });
+                learn(element, at);
+            }
+            Op::Read(all) => reads.push((at, all)),
+            _ => {}
+        }
+    }
+    findings.count("added", open.len() as u64);
+    for (at, all) in reads.iter().copied() {
+        whole.budget.spend_steps(1 + all.len(), 0)?;
+        for number in doubled(all) {
+            findings.found("duplicated", || {
+                example(
+                    &[at],
+                    format!("process {}'s read has {} twice", who(at), name(number)),
+                )
+            });
+        }
+        for number in all {
+            match elements
+                .get_mut(number)
+                .filter(|element| Some(element.added_ns) <= part.ops[at].end_ns)
+            {
+                Some(element) => learn(element, at),
+                None => findings.found("unexpected", || {
+                    let reason = format!(
+                        "process {}'s read has {}, which no op could have added by then",
+                        who(at),
+                        name(*number)
+                    );
+                    example(&[at], reason)
+                }),
+            }
+        }
+    }
+    reads.sort_by_ints(|(at, _)| part.ops[*at].start_ns);
+    // From the last read backward, an element stays open only while the reads have it, which bounds the work by their size.
+    for (turn, (at, all)) in reads.iter().rev().enumerate() {
+        whole.budget.spend_steps(1 + open.len(), 0)?;
+        for number in open.extract_if(.., |number| all.binary_search(number).is_err()) {
+            let start_ns = part.ops[*at].start_ns;
+            match (
+                turn,
+                elements[&number]
+                    .known
+                    .filter(|(known_ns, _)| *known_ns < start_ns),
+            ) {
+                (0, None) => findings.count("never-read", 1),
+                (0, Some((_, by))) => findings.found("lost", || {
+                    let showed = match part.ops[by].op {
+                        Op::Add(_) => format!("{} had returned", deed(call(by))),
+                        _ => format!("process {} had read it", who(by)),
+                    };
+                    let reason = format!(
+                        "the last read, by process {}, lacks {}, though {showed} before it began",
+                        who(*at),
+                        name(number)
+                    );
+                    example(&[by, *at], reason)
+                }),
+                (_, known) => {
+                    findings.count("stable", 1);
+                    findings.count("stale", known.is_some().into());
+                    latencies_ns.push(known.map_or(0, |(known_ns, _)| start_ns - known_ns));
+                }
+            }
+        }
+    }
+    if reads.is_empty() {
+        findings.count("never-read", open.len() as u64);
+    } else {
+        findings.count("stable", open.len() as u64);
+        latencies_ns.extend(open.iter().map(|_| 0));
+    }
+    Ok(())
+}

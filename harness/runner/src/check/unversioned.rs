@@ -1,0 +1,211 @@
+//! Models weaker than linearizability, on registers that report no versions.
+
+use std::path::Path;
+
+use splitbrain_checker::call::{Call, Calls, Datum};
+use splitbrain_checker::codec::Imported;
+use splitbrain_checker::consistency::Consistency;
+use splitbrain_checker::history::Outcome;
+use splitbrain_checker::model::{BuiltIn, check_sessions, decide_calls};
+use splitbrain_collections::SortedMap;
+use splitbrain_isolation::{Isolation, Level, Order, check_level};
+use splitbrain_reports::results::ClaimVerdict;
+
+use super::counterexample::bad_call;
+use super::{JudgeOptions, Judged, isolation, observations, rules};
+use crate::failure::Result;
+use crate::output;
+
+/// Sequential consistency, where each op is a transaction.
+const SEQUENTIAL: Level = Level {
+    isolation: Isolation::Serializable,
+    order: Order::Session,
+};
+
+/// Checks `wanted` by the models that it implies, which can refute it, and by those that imply it, which can prove it.
+pub(super) fn judge(
+    read: &Imported,
+    calls: &Calls,
+    file: &Path,
+    wanted: Consistency,
+    options: &JudgeOptions,
+) -> Result<Judged> {
+    let by_sessions = |model| -> Result<Judged> {
+        let report =
+            check_sessions(calls, model, &options.limits()).map_err(|bad| bad_call(read, file, &bad))?;
+        Ok(rules::judged(
+            calls,
+            report,
+            wanted.name(),
+            BuiltIn::CasRegister.into(),
+            true,
+        ))
+    };
+    let implied = by_sessions(wanted)?;
+    if implied.verdict == ClaimVerdict::Invalid {
+        return Ok(implied);
+    }
+    let mut why = format!("`{wanted}` cannot be decided from values alone; report a version with each value");
+    if Consistency::Session.implies(wanted) {
+        let is_exact = !matches!(
+            wanted,
+            Consistency::MonotonicWrites | Consistency::WritesFollowReads
+        );
+        let found = if is_exact {
+            implied
+        } else {
+            by_sessions(Consistency::Session)?
+        };
+        match found.verdict {
+            ClaimVerdict::Valid => return Ok(held(calls)),
+            ClaimVerdict::Unknown => why = found.reason,
+            ClaimVerdict::Invalid => {}
+        }
+    } else if Consistency::Sequential.implies(wanted) || wanted.implies(Consistency::Sequential) {
+        let mut found = by_level(read, calls, file, SEQUENTIAL, options)?;
+        found
+            .counterexample
+            .iter_mut()
+            .for_each(|found| wanted.name().clone_into(&mut found.model));
+        match found.verdict {
+            ClaimVerdict::Valid if Consistency::Sequential.implies(wanted) => return Ok(found),
+            ClaimVerdict::Invalid if wanted.implies(Consistency::Sequential) => return Ok(found),
+            ClaimVerdict::Unknown => return Ok(found),
+            ClaimVerdict::Valid | ClaimVerdict::Invalid => {}
+        }
+    }
+    Ok(or_linearizable(
+        calls,
+        options,
+        Judged {
+            reason: why,
+            ..Judged::empty(calls.calls.len(), ClaimVerdict::Unknown)
+        },
+    ))
+}
+
+/// Checks an isolation level, with each op as a transaction.
+pub(super) fn by_level(
+    read: &Imported,
+    calls: &Calls,
+    file: &Path,
+    level: Level,
+    options: &JudgeOptions,
+) -> Result<Judged> {
+    // Only for its errors: they name what is wrong in the terms of registers.
+    check_sessions(calls, Consistency::Legal, &options.limits()).map_err(|bad| bad_call(read, file, &bad))?;
+    let mut txns = Calls {
+        calls: calls.calls.iter().map(transaction).collect(),
+        initial: calls.initial.clone(),
+        ..Calls::default()
+    };
+    let is_settled = settle_cas(&mut txns);
+    let report = check_level(&txns, level, &isolation::limits(&options.for_part(2)))
+        .map_err(|bad| bad_call(read, file, &bad))?;
+    let mut judged = isolation::judged_by_calls(calls, &report, level);
+    if judged.verdict == ClaimVerdict::Valid {
+        let is_compare =
+            |call: &Call| &*call.f == "cas" && call.outcome == Outcome::Fail && call.error.is_none();
+        if is_settled && !(calls.failed_cas_answers && calls.calls.iter().any(is_compare)) {
+            return Ok(held(calls));
+        }
+        judged.verdict = ClaimVerdict::Unknown;
+        "no violation was found, but the value that a cas saw is not known if it failed or timed out"
+            .clone_into(&mut judged.reason);
+    }
+    Ok(or_linearizable(calls, options, judged))
+}
+
+/// The reads of a transaction of unknown outcome are ignored, and so would be what a cas expected. This commits each such cas
+/// whose value was seen, if it is the last op of its process. Returns whether that left no doubt.
+fn settle_cas(txns: &mut Calls) -> bool {
+    let steps = |call: &Call| -> Vec<(bool, Vec<Datum>)> {
+        let steps = call
+            .argument
+            .elements()
+            .unwrap_or_default()
+            .into_iter()
+            .filter_map(Datum::elements);
+        steps
+            .map(|step| {
+                (
+                    step[0].as_name() == Some("w"),
+                    vec![step[1].clone(), step[2].clone()],
+                )
+            })
+            .collect()
+    };
+    let (mut writers, mut seen, mut last) = (SortedMap::<_, Vec<usize>>::new(), Vec::new(), SortedMap::new());
+    for (at, call) in txns
+        .calls
+        .iter()
+        .enumerate()
+        .filter(|(_, call)| call.outcome != Outcome::Fail)
+    {
+        last.insert(call.process.clone(), at);
+        for (is_write, value) in steps(call) {
+            match is_write {
+                true => writers.entry(value).or_default().push(at),
+                false => seen.extend((call.outcome == Outcome::Ok).then_some(value)),
+            }
+        }
+    }
+    let mut is_settled = true;
+    while let Some(value) = seen.pop() {
+        let writers = writers.remove(&value).unwrap_or_default();
+        let is_only = writers.len() == 1 && value[1] != *txns.initial.as_ref().unwrap_or(&Datum::Nil);
+        for at in writers {
+            let call = &mut txns.calls[at];
+            if let (Outcome::Info, [(_, expected), _]) = (call.outcome, &steps(call)[..]) {
+                let is_last = last.get(&call.process) == Some(&at);
+                is_settled &= is_only && is_last;
+                if is_only && is_last {
+                    (call.outcome, call.completed_ns) = (Outcome::Ok, None);
+                    seen.push(expected.clone());
+                }
+            }
+        }
+    }
+    is_settled
+}
+
+/// A history that is linearizable satisfies every weaker model, whatever its values are.
+fn or_linearizable(calls: &Calls, options: &JudgeOptions, judged: Judged) -> Judged {
+    let holds = || decide_calls(calls, BuiltIn::CasRegister, &options.limits()) == Ok(Ok(true));
+    if judged.verdict == ClaimVerdict::Unknown && holds() {
+        held(calls)
+    } else {
+        judged
+    }
+}
+
+fn held(calls: &Calls) -> Judged {
+    let ops = calls.calls.len();
+    Judged {
+        reason: format!("held over {}", output::plural(ops as u64, "op")),
+        warnings: observations::of_calls(calls, BuiltIn::CasRegister.into())
+            .map(str::to_owned)
+            .into_iter()
+            .collect(),
+        ..Judged::empty(ops, ClaimVerdict::Valid)
+    }
+}
+
+fn transaction(call: &Call) -> Call {
+    let key = call.key.clone().unwrap_or(Datum::Symbol("the register".into()));
+    let step =
+        |f: &str, value: &Datum| Datum::Vector(vec![Datum::Keyword(f.into()), key.clone(), value.clone()]);
+    let value = Datum::Vector(match (&*call.f, call.argument.elements().as_deref()) {
+        ("cas", Some([from, to])) if from == to => vec![step("r", from)],
+        ("cas", Some([from, to])) => vec![step("r", from), step("w", to)],
+        ("read" | "r", _) => vec![step("r", call.answer.as_ref().unwrap_or(&Datum::Nil))],
+        _ => vec![step("w", &call.argument)],
+    });
+    Call {
+        f: "txn".into(),
+        key: None,
+        argument: value.clone(),
+        answer: Some(value),
+        ..call.clone()
+    }
+}
