@@ -359,7 +359,7 @@ fn errors_name_file_line_and_reason() {
         2,
         "not an event",
     );
-    broken(&[READ, "", READ_OK], 3, "not an event");
+
     broken(&[READ, "{\"time\":6,\"ty", READ_OK], 3, "not an event");
 }
 

@@ -91,7 +91,10 @@ fn holds(ops: &[Op], model: Consistency, order: &mut Vec<usize>) -> bool {
         };
         let binds =
             a.is_ok && a.process == b.process && (b.writes || a.key == b.key) && model.implies(guarantee);
-        !binds || shown(later).is_none() || shown(earlier) <= shown(later)
+        !binds
+            || shown(later).is_none()
+            || shown(earlier) < shown(later)
+            || (!b.writes && shown(earlier) == shown(later))
     };
     let is_kept =
         |at: usize| (shown(at).is_some() || !ops[at].is_ok) && (0..at).all(|earlier| follows(earlier, at));

@@ -151,12 +151,12 @@ fn bad_input_is_refused_by_line() {
         (
             "[{\"type\": \"invoke\", \"process\": 1, \"f\": \"read\"}\n {}]",
             Format::ElleJson,
-            "h:2: not an event: a comma is missing between two ops (column 0)",
+            "h:2: not an event: a comma is missing between two ops (column 2)",
         ),
         (
             "[{\"type\": invoke}]",
             Format::ElleJson,
-            "h:1: not an event: expected value (column 0)",
+            "h:1: not an event: expected value (column 11)",
         ),
         (
             "x jepsen.util - 1\t:invoked\t:read\tnil\n",

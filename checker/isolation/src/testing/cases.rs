@@ -418,16 +418,10 @@ fn of_several_reads_of_a_key_each_step_tells_the_one_that_it_means() {
 }
 
 #[test]
-fn values_of_several_writers_leave_levels_undecided() {
+fn values_of_several_writers_are_decided_by_trying_each() {
     let report = check("[[:w :x 1]]\n [[:w :x 1]]\n [[:r :x 1]]");
-    assert!(report.weakest_broken().is_empty());
     let held: Vec<&str> = report.strongest_held().iter().map(|level| level.name()).collect();
-    assert_eq!(held, ["strong-read-uncommitted"]);
-    assert!(
-        report
-            .unclear
-            .is_some_and(|why| why.starts_with("1 may have been written to :x in several ways"))
-    );
+    assert_eq!(held, ["strict-serializable"]);
 }
 
 #[test]

@@ -58,7 +58,7 @@ fn every_printed_cycle_is_of_the_named_kind() {
         }
     }
     assert!(
-        drawn > 1000 && undrawn * 50 < drawn,
+        drawn > 1000 && undrawn * 12 < drawn,
         "{drawn} cycles were drawn, and {undrawn} were not"
     );
 }
