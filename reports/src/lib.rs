@@ -25,4 +25,4 @@ mod timeline;
 pub use check::check_page;
 pub use page::run_page;
 pub use plots::{Plot, plots};
-pub use report::{ReadStaleness, RunReport};
+pub use report::{ReadStaleness, RunReport, sample_step};

@@ -38,7 +38,7 @@ pub fn run_page(report: &RunReport<'_>) -> String {
             .as_ref()
             .map(|found| CounterexampleView::new(found, span)),
         timeline_json: json_for_script(&data),
-        shown: shown(&selection, report.history.ops.len()),
+        shown: shown(&selection, report.ops()),
         plots: plots(report).into_iter().map(PlotView::new).collect(),
         faults: results
             .faults

@@ -80,7 +80,32 @@ impl Span {
     }
 }
 
+/// The report of a run of `ops` ops that were not all in memory at once has those whose index is a multiple of this, and some others.
+#[must_use]
+pub fn sample_step(ops: u64) -> u32 {
+    const SAMPLE_OPS: u64 = 80_000;
+    u32::try_from(ops.div_ceil(SAMPLE_OPS).max(1)).unwrap_or(u32::MAX)
+}
+
 impl RunReport<'_> {
+    /// How many ops the run had: `history` may be a [sample](sample_step).
+    pub(crate) fn ops(&self) -> usize {
+        if self.history.origin.is_empty() {
+            self.history.ops.len()
+        } else {
+            self.results.ops.total as usize
+        }
+    }
+
+    /// How many ops of the run the op at this position stands for.
+    pub(crate) fn weight(&self, position: usize) -> u32 {
+        let step = sample_step(self.results.ops.total);
+        self.history
+            .origin
+            .get(position)
+            .map_or(1, |index| if index.0.is_multiple_of(step) { step } else { 0 })
+    }
+
     /// The span of everything on the page. It begins at the clock's own zero, so that times agree with the files of
     /// the run, unless that zero is further away than the run is long (a foreign history with absolute times).
     pub(crate) fn span(&self) -> Span {

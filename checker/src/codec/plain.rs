@@ -24,16 +24,20 @@ pub(super) enum Notation {
 
 /// Names that were read lately: the few that a history is full of are allocated once.
 #[derive(Debug, Default)]
-pub(super) struct Names(Vec<Option<Arc<str>>>);
+pub(super) struct Names {
+    slots: Vec<Option<Arc<str>>>,
+    /// The elements of the vectors that are being read, so that each is allocated once and without spare room.
+    elements: Vec<Datum>,
+}
 
 impl Names {
     const SLOTS: usize = 256;
 
     pub(super) fn of(&mut self, name: &str) -> Arc<str> {
-        self.0.resize(Self::SLOTS, None);
+        self.slots.resize(Self::SLOTS, None);
         let mut hasher = FxHasher::default();
         hasher.write(name.as_bytes());
-        let slot = &mut self.0[hasher.finish() as usize % Self::SLOTS];
+        let slot = &mut self.slots[hasher.finish() as usize % Self::SLOTS];
         match slot {
             Some(known) if **known == *name => known.clone(),
             _ => slot.insert(name.into()).clone(),
@@ -51,6 +55,7 @@ pub(super) struct Plain<'a> {
 
 impl<'a> Plain<'a> {
     pub(super) fn new(text: &'a str, notation: Notation, names: &'a mut Names) -> Self {
+        names.elements.clear();
         Self {
             text,
             at: 0,
@@ -173,11 +178,12 @@ impl<'a> Plain<'a> {
             }
             b'[' if depth < DEPTH_MAX => {
                 self.at += 1;
-                let (mut items, mut is_first) = (Vec::new(), true);
+                let (first, mut is_first) = (self.names.elements.len(), true);
                 while !self.closes(b']', &mut is_first)? {
-                    items.push(self.value(depth + 1)?);
+                    let element = self.value(depth + 1)?;
+                    self.names.elements.push(element);
                 }
-                Some(Datum::Vector(items))
+                Some(Datum::Vector(self.names.elements.drain(first..).collect()))
             }
             b'{' if depth < DEPTH_MAX => {
                 self.at += 1;

@@ -9,6 +9,7 @@
 
 mod across;
 mod finding;
+mod floors;
 mod legal;
 mod model;
 mod order;
@@ -18,6 +19,7 @@ mod sessions;
 
 use finding::{Known, missing};
 
+pub use floors::{Floor, Floors};
 pub use model::{Consistency, UnknownConsistency};
 
 use std::cell::OnceCell;
@@ -188,4 +190,11 @@ fn by_versions(known: &Known<'_>, model: Consistency) -> Option<Counterexample> 
         Consistency::MonotonicWrites => sessions::monotonic_writes(known),
         Consistency::WritesFollowReads => sessions::writes_follow_reads(known),
     }
+}
+
+/// Whether versions that count the writes of all keys say nothing against `model`.
+#[cfg(test)]
+pub(crate) fn is_kept_by_versions(history: &History, model: Consistency) -> bool {
+    let known = Known::new(history, VersionScope::AllKeys);
+    legal::check(&known).is_none() && by_versions(&known, model).is_none()
 }

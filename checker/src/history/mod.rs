@@ -9,6 +9,7 @@ mod native_lines;
 mod native_writer;
 mod pair;
 mod scope;
+mod stream;
 mod types;
 
 pub use error::{Problem, ReadError, Warning};
@@ -17,6 +18,7 @@ pub use native::{Parsed, read_native, read_native_file, read_native_in_scope};
 pub use native_writer::NativeWriter;
 pub use pair::{EventError, HistoryBuilder};
 pub use scope::{UnknownScope, VersionScope};
+pub use stream::{Streamed, stream_native};
 pub(crate) use types::sane_interval;
 pub use types::{
     Action, History, Key, NodeName, Op, OpIndex, Outcome, ProcessId, ReadModeId, Value, Version,

@@ -114,7 +114,7 @@ fn read_lines(
 }
 
 /// Reads up to the first line that is not blank. `number` becomes its number.
-fn read_header(
+pub(super) fn read_header(
     input: &mut impl BufRead,
     number: &mut u64,
 ) -> Result<(Header, Option<VersionScope>), Problem> {
@@ -193,13 +193,13 @@ fn syntax(error: &serde_json::Error) -> Problem {
 }
 
 /// The ids of the names in the header.
-struct Names {
+pub(super) struct Names {
     nodes: FxHashMap<String, NodeName>,
     read_modes: FxHashMap<String, ReadModeId>,
 }
 
 impl Names {
-    fn new(header: &Header) -> Self {
+    pub(super) fn new(header: &Header) -> Self {
         let nodes = (0..).map(NodeName);
         let read_modes = (0..).map(ReadModeId);
         Self {
@@ -276,14 +276,19 @@ pub(super) enum F {
 
 impl Line<'_> {
     /// A line that was lost could turn a history that breaks its model into one that keeps it, or the other way.
-    fn check_index(&self, expected: u64) -> Result<(), Problem> {
+    pub(super) fn check_index(&self, expected: u64) -> Result<(), Problem> {
         match self.index {
             Some(index) if index != expected => Err(Problem::Index { index, expected }),
             _ => Ok(()),
         }
     }
 
-    fn into_event(self, header: &Header, names: &Names, builder: &HistoryBuilder) -> Result<Event, Problem> {
+    pub(super) fn into_event(
+        self,
+        header: &Header,
+        names: &Names,
+        builder: &HistoryBuilder,
+    ) -> Result<Event, Problem> {
         let process = ProcessId(self.process);
         if self.f == F::Cas && header.model == DataModel::Register {
             return Err(Problem::NoCas);

@@ -88,6 +88,8 @@ enum ProcessState {
 pub struct HistoryBuilder {
     history: History,
     processes: FxHashMap<ProcessId, ProcessState>,
+    /// Places in `history` that can be used again, because their ops were [taken](Self::take).
+    free: Vec<u32>,
     /// The time that the last event told.
     last_time_ns: u64,
     /// When it counts.
@@ -148,6 +150,29 @@ impl HistoryBuilder {
         }
     }
 
+    /// The place of the op that `process` has open.
+    pub(super) fn open_place(&self, process: ProcessId) -> Option<u32> {
+        match self.processes.get(&process) {
+            Some(ProcessState::Open(op)) => Some(*op),
+            _ => None,
+        }
+    }
+
+    /// Removes an op that has completed, so that a history of any length can be streamed.
+    pub(super) fn take(&mut self, place: u32) -> &Op {
+        self.free.push(place);
+        &self.history.ops[place as usize]
+    }
+
+    /// The ops that have not completed, with their places.
+    pub(super) fn open_ops(&self) -> impl Iterator<Item = (usize, &Op)> {
+        self.history
+            .ops
+            .iter()
+            .enumerate()
+            .filter(|(_, op)| op.completed_ns.is_none())
+    }
+
     /// How many ops have been invoked so far.
     #[must_use]
     pub fn len(&self) -> usize {
@@ -177,7 +202,7 @@ impl HistoryBuilder {
         let next = u32::try_from(self.history.ops.len())
             .ok()
             .filter(|n| *n < u32::MAX);
-        let next = next.ok_or(EventError::TooManyOps)?;
+        let next = self.free.last().copied().or(next).ok_or(EventError::TooManyOps)?;
         let state = self.processes.entry(process).or_insert(ProcessState::Idle);
         match *state {
             ProcessState::Idle => *state = ProcessState::Open(next),
@@ -185,7 +210,10 @@ impl HistoryBuilder {
             ProcessState::Retired(last) => return Err(EventError::Retired { process, last }),
         }
         let op = Op::invoked(event, now_ns, read_mode, node);
-        self.history.ops.push(op);
+        match self.free.pop() {
+            Some(place) => self.history.ops[place as usize] = op,
+            None => self.history.ops.push(op),
+        }
         Ok(())
     }
 
@@ -257,6 +285,16 @@ impl History {
             read_modes: self.read_modes.clone(),
             nodes: self.nodes.clone(),
             is_untimed: self.is_untimed,
+        }
+    }
+
+    /// The position in [`History::ops`] of the op that has this index in the history that was recorded, if it is in this part.
+    #[must_use]
+    pub fn position(&self, index: u64) -> Option<usize> {
+        let index = u32::try_from(index).ok()?;
+        match self.origin.is_empty() {
+            true => Some(index as usize).filter(|position| *position < self.ops.len()),
+            false => self.origin.binary_search(&OpIndex(index)).ok(),
         }
     }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::generate::Choices;
 use super::replicated::{Faults, history};
 use super::{cases, show};
-use crate::consistency::{Consistency, Models};
+use crate::consistency::{Consistency, Floors, Models, is_kept_by_versions};
 use crate::history::{Action, History, Key, Op, Outcome, Value, VersionScope};
 use crate::linearizable::{Options, Verdict, decide_linearizable};
 use crate::staleness::{ReadAnomaly, staleness};
@@ -487,4 +487,51 @@ fn staleness_agrees_with_its_definition() {
         stale > 10_000 && fresh > 10_000 && anomalies > 1_000,
         "{stale} {fresh} {anomalies}"
     );
+}
+
+#[test]
+fn floors_find_exactly_the_violations_that_need_several_keys() {
+    let (options, mut across) = (Options::default(), 0);
+    let holds = |history: &History, model| Models::new(history, VersionScope::AllKeys, &options).holds(model);
+    for seed in 0..cases(1000) {
+        let mut choices = Choices::new(seed);
+        let faults = Faults {
+            mute: 0,
+            ..Faults::any(&mut choices)
+        };
+        let history = history(&mut choices, faults, 24, 3);
+        let mut by_completion: Vec<usize> = (0..history.ops.len()).collect();
+        by_completion.sort_by_key(|at| history.ops[*at].completed_ns.unwrap_or(u64::MAX));
+        for (model, mut floors) in Consistency::ALL
+            .into_iter()
+            .filter_map(|model| Some((model, Floors::new(model)?)))
+        {
+            let mut all = vec![[None; 2]; history.ops.len()];
+            for (turn, at) in by_completion.iter().enumerate() {
+                let horizon_ns = by_completion[turn..]
+                    .iter()
+                    .map(|at| history.ops[*at].invoked_ns)
+                    .min();
+                all[*at] = floors.push(&history.ops[*at], horizon_ns.unwrap_or(0));
+            }
+            let suspects = floors.suspects(&history, &all);
+            // Whatever is linearizable counts as valid, so this asks the versions alone.
+            let is_clean =
+                |keys: &[Key]| is_kept_by_versions(&history.filter(|op| keys.contains(&op.key)), model);
+            if floors.is_complete() && history.ops.iter().all(|op| is_clean(&[op.key])) {
+                assert!(
+                    suspects.is_some() || holds(&history, model) != Some(false),
+                    "{model}, seed {seed}: {}",
+                    show(&history)
+                );
+                assert!(
+                    suspects.is_none_or(|keys| !is_clean(&keys)),
+                    "{model}, seed {seed}: {}",
+                    show(&history)
+                );
+                across += u32::from(suspects.is_some());
+            }
+        }
+    }
+    assert!(across > 100, "only {across} violations needed several keys");
 }

@@ -39,8 +39,8 @@ pub(super) fn plot(scene: &Scene<'_>) -> Plot {
     }
     let windows = Windows::new(scene.span);
     let mut counts = vec![vec![0u32; windows.count]; SERIES.len()];
-    for op in ops {
-        counts[series_of(op)][windows.of(moment_ns(op))] += 1;
+    for (at, op) in ops.iter().enumerate() {
+        counts[series_of(op)][windows.of(moment_ns(op))] += scene.report.weight(at);
     }
     let rate = |series: &[u32], window: usize| {
         let (start, end) = windows.bounds(window);

@@ -111,17 +111,18 @@ pub(crate) fn build(report: &RunReport<'_>, selection: &Selection) -> TimelineDa
             .ok()
             .and_then(|index| selection.rows.binary_search(&index).ok())
     };
+    let row_of_index = |index: u64| row_of(report.history.position(index)? as u64);
     let counterexample = report.results.counterexample.iter().flat_map(|found| &found.ops);
     let culprits = counterexample
         .clone()
         .filter(|op| op.culprit)
-        .filter_map(|op| row_of(op.index))
+        .filter_map(|op| row_of_index(op.index))
         .collect();
     let chars = (TEXT_CHARS / selection.rows.len().max(1)).clamp(TEXT_CHARS_LEAST, TEXT_CHARS_MOST);
-    let members = counterexample.filter_map(|op| row_of(op.index)).collect();
+    let members = counterexample.filter_map(|op| row_of_index(op.index)).collect();
     TimelineData {
         rows: selection.rows.len(),
-        of: report.history.ops.len(),
+        of: report.ops(),
         end_us: span.micros(span.end_ns).max(1),
         origin_ns: span.start_ns.to_string(),
         nodes: report.history.nodes.clone(),
@@ -165,8 +166,9 @@ fn columns(
     let (mut last_index, mut last_start) = (0, 0);
     for &at in &selection.rows {
         let op = &report.history.ops[at];
-        columns.index.push((at - last_index) as u64);
-        last_index = at;
+        let index = report.history.index_of(at).0;
+        columns.index.push((index - last_index).into());
+        last_index = index;
         let start = span.micros(op.invoked_ns);
         // Signed, since a history that was merged from several clocks may step back.
         columns.start.push_signed(start.wrapping_sub(last_start) as i64);

@@ -34,7 +34,7 @@ pub(crate) struct Kept {
 /// shows the ordinary course of the run.
 pub(crate) fn select(report: &RunReport<'_>, limit: usize) -> Selection {
     let history = report.history;
-    if history.ops.len() <= limit {
+    if history.ops.len() <= limit && history.origin.is_empty() {
         return Selection {
             rows: (0..history.ops.len()).collect(),
             kept: Vec::new(),
@@ -125,12 +125,10 @@ fn neighbourhood(report: &RunReport<'_>) -> Vec<usize> {
         .collect();
     let mut rows = SortedSet::new();
     for op in &counterexample.ops {
-        let Ok(at) = usize::try_from(op.index) else {
+        let Some(at) = report.history.position(op.index) else {
             continue;
         };
-        if at < report.history.ops.len() {
-            rows.insert(at);
-        }
+        rows.insert(at);
         for list in [&of_key, &mutators] {
             let middle = list.partition_point(|&row| row < at);
             let (from, to) = (

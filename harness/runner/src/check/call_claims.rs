@@ -1,9 +1,10 @@
 //! Checks claims on a history of operations with JSON values.
 
+use std::borrow::Cow;
 use std::path::Path;
 
 use splitbrain_checker::call::{Call, Calls, Datum};
-use splitbrain_checker::codec::Imported;
+use splitbrain_checker::codec::{Content, Imported};
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::{History, Op};
 use splitbrain_collections::SortedMap;
@@ -30,7 +31,7 @@ pub(super) struct CallClaims<'a> {
 
 impl CallClaims<'_> {
     /// All updates and the reads of these modes, each with its index in the whole history.
-    fn part(&self, modes: &[usize]) -> (Calls, Vec<u32>) {
+    fn part(&self, modes: &[usize]) -> (Cow<'_, Calls>, Vec<u32>) {
         let is_included = |(call, op): &(&Call, &Op)| {
             (self.ops.effect)(call) != Effect::Reads
                 || op.read_mode.is_some_and(|mode| modes.contains(&mode.0.into()))
@@ -38,7 +39,20 @@ impl CallClaims<'_> {
         let kept = (0..)
             .zip(self.calls.iter().zip(&self.history.ops))
             .filter(|(_, both)| is_included(both));
-        let (indices, mut calls): (_, Vec<Call>) = kept.map(|(at, (call, _))| (at, call.clone())).unzip();
+        let indices: Vec<u32> = kept.map(|(at, _)| at).collect();
+        // A copy would double the memory.
+        if let Content::Calls(whole) = &self.imported.content
+            && indices.len() == self.calls.len()
+            && whole.has_times
+            && !self.context.has_clock_faults
+            && self.ops.initial.is_none()
+        {
+            return (Cow::Borrowed(whole), indices);
+        }
+        let mut calls: Vec<Call> = indices
+            .iter()
+            .map(|at| self.calls[*at as usize].clone())
+            .collect();
         if self.context.has_clock_faults {
             self.ops.model.ignore_durations(&mut calls);
         }
@@ -48,7 +62,7 @@ impl CallClaims<'_> {
             initial: self.ops.initial.map(Datum::Int),
             ..Calls::default()
         };
-        (part, indices)
+        (Cow::Owned(part), indices)
     }
 }
 

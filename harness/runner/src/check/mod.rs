@@ -15,6 +15,8 @@ pub mod memory;
 mod observations;
 pub mod options;
 mod outcome;
+pub(crate) mod partition;
+mod redundant_reads;
 mod register_claims;
 pub mod registers;
 pub mod results;

@@ -14,6 +14,9 @@ use super::{JudgeOptions, results};
 use crate::config::catalog;
 use crate::failure::Result;
 
+/// How the reason of a claim begins that had no chance to be violated.
+pub(super) const TOO_FEW_READS: &str = "too few reads to check";
+
 pub(super) struct RegisterClaims<'a> {
     recorded: &'a History,
     ordered: Ordered<'a>,
@@ -74,7 +77,7 @@ impl ClaimChecker for RegisterClaims<'_> {
     }
 
     fn too_few_reads(&self, reads: u64) -> String {
-        format!("too few reads to check: {reads}")
+        format!("{TOO_FEW_READS}: {reads}")
     }
 
     fn describe(&self, claim: &mut Claim, modes: &[usize], has_enough_reads: bool, limits: &JudgeOptions) {

@@ -2,21 +2,31 @@
 
 use std::borrow::Cow;
 use std::fs::File;
+use std::io::{BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
 
 use splitbrain_checker::call::{Call, Datum};
 use splitbrain_checker::codec::{Content, Format, Imported};
 use splitbrain_checker::history::{
-    Header, History, Key, NodeName, Op, Problem, ProcessId, ReadError, ReadModeId,
+    Header, History, Key, NodeName, Op, Outcome, Problem, ProcessId, ReadError, ReadModeId, read_native,
 };
+
+use splitbrain_reports::ReadStaleness;
 
 use super::call_claims::CallClaims;
 use super::claim_checker::{ClaimChecker, Context};
+use super::memory::WithinRoom;
+use super::redundant_reads::Redundant;
 use super::register_claims::RegisterClaims;
 use crate::config::test_file::Test;
 use crate::store::compaction;
 use crate::workload::Operations;
 use crate::workload::abbreviate::shortened;
+
+const BUFFER_BYTES: usize = 256 << 10;
+
+/// A file of this size is read twice, to leave out the reads that the checker does not need.
+const REDUCED_BYTES_MIN: u64 = 1 << 20;
 
 /// The read mode and the node of an operation, as far as they are known.
 pub type Place = (Option<ReadModeId>, Option<NodeName>);
@@ -28,8 +38,12 @@ pub struct RunHistory<'a> {
     pub history: History,
     /// What was wrong with its file, a sentence each.
     pub warnings: Vec<String>,
+    /// If `history` is a sample of a long run, its stale reads, which it cannot show by itself.
+    pub stale_reads: Option<Vec<ReadStaleness>>,
     /// The operations with JSON values, their workload, and the name of their file.
     imported: Option<(Cow<'a, Imported>, &'static Operations, PathBuf)>,
+    /// The reads whose elements `imported` lacks.
+    redundant: Redundant,
 }
 
 impl<'a> RunHistory<'a> {
@@ -38,27 +52,43 @@ impl<'a> RunHistory<'a> {
     /// # Errors
     /// If the file cannot be read or parsed.
     pub fn read(test: &Test, file: &Path) -> Result<Self, ReadError> {
+        let (input, name) = open(file)?;
+        let mut input = WithinRoom::new(input);
         let Some(ops) = test.ops() else {
-            let parsed = compaction::read_history(file)?;
+            let parsed = read_native(BufReader::with_capacity(BUFFER_BYTES, input), &name)?;
             return Ok(Self {
                 warnings: parsed.warnings.iter().map(ToString::to_string).collect(),
                 ..Self::of_registers(parsed.history)
             });
         };
-        let format = Some(Format::ElleJson);
-        let imported = match compaction::compressed(file) {
-            Some((mut packed, name)) => ops.model.read(&mut packed, format, &name)?,
-            None => {
-                let name = file.display().to_string();
-                let mut opened = File::open(file).map_err(|error| ReadError {
-                    file: name.clone(),
-                    line: 0,
-                    problem: Problem::Io(error),
-                })?;
-                ops.model.read(&mut opened, format, &name)?
-            }
+        let is_long = !file
+            .metadata()
+            .is_ok_and(|metadata| metadata.len() < REDUCED_BYTES_MIN);
+        let redundant = match is_long {
+            true => Redundant::find(test, ops, &mut open(file)?.0),
+            false => None,
         };
-        Ok(Self::of_run(Cow::Owned(imported), test, ops, file))
+        Self::of_lines(test, ops, &mut input, &name, file, redundant.unwrap_or_default())
+    }
+
+    /// Reads JSON lines, without the elements of `redundant` reads.
+    pub(super) fn of_lines(
+        test: &Test,
+        ops: &'static Operations,
+        input: &mut dyn Read,
+        name: &str,
+        file: &Path,
+        redundant: Redundant,
+    ) -> Result<Self, ReadError> {
+        let imported = ops
+            .model
+            .read(&mut redundant.without(input), Some(Format::ElleJson), name)?;
+        let mut run = Self::of_run(Cow::Owned(imported), test, ops, file);
+        for (op, _) in redundant.reads() {
+            run.history.ops[op].outcome = Outcome::Ok;
+        }
+        run.redundant = redundant;
+        Ok(run)
     }
 
     /// A history of registers.
@@ -96,6 +126,8 @@ impl<'a> RunHistory<'a> {
             },
             warnings: imported.warnings.iter().map(ToString::to_string).collect(),
             imported: Some((imported, ops, file.to_owned())),
+            redundant: Redundant::default(),
+            stale_reads: None,
         }
     }
 
@@ -103,8 +135,13 @@ impl<'a> RunHistory<'a> {
     #[must_use]
     pub fn texts(&self) -> Vec<String> {
         let all = self.imported.iter().flat_map(|(imported, ..)| calls(imported));
-        all.map(|call| shortened(call, &[]).unwrap_or_else(|| call.to_string()))
-            .collect()
+        let mut texts: Vec<String> = all
+            .map(|call| shortened(call, &[]).unwrap_or_else(|| call.to_string()))
+            .collect();
+        for (op, elements) in self.redundant.reads() {
+            texts[op] = format!("read -> {elements} elements");
+        }
+        texts
     }
 
     /// What checks claims on it.
@@ -121,6 +158,22 @@ impl<'a> RunHistory<'a> {
                 context,
             }),
         }
+    }
+}
+
+/// The history file, which may have been compressed, and its name.
+pub(super) fn open(file: &Path) -> Result<(Box<dyn BufRead>, String), ReadError> {
+    if let Some((packed, name)) = compaction::compressed(file) {
+        return Ok((Box::new(packed), name));
+    }
+    let name = file.display().to_string();
+    match File::open(file) {
+        Ok(opened) => Ok((Box::new(BufReader::with_capacity(BUFFER_BYTES, opened)), name)),
+        Err(error) => Err(ReadError {
+            file: name,
+            line: 0,
+            problem: Problem::Io(error),
+        }),
     }
 }
 

@@ -11,25 +11,28 @@ use crate::config::test_file::Test;
 use crate::failure::Result;
 use crate::store::RunFolder;
 
-/// Counts the ops of a history, with the rate over the time of load, which ended then. What was asked later, when every key is
-/// read at every node, has no part in the rate.
-#[must_use]
-pub fn op_counts(history: &History, load_seconds: f64, load_end_ns: u64) -> OpCounts {
-    let mut counts = OpCounts {
-        total: history.ops.len() as u64,
-        ..OpCounts::default()
-    };
+/// Adds the ops of a history, or of a part of one, with the rate over the time of load, which ended then. What was asked later, when
+/// every key is read at every node, has no part in the rate.
+pub fn count_ops(counts: &mut OpCounts, history: &History, load_seconds: f64, load_end_ns: u64) {
+    counts.total += history.ops.len() as u64;
     for op in &history.ops {
         match op.outcome {
-            Outcome::Ok => count_ok(&mut counts, op),
+            Outcome::Ok => count_ok(counts, op),
             Outcome::Fail => counts.fail += 1,
             Outcome::Info => counts.info += 1,
         }
     }
     if load_seconds > 0.0 {
         let of_load = |op: &&Op| op.outcome == Outcome::Ok && op.invoked_ns <= load_end_ns;
-        counts.ok_per_second = history.ops.iter().filter(of_load).count() as f64 / load_seconds;
+        counts.ok_per_second += history.ops.iter().filter(of_load).count() as f64 / load_seconds;
     }
+}
+
+/// The counts of a whole history.
+#[must_use]
+pub fn op_counts(history: &History, load_seconds: f64, load_end_ns: u64) -> OpCounts {
+    let mut counts = OpCounts::default();
+    count_ops(&mut counts, history, load_seconds, load_end_ns);
     counts
 }
 
@@ -69,7 +72,10 @@ pub fn write_report(
         test.own_system.is_none(),
     );
     // Staleness is defined only for registers.
-    let staleness = test.ops().is_none().then(|| stale_reads(&ordered.history));
+    let staleness = run
+        .stale_reads
+        .clone()
+        .or_else(|| test.ops().is_none().then(|| stale_reads(&ordered.history)));
     let report = RunReport {
         title: &test.name,
         started: &test.started,

@@ -1,20 +1,18 @@
 //! From what a run recorded to its verdict and its files.
 
-use std::time::Instant;
-
-use splitbrain_checker::history::{History, Op, VersionScope};
+use splitbrain_checker::history::History;
 use splitbrain_reports::results::{
     ClaimVerdict, Condition, EndedNode, Fault, Results, RunVerdict, SystemError,
 };
 
+use super::examine::examine;
 use super::record::Recorded;
 use super::{capture, notes};
-use crate::check::anomaly_names::claims_the_newest;
-use crate::check::claims::{Checked, check_claims};
+
 use crate::check::invariants::{RECOVERY, REPLICATION};
-use crate::check::lost::lost;
-use crate::check::shared_versions::{Ordered, Writes};
-use crate::check::{JudgeOptions, RunHistory, results};
+
+use crate::check::results;
+use crate::check::shared_versions::Writes;
 use crate::cluster::crashes::{self, Symptoms};
 use crate::config::schedule_file;
 use crate::config::test_file::Test;
@@ -42,17 +40,20 @@ pub(super) fn conclude(
     let Recorded { after, log, .. } = recorded;
     let system = test.system()?;
     let mut troubles = after.troubles.clone();
-    let run = read_back(test, folder, recorded, &mut troubles);
-    let (history, check_started) = (&run.history, Instant::now());
-    let mut checked = check(test, &run, recorded, &mut troubles);
-    let check_time = check_started.elapsed();
+    let mut examined = examine(test, folder, recorded, &mut troubles);
+    let mut checked = std::mem::take(&mut examined.checked);
+    let (run, history) = (&examined.run, &examined.run.history);
     let broken = after.broken.as_ref();
     troubles.extend(broken.and_then(|broken| broken.unconfirmed_by(&checked.claims)));
     let faults = log.faults();
     let replicas = after.last_reads.as_ref().map(|reads| {
         // A user's system may give one version to concurrent writes.
         let writes = test.own_system.as_ref().map(|_| Writes::of(history));
-        reads.compare(|key, values| writes.as_ref().is_some_and(|writes| writes.at_once(key, values)))
+        reads.compare(|key, values| {
+            writes
+                .as_ref()
+                .is_some_and(|writes| examined.shortage.is_some() || writes.at_once(key, values))
+        })
     });
     let replicas = replicas.unwrap_or_else(|| after.replicas.clone());
     let unrecovered = after
@@ -66,7 +67,9 @@ pub(super) fn conclude(
         let broken = |reason: &String| rule.broken(&test.system, reason.clone(), Vec::new());
         checked.claims.extend(found.map(broken));
     }
-    let evidence = conditions(test, recorded, history, &faults)?;
+    let mut evidence = conditions(test, recorded, history, &faults)?;
+    // Without the history, nothing is known about the clients.
+    evidence.retain(|condition| examined.shortage.is_none() || !condition.name.starts_with("served"));
     let unmet = evidence
         .iter()
         .filter(|condition| condition.required && !condition.met);
@@ -80,11 +83,14 @@ pub(super) fn conclude(
         Stakes::of(system, faults.len()),
         after.interrupted.is_some(),
     );
+    if let (RunVerdict::Unknown, Some(shortage)) = (verdict, &examined.shortage) {
+        reason.clone_from(shortage);
+    }
     if verdict == RunVerdict::Pass && evidence.iter().any(|it| it.name == FAILOVER && !it.met) {
         reason += "; but no failover happened, so failover is untested";
     }
     if verdict == RunVerdict::Violation && test.ops().is_none() {
-        reason.insert_str(0, &lost_writes(test, history)?);
+        reason.insert_str(0, &examined.lost_writes(test)?);
     }
     let (verdict, reason) = match unpromised(system, decision::liars(&faults), test.layout().voters) {
         Some(why) => {
@@ -93,9 +99,6 @@ pub(super) fn conclude(
         }
         None => (verdict, reason),
     };
-    let load_seconds = after.load_start_ns.map_or(0.0, |start| {
-        crate::history::seconds_between(start, after.load_end_ns)
-    });
     let first_ok_ns = recorded.tally.first_ok_ns;
     let changes = after.failovers.as_deref();
     let mut results = Results {
@@ -112,10 +115,10 @@ pub(super) fn conclude(
         spares: test.schedule.spares(),
         first_ok_ms: first_ok_ns.map(|at| crate::history::seconds_between(after.cluster_start_ns, at) * 1e3),
         teardown_ms: Some(recorded.teardown.as_secs_f64() * 1e3),
-        load_seconds,
-        ops: write::op_counts(history, load_seconds, after.load_end_ns),
+        load_seconds: examined.load_seconds,
+        ops: examined.counts.clone(),
         latency_ms: results::latency_ms(after.latencies.all()),
-        notes: notes::notes(test, recorded, history, &run.warnings, replicas.compared),
+        notes: notes::notes(test, recorded, &examined, replicas.compared),
         claims: checked.claims,
         // After a violation that ended the load, the remaining faults were not to be injected.
         faults_scheduled: broken.map_or(test.schedule.events.len(), |_| faults.len()),
@@ -126,13 +129,14 @@ pub(super) fn conclude(
         system_error: system_error.filter(|_| verdict == RunVerdict::HarnessError),
         counterexample: checked.counterexample,
         ended,
-        check_ms: check_time.as_secs_f64() * 1e3,
+        check_ms: examined.check_time.as_secs_f64() * 1e3,
     };
     if verdict == RunVerdict::Unknown && after.interrupted.is_none() {
         results
             .notes
             .extend(recorded.after.symptoms.iter().filter_map(Symptoms::exit));
         if shortfalls.is_empty()
+            && examined.shortage.is_none()
             && results
                 .claims
                 .iter()
@@ -161,7 +165,7 @@ pub(super) fn conclude(
             &nemesis,
             history,
         ),
-        write::write_report(folder, test, &results, &run, &nemesis),
+        write::write_report(folder, test, &results, run, &nemesis),
     ];
     if !test.schedule.events.is_empty() {
         let recorded = schedule_file::recorded(&test.schedule, &results.faults);
@@ -180,57 +184,6 @@ pub(super) fn conclude(
         unwritten.push(failure);
     }
     Ok((results, unwritten))
-}
-
-/// The history as its file has it. If it cannot be read, that is one of the `troubles`.
-fn read_back(
-    test: &Test,
-    folder: &RunFolder,
-    recorded: &Recorded,
-    troubles: &mut Vec<String>,
-) -> RunHistory<'static> {
-    // An empty file of JSON lines is not a history.
-    let read = (recorded.tally.invoked > 0).then(|| RunHistory::read(test, &folder.history()));
-    let read = read.and_then(|read| {
-        read.map_err(|error| troubles.push(format!("the history cannot be read back: {error}")))
-            .ok()
-    });
-    read.unwrap_or_else(|| {
-        RunHistory::of_registers(History {
-            nodes: test.all_nodes(),
-            read_modes: test.read_mode_names(),
-            ..History::default()
-        })
-    })
-}
-
-/// The claims and their verdicts. If they cannot be checked, that is one of the `troubles`.
-fn check(test: &Test, run: &RunHistory<'_>, recorded: &Recorded, troubles: &mut Vec<String>) -> Checked {
-    if run.history.ops.is_empty() {
-        return Checked::empty(test);
-    }
-    let checked = check_claims(test, run, &JudgeOptions::of_run(test.check_time_limit));
-    let mut checked = checked.unwrap_or_else(|failure| {
-        troubles.push(format!("the history cannot be checked: {failure}"));
-        Checked::empty(test)
-    });
-    for (mode, claim) in (0..test.read_modes.len()).zip(&mut checked.claims) {
-        claim.read_latency_ms = results::latency_ms(recorded.after.latencies.reads(mode));
-    }
-    checked
-}
-
-/// A sentence about lost writes, or nothing. The first anomaly that a checker finds is often only a symptom of the loss.
-fn lost_writes(test: &Test, history: &History) -> Result<String> {
-    let Ordered { history, versions } = Ordered::new(history, test.versions()?, test.own_system.is_none());
-    let is_witness = |op: &Op| claims_the_newest(&test.read_modes, op);
-    Ok(
-        match lost(&history, versions.unwrap_or(VersionScope::None), is_witness).lost {
-            0 => String::new(),
-            1 => "at least 1 acknowledged write was lost; ".to_owned(),
-            count => format!("at least {count} acknowledged writes were lost; "),
-        },
-    )
 }
 
 fn conditions(

@@ -10,6 +10,7 @@
 //! failure becomes part of the verdict. A run that cannot begin leaves a `results.json` that says why.
 
 pub mod diagnosis;
+mod examine;
 pub mod interrupt;
 pub mod progress;
 

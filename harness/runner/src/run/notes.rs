@@ -1,8 +1,7 @@
 //! What a run tells beside its verdict.
 
-use splitbrain_checker::history::History;
-
 use super::capture;
+use super::examine::Examined;
 use super::record::Recorded;
 use crate::config::test_file::Test;
 use crate::verdict::evidence;
@@ -16,8 +15,7 @@ pub(super) const UNDECIDED: &str =
 pub(super) fn notes(
     test: &Test,
     recorded: &Recorded,
-    history: &History,
-    warnings: &[String],
+    examined: &Examined,
     nodes_compared: u64,
 ) -> Vec<String> {
     let Recorded {
@@ -27,7 +25,17 @@ pub(super) fn notes(
         deaths,
         ..
     } = recorded;
-    let mut notes = vec![evidence::note(history, &log.faults())];
+    let mut notes = Vec::new();
+    if examined.shortage.is_none() {
+        notes.push(evidence::note(
+            examined.counts.ok,
+            examined.quiet_ops,
+            &log.faults(),
+        ));
+    }
+    if !examined.run.history.origin.is_empty() {
+        notes.push("all ops were checked, a few keys at a time; the timeline and the plots show a sample of them, and percentiles of staleness are upper bounds".to_owned());
+    }
     notes.extend(after.notes.iter().cloned());
     let broken = after.broken.as_ref().zip(after.load_start_ns);
     notes.extend(broken.map(|(broken, start_ns)| broken.told(start_ns)));
@@ -80,6 +88,12 @@ pub(super) fn notes(
         ));
     }
     notes.extend(deaths.iter().map(|death| format!("{} crashed", death.node)));
-    notes.extend(warnings.iter().map(|warning| format!("history.jsonl: {warning}")));
+    notes.extend(
+        examined
+            .run
+            .warnings
+            .iter()
+            .map(|warning| format!("history.jsonl: {warning}")),
+    );
     notes
 }

@@ -54,7 +54,7 @@ impl<'a> Scene<'a> {
     /// Who gave the answer that cannot be explained, and who the one that it contradicts.
     pub fn describe(&self, found: &Counterexample) -> Vec<Answered> {
         let shown = found.ops.iter().filter_map(|shown| {
-            let op = self.history.ops.get(usize::try_from(shown.index).ok()?)?;
+            let op = &self.history.ops[self.history.position(shown.index)?];
             Some((shown, op))
         });
         let shown: Vec<_> = shown.collect();

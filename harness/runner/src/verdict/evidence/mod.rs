@@ -15,7 +15,7 @@ use crate::config::time_scale::{FAILOVER_WAIT, Failover};
 use crate::units::Span;
 pub(crate) use observed::Observed;
 use observed::{SEE_LOGS, condition};
-pub use service::note;
+pub use service::{note, quiet_ops};
 
 /// The name of the condition that a fault at the leader caused a failover.
 pub const FAILOVER: &str = "failover";

@@ -104,15 +104,23 @@ fn served(run: &Observed<'_>, name: &str, when: &str, period: &Range<u64>) -> Co
     )
 }
 
-/// The numbers of ok ops before, during and after the faults, for the notes of a run.
+/// The numbers of ok ops before the first fault and after the last.
 #[must_use]
-pub fn note(history: &History, faults: &[Fault]) -> String {
-    let is_ok = |op: &&Op| op.outcome == Outcome::Ok;
-    let all = history.ops.iter().filter(is_ok).count();
+pub fn quiet_ops(history: &History, faults: &[Fault]) -> [u64; 2] {
+    quiet_ns(faults).map(|period| {
+        ops_in(history, &period)
+            .filter(|op| op.outcome == Outcome::Ok)
+            .count() as u64
+    })
+}
+
+/// The numbers of `all` ok ops and of the [`quiet_ops`], for the notes of a run.
+#[must_use]
+pub fn note(all: u64, [before, after]: [u64; 2], faults: &[Fault]) -> String {
     if faults.is_empty() {
         return format!("{all} ok ops, without any fault");
     }
-    let [before, after] = quiet_ns(faults).map(|period| ops_in(history, &period).filter(is_ok).count());
+
     let meanwhile = all - before - after;
     format!("ok ops before the first fault: {before}, after the last: {after}, in between: {meanwhile}")
 }

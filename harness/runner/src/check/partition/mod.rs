@@ -1,0 +1,293 @@
+//! Checks the register history of a long run in bounded memory.
+//!
+//! One pass sorts the ops by key into temporary files, and each file is then checked like a whole history. That is exact for the
+//! models that hold whenever they hold on each key. For the others, the pass computes [`Floors`], and two keys that together may
+//! violate a claim are checked together. Only a sample of the ops stays in memory.
+
+mod merge;
+mod sample;
+mod spill;
+#[cfg(test)]
+mod tests;
+
+use std::collections::HashMap;
+use std::io;
+use std::path::Path;
+
+use splitbrain_checker::consistency::{Consistency, Floor, Floors};
+use splitbrain_checker::history::{
+    Action, History, Key, Op, OpIndex, Outcome, Version, VersionScope, stream_native,
+};
+use splitbrain_collections::SortIndirect as _;
+use splitbrain_reports::results::ClaimVerdict;
+
+use self::merge::merge;
+use self::sample::Sample;
+use self::spill::{Record, Spill};
+use super::claims::{Checked, check_claims};
+use super::shared_versions::Ordered;
+use super::{JudgeOptions, RunHistory, memory, run_history};
+use crate::config::catalog;
+use crate::config::test_file::Test;
+use crate::failure::{Failure, Result};
+use crate::output;
+
+/// A history of at most this many ops is checked as a whole, if there is enough memory.
+const WHOLE_OPS_MAX: u64 = 400_000;
+
+/// The size of a part, on average.
+pub(crate) const PART_OPS: u64 = 100_000;
+
+/// What checking a history as a whole and drawing its report takes, with a margin.
+const BYTES_PER_OP: u64 = 600;
+
+/// Whether the history of a run of `test`, which has this many `ops`, is checked in parts.
+pub(crate) fn is_needed(test: &Test, ops: u64) -> bool {
+    let is_local = |claim: &str| catalog::model(claim).is_ok_and(|model| Floors::new(model).is_none());
+    let is_possible = match test.versions() {
+        // A user's system may give one version to several writes, which changes the meaning of all others.
+        Ok(Some(VersionScope::AllKeys)) => test.own_system.is_none(),
+        _ => test.read_modes.iter().all(|mode| is_local(&mode.claim)),
+    };
+    let is_short = || memory::at_most(usize::MAX) as u64 / BYTES_PER_OP < ops && ops > PART_OPS;
+    test.ops().is_none() && !test.sights && is_possible && (ops > WHOLE_OPS_MAX || is_short())
+}
+
+/// A history on disk that is checked in parts.
+pub(crate) struct Parts<'a> {
+    pub(crate) test: &'a Test,
+    pub(crate) file: &'a Path,
+    /// How many ops it has, and how many a part is to have.
+    pub(crate) ops: u64,
+    pub(crate) part_ops: u64,
+    pub(crate) load_end_ns: u64,
+}
+
+/// The state of a check.
+struct Progress<'a> {
+    test: &'a Test,
+    spill: Spill,
+    /// The floors of each read mode whose claim has any, with two keys that may violate it.
+    floors: Vec<(usize, Floors, Option<[Key; 2]>)>,
+    sample: Sample,
+    checked: Checked,
+}
+
+impl Parts<'_> {
+    /// Returns a sample of the history, and the claims. `each` sees every part.
+    ///
+    /// # Errors
+    /// If the history cannot be read, the temporary files cannot be written, or a claim is unknown.
+    pub(crate) fn check(&self, each: &mut dyn FnMut(&History)) -> Result<(RunHistory<'static>, Checked)> {
+        let (test, directory) = (self.test, self.file.with_extension("parts"));
+        let failed = |error: io::Error| Failure::not_writable(&directory, &error);
+        let mut progress = Progress {
+            test,
+            spill: Spill::create(&directory, self.ops.div_ceil(self.part_ops).max(1) as usize)
+                .map_err(failed)?,
+            floors: Vec::new(),
+            sample: Sample::new(self.ops),
+            checked: Checked::default(),
+        };
+        for (at, mode) in test.read_modes.iter().enumerate() {
+            progress
+                .floors
+                .extend(Floors::new(catalog::model(&mode.claim)?).map(|floors| (at, floors, None)));
+        }
+        let (warnings, shared) = progress.sort(self.file)?;
+        let (mut sharing, mut counts) = (Vec::new(), vec![(0, 0); test.read_modes.len()]);
+        for part in 0..progress.spill.parts() {
+            let (run, indices, floors) = progress.load(&[part], &|_| true).map_err(failed)?;
+            let history = &run.history;
+            each(history);
+            progress.check(&run, &indices, &|_| true)?;
+            progress.screen(history, &floors);
+            let ordered = Ordered::new(history, test.versions()?, test.own_system.is_none());
+            progress.sample.take(
+                &ordered.history,
+                &indices,
+                progress.spill.parts(),
+                self.load_end_ns,
+            );
+            sharing.extend(
+                history
+                    .ops
+                    .iter()
+                    .filter(|op| shared.is_some() && numbered(op) == shared)
+                    .map(|op| op.key)
+                    .take(2),
+            );
+            for (mode, (ops, reads)) in counts.iter_mut().enumerate() {
+                let of_mode = history.ops.iter().filter(|op| is_of(op, mode));
+                *ops += of_mode.clone().count() as u64;
+                *reads += of_mode
+                    .filter(|op| op.action == Action::Read && op.outcome == Outcome::Ok)
+                    .count();
+            }
+        }
+        let suspects = progress.floors.iter().filter_map(|(.., keys)| *keys);
+        for keys in suspects.chain(sharing.first_chunk().copied()).collect::<Vec<_>>() {
+            let parts = keys.map(|key| progress.spill.part_of(key));
+            let parts = &parts[..1 + usize::from(parts[0] != parts[1])];
+            let (run, indices, _) = progress.load(parts, &|key| keys.contains(&key)).map_err(failed)?;
+            progress.check(&run, &indices, &|verdict| verdict == ClaimVerdict::Invalid)?;
+        }
+        progress.conclude(&counts);
+        let (history, stale) = progress.sample.finish(empty(test));
+        let mut run = RunHistory::of_registers(history);
+        (run.warnings, run.stale_reads) = (warnings, Some(stale));
+        Ok((run, progress.checked))
+    }
+}
+
+/// A part, the index of each of its ops in the whole history, and their floors.
+type Loaded = (RunHistory<'static>, Vec<OpIndex>, Vec<Vec<[Floor; 2]>>);
+
+impl Progress<'_> {
+    /// Sorts the file into parts. Returns its warnings, and a version that two acknowledged writes share although none may.
+    fn sort(&mut self, file: &Path) -> Result<(Vec<String>, Option<Version>)> {
+        let must_differ = self.test.versions()? == Some(VersionScope::AllKeys);
+        // A bit for each version, since most systems count densely.
+        let (mut taken, mut shared, mut floors) = (HashMap::<u64, u64>::new(), None, Vec::new());
+        let warning = run_history::open(file).and_then(|(mut input, name)| {
+            stream_native(&mut input, &name, &mut |streamed| {
+                let op = streamed.op;
+                if let Some(version) = numbered(op).filter(|_| must_differ) {
+                    let (word, bit) = (taken.entry(version.0 / 64).or_default(), 1 << (version.0 % 64));
+                    shared = shared.or((*word & bit != 0).then_some(version));
+                    *word |= bit;
+                }
+                floors.clear();
+                for (mode, of_mode, _) in &mut self.floors {
+                    floors.push(if is_of(op, *mode) {
+                        of_mode.push(op, streamed.horizon_ns)
+                    } else {
+                        [None; 2]
+                    });
+                }
+                self.sample.push(streamed.index, op);
+                self.spill.push(streamed.index, op, &floors)
+            })
+        });
+        let warning = warning.map_err(|error| Failure::Input(error.to_string()))?;
+        Ok((warning.iter().map(ToString::to_string).collect(), shared))
+    }
+
+    fn load(&self, parts: &[usize], is_wanted: &dyn Fn(Key) -> bool) -> io::Result<Loaded> {
+        let mut records: Vec<Record> = Vec::new();
+        for part in parts {
+            let read = self.spill.read(*part, self.floors.len())?;
+            records.extend(read.into_iter().filter(|record| is_wanted(record.op.key)));
+        }
+        records.sort_indirect_by_key(|record| record.index);
+        let (ops, (indices, floors)) = records
+            .into_iter()
+            .map(|record| (record.op, (record.index, record.floors)))
+            .unzip();
+        Ok((
+            RunHistory::of_registers(History {
+                ops,
+                ..empty(self.test)
+            }),
+            indices,
+            floors,
+        ))
+    }
+
+    /// Checks a part, and merges those of its claims whose verdict `counts`.
+    fn check(
+        &mut self,
+        run: &RunHistory<'_>,
+        indices: &[OpIndex],
+        counts: &dyn Fn(ClaimVerdict) -> bool,
+    ) -> Result<()> {
+        if run.history.ops.is_empty() {
+            return Ok(());
+        }
+        let mut checked = check_claims(self.test, run, &JudgeOptions::of_run(self.test.check_time_limit))?;
+        checked.claims.retain(|claim| counts(claim.verdict));
+        if !counts(ClaimVerdict::Valid) {
+            // These ops were counted before.
+            for claim in &mut checked.claims {
+                let figures = &mut claim.staleness;
+                (
+                    figures.reads,
+                    figures.stale_reads,
+                    figures.future_reads,
+                    figures.phantom_reads,
+                ) = (0, 0, 0, 0);
+            }
+        }
+        if let (Some(found), None) = (&checked.counterexample, &self.checked.counterexample) {
+            let shown: Vec<usize> = found.ops.iter().map(|op| op.index as usize).collect();
+            self.sample.keep(&run.history, indices, &shown);
+        }
+        let of_claims = checked.claims.iter_mut().flat_map(|claim| &mut claim.shown_by);
+        for op in of_claims.chain(checked.counterexample.iter_mut().flat_map(|found| &mut found.ops)) {
+            op.index = indices[op.index as usize].0.into();
+        }
+        merge(&mut self.checked, checked);
+        Ok(())
+    }
+
+    /// Looks for ops of a part that are below their floors.
+    fn screen(&mut self, part: &History, all: &[Vec<[Floor; 2]>]) {
+        for (at, (mode, floors, keys)) in self
+            .floors
+            .iter_mut()
+            .enumerate()
+            .filter(|(_, (.., keys))| keys.is_none())
+        {
+            let of_mode = part.ops.iter().zip(all).filter(|(op, _)| is_of(op, *mode));
+            let of_mode: Vec<[Floor; 2]> = of_mode.map(|(_, floors)| floors[at]).collect();
+            *keys = floors.suspects(&part.filter(|op| is_of(op, *mode)), &of_mode);
+        }
+    }
+
+    /// Says of each read mode only what is known of the whole history. `counts` has its ops and its ok reads.
+    fn conclude(&mut self, counts: &[(u64, usize)]) {
+        for (mode, (claim, (ops, reads))) in self.checked.claims.iter_mut().zip(counts).enumerate() {
+            let strongest = claim
+                .strongest_model
+                .as_ref()
+                .and_then(|name| name.parse::<Consistency>().ok());
+            let is_doubtful = |(of, floors, keys): &(usize, Floors, Option<_>)| {
+                *of == mode && (keys.is_some() || !floors.is_complete())
+            };
+            if claim.verdict == ClaimVerdict::Valid {
+                claim.reason = format!(
+                    "held over {}, {reads} of them ok reads",
+                    output::plural(*ops, "op")
+                );
+                if strongest != Some(Consistency::Linearizable) && self.floors.iter().any(is_doubtful) {
+                    claim.verdict = ClaimVerdict::Unknown;
+                    "it held on each key, but the history is too long to check its keys together; run `splitbrain check` on the run directory, on a machine with more memory".clone_into(&mut claim.reason);
+                }
+            }
+            // Across keys, only the claim was checked.
+            if strongest.and_then(Floors::new).is_some() {
+                claim.strongest_model = (claim.verdict == ClaimVerdict::Valid).then(|| claim.claim.clone());
+            }
+        }
+    }
+}
+
+fn empty(test: &Test) -> History {
+    let header = test.header();
+    History {
+        nodes: header.nodes,
+        read_modes: header.read_modes,
+        ..History::default()
+    }
+}
+
+/// Whether an op counts for a read mode: all updates do.
+fn is_of(op: &Op, mode: usize) -> bool {
+    op.action != Action::Read || op.read_mode.is_some_and(|of| usize::from(of.0) == mode)
+}
+
+/// The version of an acknowledged update.
+fn numbered(op: &Op) -> Option<Version> {
+    op.version
+        .filter(|version| op.outcome == Outcome::Ok && op.action != Action::Read && version.0 > 0)
+}

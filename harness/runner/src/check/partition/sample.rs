@@ -1,0 +1,121 @@
+//! The ops of a long run that stay in memory, for its evidence and its report.
+
+use std::collections::{HashMap, HashSet, VecDeque};
+
+use splitbrain_checker::history::{Action, History, Key, Op, OpIndex, Outcome};
+use splitbrain_collections::SortedMap;
+use splitbrain_reports::{ReadStaleness, sample_step};
+
+use super::super::results::stale_reads;
+
+/// This many of the first and of the last ok ops of each kind are kept. They show that clients were served before and after the faults.
+const EDGE_OPS: usize = 200;
+
+/// At most about this many stale reads are kept, and so many ops near a counterexample.
+const STALE_READS: usize = 10_000;
+const NEAR_OPS: usize = 10_000;
+
+/// The action, the read mode of a read, and whether it saw a value.
+type Kind = (std::mem::Discriminant<Action>, Option<u8>, bool);
+
+pub(super) struct Sample {
+    step: u32,
+    ops: SortedMap<OpIndex, Op>,
+    edges: HashMap<Kind, (usize, VecDeque<(OpIndex, Op)>)>,
+    stale: Vec<ReadStaleness>,
+}
+
+impl Sample {
+    pub(super) fn new(ops: u64) -> Self {
+        Self {
+            step: sample_step(ops),
+            ops: SortedMap::new(),
+            edges: HashMap::new(),
+            stale: Vec::new(),
+        }
+    }
+
+    /// Sees each op, in the order of their completions.
+    pub(super) fn push(&mut self, index: OpIndex, op: &Op) {
+        let mut is_kept = index.0.is_multiple_of(self.step);
+        if op.outcome == Outcome::Ok {
+            let mode = op
+                .read_mode
+                .filter(|_| op.action == Action::Read)
+                .map(|mode| mode.0);
+            let kind = (
+                std::mem::discriminant(&op.action),
+                mode,
+                op.observed.flatten().is_some(),
+            );
+            let (count, last) = self.edges.entry(kind).or_default();
+            *count += 1;
+            is_kept |= *count <= EDGE_OPS;
+            if last.len() == EDGE_OPS {
+                last.pop_front();
+            }
+            last.push_back((index, op.clone()));
+        }
+        if is_kept {
+            self.ops.insert(index, op.clone());
+        }
+    }
+
+    /// Sees one of so many `parts`, with the index of each of its ops. It keeps the writes that the reads after `load_end_ns` saw, by
+    /// which replicas are compared, and some of the stale reads of `ordered`, which has the same ops.
+    pub(super) fn take(&mut self, ordered: &History, indices: &[OpIndex], parts: usize, load_end_ns: u64) {
+        let last_reads = ordered.ops.iter().filter(|op| op.invoked_ns >= load_end_ns);
+        let seen: HashSet<_> = last_reads
+            .filter_map(|op| Some((op.key, op.observed??)))
+            .collect();
+        for (index, op) in indices.iter().zip(&ordered.ops) {
+            if matches!(op.action, Action::Write { value } | Action::Cas { to: value, .. } if seen.contains(&(op.key, value)))
+            {
+                self.ops.insert(*index, op.clone());
+            }
+        }
+        let stale = stale_reads(ordered);
+        for read in stale
+            .iter()
+            .step_by((stale.len() * parts).div_ceil(STALE_READS).max(1))
+        {
+            let at = read.op_index.0 as usize;
+            self.ops.insert(indices[at], ordered.ops[at].clone());
+            self.stale.push(ReadStaleness {
+                op_index: indices[at],
+                ..*read
+            });
+        }
+    }
+
+    /// Keeps the ops of a counterexample, by their positions in `part`, and the others of their keys.
+    pub(super) fn keep(&mut self, part: &History, indices: &[OpIndex], shown: &[usize]) {
+        let keys: HashSet<Key> = shown.iter().map(|at| part.ops[*at].key).collect();
+        let near: Vec<usize> = (0..part.ops.len())
+            .filter(|at| keys.contains(&part.ops[*at].key))
+            .collect();
+        let middle = near.partition_point(|at| Some(at) < shown.last());
+        let near = near
+            .iter()
+            .skip(middle.saturating_sub(NEAR_OPS / 2))
+            .take(NEAR_OPS);
+        for at in near.chain(shown) {
+            self.ops.insert(indices[*at], part.ops[*at].clone());
+        }
+    }
+
+    /// The ops, with the names of `empty`, and the stale reads by their positions among them.
+    pub(super) fn finish(mut self, empty: History) -> (History, Vec<ReadStaleness>) {
+        self.ops
+            .extend(self.edges.into_values().flat_map(|(_, last)| last));
+        let (origin, ops): (Vec<OpIndex>, _) = self.ops.into_iter().unzip();
+        let position =
+            |read: &ReadStaleness| OpIndex(origin.partition_point(|index| *index < read.op_index) as u32);
+        let stale: SortedMap<_, _> = self.stale.iter().map(|read| (position(read), read)).collect();
+        let stale = stale
+            .into_iter()
+            .map(|(op_index, read)| ReadStaleness { op_index, ..*read })
+            .collect();
+        (History { ops, origin, ..empty }, stale)
+    }
+}

@@ -1,0 +1,148 @@
+use std::fs::File;
+
+use splitbrain_checker::history::{
+    Action, Answer, Event, EventKind, Key, NativeWriter, NodeName, ProcessId, ReadModeId, Value, Version,
+};
+use splitbrain_reports::results::ClaimVerdict;
+
+use super::Parts;
+use crate::check::claims::check_claims;
+use crate::check::{JudgeOptions, RunHistory};
+use crate::config::options::RunOptions;
+use crate::config::test_file::Test;
+use crate::workload::Random;
+
+const OPS: u64 = 3000;
+const KEYS: u64 = 40;
+
+/// What is wrong with one op in the middle of a history.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Flaw {
+    None,
+    StaleRead,
+    /// The node that lags falls further behind.
+    NodeGoesBack,
+    SharedVersion,
+}
+
+/// Writes a history in which the first read mode is served by the leader, and the second by a node that lags.
+fn write(test: &Test, path: &std::path::Path, flaw: Flaw) {
+    let mut writer = NativeWriter::in_scope(
+        File::create(path).unwrap(),
+        &test.header(),
+        test.versions().unwrap(),
+    )
+    .unwrap();
+    let (mut random, mut log) = (Random::new(1, "history"), Vec::<Key>::new());
+    for number in 0..OPS {
+        let (process, mut key) = (number % 3, Key(random.below(KEYS)));
+        let has = |wanted: Flaw, at: u64| flaw == wanted && number == OPS / 2 + at;
+        let lag = match process {
+            1 if has(Flaw::StaleRead, 1) => 1,
+            2 if has(Flaw::NodeGoesBack, 2) => 30,
+            2 => 10,
+            _ => 0,
+        };
+        let applied = log.len().saturating_sub(lag);
+        if lag == 1 || lag == 30 {
+            key = log[applied];
+        }
+        let (action, version) = match process {
+            0 => {
+                log.push(key);
+                (
+                    Action::Write {
+                        value: Value(log.len() as i64),
+                    },
+                    log.len(),
+                )
+            }
+            _ => (
+                Action::Read,
+                log[..applied]
+                    .iter()
+                    .rposition(|other| *other == key)
+                    .map_or(0, |at| at + 1),
+            ),
+        };
+        let answer = Answer {
+            observed: (process > 0).then(|| (version > 0).then_some(Value(version as i64))),
+            version: Some(Version(version as u64 - u64::from(has(Flaw::SharedVersion, 0)))),
+            served_by: Some(NodeName(u16::from(process == 2))),
+            term: Some(1),
+            error: None,
+        };
+        let invoke = EventKind::Invoke {
+            read_mode: Some(ReadModeId(u8::from(process == 2))),
+            node: Some(NodeName(0)),
+        };
+        for (time_ns, kind) in [(10 * number, invoke), (10 * number + 5, EventKind::Ok(answer))] {
+            writer
+                .write(&Event {
+                    time_ns,
+                    process: ProcessId(process),
+                    key,
+                    action,
+                    kind,
+                })
+                .unwrap();
+        }
+    }
+    writer.flush().unwrap();
+}
+
+#[test]
+fn a_history_has_the_same_verdicts_in_parts_as_whole() {
+    let line = "splitbrain run --read-mode log,follower-local";
+    let test = crate::config::resolve(RunOptions::from_command(line).unwrap()).unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("history.jsonl");
+    for flaw in [
+        Flaw::None,
+        Flaw::StaleRead,
+        Flaw::NodeGoesBack,
+        Flaw::SharedVersion,
+    ] {
+        write(&test, &file, flaw);
+        let whole = RunHistory::read(&test, &file).unwrap();
+        let expected = check_claims(&test, &whole, &JudgeOptions::of_run(test.check_time_limit)).unwrap();
+        let parts = Parts {
+            test: &test,
+            file: &file,
+            ops: OPS,
+            part_ops: OPS / KEYS * 2,
+            load_end_ns: u64::MAX,
+        };
+        let mut seen = 0;
+        let (sample, found) = parts.check(&mut |part| seen += part.ops.len() as u64).unwrap();
+        assert_eq!((seen, &sample.history.ops), (OPS, &whole.history.ops));
+        assert_eq!(found.claims.len(), expected.claims.len(), "{flaw:?}");
+        for (found, expected) in found.claims.iter().zip(&expected.claims) {
+            assert_eq!(
+                (&found.read_mode, found.verdict),
+                (&expected.read_mode, expected.verdict),
+                "{flaw:?}"
+            );
+            assert_eq!(
+                found.staleness.stale_reads, expected.staleness.stale_reads,
+                "{flaw:?}"
+            );
+            assert!(
+                found.verdict != ClaimVerdict::Valid || found.reason == expected.reason,
+                "{flaw:?}: {found:?}"
+            );
+        }
+        assert_eq!(found.counterexample.is_none(), flaw == Flaw::None);
+        for shown in found.counterexample.iter().flat_map(|found| &found.ops) {
+            assert_eq!(
+                shown.start_ns, whole.history.ops[shown.index as usize].invoked_ns,
+                "{flaw:?}"
+            );
+        }
+        assert_eq!(
+            std::fs::read_dir(directory.path()).unwrap().count(),
+            1,
+            "the parts are removed"
+        );
+    }
+}

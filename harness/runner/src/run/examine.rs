@@ -1,0 +1,174 @@
+//! Reads the history of a run back and checks its claims: as a whole, in parts if it is long, or not at all if memory is short.
+
+use std::io::ErrorKind;
+use std::time::{Duration, Instant};
+
+use splitbrain_checker::history::{History, Op, Problem, ReadError, VersionScope};
+use splitbrain_reports::results::{ClaimVerdict, OpCounts};
+
+use super::record::Recorded;
+use crate::check::anomaly_names::claims_the_newest;
+use crate::check::claims::{Checked, check_claims};
+use crate::check::lost::lost;
+use crate::check::partition::{self, PART_OPS, Parts};
+use crate::check::shared_versions::Ordered;
+use crate::check::{JudgeOptions, RunHistory, results};
+use crate::config::test_file::Test;
+use crate::failure::Result;
+use crate::history::seconds_between;
+use crate::report::write::count_ops;
+use crate::store::RunFolder;
+use crate::verdict::evidence;
+
+/// What the history of a run shows.
+pub(super) struct Examined {
+    /// The history, or a sample of it.
+    pub(super) run: RunHistory<'static>,
+    pub(super) checked: Checked,
+    pub(super) check_time: Duration,
+    pub(super) load_seconds: f64,
+    pub(super) counts: OpCounts,
+    /// See [`evidence::quiet_ops`].
+    pub(super) quiet_ops: [u64; 2],
+    /// Acknowledged writes of registers that were lost, if they were counted.
+    lost: Option<u64>,
+    /// Why the history could not be held in memory.
+    pub(super) shortage: Option<String>,
+}
+
+/// Examines the history. What goes wrong is added to `troubles`.
+pub(super) fn examine(
+    test: &Test,
+    folder: &RunFolder,
+    recorded: &Recorded,
+    troubles: &mut Vec<String>,
+) -> Examined {
+    let (after, tally, faults, file) = (
+        &recorded.after,
+        recorded.tally,
+        recorded.log.faults(),
+        folder.history(),
+    );
+    let load_seconds = after
+        .load_start_ns
+        .map_or(0.0, |start| seconds_between(start, after.load_end_ns));
+    let (mut counts, mut quiet_ops) = (OpCounts::default(), [0; 2]);
+    let mut count = |history: &History| {
+        count_ops(&mut counts, history, load_seconds, after.load_end_ns);
+        let [before, later] = evidence::quiet_ops(history, &faults);
+        quiet_ops = [quiet_ops[0] + before, quiet_ops[1] + later];
+    };
+    let empty = || {
+        RunHistory::of_registers(History {
+            nodes: test.all_nodes(),
+            read_modes: test.read_mode_names(),
+            ..History::default()
+        })
+    };
+    let (mut lost, mut shortage, mut started) = (None, None, Instant::now());
+    let (run, checked) = if partition::is_needed(test, tally.invoked) {
+        let parts = Parts {
+            test,
+            file: &file,
+            ops: tally.invoked,
+            part_ops: PART_OPS,
+            load_end_ns: after.load_end_ns,
+        };
+        let checked = parts.check(&mut |part| {
+            count(part);
+            *lost.get_or_insert(0) += lost_writes(test, part).unwrap_or(0);
+        });
+        checked.map_or_else(
+            |failure| (empty(), Err(failure)),
+            |(run, checked)| (run, Ok(checked)),
+        )
+    } else {
+        // An empty file of JSON lines is not a history.
+        let run = match (tally.invoked > 0).then(|| RunHistory::read(test, &file)) {
+            Some(Ok(run)) => run,
+            Some(Err(error)) => {
+                shortage = too_long(&error, folder);
+                troubles.extend(
+                    shortage
+                        .is_none()
+                        .then(|| format!("the history cannot be read back: {error}")),
+                );
+                empty()
+            }
+            None => empty(),
+        };
+        count(&run.history);
+        started = Instant::now();
+        let checked = match run.history.ops.is_empty() {
+            true => Ok(Checked::empty(test)),
+            false => check_claims(test, &run, &JudgeOptions::of_run(test.check_time_limit)),
+        };
+        (run, checked)
+    };
+    let mut checked = checked.unwrap_or_else(|failure| {
+        troubles.push(format!("the history cannot be checked: {failure}"));
+        Checked::empty(test)
+    });
+    for (mode, claim) in (0..test.read_modes.len()).zip(&mut checked.claims) {
+        claim.read_latency_ms = results::latency_ms(after.latencies.reads(mode));
+        if shortage.is_some() && claim.verdict == ClaimVerdict::Unknown {
+            "the history does not fit into memory".clone_into(&mut claim.reason);
+        }
+    }
+    if shortage.is_some() {
+        counts = OpCounts {
+            total: tally.invoked,
+            ok: tally.ok,
+            fail: tally.fail,
+            info: tally.info + tally.open(),
+            ..counts
+        };
+    }
+    Examined {
+        run,
+        checked,
+        check_time: started.elapsed(),
+        load_seconds,
+        counts,
+        quiet_ops,
+        lost,
+        shortage,
+    }
+}
+
+/// The reason for the verdict, if `error` says that the history is too long to be read.
+fn too_long(error: &ReadError, folder: &RunFolder) -> Option<String> {
+    let kept = format!("the history is kept in {}", folder.history().display());
+    let is_short = match &error.problem {
+        Problem::FileTooLong => {
+            return Some(format!(
+                "the history is larger than the 2 GiB that can be checked; {kept}. Lower --time-limit or --rate"
+            ));
+        }
+        Problem::Io(error) => error.kind() == ErrorKind::OutOfMemory,
+        problem => matches!(problem, Problem::OutOfMemory),
+    };
+    is_short.then(|| format!("there is not enough memory to check the claims; {kept}. Run `splitbrain check` on the run directory with more memory, or lower --time-limit or --rate"))
+}
+
+fn lost_writes(test: &Test, history: &History) -> Result<u64> {
+    let Ordered { history, versions } = Ordered::new(history, test.versions()?, test.own_system.is_none());
+    let is_witness = |op: &Op| claims_the_newest(&test.read_modes, op);
+    Ok(lost(&history, versions.unwrap_or(VersionScope::None), is_witness).lost)
+}
+
+impl Examined {
+    /// A sentence about lost writes, or nothing. The first anomaly that a checker finds is often only a symptom of the loss.
+    pub(super) fn lost_writes(&self, test: &Test) -> Result<String> {
+        Ok(
+            match self
+                .lost
+                .map_or_else(|| lost_writes(test, &self.run.history), Ok)?
+            {
+                0 => String::new(),
+                1 => "at least 1 acknowledged write was lost; ".to_owned(),
+                count => format!("at least {count} acknowledged writes were lost; "),
+            },
+        )
+    }
+}
