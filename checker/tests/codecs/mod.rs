@@ -3,6 +3,7 @@
 mod completions;
 mod logs;
 mod reading;
+mod sessions;
 mod values;
 mod writing;
 

@@ -1,0 +1,102 @@
+//! The formats of Plume, dbcop and Cobra, and the variants of Jepsen's that people write.
+
+use splitbrain_checker::codec::{Content, Format, Imported, read_cobra, read_from};
+use splitbrain_checker::linearizable::Options;
+use splitbrain_checker::model::{BuiltIn, RuleVerdict, check_rule};
+
+fn read(text: &str) -> Imported {
+    read_from(text.as_bytes(), None, "h").unwrap_or_else(|error| panic!("{error}"))
+}
+
+fn shown(read: &Imported) -> Vec<String> {
+    let Content::Calls(calls) = &read.content else {
+        panic!("they are calls")
+    };
+    calls
+        .calls
+        .iter()
+        .map(|call| format!("{} {call}", call.process))
+        .collect()
+}
+
+#[test]
+fn the_formats_of_sessions_are_detected_and_give_the_same_transactions() {
+    let json = r#"{"params": {}, "data": [[{"events": [{"Write": {"variable": 7, "version": 5}}], "committed": true}],
+        [{"events": [{"Read": {"variable": 7, "version": 5}}], "committed": true}]]}"#;
+    let log = |letter: u8, numbers: &[i64]| {
+        let record = numbers.iter().flat_map(|number| number.to_be_bytes());
+        let bytes = [
+            &b"S"[..],
+            &[0; 8],
+            &[letter],
+            &record.collect::<Vec<_>>(),
+            b"C",
+            &[0; 8],
+        ]
+        .concat();
+        ("T.log".to_owned(), bytes)
+    };
+    for (read, format) in [
+        (read("w(7,5,0,0)\r\n\r\nr(7, 5, 1, 1)\r\n"), Format::Plume),
+        (read(json), Format::Dbcop),
+        (read("// two sessions\n[7:=5]\n---\n[7==5]\n"), Format::Dbcop),
+        (
+            read_cobra(&[log(b'W', &[5, 7, 9]), log(b'R', &[1, 5, 7, 9])]).expect("they are logs"),
+            Format::Cobra,
+        ),
+    ] {
+        assert_eq!(read.format, format);
+        assert_eq!(shown(&read), ["0 txn [[:w 7 5]]", "1 txn [[:r 7 5]]"], "{format}");
+    }
+    let error = read_from(&b"w(7,5,0,0)\n\nr(7,x,1,1)\n"[..], None, "h").expect_err("x is no value");
+    assert_eq!(error.line, 3);
+}
+
+#[test]
+fn deletes_reordered_steps_flat_cas_and_final_reads_are_understood() {
+    let op = |f: &str, asked: &str, told: &str| {
+        read(&format!(
+            "{{:process 0 :type :invoke :f :{f} :value {asked}}} {{:process 0 :type :ok :f :{f} :value {told}}}"
+        ))
+    };
+    let txn = op("txn", "[[:delete 1] [:r 2 nil]]", "[[:r 2 3] [:delete 1]]");
+    assert_eq!(shown(&txn), ["0 txn [[:r 2 3] [:w 1 nil]]"]);
+    assert_eq!(shown(&op("cas", "[:k 1 2]", "[:k 1 2]")), ["0 cas :k [1 2]"]);
+    let last = op("final-read", "nil", "5");
+    assert_eq!(shown(&last), ["0 read -> 5"]);
+    assert!(last.marks().has_finals());
+}
+
+#[test]
+fn set_full_counts_the_fate_of_each_element() {
+    let ops = [
+        ("add", "1"),
+        ("add", "2"),
+        ("add", "3"),
+        ("read", "[1 3]"),
+        ("read", "[1 2]"),
+        ("add", "4"),
+    ];
+    let lines = (0_u64..).zip(ops).map(|(at, (f, value))| {
+        let (asked, start_ns) = (if f == "read" { "nil" } else { value }, at * 10_000_000);
+        format!(
+            "{{:process 0 :type :invoke :f :{f} :value {asked} :time {start_ns}}} {{:process 0 :type :ok :f :{f} :value {value} :time {}}}\n",
+            start_ns + 1_000_000
+        )
+    });
+    let read = read(&lines.collect::<String>());
+    let Content::Calls(calls) = &read.content else {
+        panic!("they are calls")
+    };
+    let report = check_rule(calls, read.marks(), BuiltIn::SetFull, &Options::default()).expect("it is a set");
+    assert!(matches!(&report.verdict, RuleVerdict::Invalid(found) if found.kind == "lost"));
+    for count in [
+        ("stable", 2),
+        ("stale", 1),
+        ("lost", 1),
+        ("never-read", 1),
+        ("stable-latency-max-ms", 19),
+    ] {
+        assert!(report.counts.contains(&count), "{count:?}: {:?}", report.counts);
+    }
+}
