@@ -41,7 +41,7 @@ fn main() -> Result<(), &'static str> {
             println!(
                 "{{:process {process}, :type :{kind}, :f :{}, :value {}}}",
                 op.f, op.value
-            )
+            );
         };
         match open {
             None if invoked < ops => {

@@ -60,7 +60,7 @@ pub(crate) fn check(intervals: &[(u64, u64)], accesses: Accesses<'_>) -> Option<
                 }
             }
             (Access::Sees(cell, value), true) if because.is_none() => {
-                because = cells.contradict(cell, value, start)
+                because = cells.contradict(cell, value, start);
             }
             (Access::Sees(..), _) => {}
             (Access::Adds(amount), _) => sums.add(amount, is_return, end != NEVER),

@@ -66,6 +66,15 @@ impl<'a> Plain<'a> {
 
     /// The fields of the op that the text begins with, and where it ends.
     pub(super) fn op(mut self) -> Option<(Fields, usize)> {
+        let op = self.fields();
+        if op.is_none() {
+            // Another reader takes over, and needs the memory.
+            self.names.elements = Vec::new();
+        }
+        op
+    }
+
+    fn fields(&mut self) -> Option<(Fields, usize)> {
         let mut fields = Fields::default();
         self.expect(b'{')?;
         let mut is_first = true;

@@ -86,17 +86,19 @@ impl Floors {
 
     fn floor(&mut self, group: Group, op: &Op, raises: bool, horizon_ns: u64) -> Floor {
         let value = shown(op)?;
+        let is_session = group.is_some() && !self.is_by_node();
         let rises = self.rises.entry(group).or_default();
         while rises.get(1).is_some_and(|(since_ns, ..)| *since_ns < horizon_ns) {
             rises.pop_front();
         }
-        let before = rises.partition_point(|(since_ns, ..)| *since_ns < op.invoked_ns);
+        // The earlier ops of a session come first even where the clock shows no time between them.
+        let before = rises.partition_point(|(since_ns, ..)| is_session || *since_ns < op.invoked_ns);
         let floor = before.checked_sub(1).map(|last| (rises[last].1, rises[last].2));
         if raises && op.outcome != Outcome::Info {
             match value.map_or(Some(0), |_| op.version.map(|version| version.0)) {
                 None => self.is_complete = false,
                 Some(version) if rises.back().is_none_or(|(_, highest, _)| *highest < version) => {
-                    rises.push_back((op.end_ns(), version, op.key))
+                    rises.push_back((op.end_ns(), version, op.key));
                 }
                 Some(_) => {}
             }

@@ -281,7 +281,7 @@ impl Table {
             match (self.compare(stored, row), self.precision) {
                 (Some(true), _) => return None,
                 (Some(false), Precision::Beam(_)) if layout.cost(stored) <= layout.cost(row) => {
-                    beaten = beaten.saturating_add(1)
+                    beaten = beaten.saturating_add(1);
                 }
                 (Some(false), Precision::Relaxed) if self.compare(row, stored).is_some() => {
                     self.merged.clear();

@@ -183,7 +183,7 @@ fn parse_chunk(mut text: &[u8]) -> Chunk<'_> {
                 match parse_any(line) {
                     Ok(line) => chunk.lines.push(line),
                     Err(_) if line.trim_ascii().is_empty() => {
-                        chunk.blanks.push((chunk.lines.len() as u32, line.len() as u32))
+                        chunk.blanks.push((chunk.lines.len() as u32, line.len() as u32));
                     }
                     Err(end) => chunk.end = Some(end),
                 }

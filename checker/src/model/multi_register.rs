@@ -111,10 +111,10 @@ impl Named for MultiRegister {
         for (at, step) in op.iter().enumerate() {
             match *step {
                 Step::Read(key, value) if written(&op[..at], key).is_none() => {
-                    each(Access::Sees(key.into(), value))
+                    each(Access::Sees(key.into(), value));
                 }
                 Step::Write(key, value) if written(&op[at + 1..], key).is_none() => {
-                    each(Access::Writes(key.into(), value))
+                    each(Access::Writes(key.into(), value));
                 }
                 _ => {}
             }

@@ -66,7 +66,7 @@ pub(super) fn check(whole: &Whole<'_>, model: Consistency) -> Result<RuleReport,
     }
     order.chain();
     // By process and key, its last read and its writes. By process, the writes that its next write must follow, each with its call.
-    let mut last: FxHashMap<(&Datum, usize), (Option<usize>, Vec<usize>)> = FxHashMap::default();
+    let mut last = FxHashMap::<_, (Option<usize>, Vec<usize>)>::default();
     let mut before_write: FxHashMap<&Datum, Vec<(usize, usize)>> = FxHashMap::default();
 
     for (at, (call, op)) in calls
@@ -201,7 +201,7 @@ fn identify(
                         [calls[*write], number],
                         format!("{} returned before the write of its value began", deed(call)),
                     )
-                })
+                });
             }
             (1.., [write]) => {
                 did[number as usize].saw = Some(calls[*write] as usize);

@@ -44,7 +44,7 @@ fn history(test: &Test, seed: u64) -> String {
                 let mut seen = set.clone();
                 match (random.below(60), seen.len()) {
                     (0 | 1, count @ 1..) => {
-                        _ = seen.remove(count - 1 - random.below(count.min(3) as u64) as usize)
+                        _ = seen.remove(count - 1 - random.below(count.min(3) as u64) as usize);
                     }
                     (2, _) if seed.is_multiple_of(3) => seen.push(next + random.below(2)),
                     _ => {}
