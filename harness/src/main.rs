@@ -36,6 +36,7 @@ const MANUAL: &[Bundled] = bundled! {
     "docs/guides/comparing.md"
     "docs/guides/counterexamples.md"
     "docs/guides/hunting.md"
+    "docs/guides/maelstrom.md"
     "docs/guides/shrinking.md"
     "docs/guides/troubleshooting.md"
     "docs/guides/your-own-system.md"

@@ -10,7 +10,9 @@ use super::lists::ListAppend;
 use super::lock::{FencedLock, Lock};
 use super::lower::{BadCall, no_such};
 use super::multi_register::MultiRegister;
-use super::parts::{check_parts, decide_parts, find_orders, verify_certificate, verify_parts};
+use super::parts::{
+    by_one_response, check_parts, decide_parts, find_orders, verify_certificate, verify_parts,
+};
 use super::queue::{Any, First, Last, Queue};
 use super::register::Register;
 use super::report::{CallReport, CallVerdict};
@@ -27,7 +29,7 @@ macro_rules! models {
     (
         $($(#[doc = $doc:literal])+ $variant:ident = $name:literal $(| $alias:literal)? => $model:ty,)+
         by rules:
-        $($(#[doc = $rule_doc:literal])+ $ruled:ident = $rule_name:literal => $rule:path,)+
+        $($(#[doc = $rule_doc:literal])+ $ruled:ident = $rule_name:literal $(| $rule_alias:literal)? => $rule:path,)+
     ) => {
         /// A model by name.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -61,7 +63,7 @@ macro_rules! models {
             fn named(name: &str) -> Option<Self> {
                 match name {
                     $($name $(| $alias)? => Some(Self::$variant),)+
-                    $($rule_name => Some(Self::$ruled),)+
+                    $($rule_name $(| $rule_alias)? => Some(Self::$ruled),)+
                     _ => None,
                 }
             }
@@ -83,7 +85,7 @@ models! {
     /// A register with read, write and `cas [from to]`.
     CasRegister = "cas-register" => Register,
     /// Registers that transactions read and write together.
-    MultiRegister = "multi-register" => MultiRegister,
+    MultiRegister = "multi-register" | "rw-register" => MultiRegister,
     /// Strings by key, with get, put and append.
     Kv = "kv" => KeyValue,
     /// A set with add, remove, contains and read.
@@ -116,7 +118,7 @@ models! {
     /// Reads in transactions that all see the writes to different keys in one order.
     LongFork = "long-fork" => rules::long_fork,
     /// A set in which nothing is seen without what had been added before it.
-    CausalReverse = "causal-reverse" => rules::causal_reverse,
+    CausalReverse = "causal-reverse" | "comments" => rules::causal_reverse,
     /// Pairs of insertions, each of which rules out the other.
     AdyaG2 = "adya-g2" => rules::adya,
     /// A lock whose leases end, and a register that it guards.
@@ -125,6 +127,8 @@ models! {
     Watch = "watch" => rules::watch,
     /// What is sent comes back.
     Echo = "echo" => rules::echo,
+/// A set in which every element that was acknowledged or read is eventually in all reads.
+SetFull = "set-full" => rules::set_full,
 }
 
 impl fmt::Display for BuiltIn {
@@ -312,7 +316,13 @@ impl BuiltIn {
                 let labels = lower(calls)?.iter().map(|part| part.label()).collect();
                 Some(certify::valid(labels, orders))
             }
-            CallVerdict::Invalid(found) => Some(certify::invalid(calls, found)),
+            CallVerdict::Invalid(found) => Some(match by_one_response(lower, calls, found)? {
+                Some(proof) => Certificate::Invalid {
+                    object: found.object.clone(),
+                    proof,
+                },
+                None => certify::invalid(calls, found),
+            }),
             CallVerdict::Unknown(_) | CallVerdict::Disagreement(_) => None,
         })
     }
@@ -332,6 +342,24 @@ impl BuiltIn {
             Some(lower) => verify_certificate(lower, calls, certificate),
             None => Ok(Err(Refusal::NoObject(self.name()))),
         }
+    }
+
+    /// For each object, whether a necessary condition refutes it, whether the validator confirms that, and whether the
+    /// validator rejects any of its responses.
+    #[cfg(test)]
+    pub(crate) fn conditions(self, calls: &Calls) -> Vec<(Option<bool>, bool)> {
+        let parts = self
+            .lower()
+            .and_then(|lower| lower(calls).ok())
+            .unwrap_or_default();
+        let of = |part: Box<dyn super::any_part::AnyPart>| {
+            let is_confirmed = part.impossible().map(|found| part.is_impossible(found.culprit));
+            (
+                is_confirmed,
+                (0..part.calls().len() as u32).any(|op| part.is_impossible(op)),
+            )
+        };
+        parts.into_iter().map(of).collect()
     }
 
     /// The reasons that would be given if each call that returned were the culprit. None of them is true of a

@@ -89,7 +89,7 @@ pub use check::{ModelVerdict, Stuck, check_model};
 pub use drain::expand_drains;
 pub use lower::BadCall;
 pub use report::{CallReport, CallVerdict, CallsCounterexample, DeadConfiguration};
-pub use rules::{RuleReport, RuleVerdict, Violation, check_eventual, check_rule};
+pub use rules::{RuleReport, RuleVerdict, Violation, check_eventual, check_rule, check_sessions};
 pub use validate::{Flaw, validate};
 
 use std::fmt::Debug;
@@ -140,6 +140,19 @@ pub trait Model {
     /// state ([`is_blind`](Self::is_blind)), if there is such a state.
     fn sink(&self) -> Option<Self::State> {
         None
+    }
+
+    /// Whether all ops that are not pure succeed in every state and commute, as the additions to a counter do. The search then
+    /// does not try their orders.
+    fn commutes(&self) -> bool {
+        false
+    }
+
+    /// Whether some ops may lead from `state` to a state in which `op`, which is pure, succeeds. It is asked only where ops
+    /// [commute](Self::commutes), and `true` is always correct.
+    fn may_reach(&self, state: &Self::State, op: &Self::Op) -> bool {
+        let _ = (state, op);
+        true
     }
 
     /// Decides about `ops` without a search, where an exact and faster way is known. Their ends are never before their

@@ -12,6 +12,7 @@ use super::{Model, Shortcut, TimedOp};
 use crate::budget::{Budget, Spent};
 use crate::call::{Call, Calls, Datum};
 use crate::lower::NEVER;
+use crate::necessary::Access;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Op {
@@ -195,6 +196,15 @@ impl<D: Discipline> Named for Queue<D> {
 
     fn show(&self, elements: &Vec<u32>) -> String {
         format!("[{}]", self.names.list(elements.iter().copied()))
+    }
+
+    fn accesses(&self, op: &Op, each: &mut dyn FnMut(Access)) {
+        // The cell of an element says whether it was ever inserted.
+        match *op {
+            Op::Insert(element) => each(Access::Writes(element.into(), 1)),
+            Op::Remove(element) => each(Access::Sees(element.into(), 1)),
+            Op::RemoveSome | Op::Empty => {}
+        }
     }
 
     fn why(&self, case: &Case<'_, Op>) -> Option<String> {
@@ -471,7 +481,10 @@ mod tests {
             ops.push(op(Op::Remove(20), start + 2, Some(start + 6)));
         }
         let budget = Budget::new(None, 1 << 20);
-        assert!(by_search(&queue, &ops, &budget, false).is_err());
+        assert!(matches!(
+            by_search(&queue, &ops, &budget, false),
+            Ok(Found::Linearizable(_))
+        ));
         assert_eq!(Typed::new(&queue, &ops).refute(&budget), Ok(None));
     }
 

@@ -16,5 +16,6 @@ mod servers;
 mod simulate;
 mod support;
 mod system_files;
+mod weak_models;
 mod witness;
 mod workloads;

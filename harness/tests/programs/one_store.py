@@ -40,11 +40,13 @@ def transact(steps):
 def answer(body):
     global total
     # Every twentieth request that changes something is acknowledged, and forgotten. Forgotten deltas must not cancel out.
-    changes = body["type"] not in ("read", "poll") and body.get("delta", 1) > 0
+    changes = body["type"] not in ("read", "poll", "commit_offsets", "list_committed_offsets") and body.get("delta", 1) > 0
     forgets = BUG and changes and next(asked) % 20 == 0
     match body["type"]:
-        case "topology":
+        case "topology" | "commit_offsets":
             return {}
+        case "list_committed_offsets":
+            return {"offsets": None}
         case "echo":
             return {"echo": "something else" if forgets else body["echo"]}
         case "generate":

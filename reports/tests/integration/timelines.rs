@@ -5,8 +5,9 @@ use std::fs;
 use serde_json::{Value, json};
 use splitbrain_checker::history::{NodeName, Op, Outcome};
 use splitbrain_reports::check::{CheckReport, CheckedOp};
+use splitbrain_reports::messages::{Diagram, Message};
 use splitbrain_reports::results::ClaimVerdict;
-use splitbrain_reports::{check_page, run_page};
+use splitbrain_reports::{RunReport, check_page, run_page};
 
 use crate::browser;
 use crate::sample_run;
@@ -270,4 +271,45 @@ fn in_a_browser_nothing_is_injected() {
         );
         assert!(browser.complaints.is_empty(), "{name}: {:?}", browser.complaints);
     }
+}
+
+#[test]
+#[ignore = "needs Chromium; run make test-systems"]
+fn the_message_diagram_pages_filters_and_shows_bodies_as_text() {
+    let message = |at: u64| Message {
+        from: "n1".to_owned(),
+        to: "n2".to_owned(),
+        kind: MARKUP.to_owned(),
+        body: format!("{at} {MARKUP}"),
+        sent_ns: at,
+        received_ns: (at != 7).then_some(at + 1),
+        dropped: (at == 7).then(|| "partition".to_owned()),
+    };
+    let (run, messages) = (sample_run::run(7, 100), (0..250).map(message).collect());
+    let page = tempfile::Builder::new().suffix(".html").tempfile().unwrap();
+    let diagram = Diagram { messages };
+    fs::write(
+        page.path(),
+        run_page(&RunReport {
+            diagram: Some(&diagram),
+            ..run.report()
+        }),
+    )
+    .unwrap();
+    let mut browser = browser::start(1280, 900);
+    browser.open_file(page.path(), "!!document.querySelector('.message')");
+    let text = |part: &str| format!("document.getElementById('messages-{part}').textContent");
+    browser.eval("document.getElementById('messages-later').click()");
+    assert_eq!(browser.eval(&text("count")), "101–200 of 250");
+    browser.eval("document.getElementById('messages-lost').click()");
+    browser.eval("document.querySelector('.message').dispatchEvent(new Event('click'))");
+    let body = browser.eval(&text("body"));
+    assert!(
+        body.as_str()
+            .unwrap()
+            .ends_with(&format!("dropped (partition)\n7 {MARKUP}")),
+        "{body}"
+    );
+    assert_eq!(browser.eval("window.injected ?? 0"), 0);
+    assert_eq!(browser.complaints, [""; 0]);
 }

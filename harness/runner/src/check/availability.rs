@@ -6,25 +6,23 @@ use splitbrain_service::wire::ErrorCode;
 use crate::config::availability::Availability;
 
 /// How many requests were invoked during the load, and how many of them succeeded.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Served {
     ok: usize,
     all: usize,
 }
 
 impl Served {
-    /// A compare-and-set that finds another value has succeeded as a request.
-    pub(crate) fn of(history: &History, load_end_ns: u64) -> Self {
+    /// Counts the requests of a history, or of a part of it. A compare-and-set that finds another value has succeeded as a request.
+    pub(crate) fn count(&mut self, history: &History, load_end_ns: u64) {
         let mismatches = [ErrorCode::KEY_DOES_NOT_EXIST.0, ErrorCode::PRECONDITION_FAILED.0].map(Some);
         let is_ok = |op: &&Op| {
             op.outcome == Outcome::Ok
                 || (matches!(op.action, Action::Cas { .. }) && mismatches.contains(&op.error))
         };
         let ops = history.ops.iter().filter(|op| op.invoked_ns <= load_end_ns);
-        Self {
-            ok: ops.clone().filter(is_ok).count(),
-            all: ops.count(),
-        }
+        self.ok += ops.clone().filter(is_ok).count();
+        self.all += ops.count();
     }
 
     pub(crate) fn fraction(self) -> Option<f64> {

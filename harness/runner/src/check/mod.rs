@@ -16,6 +16,8 @@ pub mod memory;
 mod observations;
 pub mod options;
 mod outcome;
+pub(crate) mod partition;
+mod redundant_reads;
 mod register_claims;
 pub mod registers;
 pub mod results;
@@ -24,6 +26,7 @@ mod run_history;
 pub mod shared_versions;
 mod stable_latency;
 mod transactions;
+mod unversioned;
 
 pub use calls::judge_calls;
 pub use options::JudgeOptions;

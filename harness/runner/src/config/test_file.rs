@@ -304,10 +304,12 @@ impl Test {
         self.own_system.as_ref()?.as_maelstrom()
     }
 
-    /// The least ok operations of each kind in each phase. Maelstrom's own runs are slow, and require one.
+    /// The least ok operations of each kind in each phase. Maelstrom requires one, and its runs may have only a few dozen in all.
     #[must_use]
     pub fn ok_ops_min(&self) -> u64 {
-        self.maelstrom().map_or(OK_OPS_MIN, |_| 1)
+        let rate = self.rate.filter(|_| self.maelstrom().is_some());
+        let hundreds = rate.map(|rate| (rate * self.time_limit.0.as_secs_f64() / 100.0) as u64);
+        hundreds.map_or(OK_OPS_MIN, |hundreds| hundreds.clamp(1, OK_OPS_MIN))
     }
 
     /// The generator of its operations.

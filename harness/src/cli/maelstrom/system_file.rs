@@ -8,6 +8,7 @@ use serde_json::json;
 use splitbrain_systems::SystemFile;
 
 use super::args::TestArgs;
+use crate::config::catalog;
 use crate::config::defaults::MAELSTROM_OP_TIMEOUT;
 use crate::config::rerun::quoted;
 use crate::failure::{Failure, Result};
@@ -66,9 +67,11 @@ fn name(program: &Path) -> String {
         .split(|c: char| !c.is_ascii_alphanumeric())
         .filter(|word| !word.is_empty())
         .collect();
-    match words.is_empty() {
-        true => "program".to_owned(),
-        false => words.join("-"),
+    // `raft`, for example, is a built-in system.
+    match words.join("-") {
+        name if name.is_empty() => "program".to_owned(),
+        name if catalog::system(&name).is_ok() => name + "-program",
+        name => name,
     }
 }
 
@@ -116,6 +119,7 @@ pub(super) fn write(
         "libfaketime": has_clock,
         "maelstrom": {
             "first-node": first_node,
+            "run-in-data-dir": true,
             "topology": args.topology,
             "latency-ms": args.latency,
             "latency-dist": args.latency_dist,

@@ -101,7 +101,14 @@ impl Pool {
         let must_differ = test.own_system.is_none();
         let Ordered { history, versions } = Ordered::new(&recorded, test.versions()?, must_differ);
         let (history, versions) = (&*history, versions.unwrap_or_default());
-        let cuts = Cuts::new(test.all_nodes().len(), voters, &test.schedule, &results.faults);
+        // This process names the nodes of all systems from n1.
+        let mut faults = results.faults.clone();
+        for name in faults.iter_mut().flat_map(|fault| &mut fault.nodes) {
+            if let Ok(node) = splitbrain_nemesis::node::Node::named(name, test.first_node()) {
+                *name = node.name(1);
+            }
+        }
+        let cuts = Cuts::new(test.all_nodes().len(), voters, &test.schedule, &faults);
         let example = |ops| Example {
             seed: test.seed,
             report: Some(report.to_owned()),

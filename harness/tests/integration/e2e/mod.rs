@@ -10,6 +10,7 @@ mod deploy;
 mod evidence;
 mod hunt;
 mod maelstrom;
+mod maelstrom_test;
 mod membership;
 mod processes;
 mod robustness;

@@ -44,6 +44,8 @@ pub(super) struct ConsumerLogs {
     polled: HashSet<u64>,
     /// Whether a commit was sent, and whether one succeeded.
     commits: (bool, bool),
+    /// The same for requests of the committed offsets.
+    lists: (bool, bool),
     /// Whether the next operation of a client alone begins another round of final polls.
     pauses: bool,
 }
@@ -59,6 +61,7 @@ impl ConsumerLogs {
             acknowledged: HashSet::new(),
             polled: HashSet::new(),
             commits: (false, false),
+            lists: (false, false),
             pauses: false,
             mix: mix.clone(),
         }
@@ -115,6 +118,7 @@ impl OpGenerator for ConsumerLogs {
                 consumer.positions = self.live.iter().map(|(log, _)| (log.to_string(), 0)).collect();
                 return op("assign", keys, None);
             }
+            self.lists.0 = true;
             return op(
                 "assign",
                 keys.clone(),
@@ -160,6 +164,7 @@ impl OpGenerator for ConsumerLogs {
                 };
                 let name = ("list_committed_offsets_ok", "offsets");
                 let committed = collection(answer, name, "an integer for each log", json!({}), are_offsets)?;
+                self.lists.1 = true;
                 let position = |log: &str| consumer.positions.get(log).copied().or(committed[log].as_u64());
                 let logs = op
                     .value
@@ -216,6 +221,9 @@ impl OpGenerator for ConsumerLogs {
     fn unread(&self) -> Option<String> {
         match (self.acknowledged.difference(&self.polled).count(), self.commits) {
             (0, (true, false)) => Some("no `commit_offsets` request succeeded".to_owned()),
+            (0, _) if self.lists == (true, false) => {
+                Some("no `list_committed_offsets` request succeeded".to_owned())
+            }
             (0, _) => None,
             (unread, _) => Some(format!(
                 "no poll returned {unread} of the {} acknowledged messages",

@@ -2,15 +2,16 @@
 
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{sleep, timeout};
 
 use super::packet::Packet;
-use super::{BATCH_MAX, Event, INIT_TIMEOUT};
+use super::{BATCH_MAX, Event};
 
 /// An attempt to connect is repeated after this time, so that TCP's backoff does not outlast a fault.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -38,14 +39,12 @@ pub(super) async fn accept(listener: TcpListener, events: mpsc::Sender<Event>) {
     }
 }
 
-/// Sends messages to the host at `addr`. Those that it refuses come back as [`Event::Refused`].
+/// Sends messages to the host at `addr`, which creates the file `started` when it first listens. Those that it refuses come back as [`Event::Refused`].
 pub(super) async fn send(
-    addr: SocketAddr,
+    (addr, started): (SocketAddr, PathBuf),
     mut queue: mpsc::UnboundedReceiver<Outgoing>,
     events: mpsc::Sender<Event>,
 ) {
-    // Until then, a host that does not listen may not have been started yet.
-    let all_started = Instant::now() + INIT_TIMEOUT;
     let (mut connection, mut batch) = (None::<(u8, TcpStream)>, Vec::new());
     loop {
         tokio::select! {
@@ -61,7 +60,7 @@ pub(super) async fn send(
         let current = connection.take().filter(|(since, _)| *since == changes);
         let stream = match current {
             Some((_, stream)) => Ok(stream),
-            None => connect(addr, all_started).await,
+            None => connect(addr, &started).await,
         };
         let mut bytes = Vec::new();
         for (_, packet) in &batch {
@@ -90,13 +89,13 @@ async fn closed(connection: &mut Option<(u8, TcpStream)>) {
     }
 }
 
-async fn connect(addr: SocketAddr, all_started: Instant) -> io::Result<TcpStream> {
+async fn connect(addr: SocketAddr, started: &Path) -> io::Result<TcpStream> {
     loop {
+        // Messages wait for the first start of a host, but not for a restart.
+        let has_started = started.exists();
         match timeout(CONNECT_TIMEOUT, TcpStream::connect(addr)).await {
             Ok(Ok(stream)) => return stream.set_nodelay(true).map(|()| stream),
-            Ok(Err(error))
-                if error.kind() == ErrorKind::ConnectionRefused && Instant::now() >= all_started =>
-            {
+            Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused && has_started => {
                 return Err(error);
             }
             Ok(Err(_)) | Err(_) => sleep(RETRY_INTERVAL).await,

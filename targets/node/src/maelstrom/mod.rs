@@ -200,9 +200,11 @@ impl Host {
         };
         let journal = Journal::open(journal, args.peers.len()).map_err(no_files)?;
         tokio::spawn(links::accept(listen(*own).await?, events.clone()));
-        let link = |(_, addr): &(NodeId, SocketAddr)| {
+        let started = |id: u16| shared.join(format!("started-{id}"));
+        File::create(started(args.id)).map_err(no_files)?;
+        let link = |(id, addr): &(NodeId, SocketAddr)| {
             let (sender, queue) = mpsc::unbounded_channel();
-            tokio::spawn(links::send(*addr, queue, events.clone()));
+            tokio::spawn(links::send((*addr, started(id.0)), queue, events.clone()));
             sender
         };
         let (services, queue) = mpsc::unbounded_channel();

@@ -8,6 +8,8 @@ use serde::{Deserialize, Serialize};
 pub struct Maelstrom {
     /// The number in the name of the first node: 0 or 1.
     pub first_node: u16,
+    /// Whether the program runs in the data directory of its node.
+    pub run_in_data_dir: bool,
     /// The neighbors that the `topology` message suggests.
     pub topology: Topology,
     /// The mean latency of messages that involve no client.
@@ -22,6 +24,7 @@ impl Default for Maelstrom {
     fn default() -> Self {
         Self {
             first_node: 1,
+            run_in_data_dir: false,
             topology: Topology::Grid,
             latency_ms: 0,
             latency_dist: LatencyDistribution::Constant,

@@ -241,7 +241,7 @@ impl System for Registered {
             Protocol::Lines => Command::new(program),
             Protocol::Maelstrom => {
                 let mut host = maelstrom_host(spec);
-                if self.own.maelstrom.is_some() {
+                if self.own.maelstrom.is_some_and(|table| table.run_in_data_dir) {
                     host.arg("--dir").arg(spec.data);
                 }
                 host.arg("--").arg(program);

@@ -17,12 +17,13 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use splitbrain_collections::SortedMap;
-use splitbrain_service::wire::big_integers;
+use splitbrain_service::wire::{ErrorCode, big_integers};
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval, sleep};
 
+use super::packet::{Envelope, Header};
 use last_write_wins::LastWriteWins;
 pub(super) use link::carry;
 use request::{Request, not_served};
@@ -121,14 +122,27 @@ fn locked(services: &Mutex<Services>) -> std::sync::MutexGuard<'_, Services> {
     services.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
+/// The response to a request whose body cannot be parsed.
+fn malformed(line: &str, error: &serde_json::Error) -> io::Result<Message> {
+    let Envelope { src, dest, body, .. } = serde_json::from_str(line)?;
+    let (request, code) = (Header::of(body).msg_id, ErrorCode::MALFORMED_REQUEST.0);
+    let body = json!({"type": "error", "in_reply_to": request, "code": code, "text": error.to_string()});
+    Ok(serde_json::from_value(
+        json!({"src": dest, "dest": src, "body": body}),
+    )?)
+}
+
 /// Answers one host until its connection ends.
 async fn converse(mut stream: TcpStream, services: Arc<Mutex<Services>>) -> io::Result<()> {
     link::watch(&stream)?;
     let (reader, mut writer) = stream.split();
     let mut lines = BufReader::new(reader).lines();
     while let Some(line) = lines.next_line().await? {
-        let message = serde_json::from_slice(&big_integers::wrap(line.as_bytes()))?;
-        let answer = locked(&services).take(message);
+        let answer = match serde_json::from_slice(&big_integers::wrap(line.as_bytes())) {
+            Ok(message) => locked(&services).take(message),
+            // Such as a number out of range. The requests behind it must not be lost with the connection.
+            Err(error) => Some(malformed(&line, &error)?),
+        };
         if let Some(answer) = answer {
             let mut line = big_integers::unwrap(&serde_json::to_vec(&answer)?).into_owned();
             line.push(b'\n');
