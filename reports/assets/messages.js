@@ -1,6 +1,6 @@
+'use strict';
 // The message diagram of a Maelstrom program: one lane per node, and one row per send or receive event. It draws one page of the
 // messages that match the filters.
-"use strict";
 
 (() => {
   const source = document.getElementById("messages-data");
@@ -8,6 +8,7 @@
   const { origin_ns: origin, nodes, messages, marks } = JSON.parse(source.textContent);
   const PAGE = 100, ROW = 14, LEFT = 80, LABEL = 150, LANE_MIN = 38, HEAD = 24;
   const part = (name) => document.getElementById(`messages-${name}`);
+  const SVG = part("view").querySelector("svg").namespaceURI;
   const lane = (name) => (/^c\d+$/.test(name) ? "clients" : name);
   const seconds = (ns) => `${((ns - origin) / 1e9).toFixed(4)} s`;
   const isLost = (message) => message.received_ns === null;
@@ -16,7 +17,7 @@
   let first = 0;
 
   function add(parent, name, attributes, text) {
-    const element = document.createElementNS("http://www.w3.org/2000/svg", name);
+    const element = document.createElementNS(SVG, name);
     for (const [key, value] of Object.entries(attributes)) element.setAttribute(key, value);
     if (text !== undefined) element.textContent = text;
     return parent.appendChild(element);

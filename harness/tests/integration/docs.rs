@@ -329,6 +329,11 @@ fn the_system_file_reference_and_the_schema_list_exactly_the_accepted_keys() {
             json!({"install": {"unknown": 0}}),
         ),
         (
+            "Maelstrom programs",
+            "/properties/maelstrom",
+            json!({"maelstrom": {"unknown": 0}}),
+        ),
+        (
             "Read modes",
             "/properties/read-mode/items",
             json!({"read-mode": [{"unknown": 0}]}),

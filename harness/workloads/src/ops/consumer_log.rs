@@ -262,7 +262,6 @@ mod tests {
         assert!(logs.next(Thread(1), false).is_local(), "nothing is committed yet");
         logs.commits.1 = true;
         let assign = logs.next(THREAD, false);
-        logs.commits.1 = false;
         assert_eq!(
             json!(assign.request),
             json!({"type": "list_committed_offsets", "keys": ["0", "1"]})
@@ -284,11 +283,12 @@ mod tests {
             json!(logs.next(THREAD, false).request),
             json!({"type": "commit_offsets", "offsets": {"1": 6}})
         );
-        assert_eq!(logs.unread().unwrap(), "no `commit_offsets` request succeeded");
         assert_eq!(
             next_of(&mut logs, "poll").request.unwrap()["offsets"],
             json!({"0": 0, "1": 7})
         );
+        logs.commits.1 = false;
+        assert_eq!(logs.unread().unwrap(), "no `commit_offsets` request succeeded");
     }
 
     #[test]

@@ -96,6 +96,7 @@ fn a_program_of_maelstroms_needs_a_name_a_command_and_its_protocol() {
     let args: Vec<_> = command.get_args().map(|arg| arg.to_str().unwrap()).collect();
     let expected = [
         "maelstrom",
+        "node",
         "--id=1",
         "--client-addr=10.77.0.1:7000",
         "--peer=1=10.77.0.1:7001",

@@ -168,7 +168,7 @@ impl Progress<'_> {
                 self.sample.push(streamed.index, op);
                 self.spill.push(streamed.index, op, &floors).map_err(|error| {
                     let text = format!("cannot write the temporary files next to the history: {error}; free disk space and run `splitbrain check` on the run directory");
-                    std::io::Error::new(error.kind(), text)
+                    io::Error::new(error.kind(), text)
                 })
             })
         });

@@ -34,8 +34,11 @@ fn token_length(json: &[u8]) -> usize {
     }
 }
 
-/// Replaces parts of a text. `replace` gets the text from each token on, and returns how many bytes to replace, and by what.
-fn rewrite(json: &[u8], replace: fn(&[u8]) -> Option<(usize, Vec<u8>)>) -> Cow<'_, [u8]> {
+/// How many bytes to replace, and by what.
+type Replacement = (usize, Vec<u8>);
+
+/// Replaces parts of a text. `replace` gets the text from each token on.
+fn rewrite(json: &[u8], replace: fn(&[u8]) -> Option<Replacement>) -> Cow<'_, [u8]> {
     let (mut rewritten, mut copied, mut at) = (Vec::new(), 0, 0);
     while at < json.len() {
         match replace(&json[at..]) {
