@@ -144,7 +144,8 @@ impl Cluster {
                 .map_err(|error| host("preparing a node", &error))?
                 .with_disk(disk)
                 .supervising(set_up.is_some())
-                .watching_descendants(file.is_some() && set_up.is_none());
+                // The host of a Maelstrom program reports its exit, and watching many nodes would slow them down.
+                .watching_descendants(file.is_some() && set_up.is_none() && test.maelstrom().is_none());
             Ok(match clock_of(system, clock, bends_clocks && node.0 <= count)? {
                 Some(clock) => process.with_clock(clock),
                 None => process,

@@ -77,7 +77,7 @@ pub(super) async fn record(test: &Test, folder: &RunFolder) -> Result<Recorded> 
     let watcher = system
         .properties()
         .file
-        .filter(|file| file.processes.is_empty())
+        .filter(|file| file.processes.is_empty() && test.maelstrom().is_none())
         .map(|_| cluster.watch_closely())
         .transpose()?;
     let mut after = stage.play().await;
