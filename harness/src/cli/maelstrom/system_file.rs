@@ -19,8 +19,8 @@ use crate::workload::mix_seed;
 /// Clients wait for at least this many message latencies.
 const LATENCIES_PER_TIMEOUT: u64 = 10;
 
-/// The absolute path of the program, and whether libfaketime can skew its clock.
-fn program(bin: &Path) -> Result<(PathBuf, bool)> {
+/// The absolute path of the program.
+fn program(bin: &Path) -> Result<PathBuf> {
     let shown = quoted(&bin.to_string_lossy());
     let invalid = |problem: &str| Failure::Usage(format!("cannot run --bin {shown}: {problem}"));
     let path = fs::canonicalize(bin).map_err(|error| {
@@ -47,13 +47,7 @@ fn program(bin: &Path) -> Result<(PathBuf, bool)> {
             "it is not a Linux program; build it for Linux, or begin a script with a line such as `#!/usr/bin/env python3`",
         ));
     }
-    // Go programs and statically linked ones do not ask the C library for the time.
-    let start = &content[..content.len().min(4096)];
-    let contains = |text: &[u8]| start.windows(text.len()).any(|window| window == text);
-    Ok((
-        path,
-        is_script || (contains(b"/ld-") && !contains(b"\x04\0\0\0Go\0\0")),
-    ))
+    Ok(path)
 }
 
 /// The name of the system: that of the program's file, as far as a system's name allows.
@@ -81,7 +75,7 @@ pub(super) fn write(
     (nodes, first_node): (u16, u16),
     claim: Option<&str>,
 ) -> Result<PathBuf> {
-    let (program, has_clock) = program(&args.bin)?;
+    let program = program(&args.bin)?;
     let (Some(dir), Some(file)) = (
         program.parent().and_then(Path::to_str),
         program.file_name().and_then(|name| name.to_str()),
@@ -116,7 +110,6 @@ pub(super) fn write(
         "nodes": nodes,
         "rate": (args.rate as u32).max(1),
         "op-timeout": op_timeout.to_string(),
-        "libfaketime": has_clock,
         "maelstrom": {
             "first-node": first_node,
             "run-in-data-dir": true,
