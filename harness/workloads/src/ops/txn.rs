@@ -46,8 +46,8 @@ pub(super) struct Transactions {
     /// What changes a key.
     write: &'static str,
     steps_max: u64,
-    /// Whether each key is chosen twice as often as the next one, as in Elle.
-    is_skewed: bool,
+    /// Whether each key is chosen twice as often as the next one, and registers may begin at 0, as Maelstrom allows.
+    is_maelstrom: bool,
     /// The keys in use, each with how often it was written.
     live: Vec<(u64, u64)>,
     next_key: u64,
@@ -62,7 +62,7 @@ impl Transactions {
             random: Random::new(seed, "workload"),
             write,
             steps_max: STEPS_MAX,
-            is_skewed: false,
+            is_maelstrom: false,
             live: (0..mix.keys as u64).map(|key| (key, 0)).collect(),
             next_key: mix.keys as u64,
             next_value: 0,
@@ -74,13 +74,13 @@ impl Transactions {
     pub(super) fn for_maelstrom(mix: &Mix, seed: u64, write: &'static str, steps_max: u64) -> Self {
         Self {
             steps_max,
-            is_skewed: true,
+            is_maelstrom: true,
             ..Self::new(mix, seed, write)
         }
     }
 
     fn step(&mut self, reader: bool) -> Value {
-        let slot = match self.is_skewed {
+        let slot = match self.is_maelstrom {
             true => self.random.below(u64::MAX).trailing_zeros() as usize % self.live.len(),
             false => self.random.below(self.live.len() as u64) as usize,
         };
@@ -139,13 +139,19 @@ impl OpGenerator for Transactions {
             steps.len() == asked.len() && asked.iter().zip(steps).all(fits)
         };
         let what = "the micro-operations of the request with their results";
-        let steps = field(answer, "txn_ok", "txn", what, fits)?;
+        let mut steps = field(answer, "txn_ok", "txn", what, fits)?.clone();
+        // Go returns 0 for a missing key. Written values begin at 1, so this can only be the initial value.
+        for step in steps.as_array_mut().into_iter().flatten() {
+            if self.is_maelstrom && step[2] == 0 {
+                step[2] = Value::Null;
+            }
+        }
         // Values are unique, so one that this transaction does not write comes from another.
         let is_of_another = |value: &Value| value.is_i64() && asked.iter().all(|step| step[2] != *value);
         let mut values = steps.as_array().into_iter().flatten().map(|step| &step[2]);
         self.has_read_back =
             self.has_read_back || values.any(|value| is_of_another(value) || is_of_another(&value[0]));
-        Ok(steps.clone())
+        Ok(steps)
     }
 
     fn unread(&self) -> Option<String> {
@@ -163,5 +169,25 @@ impl OpGenerator for Transactions {
             effect: Effect::Reads,
             mark: None,
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_registers_of_a_maelstrom_program_may_begin_at_zero() {
+        let mix = crate::ops::mix();
+        let read = |mut txns: Transactions| {
+            let mut op = txns.next(Thread(0), true);
+            op.value = json!([["r", 1, null]]);
+            let answer = json!({"type": "txn_ok", "txn": [["r", 1, 0]]});
+            txns.complete(Thread(0), &op, answer.as_object().unwrap())
+                .unwrap()[0][2]
+                .clone()
+        };
+        assert_eq!(read(Transactions::for_maelstrom(&mix, 1, "w", 4)), Value::Null);
+        assert_eq!(read(Transactions::new(&mix, 1, "w")), 0);
     }
 }
