@@ -112,6 +112,12 @@ pub(super) fn conclude(
     };
     let first_ok_ns = recorded.tally.first_ok_ns;
     let changes = after.failovers.as_deref();
+    // If an element is missing at the end, or may be, it has no stable latency.
+    let has_converged = checked
+        .claims
+        .first()
+        .is_some_and(|claim| claim.verdict == ClaimVerdict::Valid);
+    let stable_latency_ms = has_converged.then(|| run.stable_latency()).flatten();
     let mut results = Results {
         verdict,
         reason,
@@ -138,7 +144,7 @@ pub(super) fn conclude(
         faults,
         availability: served.fraction(),
         messages: messages.as_ref().map(|messages| messages.stats),
-        stable_latency_ms: run.stable_latency(),
+        stable_latency_ms,
         evidence,
         system_error: system_error.filter(|_| verdict == RunVerdict::HarnessError),
         counterexample: checked.counterexample,
