@@ -243,8 +243,9 @@ pub fn main(manual: &[Bundled]) -> ExitCode {
     complete::answer();
     let cli = match Cli::try_parse() {
         Ok(cli) => cli,
-        Err(error) => {
+        Err(mut error) => {
             if error.use_stderr() {
+                maelstrom::advise_on_unknown_option(&mut error);
                 output::note_styled(error.render().ansi().to_string().trim_end());
                 return Exit::Usage.into();
             }

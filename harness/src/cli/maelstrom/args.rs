@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, value_parser};
 
 use crate::config::availability::Availability;
-use crate::units::Concurrency;
+use crate::units::{Concurrency, Span};
 
 const WORKLOADS: [&str; 10] = [
     "broadcast",
@@ -102,6 +102,13 @@ pub(in crate::cli) struct TestArgs {
     /// Show each message when it is received
     #[arg(long)]
     pub(super) log_net_recv: bool,
+    /// Request timeout [default: 5s, or ten times the latency]
+    #[arg(
+        long,
+        value_name = "TIME",
+        help_heading = "Options that Maelstrom does not have"
+    )]
+    pub(super) op_timeout: Option<Span>,
     /// Seed of the first run [default: random, and printed]
     #[arg(long, value_name = "N", help_heading = "Options that Maelstrom does not have")]
     pub(super) seed: Option<u64>,

@@ -7,6 +7,7 @@ use std::os::unix::process::CommandExt as _;
 use std::process::{Command, ExitCode};
 
 use clap::Subcommand;
+use clap::error::{ContextKind, ContextValue, ErrorKind};
 use splitbrain_isolation::Level;
 use splitbrain_node::maelstrom::MaelstromArgs;
 
@@ -53,6 +54,19 @@ pub(super) fn maelstrom(command: &MaelstromCommand) -> Result<ExitCode> {
         MaelstromCommand::Test(args) => test(args),
         MaelstromCommand::Serve(args) => serve(args).map(ExitCode::from),
         MaelstromCommand::Node(args) => Ok(splitbrain_node::maelstrom::main(args)),
+    }
+}
+
+/// Replaces clap's advice to pass an unknown option as a value, which would only give it to the tested program.
+pub(super) fn advise_on_unknown_option(error: &mut clap::Error) {
+    let is_ours = std::env::args_os().skip(1).take(2).eq(["maelstrom", "test"]);
+    if is_ours && error.kind() == ErrorKind::UnknownArgument {
+        let advice =
+            "this option is not supported: remove it, or put it after `--` if it is for your program";
+        error.insert(
+            ContextKind::Suggested,
+            ContextValue::StyledStrs(vec![advice.into()]),
+        );
     }
 }
 
@@ -142,6 +156,7 @@ fn options(args: &TestArgs) -> Result<RunOptions> {
         rate: Some(if args.rate == 0.0 { RATE_MIN } else { args.rate }),
         mix,
         readers: workload.ops.is_none_or(|ops| ops.have_readers()).then_some(0),
+        op_timeout: args.op_timeout,
         keys,
         ops_per_key,
         nemesis,

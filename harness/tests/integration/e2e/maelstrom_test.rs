@@ -25,7 +25,7 @@ fn invalid_command_lines_name_the_cause_and_the_fix() {
         ("--bin relay.py --nodes a,b", "use --node-count 2"),
         ("--bin relay.py --topology ring", "tree4"),
         ("--bin relay.py --availability 2", "a fraction from 0 to 1"),
-        ("--bin relay.py --ssh-private-key k", "--ssh-private-key"),
+        ("--bin relay.py --ssh-private-key k", "not supported: remove it"),
     ] {
         assert_contains(
             &workspace.expect(&format!("maelstrom test {options}"), 2),

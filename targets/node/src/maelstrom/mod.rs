@@ -158,7 +158,7 @@ async fn run(args: &MaelstromArgs) -> Result<Infallible, End> {
             () = &mut start_timeout, if awaited.is_some() => {
                 let (kind, seconds) = (awaited.unwrap_or_default(), INIT_TIMEOUT.as_secs());
                 return Err(format!(
-                    "the program did not respond to `{kind}` within {seconds} s; it must print a `{kind}_ok` message with \
+                    "the program did not respond to `{kind}` within {seconds} s; it must print the message `{kind}_ok` with \
                      `in_reply_to` and a newline to standard output, and flush it"
                 ).into());
             }
