@@ -25,7 +25,7 @@ pub(crate) const SERVICES: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(HAR
 
 /// The message journal of a node, in the directory of its `run`.
 pub(crate) fn journal(run: &Path, node: &str) -> PathBuf {
-    run.join("nodes").join(node).join("messages.tsv")
+    run.join("nodes").join(node).join(crate::store::JOURNAL)
 }
 
 /// Prepares the start of the hosts, if the system is a Maelstrom program. The services become one of `tasks`.

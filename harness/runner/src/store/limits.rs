@@ -182,6 +182,8 @@ fn limit_data(dir: &Path, limit: u64) -> io::Result<bool> {
     let mut paths = Vec::new();
     collect_files(dir, &mut paths)?;
     paths.retain(|path| !LOGS.iter().any(|log| *path == dir.join(log)));
+    // The message counts of the run are computed from it.
+    paths.retain(|path| *path != dir.join(super::JOURNAL));
     if paths.iter().map(|path| allocated(path)).sum::<u64>() <= limit {
         return Ok(false);
     }
@@ -293,6 +295,13 @@ mod tests {
         assert!(kept.contains("\n[splitbrain dropped ") && !kept.contains('\0'));
         assert!(kept.len() as u64 <= MIB + 100);
         assert!(!cut_middle(&log, 2 * MIB).unwrap());
+    }
+
+    #[test]
+    fn the_message_journal_is_kept_whole() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join(crate::store::JOURNAL), lines(10_000)).unwrap();
+        assert!(!limit_data(dir.path(), 4096).unwrap());
     }
 
     #[test]

@@ -6,3 +6,6 @@ pub mod limits;
 pub mod system_files;
 
 pub use directory::*;
+
+/// The message journal of a Maelstrom program, in the directory of each node.
+pub(crate) const JOURNAL: &str = "messages.tsv";
