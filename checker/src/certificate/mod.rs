@@ -78,10 +78,14 @@
 //!    first `n` to be invoked may be left out: in a linearization, the first to be invoked can take the place of the first that took
 //!    effect, the second that of the second, and so on, since none of them is invoked later than the one whose place it takes.
 //!
+//! 10. *Pieces of strings.* Where each string that was read splits in only one way into the pieces that were written, a string is a list
+//!     of pieces, and rule 7 applies to the appends. A put that is left out matters only to the gets that follow it before the next
+//!     put, and these begin with its piece: they do nothing any more.
+//!
 //! So the validator demands of each op that was invoked by `t` that it is kept, or pure, or left out by rule 4, 5, 6 or 9:
 //! that it writes a value that nothing kept sees, that nothing of its group is kept, that it is hidden, or that so many others are kept
-//! that can stand in for it. Of lists and
-//! sets it demands nothing, and searches among the kept ops as rules 7 and 8 leave them.
+//! that can stand in for it. Of lists,
+//! sets and such strings it demands nothing, and searches among the kept ops as rules 7, 8 and 10 leave them.
 
 mod cycle;
 mod make;

@@ -20,7 +20,16 @@ pub(super) struct Tree {
 }
 
 impl Tree {
-    fn insert(&mut self, node: u32, sequence: &[u32]) -> u32 {
+    /// The number of nodes, including the empty one.
+    pub(super) fn len(&self) -> usize {
+        self.nodes.len() + 1
+    }
+
+    pub(super) fn child(&self, node: u32, element: u32) -> Option<u32> {
+        self.children.get(&(node, element)).copied()
+    }
+
+    pub(super) fn insert(&mut self, node: u32, sequence: &[u32]) -> u32 {
         sequence.iter().fold(node, |node, element| {
             *self.children.entry((node, *element)).or_insert_with(|| {
                 self.nodes.push((node, *element));
@@ -50,7 +59,7 @@ impl Tree {
 
     /// What becomes of `node` by `elements`.
     pub(super) fn grow(&self, node: u32, elements: &[u32]) -> u32 {
-        let step = |node: u32, element: &u32| self.children.get(&(node, *element)).copied();
+        let step = |node: u32, element: &u32| self.child(node, *element);
         let grown = elements.iter().try_fold(node, step);
         grown.filter(|_| node != UNREAD).unwrap_or(UNREAD)
     }

@@ -28,6 +28,8 @@ pub(super) fn sample(choices: &mut Choices, model: BuiltIn, spoiled: bool, uniqu
                 let (f, mut argument) = repertoire[choices.below(repertoire.len() as u64) as usize].clone();
                 if unique && matches!(f, "enqueue" | "add") {
                     argument = Datum::Int(calls.len() as i64);
+                } else if unique && model == BuiltIn::Kv && f != "get" {
+                    argument = Datum::string(&format!("v{}", (calls.len() * 7) % [5, 30][wanted % 2]));
                 } else if unique && model == BuiltIn::ListAppend {
                     argument = with_unique_elements(&argument, calls.len() as i64);
                 } else if unique && matches!(f, "contains" | "remove") {

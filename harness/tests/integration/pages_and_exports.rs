@@ -60,7 +60,7 @@ fn a_page_has_the_verdict_the_ops_and_the_orders() {
         "Invalid",
         "Counterexample",
         "Why no linearization exists",
-        "event 0",
+        "event 2",
     ] {
         assert!(html.contains(part), "{part}");
     }

@@ -1,11 +1,20 @@
 //! A key-value store of strings, with get, put and append. Every key holds the empty string at first; to get nil is to get
 //! that.
 
+mod epochs;
+mod pieces;
+
+use std::sync::Arc;
+
+use rustc_hash::FxHashSet;
+
 use super::lower::{BadCall, Named, Object, Part, answer, may_have_happened, no_such, objects, wrong_value};
 use super::sequence::{EMPTY, Tree, UNREAD};
-use super::why::{Case, Change, QUESTIONS_MAX, Question, value};
-use super::{Model, TimedOp};
+use super::why::{Case, Change, QUESTIONS_MAX, Question, deed, value};
+use super::{Model, Shortcut, TimedOp};
+use crate::budget::{Budget, Spent};
 use crate::call::{Call, Calls, Datum};
+use crate::necessary::Access;
 
 /// What stands before the digits of a number in a key-value store: no byte of a string.
 const NUMBER: u32 = 256;
@@ -23,6 +32,54 @@ pub(super) enum Op {
 /// The string of one key.
 pub(super) struct KeyValue {
     tree: Tree,
+    /// If the elements of the sequences are [`pieces`] instead of bytes, the text of each.
+    texts: Option<Arc<Vec<Vec<u32>>>>,
+}
+
+impl KeyValue {
+    fn new(asked: Vec<TimedOp<Asked>>, texts: Option<Arc<Vec<Vec<u32>>>>) -> (Self, Vec<TimedOp<Op>>) {
+        let mut tree = Tree::default();
+        let mut nodes = tree
+            .insert_all(asked.iter().filter_map(|op| op.op.got()))
+            .into_iter();
+        let ops = asked.into_iter().map(|op| TimedOp {
+            op: match op.op {
+                Asked::Get(_) => Op::Is(nodes.next().expect("each was inserted")),
+                Asked::Put(sequence) => Op::Put(tree.grow(EMPTY, &sequence)),
+                Asked::Append(elements) => Op::Append(elements.into()),
+            },
+            start_ns: op.start_ns,
+            end_ns: op.end_ns,
+        });
+        let ops = ops.collect();
+        (Self { tree, texts }, ops)
+    }
+
+    /// An append that the string lacks, although it came before the get, and after the only op that can have written its first piece.
+    fn why_skipped(&self, case: &Case<'_, Op>, seen: &[u32], saw: &str) -> Option<String> {
+        let first = self.texts.as_ref().and(seen.get(..1))?;
+        let writes_first = |op: &Op| match op {
+            Op::Put(node) => *node == self.tree.grow(EMPTY, first),
+            Op::Append(piece) => **piece == *first,
+            Op::Is(_) => false,
+        };
+        let [(origin, op)] = case
+            .others()
+            .filter(|(_, op)| writes_first(&op.op))
+            .collect::<Vec<_>>()[..]
+        else {
+            return None;
+        };
+        let (skipped, _) = case.before().find(|(_, other)| {
+            matches!(&other.op, Op::Append(piece) if !has(seen, piece))
+                && op.end_ns.is_some_and(|end| end < other.start_ns)
+        })?;
+        Some(format!(
+            "{saw}, which lacks an append that came after {}: {}",
+            deed(case.call(origin)),
+            case.returned(skipped)
+        ))
+    }
 }
 
 impl Model for KeyValue {
@@ -43,7 +100,7 @@ impl Model for KeyValue {
     }
 
     fn is_pure(&self, op: &Op) -> bool {
-        matches!(op, Op::Is(_))
+        matches!(op, Op::Is(_)) || matches!(op, Op::Append(nothing) if nothing.is_empty())
     }
 
     fn is_blind(&self, op: &Op) -> bool {
@@ -57,6 +114,58 @@ impl Model for KeyValue {
     /// What is not even the beginning of anything read becomes nothing of the kind by growing.
     fn sink(&self) -> Option<u32> {
         Some(UNREAD)
+    }
+
+    fn shortcut(&self, ops: &[TimedOp<Op>], budget: &Budget) -> Result<Option<Shortcut>, Spent> {
+        budget.spend_steps(ops.len(), 0)?;
+        Ok(self.texts.as_ref().and_then(|_| epochs::decide(&self.tree, ops)))
+    }
+
+    /// The pieces of appends that are gone are removed from all strings. A get that may follow a put that is gone does nothing.
+    fn without<'a>(
+        &self,
+        kept: &[TimedOp<Op>],
+        gone: &mut dyn Iterator<Item = &'a Op>,
+    ) -> Option<(Self, Vec<TimedOp<Op>>)>
+    where
+        Op: 'a,
+    {
+        let texts = self.texts.clone()?;
+        let (mut appended, mut put) = (FxHashSet::<u32>::default(), FxHashSet::default());
+        for op in gone {
+            match op {
+                Op::Append(piece) => appended.extend(piece.first()),
+                Op::Put(node) => _ = put.insert(*node),
+                Op::Is(_) => {}
+            }
+        }
+        let rest = |mut pieces: Vec<u32>| {
+            pieces.retain(|piece| !appended.contains(piece));
+            pieces
+        };
+        let op = |op: &TimedOp<Op>| {
+            let asked = match &op.op {
+                // No get can follow it, whatever is removed.
+                Op::Put(UNREAD) => Asked::Put(vec![UNREAD]),
+                Op::Put(node) => Asked::Put(rest(self.tree.elements(*node))),
+                Op::Append(piece) => Asked::Append(rest(piece.to_vec())),
+                Op::Is(node) => {
+                    let pieces = self.tree.elements(*node);
+                    let first = self.tree.grow(EMPTY, pieces.get(..1).unwrap_or_default());
+                    match put.contains(&first) || put.contains(&EMPTY) {
+                        true => Asked::Append(Vec::new()),
+                        false => Asked::Get(rest(pieces)),
+                    }
+                }
+            };
+            let does_nothing = matches!(&asked, Asked::Append(nothing) if nothing.is_empty());
+            TimedOp {
+                op: asked,
+                start_ns: op.start_ns,
+                end_ns: op.end_ns.filter(|_| !does_nothing),
+            }
+        };
+        Some(Self::new(kept.iter().map(op).collect(), Some(texts)))
     }
 }
 
@@ -72,29 +181,25 @@ enum Asked {
     Append(Vec<u32>),
 }
 
+impl Asked {
+    fn got(&self) -> Option<&[u32]> {
+        match self {
+            Self::Get(sequence) => Some(sequence),
+            Self::Put(_) | Self::Append(_) => None,
+        }
+    }
+}
+
 impl Named for KeyValue {
     fn parts(calls: &Calls) -> Result<Vec<Part<Self>>, BadCall> {
-        let part = |object: Object<Asked>| {
-            let mut tree = Tree::default();
-            let got = object.ops.iter().filter_map(|op| match &op.op {
-                Asked::Get(sequence) => Some(&sequence[..]),
-                Asked::Put(_) | Asked::Append(_) => None,
-            });
-            let mut nodes = tree.insert_all(got).into_iter();
-            let ops = object.ops.into_iter().map(|op| TimedOp {
-                op: match op.op {
-                    Asked::Get(_) => Op::Is(nodes.next().expect("each was inserted")),
-                    Asked::Put(sequence) => Op::Put(tree.grow(EMPTY, &sequence)),
-                    Asked::Append(elements) => Op::Append(elements.into()),
-                },
-                start_ns: op.start_ns,
-                end_ns: op.end_ns,
-            });
+        let part = |mut object: Object<Asked>| {
+            let texts = pieces::split(&mut object.ops).map(Arc::new);
+            let (model, ops) = Self::new(object.ops, texts);
             Part {
                 label: object.key.map(|key| key.to_string()),
-                ops: ops.collect(),
+                ops,
                 calls: object.calls,
-                model: Self { tree },
+                model,
             }
         };
         Ok(objects(calls, asked)?.into_iter().map(part).collect())
@@ -104,7 +209,14 @@ impl Named for KeyValue {
         if *state == UNREAD {
             return "something that was never read".to_owned();
         }
-        let elements = self.tree.elements(*state);
+        let mut elements = self.tree.elements(*state);
+        if let Some(texts) = &self.texts {
+            elements = elements
+                .iter()
+                .flat_map(|piece| &texts[*piece as usize])
+                .copied()
+                .collect();
+        }
         let bytes: Vec<u8> = elements.iter().filter_map(|b| u8::try_from(*b).ok()).collect();
         let text = String::from_utf8_lossy(&bytes);
         if elements.first() == Some(&NUMBER) {
@@ -128,6 +240,20 @@ impl Named for KeyValue {
             };
         }
         held.to_string()
+    }
+
+    /// The cell is the last element of the string.
+    fn accesses(&self, op: &Op, each: &mut dyn FnMut(Access)) {
+        let last = |node: u32| self.tree.last(node).map_or(0, |(_, element)| element + 1);
+        match op {
+            Op::Is(node) => each(Access::Sees(0, last(*node))),
+            Op::Put(UNREAD) => each(Access::Writes(0, UNREAD)),
+            Op::Put(node) => each(Access::Writes(0, last(*node))),
+            Op::Append(elements) => elements
+                .last()
+                .into_iter()
+                .for_each(|last| each(Access::Writes(0, last + 1))),
+        }
     }
 
     fn why(&self, case: &Case<'_, Op>) -> Option<String> {
@@ -154,7 +280,7 @@ impl Named for KeyValue {
             failed: &|call| matches!(&*call.f, "put" | "write" | "append") && call.argument == *answer,
         });
         // A string only loses a part of it if another is put in its place.
-        whole.or_else(|| {
+        let lacking = || {
             let appended = case.before().filter_map(|(_, op)| match &op.op {
                 Op::Append(part) if !has(&seen, part) => Some(part),
                 _ => None,
@@ -176,7 +302,10 @@ impl Named for KeyValue {
                     failed: &|_| false,
                 })
             })
-        })
+        };
+        whole
+            .or_else(lacking)
+            .or_else(|| self.why_skipped(case, &seen, &saw))
     }
 }
 
