@@ -18,6 +18,8 @@ pub(crate) enum Access {
     Adds(i64),
     /// The sum is this, modulo 2^64.
     Counts(i64),
+    /// The greatest token so far is this one after the op. With `true` the op issues it, so all earlier ones are smaller.
+    Token(i64, bool),
 }
 
 /// Calls its second argument with each access of the op at a position.
@@ -44,6 +46,8 @@ pub(crate) fn check(intervals: &[(u64, u64)], accesses: Accesses<'_>) -> Option<
     }
     events.sort_unstable();
     let (mut cells, mut sums) = (Cells::default(), Sums::default());
+    // The greatest token of the ops that returned, with its op, and what that was when each op began.
+    let (mut greatest, mut floors) = (None, FxHashMap::default());
     for event in events {
         let (op, is_return) = (event as u32, event >> 32 & 1 == 1);
         let (start, end) = intervals[op as usize];
@@ -64,6 +68,14 @@ pub(crate) fn check(intervals: &[(u64, u64)], accesses: Accesses<'_>) -> Option<
             }
             (Access::Sees(..), _) => {}
             (Access::Adds(amount), _) => sums.add(amount, is_return, end != NEVER),
+            (Access::Token(..), false) => floors.extend(greatest.map(|floor| (op, floor))),
+            (Access::Token(token, is_new), true) => {
+                let floor = floors
+                    .remove(&op)
+                    .filter(|(floor, _)| token < *floor || (is_new && token == *floor));
+                because = floor.map(|(_, earlier)| vec![earlier]).or(because.take());
+                greatest = greatest.max(Some((token, op)));
+            }
             (Access::Counts(_), false) => drop(sums.open.insert(op, (sums.returned, sums.last))),
             (Access::Counts(sum), true) => because = sums.contradict(op, sum.into()),
         });

@@ -38,7 +38,8 @@
 //! For the other models, an op that returned saw a value of a register, or an element of a collection, that cannot have been
 //! there: no op that was invoked by then writes it, or all that do returned before a write of another value was invoked, which
 //! returned before the op was. Or it read a counter outside the bounds that the additions allow, counted from the beginning or
-//! from the last read that returned before it began.
+//! from the last read that returned before it began. The state of a lock and the last piece of a string count as values of a register.
+//! Or its fencing token is smaller than that of an op that returned before it began, or equal although it issued the token.
 //!
 //! # Invalid, by a part of the history
 //!

@@ -9,12 +9,14 @@ pub(crate) fn is_impossible(intervals: &[(u64, u64)], accesses: Accesses<'_>, cu
     let (start, end) = intervals[culprit as usize];
     // What was invoked after the culprit returned comes after it.
     let (mut writes, mut adds, mut reads) = (Vec::new(), Vec::new(), Vec::new());
+    let mut greatest = None;
     for (op, times) in (0..).zip(intervals).filter(|(_, times)| times.0 <= end) {
         accesses(op, &mut |access| match access {
             Access::Writes(cell, value) => writes.push((cell, value, *times)),
             Access::Adds(amount) => adds.push((i128::from(amount), *times)),
             Access::Counts(sum) if times.1 < start => reads.push((i128::from(sum), *times)),
-            Access::Counts(_) | Access::Sees(..) => {}
+            Access::Token(token, _) if times.1 < start => greatest = greatest.max(Some(token)),
+            Access::Counts(_) | Access::Sees(..) | Access::Token(..) => {}
         });
     }
     writes.sort_by_ints(|write| write.0);
@@ -49,6 +51,7 @@ pub(crate) fn is_impossible(intervals: &[(u64, u64)], accesses: Accesses<'_>, cu
             Access::Counts(sum) => {
                 !may_wrap && (is_outside(sum.into(), None) || is_outside(sum.into(), last_read))
             }
+            Access::Token(token, is_new) => greatest > Some(token) || (is_new && greatest == Some(token)),
             Access::Writes(..) | Access::Adds(_) => false,
         };
     });

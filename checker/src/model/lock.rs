@@ -6,6 +6,7 @@ use super::Model;
 use super::lower::{BadCall, Named, Part, answer, int, may_have_happened, no_such, objects};
 use super::why::{Case, Change, Question};
 use crate::call::{Call, Calls, Datum};
+use crate::necessary::Access;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Op {
@@ -13,6 +14,19 @@ pub(super) enum Op {
     Acquire(Option<i64>),
     /// With the token that is given back, where the call names one: else it gives back whatever is held.
     Release(Option<i64>),
+}
+
+impl Op {
+    /// The cell is 1 while the lock is held.
+    fn accesses(self, each: &mut dyn FnMut(Access)) {
+        let (Self::Acquire(token) | Self::Release(token)) = self;
+        let acquires = matches!(self, Self::Acquire(_));
+        each(Access::Sees(0, u32::from(!acquires)));
+        each(Access::Writes(0, u32::from(acquires)));
+        token
+            .into_iter()
+            .for_each(|token| each(Access::Token(token, acquires)));
+    }
 }
 
 pub(super) struct Lock;
@@ -55,6 +69,10 @@ impl Named for Lock {
 
     fn show(&self, held: &bool) -> String {
         if *held { "held" } else { "free" }.to_owned()
+    }
+
+    fn accesses(&self, op: &Op, each: &mut dyn FnMut(Access)) {
+        op.accesses(each);
     }
 
     fn why(&self, case: &Case<'_, Op>) -> Option<String> {
@@ -150,13 +168,17 @@ impl Named for FencedLock {
         }
     }
 
+    fn accesses(&self, op: &Op, each: &mut dyn FnMut(Access)) {
+        op.accesses(each);
+    }
+
     fn why(&self, case: &Case<'_, Op>) -> Option<String> {
         let who = case.who(case.culprit);
         let (Op::Acquire(Some(token)) | Op::Release(Some(token))) = *case.culprit() else {
             return why_not_free_or_held(case);
         };
         if matches!(case.culprit(), Op::Acquire(_)) {
-            let is_later = |op: &Op| matches!(op, Op::Acquire(Some(other)) if *other >= token);
+            let is_later = |op: &Op| matches!(op, Op::Acquire(Some(other)) | Op::Release(Some(other)) if *other >= token);
             let Some((later, _)) = case.before().find(|(_, op)| is_later(&op.op)) else {
                 return why_not_free_or_held(case);
             };
@@ -171,8 +193,18 @@ impl Named for FencedLock {
             Op::Release(Some(back)) if *back == token => Change::Takes,
             Op::Release(_) => Change::Not,
         };
+        let saw = format!("{who} released the lock with the token {token}");
+        let superseded = || {
+            let is_newer =
+                |op: &Op| matches!(op, Op::Acquire(Some(other)) | Op::Release(Some(other)) if *other > token);
+            let (newer, _) = case.before().find(|(_, op)| is_newer(&op.op))?;
+            Some(format!(
+                "{saw}, but a greater token had been issued: {}",
+                case.returned(newer)
+            ))
+        };
         case.answer(&Question {
-            saw: format!("{who} released the lock with the token {token}"),
+            saw: saw.clone(),
             made: "got that token".to_owned(),
             at_first: false,
             change: &change,
@@ -181,6 +213,7 @@ impl Named for FencedLock {
             ended: "",
             failed: &|_| false,
         })
+        .or_else(superseded)
     }
 }
 

@@ -378,5 +378,5 @@ fn necessary_conditions_refute_only_what_brute_force_refutes() {
             }
         }
     }
-    assert!(refuted.len() >= 9, "{refuted:?}");
+    assert!(refuted.len() >= 12, "{refuted:?}");
 }

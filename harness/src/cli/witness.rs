@@ -396,7 +396,7 @@ fn accepted(certificate: &Certificate) -> (ClaimVerdict, String) {
                     cycle.cycle.len()
                 ),
                 Proof::UnwrittenValue { op, .. } => {
-                    format!("op {op} read a value that no operation could have written")
+                    format!("op {op} returned a result that the other operations rule out")
                 }
                 Proof::ImpossibleAnswer { op } => format!("no register can respond as op {op} did"),
                 Proof::SubHistory { ops } => {
