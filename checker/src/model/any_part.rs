@@ -114,7 +114,8 @@ impl<M: Named<Op: Sync>> AnyPart for Part<M> {
     }
 
     fn has_shortcut(&self, budget: &Budget) -> bool {
-        matches!(self.model.shortcut(&self.ops, budget), Ok(Some(_)))
+        // The shortcut of counters only finds linearizations, and is slow to give up.
+        !self.model.commutes() && matches!(self.model.shortcut(&self.ops, budget), Ok(Some(_)))
     }
 
     fn orders(&self, calls: &Calls, budget: &Budget) -> Result<Found<String>, Spent> {

@@ -1,8 +1,11 @@
 //! A counter: `add n`, `increment`, `decrement`, and `read`. It is 0 at first, or what [`Calls::initial`] says.
 
+mod beam;
+
 use super::lower::{BadCall, Named, Object, Part, answer, int, may_have_happened, no_such, objects};
 use super::why::Case;
-use super::{Model, TimedOp};
+use super::{Model, Shortcut, TimedOp};
+use crate::budget::{Budget, Spent};
 use crate::call::{Call, Calls, Datum};
 use crate::necessary::Access;
 
@@ -44,6 +47,11 @@ impl Model for Counter {
 
     fn may_reach(&self, count: &i64, op: &Op) -> bool {
         !matches!(op, Op::Read(seen) if self.grows && seen <= count)
+    }
+
+    fn shortcut(&self, ops: &[TimedOp<Op>], budget: &Budget) -> Result<Option<Shortcut>, Spent> {
+        // The rest of the time is for the search, which can also refute.
+        Ok(beam::find(self.initial, ops, &budget.share(1, 2)).map(Shortcut::Linearizable))
     }
 }
 
