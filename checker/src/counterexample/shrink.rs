@@ -17,6 +17,9 @@ use crate::lower::{Effect, KeyOp, KeyOps, NEVER};
 /// Memory for one check of a candidate. Candidates are parts of what was checked already, mostly tiny ones.
 const MEMORY_BYTES: usize = 256 << 20;
 
+/// From this length on, the cas of a history with few values tie all of them together, so no value can be left out by itself.
+const FOCUSED_OPS_MIN: usize = 256;
+
 /// A part of a key that is not linearizable.
 pub(super) struct Shrunk {
     pub(super) ops: KeyOps,
@@ -44,6 +47,9 @@ pub(super) fn shrink(ops: KeyOps, limits: &Budget) -> Shrunk {
         limits: limits.clone().of_bytes(MEMORY_BYTES),
         spent: None,
     };
+    if shrinker.ops.ops.len() >= FOCUSED_OPS_MIN {
+        shrinker.accept(focused(&shrinker.ops));
+    }
     while shrinker.round() && shrinker.spent.is_none() {}
     Shrunk {
         spent: shrinker.spent,
@@ -149,6 +155,29 @@ impl Shrinker {
     }
 }
 
+/// `key` with only one value being observed: the one that the last op to return saw. The cas that expect another one count as writes,
+/// and writes of other values are kept only if they certainly took effect.
+fn focused(key: &KeyOps) -> Option<KeyOps> {
+    let last = key
+        .ops
+        .iter()
+        .filter(|op| !op.is_optional())
+        .max_by_key(|op| op.end)?;
+    let value = last.effect.observes()?;
+    let weakened = |op: &KeyOp| match (op.effect.observes(), op.effect.writes()) {
+        (Some(seen), _) if seen == value && !op.is_optional() => Some(*op),
+        (_, Some(to)) if to == value || !op.is_optional() => Some(KeyOp {
+            effect: Effect::Write(to),
+            ..*op
+        }),
+        _ => None,
+    };
+    Some(KeyOps {
+        ops: key.ops.iter().filter_map(weakened).collect(),
+        ..*key
+    })
+}
+
 /// The values written, ascending.
 fn values(key: &KeyOps) -> Vec<u32> {
     let mut values: Vec<u32> = key.ops.iter().filter_map(|op| op.effect.writes()).collect();
@@ -208,7 +237,7 @@ fn close(key: &KeyOps, spared: &mut [bool]) {
 
 #[cfg(test)]
 mod tests {
-    use super::{Spare, prefix, values, without};
+    use super::{Spare, focused, prefix, values, without};
     use crate::budget::Budget;
     use crate::lower::{Effect, KeyOps, split};
     use crate::testing::generate::{Choices, Shape, linearizable};
@@ -239,7 +268,7 @@ mod tests {
                 let op = key.ops[choices.below(key.ops.len() as u64) as usize];
                 let mut next = key.clone();
                 let written = values(&key);
-                match choices.below(4) {
+                match choices.below(5) {
                     0 if op.effect.is_pure() => next = without(&key, &[Spare::Pure(op.op)]).expect("is pure"),
                     1 if !op.is_optional() => {
                         let at = key.ops.iter().position(|o| o.op == op.op).expect("is there");
@@ -249,6 +278,7 @@ mod tests {
                         let value = written[choices.below(written.len() as u64) as usize];
                         next = without(&key, &[Spare::Value(value)]).unwrap_or(next);
                     }
+                    4 => next = focused(&key).unwrap_or(next),
                     3 => {
                         for o in next.ops.iter_mut().filter(|o| o.op == op.op) {
                             if let Effect::Cas { to, .. } = o.effect {
