@@ -87,7 +87,8 @@ fn holds(ops: &[Op], model: Consistency, order: &mut Vec<usize>) -> bool {
         let guarantee = match (a.writes, b.writes) {
             (false, false) => Consistency::MonotonicReads,
             (true, false) => Consistency::ReadYourWrites,
-            (_, true) => Consistency::Session,
+            (true, true) => Consistency::MonotonicWrites,
+            (false, true) => Consistency::WritesFollowReads,
         };
         let binds =
             a.is_ok && a.process == b.process && (b.writes || a.key == b.key) && model.implies(guarantee);
@@ -128,7 +129,9 @@ fn session_guarantees_agree_with_every_order_of_the_writes() {
             Consistency::Session,
             Consistency::MonotonicReads,
             Consistency::ReadYourWrites,
-        ][seed as usize % 3];
+            Consistency::MonotonicWrites,
+            Consistency::WritesFollowReads,
+        ][seed as usize % 5];
         let report = check_sessions(&calls(&ops), model, &Options::default()).expect("they are registers");
         let found = match report.verdict {
             RuleVerdict::Valid => 1,

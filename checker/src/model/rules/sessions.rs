@@ -68,6 +68,10 @@ pub(super) fn check(whole: &Whole<'_>, model: Consistency) -> Result<RuleReport,
     // By process and key, its last read and its writes. By process, the writes that its next write must follow, each with its call.
     let mut last = FxHashMap::<_, (Option<usize>, Vec<usize>)>::default();
     let mut before_write: FxHashMap<&Datum, Vec<(usize, usize)>> = FxHashMap::default();
+    let orders_writes = model.implies(Consistency::MonotonicWrites);
+    let follows_reads = model.implies(Consistency::WritesFollowReads);
+    // If the writes of a process are not ordered, its reads form a chain of nodes instead, which all its later writes follow.
+    let mut last_read: FxHashMap<&Datum, usize> = FxHashMap::default();
 
     for (at, (call, op)) in calls
         .iter()
@@ -77,9 +81,28 @@ pub(super) fn check(whole: &Whole<'_>, model: Consistency) -> Result<RuleReport,
     {
         let (read, wrote) = last.entry((&call.process, op.key)).or_default();
         let since = before_write.entry(&call.process).or_default();
+        if follows_reads && !orders_writes {
+            let (previous, seen) = (
+                last_read.get(&call.process).copied(),
+                op.saw.filter(|_| !op.writes),
+            );
+            for (from, earlier) in previous
+                .map(|read| (read, read))
+                .into_iter()
+                .chain(seen.map(|write| (write, usize::MAX)))
+            {
+                order.edges[from].push(Edge {
+                    to: at,
+                    earlier,
+                    later: at,
+                });
+                order.spans_keys = true;
+            }
+            last_read.extend(seen.map(|_| (&call.process, at)));
+        }
         match op.saw {
             _ if op.writes => {
-                for (write, earlier) in since.iter().filter(|_| model.implies(Consistency::Session)) {
+                for (write, earlier) in since.iter() {
                     order.link(
                         *write,
                         Edge {
@@ -91,7 +114,7 @@ pub(super) fn check(whole: &Whole<'_>, model: Consistency) -> Result<RuleReport,
                 }
                 if op.has_returned {
                     wrote.push(at);
-                    *since = vec![(at, at)];
+                    *since = orders_writes.then_some((at, at)).into_iter().collect();
                 }
             }
             Some(seen) => {
@@ -124,7 +147,7 @@ pub(super) fn check(whole: &Whole<'_>, model: Consistency) -> Result<RuleReport,
                 whole
                     .budget
                     .spend_steps(1 + wrote.len(), order.count * size_of::<Edge>())?;
-                since.push((seen, at));
+                since.extend(follows_reads.then_some((seen, at)));
             }
             None => {}
         }

@@ -47,15 +47,12 @@ pub(super) fn judge(
     }
     let mut why = format!("`{wanted}` cannot be decided from values alone; report a version with each value");
     if Consistency::Session.implies(wanted) {
-        let is_exact = !matches!(
-            wanted,
-            Consistency::MonotonicWrites | Consistency::WritesFollowReads
-        );
-        let found = if is_exact {
-            implied
-        } else {
-            by_sessions(Consistency::Session)?
-        };
+        // All four guarantees constrain the order more, which can make it easier to find.
+        let stronger = (implied.verdict == ClaimVerdict::Unknown).then(|| by_sessions(Consistency::Session));
+        let found = stronger
+            .transpose()?
+            .filter(|found| found.verdict == ClaimVerdict::Valid)
+            .unwrap_or(implied);
         match found.verdict {
             ClaimVerdict::Valid => return Ok(held(calls)),
             ClaimVerdict::Unknown => why = found.reason,
