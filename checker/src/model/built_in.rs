@@ -127,8 +127,10 @@ models! {
     Watch = "watch" => rules::watch,
     /// What is sent comes back.
     Echo = "echo" => rules::echo,
-/// A set in which every element that was acknowledged or read is eventually in all reads.
-SetFull = "set-full" => rules::set_full,
+    /// A set in which every element that was acknowledged or read is eventually in all reads.
+    SetFull = "set-full" => rules::set_full,
+    /// The subkeys of a key become visible in the order in which one client wrote them.
+    Sequential = "sequential" => rules::sequential,
 }
 
 impl fmt::Display for BuiltIn {

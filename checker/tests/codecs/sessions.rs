@@ -20,6 +20,37 @@ fn shown(read: &Imported) -> Vec<String> {
 }
 
 #[test]
+fn the_sequential_rule_rejects_a_subkey_that_is_missing_after_one_was_found() {
+    for (results, is_valid) in [
+        ("nil nil", true),
+        ("nil :a", true),
+        (":b :a", true),
+        (":b nil", false),
+    ] {
+        let read = read(&format!(
+            "{{:process 0 :type :invoke :f :write :value 1}} {{:process 1 :type :invoke :f :read :value 1}}
+             {{:process 1 :type :ok :f :read :value [1 [{results}]]}}"
+        ));
+        let Content::Calls(calls) = &read.content else {
+            panic!("they are calls")
+        };
+        let report = check_rule(
+            calls,
+            read.marks(),
+            "sequential".parse().unwrap(),
+            &Options::default(),
+        )
+        .unwrap();
+        assert_eq!(report.verdict == RuleVerdict::Valid, is_valid, "{results}");
+        assert_eq!(
+            matches!(report.verdict, RuleVerdict::Invalid(_)),
+            !is_valid,
+            "{results}"
+        );
+    }
+}
+
+#[test]
 fn the_formats_of_sessions_are_detected_and_give_the_same_transactions() {
     let json = r#"{"params": {}, "data": [[{"events": [{"Write": {"variable": 7, "version": 5}}], "committed": true}],
         [{"events": [{"Read": {"variable": 7, "version": 5}}], "committed": true}]]}"#;

@@ -161,7 +161,9 @@ impl Model {
                 | M::Watch
                 | M::LeasedLock,
             ) => &["write", "w", "put", "append"],
-            Some(M::Set | M::Broadcast | M::CausalReverse) => &["add", "remove", "broadcast", "write"],
+            Some(M::Set | M::Broadcast | M::CausalReverse | M::Sequential) => {
+                &["add", "remove", "broadcast", "write"]
+            }
             Some(M::Counter) => &["add", "inc", "increment", "dec", "decrement"],
             Some(M::Queue | M::FifoQueue | M::Stack) => &["enqueue", "push"],
             Some(M::Bank | M::OverdraftBank) => &["transfer"],

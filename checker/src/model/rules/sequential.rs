@@ -1,0 +1,39 @@
+//! The rule of Jepsen's and elle-cli's `sequential` test. A `write k` inserts the subkeys of `k` one after the other, and a `read k`
+//! looks them up in the opposite order and returns `[k [results]]`. Once it has found one, it must find all the rest.
+
+use super::{Example, Findings, RuleReport, Stop, Whole};
+use crate::call::Datum;
+use crate::model::lower::{BadCall, answer, no_such, wrong_value};
+use crate::model::why::value;
+
+pub(in crate::model) fn check(whole: &Whole<'_>) -> Result<RuleReport, Stop> {
+    let mut findings = Findings::new(&["complete", "partial", "empty"], &["reversed"]);
+    for (at, call) in (0..).zip(&whole.calls.calls) {
+        whole.budget.spend(0)?;
+        let response = match (&*call.f, answer(call)) {
+            ("read", Some(response)) => response,
+            ("read" | "write", _) => continue,
+            _ => return Err(BadCall::of(at, call, no_such("sequential", call, "write and read")).into()),
+        };
+        let results = match response.elements().as_deref() {
+            Some([_, results]) => results.elements(),
+            _ => None,
+        };
+        let results =
+            results.ok_or_else(|| BadCall::of(at, call, wrong_value(call, "[key [results]]", response)))?;
+        match results.iter().position(|result| **result != Datum::Nil) {
+            None => findings.count("empty", 1),
+            Some(first) if results[first..].contains(&&Datum::Nil) => findings.found("reversed", || {
+                let (who, found) = (&call.process, value(results[first]));
+                Example::new(
+                    [at],
+                    format!(
+                        "process {who} read {found}, but then missed a subkey that had been written before it"
+                    ),
+                )
+            }),
+            Some(first) => findings.count(if first == 0 { "complete" } else { "partial" }, 1),
+        }
+    }
+    Ok(findings.report(1))
+}
