@@ -68,7 +68,7 @@ pub enum Format {
     PorcupineKv,
     /// The text format of Plume, PolySI and AWDIT.
     Plume,
-    /// dbcop's JSON, or its text format.
+    /// dbcop's JSON, its text format, or the binary format of its early versions.
     Dbcop,
     /// The binary log of one of Cobra's clients. See [`read_cobra`] for several.
     Cobra,
@@ -266,6 +266,16 @@ fn read_any(
     };
     if format == Some(Format::Cobra) {
         return sessions::read(input, Format::Cobra).map_err(failed);
+    }
+    let mut start = Vec::new();
+    let read = input
+        .take(sessions::DBCOP_HEADER_BYTES as u64)
+        .read_to_end(&mut start);
+    read.map_err(|error| failed((0, error.into())))?;
+    let is_binary = matches!(format, None | Some(Format::Dbcop)) && sessions::is_binary_dbcop(&start);
+    let input: &mut dyn Read = &mut Cursor::new(start).chain(input);
+    if is_binary {
+        return sessions::read(input, Format::Dbcop).map_err(failed);
     }
     let mut input = Text::of(input).map_err(|problem| match problem {
         Problem::Io(_) => failed((0, problem)),

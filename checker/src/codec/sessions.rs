@@ -16,6 +16,9 @@ type Failed = (u64, Problem);
 /// The transaction IDs with which Cobra marks a read of the initial value, and of a key that does not exist.
 const COBRA_INITIAL: [i64; 2] = [0xbebe_ebee, 0xdead_beef];
 
+/// A binary dbcop history begins with its ID, four counts, and the length of a string.
+pub(super) const DBCOP_HEADER_BYTES: usize = 48;
+
 /// A read or write, with its key and value.
 type Step = (&'static str, Datum, Datum);
 
@@ -40,6 +43,11 @@ pub(super) fn read(input: &mut dyn Read, format: Format) -> Result<Imported, Fai
             format,
             calls(cobra(&bytes, 0).map_err(|why| (0, Problem::Shape(why)))?),
         );
+    }
+    if format == Format::Dbcop && is_binary_dbcop(&bytes) {
+        let why = "the binary dbcop history is truncated or damaged; copy or generate it again";
+        let txns = dbcop_binary(&bytes).ok_or_else(|| (0, Problem::Shape(why.to_owned())))?;
+        return imported(format, calls(from_initial(txns)));
     }
     let text = std::str::from_utf8(&bytes)
         .map_err(|_| (0, Problem::NotText))?
@@ -263,6 +271,48 @@ fn dbcop_text(text: &str) -> Result<Vec<Txn>, Failed> {
         }
     }
     Ok(txns)
+}
+
+/// Whether a file begins with small little-endian integers, as no text does.
+pub(super) fn is_binary_dbcop(start: &[u8]) -> bool {
+    start
+        .get(..DBCOP_HEADER_BYTES)
+        .is_some_and(|header| header[8..16] != [0; 8] && header.chunks(8).all(|number| number[4..] == [0; 4]))
+}
+
+/// dbcop's structures in the `bincode` encoding, in which PolySI's histories are published too. Events that did not succeed are skipped.
+fn dbcop_binary(bytes: &[u8]) -> Option<Vec<Txn>> {
+    fn number(rest: &mut &[u8]) -> Option<i64> {
+        Some(i64::from_le_bytes(*rest.split_off(..8)?.first_chunk()?))
+    }
+    fn flag(rest: &mut &[u8]) -> Option<bool> {
+        rest.split_off_first()
+            .filter(|flag| **flag <= 1)
+            .map(|flag| *flag == 1)
+    }
+    let (rest, mut txns) = (&mut bytes.get(DBCOP_HEADER_BYTES - 8..)?, Vec::new());
+    // A description, and the times of the start and the end.
+    for _ in 0..3 {
+        let length = usize::try_from(number(rest)?).ok()?;
+        rest.split_off(..length)?;
+    }
+    for session in 0..usize::try_from(number(rest)?).ok()? {
+        for _ in 0..number(rest)? as u64 {
+            let mut steps = Vec::new();
+            for _ in 0..number(rest)? as u64 {
+                let f = if flag(rest)? { "w" } else { "r" };
+                let step = (f, Datum::Int(number(rest)?), Datum::Int(number(rest)?));
+                steps.extend(flag(rest)?.then_some(step));
+            }
+            let outcome = if flag(rest)? { Outcome::Ok } else { Outcome::Fail };
+            txns.push(Txn {
+                session,
+                steps,
+                outcome,
+            });
+        }
+    }
+    rest.is_empty().then_some(txns)
 }
 
 /// A log is a sequence of records: a letter, and big-endian integers of 64 bits. The ID of a write stands for its value.

@@ -20,6 +20,39 @@ fn shown(read: &Imported) -> Vec<String> {
 }
 
 #[test]
+fn binary_dbcop_histories_are_detected_and_must_be_whole() {
+    let numbers = |all: &[u64]| -> Vec<u8> { all.iter().flat_map(|number| number.to_le_bytes()).collect() };
+    let event =
+        |is_write: u8, value: u64, is_ok: u8| [vec![is_write], numbers(&[7, value]), vec![is_ok]].concat();
+    let bytes = [
+        numbers(&[1, 2, 1, 2, 2, 2]),
+        b"db".to_vec(),
+        // Two empty times, two sessions, and one transaction of two events.
+        numbers(&[0, 0, 2, 1, 2]),
+        [event(0, 0, 1), event(1, 5, 1), vec![1]].concat(),
+        numbers(&[2, 1]),
+        [event(1, 6, 1), vec![0]].concat(),
+        numbers(&[2]),
+        [event(1, 8, 0), event(0, 5, 1), vec![1]].concat(),
+    ]
+    .concat();
+    let read = read_from(&bytes[..], None, "h").unwrap();
+    assert_eq!(read.format, Format::Dbcop);
+    assert_eq!(
+        shown(&read),
+        [
+            "0 txn [[:r 7 nil] [:w 7 5]]",
+            "1 txn [[:w 7 6]] failed",
+            "1 txn [[:r 7 5]]"
+        ]
+    );
+    for length in 48..bytes.len() {
+        let error = read_from(&bytes[..length], None, "h").unwrap_err();
+        assert!(error.to_string().contains("truncated"), "{error}");
+    }
+}
+
+#[test]
 fn the_sequential_rule_rejects_a_subkey_that_is_missing_after_one_was_found() {
     for (results, is_valid) in [
         ("nil nil", true),
