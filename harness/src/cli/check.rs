@@ -11,13 +11,13 @@ use splitbrain_checker::history::Warning;
 use splitbrain_isolation::Level;
 use splitbrain_reports::results::ClaimVerdict;
 
-use super::check_modes::{Claims, judge_modes};
+use super::check_modes::{Claims, OWN_CLAIMS, judge_modes};
 use super::check_report::{FileReport, json, prose, summary, unreadable};
 use super::witness::{self, WitnessArgs};
 use super::{check_claim, history_file, visualise};
 
 use crate::check::isolation::{self, IsolationReport};
-use crate::check::{Certified, JudgeOptions, calls, flat, rules};
+use crate::check::{Certified, JudgeOptions, Judged, calls, flat, rules};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output;
@@ -58,6 +58,7 @@ pub(crate) struct CheckArgs {
 
 /// Checks every file; exits by the worst.
 pub(super) fn check(args: &CheckArgs) -> Result<Exit> {
+    crate::store::limits::memory_bytes()?;
     let names = args
         .by
         .consistency()
@@ -158,6 +159,9 @@ fn check_file(
     if let Some(checked) = check_flat(file, asked, args) {
         return Ok(checked);
     }
+    if let Some(checked) = check_long_run(file, args)? {
+        return Ok(checked);
+    }
     let started = Instant::now();
     let read = &*match kept {
         Some(read) => read,
@@ -203,35 +207,39 @@ fn check_file(
     };
     let judged = check_claim::excused(judged, file, by)?;
     let check_ms = started.elapsed().as_secs_f64() * 1e3;
-    let report = FileReport {
-        file: file.display().to_string(),
-        format: read.format.name(),
-        model: model.name(),
-        consistency: match by.level() {
-            Some(level) => level.name(),
-            None => consistency,
-        },
-        isolation: model
-            .built_in()
-            .and_then(|model| IsolationReport::of(read, model, judged.verdict, by)),
-        initial: by.initial().map(Datum::to_string),
-        verdict: judged.verdict,
-        reason: judged.reason + &caveats(read),
-        warnings: judged.warnings,
-        undecided: judged.undecided,
-        ops: judged.ops,
-        parse_ms,
-        check_ms,
-        counterexample: judged.counterexample,
-        explanation: judged.explanation,
-        read_mode: judged.read_mode,
-    };
-    Ok(Checked {
-        report,
+    let consistency = by.level().map_or(consistency, Level::name);
+    let isolation = model
+        .built_in()
+        .and_then(|model| IsolationReport::of(read, model, judged.verdict, by));
+    let mut checked = Checked::new(
+        file,
+        (read.format, model, consistency),
+        judged,
+        [parse_ms, check_ms],
+    );
+    checked.report.isolation = isolation;
+    checked.report.initial = by.initial().map(Datum::to_string);
+    checked.report.reason += &caveats(read);
+    Ok(checked)
+}
 
-        model,
-        certificate: judged.certificate,
-    })
+/// Checks the directory of a long run in bounded memory, unless the options need the whole history.
+fn check_long_run(file: &Path, args: &CheckArgs) -> Result<Option<Checked>> {
+    if args.explain || args.html.is_some() || args.format.is_some() {
+        return Ok(None);
+    }
+    let (started, by) = (Instant::now(), args.by());
+    let Some((model, format, judged)) = check_claim::judge_long_run(file, &by)? else {
+        return Ok(None);
+    };
+    let times_ms = [0.0, started.elapsed().as_secs_f64() * 1e3];
+    let judged = check_claim::excused(judged, file, &by)?;
+    Ok(Some(Checked::new(
+        file,
+        (format, model, OWN_CLAIMS),
+        judged,
+        times_ms,
+    )))
 }
 
 /// Checks transactions in flat arrays, where these suffice for all that is asked.
@@ -261,34 +269,19 @@ fn check_flat(file: &Path, asked: Option<Consistency>, args: &CheckArgs) -> Opti
     };
     let (model, judged) = flat::judge(&txns, file, &args.by().for_part(1))?;
     let check_ms = started.elapsed().as_secs_f64() * 1e3;
-    let report = FileReport {
-        file: file.display().to_string(),
-        format: format.name(),
-        model: model.name(),
-        consistency: args
-            .by
-            .level()
-            .map_or(Consistency::Linearizable.name(), Level::name),
-        isolation: (args.by.level().is_none() && judged.verdict == ClaimVerdict::Valid)
-            .then(IsolationReport::strict),
-        initial: None,
-        verdict: judged.verdict,
-        reason: judged.reason,
-        warnings: judged.warnings,
-        undecided: judged.undecided,
-        ops: judged.ops,
-        parse_ms,
-        check_ms,
-        counterexample: judged.counterexample,
-        explanation: judged.explanation,
-        read_mode: judged.read_mode,
-    };
-    Some(Checked {
-        report,
-
-        model: model.into(),
-        certificate: None,
-    })
+    let consistency = args
+        .by
+        .level()
+        .map_or(Consistency::Linearizable.name(), Level::name);
+    let is_strict = args.by.level().is_none() && judged.verdict == ClaimVerdict::Valid;
+    let mut checked = Checked::new(
+        file,
+        (format, model.into(), consistency),
+        judged,
+        [parse_ms, check_ms],
+    );
+    checked.report.isolation = is_strict.then(IsolationReport::strict);
+    Some(checked)
 }
 
 /// A file that was checked.
@@ -301,6 +294,37 @@ struct Checked {
 }
 
 impl Checked {
+    fn new(
+        file: &Path,
+        (format, model, consistency): (Format, Model, &'static str),
+        judged: Judged,
+        [parse_ms, check_ms]: [f64; 2],
+    ) -> Self {
+        let report = FileReport {
+            file: file.display().to_string(),
+            format: format.name(),
+            model: model.name(),
+            consistency,
+            isolation: None,
+            initial: None,
+            verdict: judged.verdict,
+            reason: judged.reason,
+            warnings: judged.warnings,
+            undecided: judged.undecided,
+            ops: judged.ops,
+            parse_ms,
+            check_ms,
+            counterexample: judged.counterexample,
+            explanation: judged.explanation,
+            read_mode: judged.read_mode,
+        };
+        Self {
+            report,
+            model,
+            certificate: judged.certificate,
+        }
+    }
+
     /// Writes the page and the witness that are asked for. Whatever becomes of them, the verdict stands, and was told.
     fn write(self, file: &Path, read: Option<&Imported>, args: &CheckArgs) -> Exit {
         let page = args.html.as_ref().zip(read).map(|(html, read)| {

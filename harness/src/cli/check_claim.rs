@@ -4,16 +4,21 @@ use std::borrow::Cow;
 use std::fs;
 use std::path::Path;
 
-use splitbrain_checker::codec::Imported;
+use splitbrain_checker::codec::{Format, Imported};
+use splitbrain_checker::history::DataModel;
+use splitbrain_checker::model::BuiltIn;
 use splitbrain_reports::results::ClaimVerdict;
 
 use super::check_modes::OWN_CLAIMS;
 use crate::check::RunHistory;
-use crate::check::claims::{check_claims, in_short};
+use crate::check::claims::{Checked, check_claims, in_short};
+use crate::check::long::Long;
 use crate::check::{JudgeOptions, Judged};
 use crate::config::unpromised_by;
 use crate::failure::Result;
 use crate::names;
+use crate::output;
+use crate::report::responders;
 use crate::test_file::Test;
 use crate::workload::Model;
 
@@ -34,20 +39,58 @@ pub(super) fn judge_run(
         return Ok(None);
     };
     let run = RunHistory::of_run(Cow::Borrowed(read), &test, ops, file);
-    let mut checked = check_claims(&test, &run, by)?;
+    let judged = in_short_for(&test, check_claims(&test, &run, by)?, run.history.ops.len(), by)?;
+    Ok(Some((ops.model, OWN_CLAIMS, judged)))
+}
+
+/// Checks the claims of the run in the directory `file` without loading its history. `None` unless it is a long run and nothing else
+/// is asked for.
+///
+/// # Errors
+/// If the run cannot be read, or has no such read mode.
+pub(super) fn judge_long_run(file: &Path, by: &JudgeOptions) -> Result<Option<(Model, Format, Judged)>> {
+    let (Some(test), history) = (test_of(file, by)?, file.join("history.jsonl")) else {
+        return Ok(None);
+    };
+    let Some(long) = Long::of(&test, &history, None) else {
+        return Ok(None);
+    };
+    let mut ops = 0;
+    let outcome = long.check(by, u64::MAX, &mut |part| ops += part.ops.len())?;
+    if outcome.needs_whole() {
+        return Ok(None);
+    }
+    for warning in &outcome.run.warnings {
+        output::note(&format!("note: {}: {warning}", file.display()));
+    }
+    let mut judged = in_short_for(&test, outcome.checked, ops, by)?;
+    if let Some(workload) = test.ops() {
+        return Ok(Some((workload.model, Format::ElleJson, judged)));
+    }
+    if let Some(found) = &mut judged.counterexample {
+        found.answered = responders::in_folder(file, &outcome.run.history, found);
+    }
+    let model = match test.header().model {
+        DataModel::Register => BuiltIn::Register,
+        DataModel::CasRegister => BuiltIn::CasRegister,
+    };
+    Ok(Some((model.into(), Format::Native, judged)))
+}
+
+/// The verdict on all claims, or on that of the read mode that is asked for.
+fn in_short_for(test: &Test, mut checked: Checked, ops: usize, by: &JudgeOptions) -> Result<Judged> {
     if let Some(name) = by.read_mode() {
         let known: Vec<&str> = test.read_modes.iter().map(|mode| mode.name.as_str()).collect();
         let name = *names::find("read mode of the run", name, &known, |mode| mode)?;
         checked.claims.retain(|claim| claim.read_mode == name);
         checked.counterexample = checked.counterexample.filter(|found| found.read_mode == name);
     }
-    let (verdict, reason) = in_short(&checked, run.history.ops.len());
-    let judged = Judged {
+    let (verdict, reason) = in_short(&checked, ops);
+    Ok(Judged {
         reason,
         counterexample: checked.counterexample,
-        ..Judged::empty(run.history.ops.len(), verdict)
-    };
-    Ok(Some((ops.model, OWN_CLAIMS, judged)))
+        ..Judged::empty(ops, verdict)
+    })
 }
 
 /// The model that `file` will be checked with, if the options or its run name one. Errors in the run are reported later.

@@ -11,7 +11,7 @@ const REGENERATE: &str = "UPDATE_CLI_REFERENCE=1 cargo test -p splitbrain --lib 
 const COLUMNS: usize = 120;
 
 /// The environment variables that belong to no option.
-const ENVIRONMENT: [(&str, &str); 4] = [
+const ENVIRONMENT: [(&str, &str); 5] = [
     (
         splitbrain_runner::fetch::CACHE,
         "Directory for downloaded releases [default: ~/.cache/splitbrain]",
@@ -27,6 +27,10 @@ const ENVIRONMENT: [(&str, &str); 4] = [
     (
         splitbrain_runner::store::limits::MAX_DATA,
         "Size limit of the data retained per node, in MiB [default: 32]",
+    ),
+    (
+        splitbrain_runner::store::limits::MAX_MEMORY,
+        "Memory limit for loading and checking a history, in MiB; a run that needs more is `unknown` [default: the available memory]",
     ),
 ];
 

@@ -1,6 +1,6 @@
 //! Checks the claims of a run's read modes, for every workload.
 
-use splitbrain_checker::history::{Action, Op, Outcome};
+use splitbrain_checker::history::{Action, History, Op, Outcome};
 use splitbrain_collections::SortedMap;
 use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_reports::results::{Claim, ClaimVerdict, Counterexample, LatencyMs, StalenessFigures};
@@ -67,13 +67,22 @@ pub fn groups<'a>(
 /// # Errors
 /// If a claim is unknown, or an operation is not one of the workload.
 pub fn check_claims(test: &Test, run: &RunHistory<'_>, limits: &JudgeOptions) -> Result<Checked> {
-    let checker = &*run.checker(context(test)?);
+    check_claims_with(test, &run.history, &*run.checker(context(test)?), limits)
+}
+
+/// The same with this `checker`. `history` may be a sample that has enough reads of each mode.
+pub(super) fn check_claims_with(
+    test: &Test,
+    history: &History,
+    checker: &dyn ClaimChecker,
+    limits: &JudgeOptions,
+) -> Result<Checked> {
     let report = |modes: &[usize], finding, limits: &JudgeOptions| {
         let is_read = |op: &&Op| {
             let is_selected = op.read_mode.is_some_and(|mode| modes.contains(&mode.0.into()));
             op.outcome == Outcome::Ok && op.action == Action::Read && is_selected
         };
-        let reads = run.history.ops.iter().filter(is_read).count() as u64;
+        let reads = history.ops.iter().filter(is_read).count() as u64;
         report(test, checker, modes, (finding, reads), limits)
     };
     let groups = groups(checker, test.read_modes.iter().map(|mode| mode.claim.as_str()));
@@ -202,7 +211,7 @@ pub fn in_short(checked: &Checked, ops: usize) -> (ClaimVerdict, String) {
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_checker::history::{History, Key, NodeName, ProcessId, ReadModeId, Value, Version};
+    use splitbrain_checker::history::{Key, NodeName, ProcessId, ReadModeId, Value, Version};
 
     use super::*;
     use crate::check::results;

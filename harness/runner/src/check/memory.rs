@@ -3,21 +3,31 @@
 
 use std::fs;
 use std::io::{self, ErrorKind, Read};
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant};
 
 use nix::sys::resource::{Resource, getrlimit};
+use splitbrain_checker::history::{Problem, ReadError};
+
+use crate::store::limits;
+
+/// The reason of a claim that could not be checked for lack of memory.
+pub const SHORTAGE: &str = "the history does not fit into memory";
 
 /// How much is read between two looks.
 const LOOK_BYTES: usize = 1 << 20;
 /// What must be left at least.
 const LEFT_MIN: u64 = 32 << 20;
+/// How long a measurement of the available memory is reused.
+const FRESH_FOR: Duration = Duration::from_millis(10);
 const PAGE_BYTES: u64 = 4096;
 
 /// Gives what `input` gives while there is memory left for twice what reading has taken so far: tables double when they grow,
 /// and to judge what was read takes somewhat more than to hold it.
 pub struct WithinRoom<R> {
     input: R,
-    /// What this program held when reading began.
-    held_at_first: u64,
+    /// What this program held at the first look. Small files need none.
+    held_at_first: Option<u64>,
     unlooked: usize,
 }
 
@@ -26,14 +36,16 @@ impl<R> WithinRoom<R> {
     pub fn new(input: R) -> Self {
         Self {
             input,
-            held_at_first: Held::now().map_or(0, |held| held.resident),
+            held_at_first: None,
             unlooked: 0,
         }
     }
 
-    fn look(&self) -> io::Result<()> {
+    fn look(&mut self) -> io::Result<()> {
         let Some(held) = Held::now() else { return Ok(()) };
-        let taken = held.resident.saturating_sub(self.held_at_first);
+        let taken = held
+            .resident
+            .saturating_sub(*self.held_at_first.get_or_insert(held.resident));
         let left = left(&held);
         if left >= (2 * taken).max(LEFT_MIN) {
             return Ok(());
@@ -63,8 +75,22 @@ impl<R: Read> Read for WithinRoom<R> {
 
 /// `limit`, or where there is less memory what may still be taken of it, in bytes.
 pub fn at_most(limit: usize) -> usize {
-    let left = Held::now().map_or(u64::MAX, |held| left(&held));
+    // Asking the kernel takes as long as checking a small file.
+    static LATEST: Mutex<Option<(Instant, u64)>> = Mutex::new(None);
+    let mut latest = LATEST.lock().unwrap_or_else(PoisonError::into_inner);
+    latest.take_if(|(at, _)| at.elapsed() > FRESH_FOR);
+    let (_, left) =
+        *latest.get_or_insert_with(|| (Instant::now(), Held::now().map_or(u64::MAX, |held| left(&held))));
     limit.min(usize::try_from(left.saturating_sub(LEFT_MIN)).unwrap_or(usize::MAX))
+}
+
+/// Whether a history could not be read for lack of memory.
+#[must_use]
+pub fn is_shortage(error: &ReadError) -> bool {
+    match &error.problem {
+        Problem::Io(error) => error.kind() == ErrorKind::OutOfMemory,
+        problem => matches!(problem, Problem::OutOfMemory),
+    }
 }
 
 /// What this program holds, in bytes.
@@ -84,14 +110,17 @@ impl Held {
     }
 }
 
-/// The memory that may still be taken: by this program's limit of addresses, by its control group, and of the machine.
+/// The memory that may still be taken, within the address space limit, the configured limit, the control group and the machine.
 fn left(held: &Held) -> u64 {
     let addresses = getrlimit(Resource::RLIMIT_AS).map_or(u64::MAX, |(soft, _)| soft);
     let by_limit = match addresses {
         nix::sys::resource::RLIM_INFINITY => u64::MAX,
         limit => limit.saturating_sub(held.addresses),
     };
+    // Commands reject an invalid value when they start.
+    let configured = limits::memory_bytes().unwrap_or(u64::MAX);
     by_limit
+        .min(configured.saturating_sub(held.resident))
         .min(of_group().unwrap_or(u64::MAX))
         .min(of_machine().unwrap_or(u64::MAX))
 }

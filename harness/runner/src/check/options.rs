@@ -192,9 +192,18 @@ impl JudgeOptions {
     pub(super) fn undivided(&self) -> Options {
         Options {
             time_limit: Some(self.check_time_limit.0),
-            memory_limit_bytes: self.memory_limit,
+            memory_limit_bytes: memory::at_most(self.memory_limit),
             ..Options::default()
         }
+    }
+
+    /// The same with the whole time limit, from now on.
+    pub(super) fn renewed(&self) -> Self {
+        Self {
+            until: None,
+            ..self.clone()
+        }
+        .for_part(1)
     }
 
     /// The same, with this memory limit in bytes.

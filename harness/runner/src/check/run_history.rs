@@ -2,13 +2,13 @@
 
 use std::borrow::Cow;
 use std::fs::File;
-use std::io::{BufRead, BufReader, Read};
+use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 
 use splitbrain_checker::call::{Call, Datum};
 use splitbrain_checker::codec::{Content, Format, Imported};
 use splitbrain_checker::history::{
-    Header, History, Key, NodeName, Op, Outcome, Problem, ProcessId, ReadError, ReadModeId, read_native,
+    Header, History, Key, NodeName, Op, Problem, ProcessId, ReadError, ReadModeId, read_native,
 };
 
 use splitbrain_reports::ReadStaleness;
@@ -16,7 +16,6 @@ use splitbrain_reports::ReadStaleness;
 use super::call_claims::CallClaims;
 use super::claim_checker::{ClaimChecker, Context};
 use super::memory::WithinRoom;
-use super::redundant_reads::Redundant;
 use super::register_claims::RegisterClaims;
 use crate::config::test_file::Test;
 use crate::store::compaction;
@@ -24,9 +23,6 @@ use crate::workload::Operations;
 use crate::workload::abbreviate::shortened;
 
 const BUFFER_BYTES: usize = 256 << 10;
-
-/// A file of this size is read twice, to leave out the reads that the checker does not need.
-const REDUCED_BYTES_MIN: u64 = 1 << 20;
 
 /// The read mode and the node of an operation, as far as they are known.
 pub type Place = (Option<ReadModeId>, Option<NodeName>);
@@ -42,8 +38,8 @@ pub struct RunHistory<'a> {
     pub stale_reads: Option<Vec<ReadStaleness>>,
     /// The operations with JSON values, their workload, and the name of their file.
     imported: Option<(Cow<'a, Imported>, &'static Operations, PathBuf)>,
-    /// The reads whose elements `imported` lacks.
-    redundant: Redundant,
+    /// If `history` is a sample of operations with JSON values, their descriptions.
+    pub(super) sample_texts: Vec<String>,
 }
 
 impl<'a> RunHistory<'a> {
@@ -61,35 +57,8 @@ impl<'a> RunHistory<'a> {
                 ..Self::of_registers(parsed.history)
             });
         };
-        let is_long = !file
-            .metadata()
-            .is_ok_and(|metadata| metadata.len() < REDUCED_BYTES_MIN);
-        // The stable latencies, by which Maelstrom programs are graded, depend on every read.
-        let redundant = match is_long && test.maelstrom().is_none() {
-            true => Redundant::find(test, ops, &mut open(file)?.0),
-            false => None,
-        };
-        Self::of_lines(test, ops, &mut input, &name, file, redundant.unwrap_or_default())
-    }
-
-    /// Reads JSON lines, without the elements of `redundant` reads.
-    pub(super) fn of_lines(
-        test: &Test,
-        ops: &'static Operations,
-        input: &mut dyn Read,
-        name: &str,
-        file: &Path,
-        redundant: Redundant,
-    ) -> Result<Self, ReadError> {
-        let imported = ops
-            .model
-            .read(&mut redundant.without(input), Some(Format::ElleJson), name)?;
-        let mut run = Self::of_run(Cow::Owned(imported), test, ops, file);
-        for (op, _) in redundant.reads() {
-            run.history.ops[op].outcome = Outcome::Ok;
-        }
-        run.redundant = redundant;
-        Ok(run)
+        let imported = ops.model.read(&mut input, Some(Format::ElleJson), &name)?;
+        Ok(Self::of_run(Cow::Owned(imported), test, ops, file))
     }
 
     /// A history of registers.
@@ -127,31 +96,25 @@ impl<'a> RunHistory<'a> {
             },
             warnings: imported.warnings.iter().map(ToString::to_string).collect(),
             imported: Some((imported, ops, file.to_owned())),
-            redundant: Redundant::default(),
+            sample_texts: Vec::new(),
             stale_reads: None,
         }
     }
 
     /// A description of each operation that has a JSON value.
     #[must_use]
-    pub fn texts(&self) -> Vec<String> {
-        let all = self.imported.iter().flat_map(|(imported, ..)| calls(imported));
-        let mut texts: Vec<String> = all
-            .map(|call| shortened(call, &[]).unwrap_or_else(|| call.to_string()))
-            .collect();
-        for (op, elements) in self.redundant.reads() {
-            texts[op] = format!("read -> {elements} elements");
-        }
-        texts
+    pub fn texts(&self) -> Cow<'_, [String]> {
+        let Some((imported, ..)) = &self.imported else {
+            return Cow::Borrowed(&self.sample_texts);
+        };
+        let text = |call| shortened(call, &[]).unwrap_or_else(|| call.to_string());
+        calls(imported).iter().map(text).collect()
     }
 
     /// The stable latencies, if it is a history of a set that has all its reads.
     #[must_use]
     pub fn stable_latency(&self) -> Option<splitbrain_reports::results::StableLatencyMs> {
         let (imported, ops, _) = self.imported.as_ref().filter(|(_, ops, _)| ops.model.is_set())?;
-        if self.redundant.reads().next().is_some() {
-            return None;
-        }
         let is_read = |call: &Call| (ops.effect)(call) == crate::workload::ops::Effect::Reads;
         super::stable_latency::stable_latency(calls(imported), is_read)
     }
@@ -198,7 +161,7 @@ fn calls(read: &Imported) -> &[Call] {
 }
 
 /// Where a call of a run was asked for. The client of a thread has one read mode for ever, and one node unless clients move on.
-fn place(call: &Call, test: &Test) -> Place {
+pub(super) fn place(call: &Call, test: &Test) -> Place {
     let place = test.threads.get(process(call) as usize % test.concurrency.max(1));
     let node = place.filter(|_| test.move_every.is_none());
     let node = node.and_then(|place| test.nodes.iter().position(|node| *node == place.node));
@@ -221,7 +184,7 @@ fn process(call: &Call) -> u64 {
 }
 
 /// What evidence, figures and plots need of an op.
-fn as_op(call: &Call, (read_mode, node): Place, ops: &Operations) -> Op {
+pub(super) fn as_op(call: &Call, (read_mode, node): Place, ops: &Operations) -> Op {
     let action = (ops.effect)(call).as_action();
     Op {
         process: ProcessId(process(call)),

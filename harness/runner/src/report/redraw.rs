@@ -6,6 +6,7 @@ use splitbrain_reports::results::Results;
 
 use super::write;
 use crate::check::RunHistory;
+use crate::check::long::Long;
 use crate::config::test_file::Test;
 use crate::failure::{Failure, Result};
 use crate::history::read_nemesis;
@@ -20,8 +21,15 @@ pub fn redraw(folder: &RunFolder) -> Result<()> {
     let test = Test::read(&folder.test_json())?;
     test.workload()?;
     let results = results(folder)?;
-    let run =
-        RunHistory::read(&test, &folder.history()).map_err(|error| Failure::Input(error.to_string()))?;
+    let file = folder.history();
+    let shown = results
+        .counterexample
+        .as_ref()
+        .map_or(&[][..], |found| &found.ops);
+    let run = match Long::of(&test, &file, Some(results.ops.total)) {
+        Some(long) => long.sample(shown, &mut |_| {})?,
+        None => RunHistory::read(&test, &file).map_err(|error| Failure::Input(error.to_string()))?,
+    };
     for warning in &run.warnings {
         output::note(&format!("note: {}: {warning}", folder.history().display()));
     }

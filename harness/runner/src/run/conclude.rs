@@ -50,9 +50,9 @@ pub(super) fn conclude(
         // A user's system may give one version to concurrent writes.
         let writes = test.own_system.as_ref().map(|_| Writes::of(history));
         reads.compare(|key, values| {
-            writes
-                .as_ref()
-                .is_some_and(|writes| history.ops.is_empty() || writes.at_once(key, values))
+            writes.as_ref().is_some_and(|writes| {
+                history.ops.is_empty() || examined.shortage.is_some() || writes.at_once(key, values)
+            })
         })
     });
     let replicas = replicas.unwrap_or_else(|| after.replicas.clone());

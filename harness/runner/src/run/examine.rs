@@ -1,17 +1,17 @@
 //! Reads the history of a run back and checks its claims: as a whole, in parts if it is long, or not at all if memory is short.
 
-use std::io::ErrorKind;
 use std::time::{Duration, Instant};
 
 use splitbrain_checker::history::{History, Op, Problem, ReadError, VersionScope};
-use splitbrain_reports::results::{ClaimVerdict, OpCounts};
+use splitbrain_reports::results::OpCounts;
 
 use super::record::Recorded;
 use crate::check::anomaly_names::claims_the_newest;
 use crate::check::availability::Served;
 use crate::check::claims::{Checked, check_claims};
+use crate::check::long::Long;
 use crate::check::lost::lost;
-use crate::check::partition::{self, PART_OPS, Parts};
+use crate::check::memory;
 use crate::check::shared_versions::Ordered;
 use crate::check::{JudgeOptions, RunHistory, results};
 use crate::config::test_file::Test;
@@ -34,7 +34,7 @@ pub(super) struct Examined {
     pub(super) quiet_ops: [u64; 2],
     /// Acknowledged writes of registers that were lost, if they were counted.
     lost: Option<u64>,
-    /// Why the history could not be held in memory.
+    /// Why not all of the history was checked.
     pub(super) shortage: Option<String>,
 }
 
@@ -70,22 +70,27 @@ pub(super) fn examine(
         })
     };
     let (mut lost, mut shortage, mut started) = (None, None, Instant::now());
-    let (run, checked) = if partition::is_needed(test, tally.invoked) {
-        let parts = Parts {
-            test,
-            file: &file,
-            ops: tally.invoked,
-            part_ops: PART_OPS,
-            load_end_ns: after.load_end_ns,
-        };
-        let checked = parts.check(&mut |part| {
+    let limits = || JudgeOptions::of_run(test.check_time_limit);
+    let (run, checked) = if let Some(long) = Long::of(test, &file, Some(tally.invoked)) {
+        let outcome = long.check(&limits(), after.load_end_ns, &mut |part| {
             count(part);
-            *lost.get_or_insert(0) += lost_writes(test, part).unwrap_or(0);
+            if test.ops().is_none() {
+                *lost.get_or_insert(0) += lost_writes(test, part).unwrap_or(0);
+            }
         });
-        checked.map_or_else(
-            |failure| (empty(), Err(failure)),
-            |(run, checked)| (run, Ok(checked)),
-        )
+        match outcome {
+            Ok(outcome) => {
+                shortage = outcome.gap.map(|gap| {
+                    if gap == memory::SHORTAGE {
+                        out_of_memory(folder)
+                    } else {
+                        gap
+                    }
+                });
+                (outcome.run, Ok(outcome.checked))
+            }
+            Err(failure) => (empty(), Err(failure)),
+        }
     } else {
         // An empty file of JSON lines is not a history.
         let run = match (tally.invoked > 0).then(|| RunHistory::read(test, &file)) {
@@ -105,7 +110,7 @@ pub(super) fn examine(
         started = Instant::now();
         let checked = match run.history.ops.is_empty() {
             true => Ok(Checked::empty(test)),
-            false => check_claims(test, &run, &JudgeOptions::of_run(test.check_time_limit)),
+            false => check_claims(test, &run, &limits()),
         };
         (run, checked)
     };
@@ -115,8 +120,8 @@ pub(super) fn examine(
     });
     for (mode, claim) in (0..test.read_modes.len()).zip(&mut checked.claims) {
         claim.read_latency_ms = results::latency_ms(after.latencies.reads(mode));
-        if shortage.is_some() && claim.verdict == ClaimVerdict::Unknown {
-            "the history does not fit into memory".clone_into(&mut claim.reason);
+        if shortage.is_some() && run.history.ops.is_empty() {
+            memory::SHORTAGE.clone_into(&mut claim.reason);
         }
     }
     if shortage.is_some() {
@@ -143,17 +148,20 @@ pub(super) fn examine(
 
 /// The reason for the verdict, if `error` says that the history is too long to be read.
 fn too_long(error: &ReadError, folder: &RunFolder) -> Option<String> {
-    let kept = format!("the history is kept in {}", folder.history().display());
-    let is_short = match &error.problem {
-        Problem::FileTooLong => {
-            return Some(format!(
-                "the history is larger than the 2 GiB that can be checked; {kept}. Lower --time-limit or --rate"
-            ));
-        }
-        Problem::Io(error) => error.kind() == ErrorKind::OutOfMemory,
-        problem => matches!(problem, Problem::OutOfMemory),
-    };
-    is_short.then(|| format!("there is not enough memory to check the claims; {kept}. Run `splitbrain check` on the run directory with more memory, or lower --time-limit or --rate"))
+    if matches!(error.problem, Problem::FileTooLong) {
+        return Some(format!(
+            "the history is larger than the 2 GiB that can be checked; the history is kept in {}. Lower --time-limit or --rate",
+            folder.history().display()
+        ));
+    }
+    memory::is_shortage(error).then(|| out_of_memory(folder))
+}
+
+fn out_of_memory(folder: &RunFolder) -> String {
+    format!(
+        "there is not enough memory to check the claims; the history is kept in {}. Run `splitbrain check` on the run directory with more memory, or lower --time-limit or --rate",
+        folder.history().display()
+    )
 }
 
 fn lost_writes(test: &Test, history: &History) -> Result<u64> {

@@ -33,8 +33,11 @@ pub(super) fn notes(
             &log.faults(),
         ));
     }
-    if !examined.run.history.origin.is_empty() {
-        notes.push("all ops were checked, a few keys at a time; the timeline and the plots show a sample of them, and percentiles of staleness are upper bounds".to_owned());
+    if examined.shortage.is_none() && !examined.run.history.origin.is_empty() {
+        notes.push(match test.ops() {
+            None => "all ops were checked, a few keys at a time; the timeline and the plots show a sample of them, and percentiles of staleness are upper bounds",
+            Some(_) => "all ops were checked; the timeline and the plots show a sample of them",
+        }.to_owned());
     }
     notes.extend(after.notes.iter().cloned());
     let broken = after.broken.as_ref().zip(after.load_start_ns);

@@ -21,6 +21,8 @@ use crate::failure::{Failure, Result};
 pub const MAX_LOG: &str = "SPLITBRAIN_MAX_LOG_MIB";
 /// The environment variable with the limit for the data that is retained of each node, in MiB.
 pub const MAX_DATA: &str = "SPLITBRAIN_MAX_DATA_MIB";
+/// The environment variable with the limit for the resident memory of Splitbrain while it checks a history, in MiB.
+pub const MAX_MEMORY: &str = "SPLITBRAIN_MAX_MEMORY_MIB";
 
 /// The file in a node's directory that lists the data that was dropped.
 const DROPPED: &str = "dropped.txt";
@@ -48,21 +50,32 @@ pub(crate) struct Enforced {
     thread: thread::JoinHandle<()>,
 }
 
+/// The size that an environment variable sets, in bytes.
+fn bytes(name: &str, default_mib: u64) -> Result<u64> {
+    let Some(value) = std::env::var_os(name).filter(|value| !value.is_empty()) else {
+        return Ok(default_mib.saturating_mul(MIB));
+    };
+    match value.to_string_lossy().parse::<u64>() {
+        Ok(mib @ 1..) => Ok(mib.saturating_mul(MIB)),
+        _ => Err(Failure::Usage(format!(
+            "{name} is `{}`; set it to a whole number of MiB, at least 1",
+            value.display()
+        ))),
+    }
+}
+
+/// The limit that [`MAX_MEMORY`] sets, in bytes.
+///
+/// # Errors
+/// [`Failure::Usage`] if its value is invalid.
+pub fn memory_bytes() -> Result<u64> {
+    bytes(MAX_MEMORY, u64::MAX)
+}
+
 impl Limits {
     /// The defaults, or what the environment variables set.
     pub(crate) fn from_environment() -> Result<Self> {
-        let bytes = |name: &str, default: u64| {
-            let Some(value) = std::env::var_os(name).filter(|value| !value.is_empty()) else {
-                return Ok(default * MIB);
-            };
-            match value.to_string_lossy().parse::<u64>() {
-                Ok(mib @ 1..) => Ok(mib.saturating_mul(MIB)),
-                _ => Err(Failure::Usage(format!(
-                    "{name} is `{}`; set it to a whole number of MiB, at least 1",
-                    value.display()
-                ))),
-            }
-        };
+        memory_bytes()?;
         Ok(Self {
             log: bytes(MAX_LOG, LOG_MIB_DEFAULT)?,
             data: bytes(MAX_DATA, DATA_MIB_DEFAULT)?,

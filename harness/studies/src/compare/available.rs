@@ -6,8 +6,8 @@
 //! ok answer came in it, to an op that was invoked after the cut. So a client that waits in vain makes every slot of
 //! its waiting count, where a share of ops would count the one op that waited.
 
-use splitbrain_checker::history::{History, NodeName, Op, Outcome};
-use splitbrain_collections::SortedMap;
+use splitbrain_checker::history::{Action, History, NodeName, Op, Outcome};
+use splitbrain_collections::{SortIndirect as _, SortedMap};
 use splitbrain_nemesis::node::Node;
 use splitbrain_reports::comparison::{AroundCut, Availability, SLOT_MS, Slots};
 
@@ -20,6 +20,47 @@ const SLOTS_AFTER: i64 = 40;
 
 /// How long a client that was refused may take to ask again, as one that wants an answer.
 const RETRY_NS_MAX: u64 = 1_000_000_000;
+
+/// The ops of a run that affect its availability, collected in any order.
+#[derive(Debug, Default)]
+pub(super) struct NearCuts {
+    ops: Vec<Op>,
+    /// Of the others, the one that ended last for each read mode and for updates. No slots are counted after it.
+    last: SortedMap<Option<u8>, Op>,
+}
+
+impl NearCuts {
+    pub(super) fn add(&mut self, cuts: &Cuts, part: &History) {
+        for op in &part.ops {
+            let is_near = |cut: &Cut| {
+                op.invoked_ns <= cut.interval.stop_ns
+                    && ended_ns(op) + SLOTS_BEFORE as u64 * SLOT_NS >= cut.interval.start_ns
+            };
+            let kind = op
+                .read_mode
+                .filter(|_| op.action == Action::Read)
+                .map(|mode| mode.0);
+            if cuts.partitions.iter().any(is_near) {
+                self.ops.push(op.clone());
+            } else if self
+                .last
+                .get(&kind)
+                .is_none_or(|last| ended_ns(last) < ended_ns(op))
+            {
+                self.last.insert(kind, op.clone());
+            }
+        }
+    }
+
+    pub(super) fn finish(mut self) -> History {
+        self.ops.extend(self.last.into_values());
+        self.ops.sort_indirect_by_key(|op| op.invoked_ns);
+        History {
+            ops: self.ops,
+            ..History::default()
+        }
+    }
+}
 
 /// Availability, still being counted over runs.
 #[derive(Clone, Debug, Default)]
@@ -187,7 +228,7 @@ fn ended_ns(op: &Op) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_checker::history::{Action, Key, ProcessId, Value};
+    use splitbrain_checker::history::{Key, ProcessId, Value};
     use splitbrain_nemesis::grudge::PartitionShape;
     use splitbrain_nemesis::schedule::{FaultVariant, Schedule, ScheduledFault};
     use splitbrain_reports::results::Fault;

@@ -7,12 +7,13 @@ use splitbrain_checker::history::{Action, History, Op, Outcome, ReadModeId, Vers
 use splitbrain_checker::linearizable::Options;
 use splitbrain_checker::staleness::{Staleness, staleness};
 use splitbrain_reports::comparison::{Example, Row, Updates};
-use splitbrain_reports::results::{Claim, ClaimVerdict, LatencyMs, Results};
+use splitbrain_reports::results::{Claim, ClaimVerdict, Counterexample, LatencyMs, Results};
 
-use super::available::Counts;
+use super::available::{Counts, NearCuts};
 use super::example;
 use crate::check::RunHistory;
 use crate::check::anomaly_names::claims_the_newest;
+use crate::check::long::Long;
 use crate::check::lost::{Lost, lost};
 use crate::check::results;
 use crate::config::defaults::OK_OPS_MIN;
@@ -61,7 +62,8 @@ struct Judged {
     claim: Claim,
     /// Its ok reads.
     reads: u64,
-    history: PathBuf,
+    /// `None` if it is too long to load.
+    history: Option<PathBuf>,
     mode: ReadModeId,
     check_time_limit: Span,
     versions: VersionScope,
@@ -95,12 +97,6 @@ impl Pool {
         results: &Results,
         report: &str,
     ) -> Result<()> {
-        let run = RunHistory::read(test, &folder.history());
-        let recorded = run.map_err(|error| Failure::host(error.to_string()))?.history;
-        let is_of_registers = self.is_of_registers;
-        let must_differ = test.own_system.is_none();
-        let Ordered { history, versions } = Ordered::new(&recorded, test.versions()?, must_differ);
-        let (history, versions) = (&*history, versions.unwrap_or_default());
         // This process names the nodes of all systems from n1.
         let mut faults = results.faults.clone();
         for name in faults.iter_mut().flat_map(|fault| &mut fault.nodes) {
@@ -114,29 +110,38 @@ impl Pool {
             report: Some(report.to_owned()),
             ops,
         };
+        let (file, scope, must_differ) = (folder.history(), test.versions()?, test.own_system.is_none());
+        let (mut near_cuts, mut ok_reads) = (NearCuts::default(), vec![0; self.modes.len()]);
+        let mut versions = VersionScope::default();
+        let mut add_part = |recorded: &History| {
+            let ordered = Ordered::new(recorded, scope, must_differ);
+            versions = ordered.versions.unwrap_or_default();
+            near_cuts.add(&cuts, recorded);
+            self.add_ops(test, &ordered.history, versions, &mut ok_reads);
+            if self.is_of_registers {
+                self.add_staleness(&ordered.history, &results.claims, &example);
+            }
+        };
+        let long = Long::of(test, &file, Some(results.ops.total));
+        match &long {
+            Some(long) => long.sample(&[], &mut add_part).map(drop),
+            None => RunHistory::read(test, &file)
+                .map(|run| add_part(&run.history))
+                .map_err(|error| Failure::Input(error.to_string())),
+        }
+        .map_err(|failure| Failure::host(failure.to_string()))?;
+        let near_cuts = near_cuts.finish();
+        self.updates
+            .add(&cuts, &near_cuts, test.rate, |op| op.action != Action::Read);
         for (index, (mode, claim)) in self.modes.iter_mut().zip(&results.claims).enumerate() {
             let id = ReadModeId(index as u8);
-            let is_read = |op: &Op| op.action == Action::Read && op.read_mode == Some(id);
-            let ok_reads = history
-                .ops
-                .iter()
-                .filter(|op| is_read(op) && op.outcome == Outcome::Ok);
-            let reads = match is_of_registers {
-                true => claim.staleness.reads,
-                false => ok_reads.count() as u64,
+            let reads = if self.is_of_registers {
+                claim.staleness.reads
+            } else {
+                ok_reads[index]
             };
-            if is_of_registers {
-                let part = history.for_read_mode(id);
-                let found = staleness(&part);
-                let worst_ns = found.reads.iter().map(|read| read.behind_ns).max().unwrap_or(0);
-                if worst_ns > mode.worst_ns {
-                    mode.worst_ns = worst_ns;
-                    mode.stale_example = example::stalest(&part, &found, &claim.read_mode).map(example);
-                }
-                mode.staleness.reads.extend(found.reads);
-                mode.staleness.unjudged += found.unjudged;
-            }
-            mode.availability.add(&cuts, history, test.rate, is_read);
+            let is_read = |op: &Op| op.action == Action::Read && op.read_mode == Some(id);
+            mode.availability.add(&cuts, &near_cuts, test.rate, is_read);
             if claim.verdict == ClaimVerdict::Invalid && mode.counterexample.is_none() {
                 // One of several modes together is told of under the mode that it is blamed on.
                 let of_mode = results.counterexample.as_ref().filter(|found| {
@@ -149,26 +154,45 @@ impl Pool {
                 seed: test.seed,
                 claim: claim.clone(),
                 reads,
-                history: folder.history(),
+                history: long.is_none().then(|| file.clone()),
                 mode: id,
                 check_time_limit: test.check_time_limit,
                 versions,
                 must_differ,
             });
         }
-        self.add_updates(test, &cuts, history, versions);
         Ok(())
     }
 
-    fn add_updates(&mut self, test: &Test, cuts: &Cuts, history: &History, versions: VersionScope) {
-        self.updates
-            .add(cuts, history, test.rate, |op| op.action != Action::Read);
+    /// Adds the reads of a history, or of some of its keys.
+    fn add_staleness(
+        &mut self,
+        history: &History,
+        claims: &[Claim],
+        example: &dyn Fn(Counterexample) -> Example,
+    ) {
+        for (index, (mode, claim)) in self.modes.iter_mut().zip(claims).enumerate() {
+            let part = history.for_read_mode(ReadModeId(index as u8));
+            let found = staleness(&part);
+            let worst_ns = found.reads.iter().map(|read| read.behind_ns).max().unwrap_or(0);
+            if worst_ns > mode.worst_ns {
+                mode.worst_ns = worst_ns;
+                mode.stale_example = example::stalest(&part, &found, &claim.read_mode).map(example);
+            }
+            mode.staleness.reads.extend(found.reads);
+            mode.staleness.unjudged += found.unjudged;
+        }
+    }
+
+    /// Adds the latencies and the lost writes of a history, or of some of its keys, and counts its `ok_reads` by read mode.
+    fn add_ops(&mut self, test: &Test, history: &History, versions: VersionScope, ok_reads: &mut [u64]) {
         for op in history.ops.iter().filter(|op| op.outcome == Outcome::Ok) {
             let kind = match (op.action, op.read_mode) {
                 (Action::Read, Some(ReadModeId(mode))) => usize::from(mode),
                 (Action::Read, None) => continue,
                 _ => self.modes.len(),
             };
+            ok_reads.get_mut(kind).into_iter().for_each(|count| *count += 1);
             self.ok_cas += u64::from(matches!(op.action, Action::Cas { .. }));
             self.latencies
                 .record(Some(kind), op.invoked_ns, op.invoked_ns, op.end_ns());
@@ -298,8 +322,15 @@ fn weaker(a: Option<Consistency>, b: Option<Consistency>) -> Option<Consistency>
 impl Judged {
     /// Whether the run's part of this mode certainly satisfies `model`.
     fn holds(&self, model: Consistency) -> Result<bool> {
-        let parsed =
-            compaction::read_history(&self.history).map_err(|error| Failure::host(error.to_string()))?;
+        let Some(history) = &self.history else {
+            let strongest = self
+                .claim
+                .strongest_model
+                .as_ref()
+                .and_then(|name| name.parse::<Consistency>().ok());
+            return Ok(strongest.is_some_and(|strongest| strongest.implies(model)));
+        };
+        let parsed = compaction::read_history(history).map_err(|error| Failure::host(error.to_string()))?;
         let options = Options {
             time_limit: Some(self.check_time_limit.0),
             ..Options::default()
@@ -361,7 +392,7 @@ mod tests {
                 read_latency_ms: LatencyMs::default(),
             },
             reads,
-            history: PathBuf::from("nowhere"),
+            history: Some(PathBuf::from("nowhere")),
             mode: ReadModeId(0),
             check_time_limit: Span::seconds(1),
             versions: VersionScope::AllKeys,

@@ -85,7 +85,7 @@ pub(super) fn check(
             (Judgement::Kept, Some(doubt)) => Judgement::Unknown(doubt),
             (judgement, _) => judgement,
         },
-        texts: run.texts(),
+        texts: run.texts().into_owned(),
         history: run.history,
         turns: recording.turns,
     }

@@ -9,6 +9,7 @@ mod coverage;
 mod deploy;
 mod evidence;
 mod hunt;
+mod long_runs;
 mod maelstrom;
 mod maelstrom_test;
 mod membership;

@@ -1,6 +1,6 @@
 //! Logs to which messages are sent, and from which every client reads them in order: Maelstrom's `kafka`.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 
 use serde_json::{Map, Value, json};
 use splitbrain_checker::call::Call;
@@ -17,10 +17,8 @@ pub const LOG: Operations = Operations {
         Box::new(Logs {
             random: Random::new(seed, "workload"),
             mix: mix.clone(),
-            next: 0,
             places: HashMap::new(),
-            acknowledged: HashSet::new(),
-            polled: HashSet::new(),
+            messages: Vec::new(),
         })
     },
     model: Model::BuiltIn(BuiltIn::Kafka),
@@ -95,18 +93,24 @@ pub(super) fn is_at_end(completion: &Value) -> bool {
     polled.is_some_and(|logs| logs.values().all(|log| log.as_array().is_some_and(Vec::is_empty)))
 }
 
+/// A replay tracks the messages up to this number, which bounds the memory that an edited history can take.
+const REPLAYED_MAX: u64 = 1 << 27;
+
 struct Logs {
     random: Random,
     mix: Mix,
-    next: i64,
     /// The offset from which each thread reads next, by log.
     places: HashMap<Thread, SortedMap<String, u64>>,
-    /// The messages whose `send` succeeded, and those that a poll returned.
-    acknowledged: HashSet<i64>,
-    polled: HashSet<i64>,
+    /// For each message, from 1: whether its `send` succeeded, and whether a poll returned it.
+    messages: Vec<[bool; 2]>,
 }
 
 impl Logs {
+    fn message(&mut self, number: &Value) -> Option<&mut [bool; 2]> {
+        self.messages
+            .get_mut(usize::try_from(number.as_u64()?).ok()?.checked_sub(1)?)
+    }
+
     /// Begins to read all logs from their first message on. That is the client's own affair.
     fn assign(&mut self, thread: Thread) -> Op {
         let logs: Vec<String> = (0..self.mix.keys).map(|log| log.to_string()).collect();
@@ -135,24 +139,34 @@ impl OpGenerator for Logs {
         if reads(&mut self.random, &self.mix, reader) {
             return self.poll(thread);
         }
-        self.next += 1;
-        send(self.random.below(self.mix.keys as u64).to_string(), self.next)
+        self.messages.push([false; 2]);
+        send(
+            self.random.below(self.mix.keys as u64).to_string(),
+            self.messages.len() as i64,
+        )
     }
 
     fn complete(&mut self, thread: Thread, op: &Op, answer: &Map<String, Value>) -> Result<Value, String> {
         if op.f == "send" {
             let sent = sent(op, answer)?;
-            self.acknowledged.extend(op.value[0][2].as_i64());
+            if let Some([is_acknowledged, _]) = self.message(&op.value[0][2]) {
+                *is_acknowledged = true;
+            }
             return Ok(sent);
         }
         let messages = polled(answer)?;
-        let places = self.places.entry(thread).or_default();
         for (log, messages) in messages.as_object().into_iter().flatten() {
-            let pairs = messages.as_array().into_iter().flatten();
-            self.polled.extend(pairs.filter_map(|pair| pair[1].as_i64()));
+            for pair in messages.as_array().into_iter().flatten() {
+                if let Some([_, is_polled]) = self.message(&pair[1]) {
+                    *is_polled = true;
+                }
+            }
             let last = messages.as_array().and_then(|messages| messages.last());
             if let Some(last) = last.and_then(offset) {
-                places.insert(log.clone(), last + 1);
+                self.places
+                    .entry(thread)
+                    .or_default()
+                    .insert(log.clone(), last + 1);
             }
         }
         Ok(json!([["poll", messages]]))
@@ -167,9 +181,13 @@ impl OpGenerator for Logs {
     }
 
     fn unread(&self) -> Option<String> {
-        let (unread, all) = (
-            self.acknowledged.difference(&self.polled).count(),
-            self.acknowledged.len(),
+        let acknowledged = self
+            .messages
+            .iter()
+            .filter(|[is_acknowledged, _]| *is_acknowledged);
+        let (all, unread) = (
+            acknowledged.clone().count(),
+            acknowledged.filter(|[_, is_polled]| !is_polled).count(),
         );
         (unread > 0).then(|| format!("no poll returned {unread} of the {all} acknowledged messages"))
     }
@@ -177,7 +195,11 @@ impl OpGenerator for Logs {
     /// From the offsets that the thread has come to now, so that it misses nothing.
     fn again(&mut self, thread: Thread, op: &Op) -> Op {
         match op.f {
-            "send" => op.clone(),
+            "send" => {
+                let number = op.value[0][2].as_u64().unwrap_or(0).min(REPLAYED_MAX) as usize;
+                self.messages.resize(self.messages.len().max(number), [false; 2]);
+                op.clone()
+            }
             "poll" => {
                 if !self.places.contains_key(&thread) {
                     self.assign(thread);

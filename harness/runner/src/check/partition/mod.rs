@@ -5,7 +5,7 @@
 //! violate a claim are checked together. Only a sample of the ops stays in memory.
 
 mod merge;
-mod sample;
+pub(super) mod sample;
 mod spill;
 #[cfg(test)]
 mod tests;
@@ -19,12 +19,13 @@ use splitbrain_checker::history::{
     Action, History, Key, Op, OpIndex, Outcome, Version, VersionScope, stream_native,
 };
 use splitbrain_collections::SortIndirect as _;
-use splitbrain_reports::results::ClaimVerdict;
+use splitbrain_reports::results::{ClaimVerdict, CounterexampleOp};
 
 use self::merge::merge;
 use self::sample::Sample;
 use self::spill::{Record, Spill};
 use super::claims::{Checked, check_claims};
+use super::long;
 use super::shared_versions::Ordered;
 use super::{JudgeOptions, RunHistory, memory, run_history};
 use crate::config::catalog;
@@ -36,67 +37,138 @@ use crate::output;
 const WHOLE_OPS_MAX: u64 = 400_000;
 
 /// The size of a part, on average.
-pub(crate) const PART_OPS: u64 = 100_000;
+const PART_OPS: u64 = 100_000;
+/// When memory is short, parts are smaller, down to this size.
+const PART_OPS_MIN: u64 = 5_000;
 
 /// What checking a history as a whole and drawing its report takes, with a margin.
 const BYTES_PER_OP: u64 = 600;
 
+/// The reason of a claim that only a check of the whole history can decide.
+pub(super) const KEYS_UNCHECKED: &str = "it held on each key, but the history is too long to check its keys together; run `splitbrain check` on the run directory, on a machine with more memory";
+
+/// How many ops fit into the available memory.
+fn ops_that_fit() -> u64 {
+    memory::at_most(usize::MAX) as u64 / BYTES_PER_OP
+}
+
 /// Whether the history of a run of `test`, which has this many `ops`, is checked in parts.
-pub(crate) fn is_needed(test: &Test, ops: u64) -> bool {
+pub(super) fn is_needed(test: &Test, ops: u64) -> bool {
     let is_local = |claim: &str| catalog::model(claim).is_ok_and(|model| Floors::new(model).is_none());
     let is_possible = match test.versions() {
         // A user's system may give one version to several writes, which changes the meaning of all others.
         Ok(Some(VersionScope::AllKeys)) => test.own_system.is_none(),
         _ => test.read_modes.iter().all(|mode| is_local(&mode.claim)),
     };
-    let is_short = || memory::at_most(usize::MAX) as u64 / BYTES_PER_OP < ops && ops > PART_OPS;
-    test.ops().is_none() && !test.sights && is_possible && (ops > WHOLE_OPS_MAX || is_short())
+    test.ops().is_none() && !test.sights && is_possible && (ops > WHOLE_OPS_MAX || ops > ops_that_fit())
 }
 
 /// A history on disk that is checked in parts.
-pub(crate) struct Parts<'a> {
-    pub(crate) test: &'a Test,
-    pub(crate) file: &'a Path,
-    /// How many ops it has, and how many a part is to have.
-    pub(crate) ops: u64,
-    pub(crate) part_ops: u64,
-    pub(crate) load_end_ns: u64,
+pub(super) struct Parts<'a> {
+    pub(super) test: &'a Test,
+    pub(super) file: &'a Path,
+    /// How many ops it has, how many a part is to have, and how many a part may have.
+    pub(super) ops: u64,
+    pub(super) part_ops: u64,
+    pub(super) part_ops_max: u64,
+    pub(super) load_end_ns: u64,
 }
 
 /// The state of a check.
 struct Progress<'a> {
     test: &'a Test,
+    /// Without them, the history is only sampled.
+    limits: Option<&'a JudgeOptions>,
     spill: Spill,
     /// The floors of each read mode whose claim has any, with two keys that may violate it.
     floors: Vec<(usize, Floors, Option<[Key; 2]>)>,
     sample: Sample,
     checked: Checked,
+    /// The ops and the ok reads of each read mode.
+    counts: Vec<(u64, usize)>,
+    /// Whether a part was skipped for lack of memory.
+    is_short: bool,
 }
 
-impl Parts<'_> {
-    /// Returns a sample of the history, and the claims. `each` sees every part.
+impl<'a> Parts<'a> {
+    pub(super) fn new(test: &'a Test, file: &'a Path, ops: u64) -> Self {
+        let part_ops_max = ops_that_fit();
+        let part_ops = (part_ops_max / 4).clamp(PART_OPS_MIN, PART_OPS);
+        Self {
+            test,
+            file,
+            ops,
+            part_ops,
+            part_ops_max,
+            load_end_ns: u64::MAX,
+        }
+    }
+
+    /// Samples the history, including the ops that are `shown`, and checks its claims if there are `limits`. `each` sees every part.
     ///
     /// # Errors
-    /// If the history cannot be read, the temporary files cannot be written, or a claim is unknown.
-    pub(crate) fn check(&self, each: &mut dyn FnMut(&History)) -> Result<(RunHistory<'static>, Checked)> {
-        let (test, directory) = (self.test, self.file.with_extension("parts"));
-        let failed = |error: io::Error| Failure::not_writable(&directory, &error);
+    /// If the history cannot be read, the temporary files cannot be used, or a claim is unknown. An error after a violation was found
+    /// is only a gap in the result.
+    pub(super) fn check(
+        &self,
+        limits: Option<&JudgeOptions>,
+        shown: &[CounterexampleOp],
+        each: &mut dyn FnMut(&History),
+    ) -> Result<long::Outcome> {
+        let test = self.test;
+        let parts = self.ops.div_ceil(self.part_ops).max(1) as usize;
         let mut progress = Progress {
             test,
-            spill: Spill::create(&directory, self.ops.div_ceil(self.part_ops).max(1) as usize)
-                .map_err(failed)?,
+            limits,
+            spill: Spill::create(self.file, parts)
+                .map_err(|error| Failure::not_writable(&std::env::temp_dir(), &error))?,
             floors: Vec::new(),
             sample: Sample::new(self.ops),
             checked: Checked::default(),
+            counts: vec![(0, 0); test.read_modes.len()],
+            is_short: false,
         };
-        for (at, mode) in test.read_modes.iter().enumerate() {
+        for (at, mode) in test.read_modes.iter().enumerate().filter(|_| limits.is_some()) {
             progress
                 .floors
                 .extend(Floors::new(catalog::model(&mode.claim)?).map(|floors| (at, floors, None)));
         }
         let (warnings, shared) = progress.sort(self.file)?;
-        let (mut sharing, mut counts) = (Vec::new(), vec![(0, 0); test.read_modes.len()]);
+        let gap = match self.visit(&mut progress, shared, shown, each) {
+            Ok(()) => progress.is_short.then(|| memory::SHORTAGE.to_owned()),
+            Err(failure) if progress.checked.counterexample.is_some() => Some(failure.to_string()),
+            Err(failure) => return Err(failure),
+        };
+        progress.conclude(gap.as_deref());
+        let (history, stale) = progress.sample.finish(empty(test));
+        let mut run = RunHistory::of_registers(history);
+        (run.warnings, run.stale_reads) = (warnings, Some(stale));
+        Ok(long::Outcome {
+            run,
+            checked: progress.checked,
+            gap,
+        })
+    }
+
+    /// Checks each part, and then the pairs of keys that may violate a claim together.
+    fn visit(
+        &self,
+        progress: &mut Progress<'_>,
+        shared: Option<Version>,
+        shown: &[CounterexampleOp],
+        each: &mut dyn FnMut(&History),
+    ) -> Result<()> {
+        let (test, mut sharing) = (self.test, Vec::new());
+        let failed = |error: io::Error| {
+            Failure::host(format!(
+                "cannot read the temporary files next to the history: {error}; run `splitbrain check` on the run directory"
+            ))
+        };
         for part in 0..progress.spill.parts() {
+            if progress.spill.counts[part] > self.part_ops_max {
+                progress.is_short = true;
+                continue;
+            }
             let (run, indices, floors) = progress.load(&[part], &|_| true).map_err(failed)?;
             let history = &run.history;
             each(history);
@@ -109,15 +181,15 @@ impl Parts<'_> {
                 progress.spill.parts(),
                 self.load_end_ns,
             );
-            sharing.extend(
-                history
-                    .ops
-                    .iter()
-                    .filter(|op| shared.is_some() && numbered(op) == shared)
-                    .map(|op| op.key)
-                    .take(2),
+            let position = |op: &CounterexampleOp| indices.binary_search(&OpIndex(op.index as u32)).ok();
+            progress.sample.keep(
+                history,
+                &indices,
+                &shown.iter().filter_map(position).collect::<Vec<_>>(),
             );
-            for (mode, (ops, reads)) in counts.iter_mut().enumerate() {
+            let shares = |op: &&Op| shared.is_some() && numbered(op) == shared;
+            sharing.extend(history.ops.iter().filter(shares).map(|op| op.key).take(2));
+            for (mode, (ops, reads)) in progress.counts.iter_mut().enumerate() {
                 let of_mode = history.ops.iter().filter(|op| is_of(op, mode));
                 *ops += of_mode.clone().count() as u64;
                 *reads += of_mode
@@ -129,14 +201,15 @@ impl Parts<'_> {
         for keys in suspects.chain(sharing.first_chunk().copied()).collect::<Vec<_>>() {
             let parts = keys.map(|key| progress.spill.part_of(key));
             let parts = &parts[..1 + usize::from(parts[0] != parts[1])];
-            let (run, indices, _) = progress.load(parts, &|key| keys.contains(&key)).map_err(failed)?;
-            progress.check(&run, &indices, &|verdict| verdict == ClaimVerdict::Invalid)?;
+            if parts
+                .iter()
+                .all(|part| progress.spill.counts[*part] <= self.part_ops_max)
+            {
+                let (run, indices, _) = progress.load(parts, &|key| keys.contains(&key)).map_err(failed)?;
+                progress.check(&run, &indices, &|verdict| verdict == ClaimVerdict::Invalid)?;
+            }
         }
-        progress.conclude(&counts);
-        let (history, stale) = progress.sample.finish(empty(test));
-        let mut run = RunHistory::of_registers(history);
-        (run.warnings, run.stale_reads) = (warnings, Some(stale));
-        Ok((run, progress.checked))
+        Ok(())
     }
 }
 
@@ -204,10 +277,10 @@ impl Progress<'_> {
         indices: &[OpIndex],
         counts: &dyn Fn(ClaimVerdict) -> bool,
     ) -> Result<()> {
-        if run.history.ops.is_empty() {
+        let Some(limits) = self.limits.filter(|_| !run.history.ops.is_empty()) else {
             return Ok(());
-        }
-        let mut checked = check_claims(self.test, run, &JudgeOptions::of_run(self.test.check_time_limit))?;
+        };
+        let mut checked = check_claims(self.test, run, &limits.renewed())?;
         checked.claims.retain(|claim| counts(claim.verdict));
         if !counts(ClaimVerdict::Valid) {
             // These ops were counted before.
@@ -247,9 +320,18 @@ impl Progress<'_> {
         }
     }
 
-    /// Says of each read mode only what is known of the whole history. `counts` has its ops and its ok reads.
-    fn conclude(&mut self, counts: &[(u64, usize)]) {
-        for (mode, (claim, (ops, reads))) in self.checked.claims.iter_mut().zip(counts).enumerate() {
+    /// Says of each read mode only what is known of the whole history. `gap` says why some ops were not checked.
+    fn conclude(&mut self, gap: Option<&str>) {
+        if self.checked.claims.is_empty() {
+            self.checked = Checked::empty(self.test);
+        }
+        for (mode, (claim, (ops, reads))) in self.checked.claims.iter_mut().zip(&self.counts).enumerate() {
+            if let Some(gap) = gap {
+                claim.strongest_model = None;
+                if claim.verdict != ClaimVerdict::Invalid {
+                    (claim.verdict, claim.reason) = (ClaimVerdict::Unknown, gap.to_owned());
+                }
+            }
             let strongest = claim
                 .strongest_model
                 .as_ref()
@@ -264,7 +346,7 @@ impl Progress<'_> {
                 );
                 if strongest != Some(Consistency::Linearizable) && self.floors.iter().any(is_doubtful) {
                     claim.verdict = ClaimVerdict::Unknown;
-                    "it held on each key, but the history is too long to check its keys together; run `splitbrain check` on the run directory, on a machine with more memory".clone_into(&mut claim.reason);
+                    KEYS_UNCHECKED.clone_into(&mut claim.reason);
                 }
             }
             // Across keys, only the claim was checked.
@@ -275,7 +357,8 @@ impl Progress<'_> {
     }
 }
 
-fn empty(test: &Test) -> History {
+/// A history without ops.
+pub(super) fn empty(test: &Test) -> History {
     let header = test.header();
     History {
         nodes: header.nodes,

@@ -18,7 +18,7 @@ const NEAR_OPS: usize = 10_000;
 /// The action, the read mode of a read, and whether it saw a value.
 type Kind = (std::mem::Discriminant<Action>, Option<u8>, bool);
 
-pub(super) struct Sample {
+pub(in crate::check) struct Sample {
     step: u32,
     ops: SortedMap<OpIndex, Op>,
     edges: HashMap<Kind, (usize, VecDeque<(OpIndex, Op)>)>,
@@ -26,7 +26,7 @@ pub(super) struct Sample {
 }
 
 impl Sample {
-    pub(super) fn new(ops: u64) -> Self {
+    pub(in crate::check) fn new(ops: u64) -> Self {
         Self {
             step: sample_step(ops),
             ops: SortedMap::new(),
@@ -36,7 +36,7 @@ impl Sample {
     }
 
     /// Sees each op, in the order of their completions.
-    pub(super) fn push(&mut self, index: OpIndex, op: &Op) {
+    pub(in crate::check) fn push(&mut self, index: OpIndex, op: &Op) {
         let mut is_kept = index.0.is_multiple_of(self.step);
         if op.outcome == Outcome::Ok {
             let mode = op
@@ -105,7 +105,7 @@ impl Sample {
     }
 
     /// The ops, with the names of `empty`, and the stale reads by their positions among them.
-    pub(super) fn finish(mut self, empty: History) -> (History, Vec<ReadStaleness>) {
+    pub(in crate::check) fn finish(mut self, empty: History) -> (History, Vec<ReadStaleness>) {
         self.ops
             .extend(self.edges.into_values().flat_map(|(_, last)| last));
         let (origin, ops): (Vec<OpIndex>, _) = self.ops.into_iter().unzip();

@@ -3,6 +3,7 @@
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use splitbrain_checker::consistency::Floor;
 use splitbrain_checker::history::{
@@ -23,14 +24,28 @@ pub(super) struct Record {
 pub(super) struct Spill {
     directory: PathBuf,
     buffers: Vec<Vec<u8>>,
+    /// The number of ops in each part.
+    pub(super) counts: Vec<u64>,
+    /// The size of each part in bytes, so that a damaged file is not mistaken for a shorter history.
+    lengths: Vec<u64>,
 }
 
 impl Spill {
-    pub(super) fn create(directory: &Path, parts: usize) -> io::Result<Self> {
-        fs::create_dir(directory)?;
+    /// Creates a directory next to `history`, or among the temporary files if its run directory is read-only.
+    pub(super) fn create(history: &Path, parts: usize) -> io::Result<Self> {
+        // Several commands may read one run at the same time.
+        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        let name = format!("splitbrain-parts-{}-{}", std::process::id(), now.as_nanos());
+        let mut directory = history.with_file_name(&name);
+        if fs::create_dir(&directory).is_err() {
+            directory = std::env::temp_dir().join(name);
+            fs::create_dir(&directory)?;
+        }
         Ok(Self {
-            directory: directory.to_owned(),
+            directory,
             buffers: vec![Vec::new(); parts],
+            counts: vec![0; parts],
+            lengths: vec![0; parts],
         })
     }
 
@@ -48,6 +63,7 @@ impl Spill {
 
     pub(super) fn push(&mut self, index: OpIndex, op: &Op, floors: &[[Floor; 2]]) -> io::Result<()> {
         let part = self.part_of(op.key);
+        let buffered = self.buffers[part].len();
         let mut put = |number: Option<u64>| {
             // LEB128 of the number plus one, with 0 for none.
             let mut rest = number.map_or(0, |number| u128::from(number) + 1);
@@ -87,6 +103,8 @@ impl Spill {
             put(floor.map(|(version, _)| version));
             floor.iter().for_each(|(_, key)| put(Some(key.0)));
         }
+        self.counts[part] += 1;
+        self.lengths[part] += (self.buffers[part].len() - buffered) as u64;
         if self.buffers[part].len() >= BUFFER_BYTES {
             File::options()
                 .append(true)
@@ -100,11 +118,14 @@ impl Spill {
 
     /// The records of a part, in no particular order. Each was pushed with `claims` floors.
     pub(super) fn read(&self, part: usize, claims: usize) -> io::Result<Vec<Record>> {
-        let mut bytes = match fs::read(self.path(part)) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
-            read => read?,
+        let mut bytes = match self.buffers[part].len() as u64 == self.lengths[part] {
+            true => Vec::new(),
+            false => fs::read(self.path(part))?,
         };
         bytes.extend(&self.buffers[part]);
+        if bytes.len() as u64 != self.lengths[part] {
+            return Err(io::Error::other("one was changed by another process"));
+        }
         let (mut rest, mut records) = (&bytes[..], Vec::new());
         while !rest.is_empty() {
             let mut get = || {

@@ -1,13 +1,16 @@
 use std::fs::File;
+use std::path::Path;
 
 use splitbrain_checker::history::{
-    Action, Answer, Event, EventKind, Key, NativeWriter, NodeName, ProcessId, ReadModeId, Value, Version,
+    Action, Answer, Event, EventKind, History, Key, NativeWriter, NodeName, ProcessId, ReadModeId, Value,
+    Version,
 };
 use splitbrain_reports::results::ClaimVerdict;
 
 use super::Parts;
 use crate::check::claims::check_claims;
-use crate::check::{JudgeOptions, RunHistory};
+use crate::check::long::Outcome;
+use crate::check::{JudgeOptions, RunHistory, memory};
 use crate::config::options::RunOptions;
 use crate::config::test_file::Test;
 use crate::workload::Random;
@@ -26,7 +29,7 @@ enum Flaw {
 }
 
 /// Writes a history in which the first read mode is served by the leader, and the second by a node that lags.
-fn write(test: &Test, path: &std::path::Path, flaw: Flaw) {
+fn write(test: &Test, path: &Path, flaw: Flaw) {
     let mut writer = NativeWriter::in_scope(
         File::create(path).unwrap(),
         &test.header(),
@@ -91,10 +94,80 @@ fn write(test: &Test, path: &std::path::Path, flaw: Flaw) {
     writer.flush().unwrap();
 }
 
+fn test() -> Test {
+    let line = "splitbrain run --read-mode log,follower-local";
+    crate::config::resolve(RunOptions::from_command(line).unwrap()).unwrap()
+}
+
+fn limits(test: &Test) -> JudgeOptions {
+    JudgeOptions::of_run(test.check_time_limit)
+}
+
+fn parts<'a>(test: &'a Test, file: &'a Path) -> Parts<'a> {
+    Parts {
+        part_ops: OPS / KEYS * 2,
+        ..Parts::new(test, file, OPS)
+    }
+}
+
+fn verdicts(outcome: &Outcome) -> Vec<ClaimVerdict> {
+    outcome.checked.claims.iter().map(|claim| claim.verdict).collect()
+}
+
+#[test]
+fn a_part_that_does_not_fit_into_memory_makes_the_claims_unknown() {
+    let (test, file) = (test(), tempfile::NamedTempFile::new().unwrap());
+    write(&test, file.path(), Flaw::None);
+    // Some of the parts fit, and then none.
+    for (part_ops_max, fit) in [(OPS / KEYS * 2, 1..OPS), (0, 0..1)] {
+        let (parts, mut seen) = (
+            Parts {
+                part_ops_max,
+                ..parts(&test, file.path())
+            },
+            0,
+        );
+        let outcome = parts
+            .check(Some(&limits(&test)), &[], &mut |part| {
+                seen += part.ops.len() as u64;
+            })
+            .unwrap();
+        assert!(fit.contains(&seen), "{seen}");
+        assert_eq!(verdicts(&outcome), [ClaimVerdict::Unknown; 2]);
+        assert_eq!(outcome.gap.as_deref(), Some(memory::SHORTAGE));
+        assert_eq!(outcome.checked.claims[0].reason, memory::SHORTAGE);
+    }
+}
+
+#[test]
+fn a_violation_survives_the_loss_of_later_parts() {
+    let (test, directory) = (test(), tempfile::tempdir().unwrap());
+    let file = directory.path().join("history.jsonl");
+    // These parts are too large for their buffers. Those after the one with the stale read are lost.
+    let parts = Parts {
+        part_ops: OPS / 3,
+        ..Parts::new(&test, &file, OPS)
+    };
+    let mut remove = |part: &History| {
+        if part.ops.iter().all(|op| op.invoked_ns != 10 * (OPS / 2 + 1)) {
+            return;
+        }
+        let entries = std::fs::read_dir(&directory)
+            .unwrap()
+            .map(|entry| entry.unwrap().path());
+        entries
+            .filter(|path| path.is_dir())
+            .for_each(|path| std::fs::remove_dir_all(path).unwrap());
+    };
+    write(&test, &file, Flaw::StaleRead);
+    let outcome = parts.check(Some(&limits(&test)), &[], &mut remove).unwrap();
+    assert_eq!(verdicts(&outcome), [ClaimVerdict::Invalid, ClaimVerdict::Unknown]);
+    assert!(outcome.gap.unwrap().contains("cannot read the temporary files"));
+}
+
 #[test]
 fn a_history_has_the_same_verdicts_in_parts_as_whole() {
-    let line = "splitbrain run --read-mode log,follower-local";
-    let test = crate::config::resolve(RunOptions::from_command(line).unwrap()).unwrap();
+    let test = test();
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("history.jsonl");
     for flaw in [
@@ -105,16 +178,17 @@ fn a_history_has_the_same_verdicts_in_parts_as_whole() {
     ] {
         write(&test, &file, flaw);
         let whole = RunHistory::read(&test, &file).unwrap();
-        let expected = check_claims(&test, &whole, &JudgeOptions::of_run(test.check_time_limit)).unwrap();
-        let parts = Parts {
-            test: &test,
-            file: &file,
-            ops: OPS,
-            part_ops: OPS / KEYS * 2,
-            load_end_ns: u64::MAX,
-        };
+        let expected = check_claims(&test, &whole, &limits(&test)).unwrap();
         let mut seen = 0;
-        let (sample, found) = parts.check(&mut |part| seen += part.ops.len() as u64).unwrap();
+        let outcome = parts(&test, &file).check(Some(&limits(&test)), &[], &mut |part| {
+            seen += part.ops.len() as u64;
+        });
+        let Outcome {
+            run: sample,
+            checked: found,
+            gap,
+        } = outcome.unwrap();
+        assert_eq!(gap, None);
         assert_eq!((seen, &sample.history.ops), (OPS, &whole.history.ops));
         assert_eq!(found.claims.len(), expected.claims.len(), "{flaw:?}");
         for (found, expected) in found.claims.iter().zip(&expected.claims) {

@@ -1,0 +1,126 @@
+//! The history of a long run, which is checked and sampled without being loaded: [in parts](super::partition) if it is one of
+//! registers, and otherwise [as a stream](super::streamed).
+
+use std::io::BufRead as _;
+use std::path::Path;
+
+use splitbrain_checker::history::History;
+use splitbrain_reports::results::CounterexampleOp;
+
+use super::claims::{Checked, check_claims_with};
+use super::partition::{self, Parts};
+use super::streamed::Streamed;
+use super::{JudgeOptions, RunHistory, run_history};
+use crate::config::test_file::Test;
+use crate::failure::{Failure, Result};
+
+/// A smaller file is loaded.
+const BYTES_MIN: u64 = 2 << 20;
+
+/// A history that is too long to load.
+pub struct Long<'a> {
+    test: &'a Test,
+    file: &'a Path,
+    /// The number of its ops, or an estimate.
+    ops: u64,
+    streamed: Option<Streamed<'a>>,
+}
+
+/// The result of checking a long history.
+pub struct Outcome {
+    /// A sample of the history.
+    pub run: RunHistory<'static>,
+    /// The claims.
+    pub checked: Checked,
+    /// Why some ops were not checked. No claim is valid then.
+    pub gap: Option<String>,
+}
+
+impl Outcome {
+    /// Whether loading the whole history would decide a claim that is unknown.
+    #[must_use]
+    pub fn needs_whole(&self) -> bool {
+        (self.checked.claims.iter()).any(|claim| claim.reason == partition::KEYS_UNCHECKED)
+    }
+}
+
+impl<'a> Long<'a> {
+    /// `None` if the history in `file` is short, or can only be checked as a whole. `ops` is their number, if that is known.
+    #[must_use]
+    pub fn of(test: &'a Test, file: &'a Path, ops: Option<u64>) -> Option<Self> {
+        let ops = match (file.metadata().map(|metadata| metadata.len()), ops) {
+            (Ok(..BYTES_MIN), _) => return None,
+            (Ok(_), Some(ops)) => ops,
+            // It may be compressed.
+            _ => {
+                let (mut input, mut lines, mut bytes) = (run_history::open(file).ok()?.0, 0, 0);
+                while let length @ 1.. = input.skip_until(b'\n').ok()? {
+                    (lines, bytes) = (lines + 1, bytes + length as u64);
+                }
+                (bytes >= BYTES_MIN).then_some(ops.unwrap_or(lines / 2))?
+            }
+        };
+        let streamed = Streamed::of(test, file);
+        (streamed.is_some() || partition::is_needed(test, ops)).then_some(Self {
+            test,
+            file,
+            ops,
+            streamed,
+        })
+    }
+
+    /// Checks the claims. `each` sees every op once, a part at a time; a part of registers has all ops of its keys. The final reads
+    /// began at `load_end_ns`.
+    ///
+    /// # Errors
+    /// If the history cannot be read, temporary files cannot be written, or a claim is unknown.
+    pub fn check(
+        &self,
+        limits: &JudgeOptions,
+        load_end_ns: u64,
+        each: &mut dyn FnMut(&History),
+    ) -> Result<Outcome> {
+        let Some(streamed) = &self.streamed else {
+            return Parts {
+                load_end_ns,
+                ..Parts::new(self.test, self.file, self.ops)
+            }
+            .check(Some(limits), &[], each);
+        };
+        let mut run = streamed.sample(self.ops, each)?;
+        let checked = check_claims_with(self.test, &run.history, streamed, limits)?;
+        let shown = checked
+            .counterexample
+            .as_ref()
+            .map_or(&[][..], |found| &found.ops);
+        // The verdicts stand even if the report has no timeline.
+        if let Err(failure) = streamed.describe(&mut run, shown) {
+            run.warnings
+                .push(format!("the timeline is incomplete: {failure}"));
+        }
+        Ok(Outcome {
+            run,
+            checked,
+            gap: None,
+        })
+    }
+
+    /// A sample for a report, which includes the ops that are `shown`. `each` is as for [`check`](Self::check).
+    ///
+    /// # Errors
+    /// If the history cannot be read, temporary files cannot be written, or a part does not fit into memory.
+    pub fn sample(
+        &self,
+        shown: &[CounterexampleOp],
+        each: &mut dyn FnMut(&History),
+    ) -> Result<RunHistory<'static>> {
+        let Some(streamed) = &self.streamed else {
+            let outcome = Parts::new(self.test, self.file, self.ops).check(None, shown, each)?;
+            let failed = |gap| Failure::host(format!("{}: {gap}; provide more memory", self.file.display()));
+            return outcome.gap.map(failed).map_or(Ok(outcome.run), Err);
+        };
+        let mut run = streamed.sample(self.ops, each)?;
+        streamed.describe(&mut run, shown)?;
+        Ok(run)
+    }
+}

@@ -1,0 +1,53 @@
+//! Histories that are too long to load, and memory that does not suffice.
+
+use splitbrain_reports::results::{ClaimVerdict, RunVerdict};
+
+use crate::support::{Workspace, assert_contains, finish};
+
+/// Each read returns all these accounts, so few ops make a long history.
+const BANK: &str = "--workload bank --keys 1000 --nodes 1 --read-mode log --rate 200 --time-limit 6s";
+
+#[test]
+fn a_long_run_is_checked_and_reported_without_loading_its_history() {
+    let workspace = Workspace::new();
+    let (results, _) = workspace.run(BANK, 0);
+    assert!(workspace.read("store/latest/history.jsonl").len() > 2 << 20);
+    // With this limit, no history of more than 1 MiB can be loaded.
+    let limited = |line: &str, code| {
+        finish(
+            workspace
+                .command(line)
+                .env("SPLITBRAIN_MAX_MEMORY_MIB", "1")
+                .spawn()
+                .unwrap(),
+            code,
+        )
+    };
+    assert_contains(
+        &limited("check store/latest", 0),
+        &[&format!("held over {} ops", results.ops.total)],
+    );
+    assert_contains(
+        &limited("check store/latest/history.jsonl", 2),
+        &["out of memory"],
+    );
+    let report = workspace.read("store/latest/report.html");
+    limited("report store/latest", 0);
+    assert!(workspace.read("store/latest/report.html") == report);
+}
+
+#[test]
+fn a_run_without_enough_memory_is_unknown_and_keeps_its_history() {
+    let workspace = Workspace::new();
+    // Long lists make a long history, and transactions are checked as a whole.
+    let mut run = workspace.run_command("--workload list-append --keys 1 --ops-per-key 5000 --nodes 1 --read-mode log --rate 200 --time-limit 5s");
+    finish(run.env("SPLITBRAIN_MAX_MEMORY_MIB", "1").spawn().unwrap(), 3);
+    let results = workspace.results();
+    assert_eq!(
+        (results.verdict, results.claims[0].verdict),
+        (RunVerdict::Unknown, ClaimVerdict::Unknown)
+    );
+    assert_contains(&results.reason, &["not enough memory", "the history is kept in"]);
+    let checked = workspace.expect("check store/latest", 0);
+    assert_contains(&checked, &[&format!("held over {} ops", results.ops.total)]);
+}
