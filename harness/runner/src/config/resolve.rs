@@ -118,8 +118,13 @@ pub fn resolve(options: RunOptions) -> Result<Test> {
         .move_every
         .map(|every| positive("client switch interval", every))
         .transpose()?;
-    let rate = options.rate.or(usual_rate(system, workload));
+    let rate = options.rate.or(usual_rate(system, workload, Some(time_limit)));
     let (rate, arrivals) = pace(rate, options.arrivals)?;
+    if let Some(max) = rate_max(workload, time_limit).filter(|max| rate > Some(*max)) {
+        output::note_once(&format!(
+            "note: the set may grow too large to be read, which gives `unknown`; for a load of {time_limit}, use --rate {max} or less"
+        ));
+    }
     let op_timeout = positive(
         "op timeout",
         options.op_timeout.unwrap_or(usual_op_timeout(system)?),
@@ -415,10 +420,17 @@ fn mix(options: &RunOptions, system: &dyn System, workload: &Workload) -> Result
     Ok(mix)
 }
 
-/// How many ops a system is asked for in a second where nobody says; `None` where that is as many as it can answer.
-pub fn usual_rate(system: &dyn System, workload: &Workload) -> Option<f64> {
+fn rate_max(workload: &Workload, time_limit: Span) -> Option<f64> {
+    workload.ops?.rate_max(time_limit.0)
+}
+
+/// The default rate in operations per second; `None` for a closed loop.
+pub fn usual_rate(system: &dyn System, workload: &Workload, time_limit: Option<Span>) -> Option<f64> {
     let properties = system.properties();
-    let of_workload = workload.ops.map(|ops| ops.rate.min(properties.rate_max));
+    let max = time_limit
+        .and_then(|limit| rate_max(workload, limit))
+        .unwrap_or(f64::MAX);
+    let of_workload = workload.ops.map(|ops| ops.rate.min(properties.rate_max).min(max));
     of_workload.or(properties.file.and_then(SystemFile::default_rate))
 }
 
@@ -504,6 +516,21 @@ mod tests {
 
     fn test(line: &str) -> Test {
         resolve(RunOptions::from_command(line).unwrap()).unwrap()
+    }
+
+    #[test]
+    fn the_default_rate_keeps_a_set_small_enough_to_be_read() {
+        for (options, rate) in [
+            ("set", 200.0),
+            ("set --time-limit 8h", 13.0),
+            ("set --time-limit 8h --rate 50", 50.0),
+            ("log --time-limit 8h", 1000.0),
+        ] {
+            assert_eq!(
+                test(&format!("splitbrain run --workload {options}")).rate,
+                Some(rate)
+            );
+        }
     }
 
     #[test]

@@ -87,9 +87,9 @@ pub(super) struct Invoked {
 pub struct Client {
     pub(super) thread: Thread,
     pub(super) load: Arc<Load>,
-    placement: Placement,
+    pub(super) placement: Placement,
     process: ProcessId,
-    session: NodeSession,
+    pub(super) session: NodeSession,
 }
 
 impl Client {

@@ -13,12 +13,13 @@ use tokio::task::JoinSet;
 use tokio::time::{self, Instant};
 
 use super::Client;
+use super::large_reads::LargeReads;
 use crate::cluster::replicas::LastRead;
 use crate::workload::Request;
 use crate::workload::ops::Op;
 
 /// How long a client pauses before it repeats an operation that failed.
-const PAUSE: Duration = Duration::from_millis(50);
+pub(super) const PAUSE: Duration = Duration::from_millis(50);
 
 /// One attempt to read a key at a node.
 struct Attempt {
@@ -31,7 +32,18 @@ struct Attempt {
 /// The keys, and how many of them the clients of each node have taken.
 struct Keys(Vec<Key>, Vec<AtomicUsize>);
 
-/// Runs the final reads for `limit` at most. Returns the registers that were read, and what could not be read, a sentence each.
+/// When the final reads end.
+#[derive(Clone, Copy)]
+pub(crate) struct Limits {
+    /// A client gives up after this long without a successful operation.
+    pub(crate) stall: Duration,
+    /// The duration of the load. Reading a log or draining a queue may take as long.
+    pub(crate) load: Duration,
+    /// How many reads of each mode must succeed after the faults.
+    pub(crate) reads_min: u64,
+}
+
+/// Runs the final reads. Returns the registers that were read, and a sentence for each thing that could not be read.
 ///
 /// # Errors
 /// If the history can no longer be written.
@@ -39,13 +51,20 @@ pub(crate) async fn run(
     clients: Vec<Client>,
     keys: Vec<Key>,
     nodes: &[String],
-    limit: Duration,
+    limits: Limits,
 ) -> io::Result<(Vec<LastRead>, Vec<String>)> {
-    let deadline = Instant::now() + limit;
+    let deadline = Instant::now() + limits.stall.max(limits.load);
+    let elements = clients
+        .first()
+        .and_then(|client| client.load.generator().large_read());
+    let large = elements.map(|elements| Arc::new(LargeReads::new(elements, limits)));
     let keys = Arc::new(Keys(keys, nodes.iter().map(|_| AtomicUsize::new(0)).collect()));
     let mut tasks = JoinSet::new();
     for client in clients {
-        tasks.spawn(finish(client, Arc::clone(&keys), deadline));
+        match large.clone() {
+            Some(large) => tasks.spawn(async move { Ok((Vec::new(), Some(large.run(client).await?))) }),
+            None => tasks.spawn(finish(client, Arc::clone(&keys), limits.stall, deadline)),
+        };
     }
     let (mut attempts, mut completed) = (Vec::new(), BTreeMap::<usize, bool>::new());
     while let Some(ended) = tasks.join_next().await {
@@ -81,11 +100,13 @@ pub(crate) async fn run(
 async fn finish(
     mut client: Client,
     keys: Arc<Keys>,
+    limit: Duration,
     deadline: Instant,
 ) -> io::Result<(Vec<Attempt>, Option<(usize, bool)>)> {
     let (mut attempts, mut failed) = (Vec::new(), None);
     let (mut previous, mut has_last_ops) = (None, false);
-    while Instant::now() < deadline {
+    let mut progressed = Instant::now();
+    while Instant::now() < deadline.min(progressed + limit) {
         let node = client.node();
         let key = failed.or_else(|| keys.0.get(keys.1[node].fetch_add(1, Ordering::Relaxed)).copied());
         let op = match key {
@@ -110,6 +131,9 @@ async fn finish(
             None => has_last_ops = true,
         }
         failed = key.filter(|_| outcome != Outcome::Ok);
+        if outcome == Outcome::Ok {
+            progressed = Instant::now();
+        }
         match outcome {
             Outcome::Ok if key.is_none() => previous = response.value.ok(),
             Outcome::Ok => {}

@@ -4,6 +4,7 @@ mod client;
 pub(crate) mod clients;
 mod errors;
 pub(crate) mod final_reads;
+mod large_reads;
 mod latency;
 mod pace;
 pub mod response;

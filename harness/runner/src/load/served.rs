@@ -61,6 +61,11 @@ impl Served {
             && self.reads.iter().all(is_enough)
     }
 
+    /// The count of the reads of this read mode.
+    pub(super) fn reads(&self, read_mode: usize) -> u64 {
+        self.reads[read_mode].load(Ordering::Relaxed)
+    }
+
     /// Whether every node serves again what it served before the last restart.
     #[must_use]
     pub fn has_resumed(&self) -> bool {

@@ -97,6 +97,11 @@ impl NodeSession {
         self.at
     }
 
+    /// Multiplies the timeout of all further calls.
+    pub(super) fn scale_timeout(&mut self, factor: u32) {
+        self.setup.timeout = self.setup.timeout.saturating_mul(factor);
+    }
+
     /// Notes the version of a response, and returns it unless the system's versions mean nothing.
     pub(super) fn note_version(&mut self, version: Option<Version>) -> Option<Version> {
         let version = version.filter(|_| self.setup.has_versions)?;

@@ -298,8 +298,12 @@ impl Stage<'_> {
             // Only registers are compared by version.
             let applied = async || if has_keys { view.rest(members).await } else { None };
             let before = applied().await;
-            let reads =
-                final_reads::run(clients, keys, &self.test.all_nodes(), self.final_reads_limit()).await;
+            let limits = final_reads::Limits {
+                stall: self.final_reads_limit(),
+                load: self.test.time_limit.0,
+                reads_min: self.test.ok_ops_min(),
+            };
+            let reads = final_reads::run(clients, keys, &self.test.all_nodes(), limits).await;
             let (reads, missing) = reads.map_err(|error| crate::failure::host("the final reads", &error))?;
             let rest = applied().await;
             let versions = self.test.versions()?;
@@ -334,7 +338,7 @@ impl Stage<'_> {
         voters + observers
     }
 
-    /// How long the final reads may take: at least as long as a few operations may.
+    /// How long the final reads may make no progress: at least as long as a few operations may take.
     fn final_reads_limit(&self) -> Duration {
         let failover_time = self.scale.failover_time.unwrap_or_default();
         FINAL_READS_LIMIT

@@ -109,7 +109,7 @@ impl CompareOptions {
         // All are asked for as much: for what the slowest of them can be.
         let rates = entrants
             .iter()
-            .filter_map(|entrant| config::usual_rate(entrant.system, workload));
+            .filter_map(|entrant| config::usual_rate(entrant.system, workload, self.time_limit));
         // Only registers have any, and other workloads may take no mix at all.
         let asks_for_cas =
             workload.ops.is_some() || entrants.iter().all(|entrant| entrant.system.properties().has_cas);

@@ -221,6 +221,12 @@ pub trait OpGenerator: Send {
     /// `before` is what the last one completed with.
     fn last(&mut self, thread: Thread, before: Option<&Value>) -> Option<Op>;
 
+    /// The number of elements that a read returns by now, if there are so many that reads have become rare. The workload's
+    /// [`last`](Self::last) operation must then be one such read.
+    fn large_read(&self) -> Option<u64> {
+        None
+    }
+
     /// Describes acknowledged writes that no response has shown, at the end of a run. A workload needs this if its checker accepts a
     /// store that keeps nothing.
     fn unread(&self) -> Option<String> {
@@ -272,6 +278,13 @@ impl Operations {
             true => claims.first().copied(),
             false => claims.into_iter().find(|known| *known == claim),
         }
+    }
+
+    /// The highest rate at which a load of this duration leaves a state that can still be read, if one response must hold all of it.
+    #[must_use]
+    pub fn rate_max(&self, load: Duration) -> Option<f64> {
+        let is_set = matches!(self.model.built_in(), Some(BuiltIn::Set | BuiltIn::Broadcast));
+        is_set.then(|| (set::ELEMENTS_MAX / load.as_secs_f64()).floor().max(1.0))
     }
 
     /// Whether a client can do nothing but read. What it would take out of a queue, it would take away.

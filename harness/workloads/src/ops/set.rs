@@ -76,6 +76,9 @@ const TOLD: u64 = 400;
 /// The same for Maelstrom programs, whose messages per operation depend on the share of reads.
 const TOLD_BY_MAELSTROM: u64 = 4_000;
 
+/// This many elements fit into the 16 MiB that drivers accept as a response, at 40 bytes each.
+pub(super) const ELEMENTS_MAX: f64 = 400_000.0;
+
 pub(super) struct Set {
     random: Random,
     mix: Mix,
@@ -103,6 +106,14 @@ impl Set {
         }
     }
 
+    fn elements_per_op(&self) -> u64 {
+        if self.is_maelstrom {
+            TOLD_BY_MAELSTROM
+        } else {
+            TOLD
+        }
+    }
+
     fn read(&self, mark: Option<Mark>) -> Op {
         Op {
             f: "read",
@@ -124,11 +135,7 @@ impl OpGenerator for Set {
     fn next(&mut self, _thread: Thread, reader: bool) -> Op {
         // Each read tells all elements: where there are many it is seldom asked for, also by readers, so that a history does not grow by
         // their square.
-        let told = if self.is_maelstrom {
-            TOLD_BY_MAELSTROM
-        } else {
-            TOLD
-        };
+        let told = self.elements_per_op();
         let is_due = self.random.below((self.next as u64).max(told)) < told;
         if reads(&mut self.random, &self.mix, reader) && is_due {
             return self.read(None);
@@ -157,6 +164,10 @@ impl OpGenerator for Set {
             }
             _ => expect(answer, self.words.added).map(|()| op.value.clone()),
         }
+    }
+
+    fn large_read(&self) -> Option<u64> {
+        Some(self.next as u64).filter(|elements| *elements > self.elements_per_op())
     }
 
     fn last(&mut self, _thread: Thread, before: Option<&Value>) -> Option<Op> {

@@ -1,0 +1,173 @@
+//! The final reads of a set that has grown for the whole run.
+//!
+//! Such a read costs as much as thousands of other operations. Its timeout is therefore proportional to the size of the set, and
+//! clients take turns instead of overloading the nodes. The load has few of these reads, so they are repeated until each read mode
+//! has enough to show that it was served after the faults.
+
+use std::io;
+use std::time::Duration;
+
+use splitbrain_checker::history::Outcome;
+use tokio::sync::Mutex;
+use tokio::time::{self, Instant};
+
+use super::Client;
+use super::final_reads::{Limits, PAUSE};
+
+/// A read may take the operation timeout once more for each time that it has this many elements.
+const ELEMENTS_PER_TIMEOUT: u64 = 20_000;
+
+/// What the clients share.
+pub(super) struct LargeReads {
+    /// The factor of the operation timeout.
+    scale: u32,
+    turn: Mutex<()>,
+    limits: Limits,
+    deadline: Instant,
+}
+
+impl LargeReads {
+    /// For reads of this many `elements`, which begin now.
+    pub(super) fn new(elements: u64, limits: Limits) -> Self {
+        let scale = u32::try_from(1 + elements / ELEMENTS_PER_TIMEOUT).unwrap_or(u32::MAX);
+        Self {
+            scale,
+            turn: Mutex::new(()),
+            limits,
+            deadline: Instant::now() + limits.stall.saturating_mul(scale).max(limits.load),
+        }
+    }
+
+    /// Performs the reads of one client. Returns its node, and whether a read succeeded there.
+    pub(super) async fn run(&self, mut client: Client) -> io::Result<(usize, bool)> {
+        client.session.scale_timeout(self.scale);
+        let (mut served_at, mut stalled) = (None, Duration::ZERO);
+        while stalled < self.limits.stall {
+            let turn = match self.scale {
+                1 => None,
+                _ => Some(self.turn.lock().await),
+            };
+            let has_enough = client.load.served.reads(client.placement.read_mode) >= self.limits.reads_min;
+            let (node, started) = (client.node(), Instant::now());
+            let is_due = started < self.deadline && !(served_at.is_some() && has_enough);
+            let op = client.load.generator().last(client.thread, None);
+            let Some(op) = op.filter(|_| is_due) else { break };
+            let outcome = client.invoke(&op, None).await?.response.outcome;
+            drop(turn);
+            if outcome == Outcome::Ok {
+                (served_at, stalled) = (served_at.or(Some(node)), Duration::ZERO);
+            } else {
+                time::sleep(PAUSE).await;
+                stalled += started.elapsed();
+            }
+        }
+        Ok((served_at.unwrap_or(client.node()), served_at.is_some()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+    use std::sync::atomic::{AtomicU32, Ordering};
+
+    use serde_json::{Map, json};
+    use splitbrain_drivers::wire::{ErrorCode, ReplyBody};
+    use splitbrain_drivers::{
+        Call, Completion, Connection, Driver, Endpoint, NodeId, NodeStatus, StatusError, async_trait,
+    };
+
+    use super::*;
+    use crate::config::options::RunOptions;
+    use crate::history::{Clock, Encoding, Recorder};
+    use crate::load::{Load, NodeSession, Pace, SessionSetup, final_reads};
+    use crate::workload::Thread;
+
+    const TIMEOUT: Duration = Duration::from_millis(500);
+
+    /// A read takes this many timeouts, multiplied by the number of reads in progress.
+    struct Slow(u32, AtomicU32);
+
+    #[async_trait]
+    impl Driver for &'static Slow {
+        fn name(&self) -> &'static str {
+            "slow"
+        }
+
+        async fn connect(&self, _: Endpoint, _: &str) -> io::Result<Box<dyn Connection>> {
+            Ok(Box::new(*self))
+        }
+
+        async fn status(&self, _: Endpoint) -> Result<NodeStatus, StatusError> {
+            unreachable!("clients do not ask for the status")
+        }
+    }
+
+    #[async_trait]
+    impl Connection for &'static Slow {
+        async fn call(&mut self, call: &Call<'_>) -> Completion {
+            self.1.fetch_add(1, Ordering::SeqCst);
+            tokio::task::yield_now().await;
+            if TIMEOUT * self.0 * self.1.fetch_sub(1, Ordering::SeqCst) > call.timeout {
+                return call.error(ErrorCode::TIMEOUT, "timed out");
+            }
+            let fields = [("type".into(), json!("read_ok")), ("value".into(), json!([]))];
+            call.respond(ReplyBody::Other(Map::from_iter(fields)))
+        }
+
+        fn is_usable(&self) -> bool {
+            true
+        }
+    }
+
+    /// The problems and the number of ok reads, if a read of 30,000 elements takes this many timeouts.
+    async fn read(timeouts: u32) -> (Vec<String>, u64) {
+        let line = "splitbrain run --workload set --nodes 1 --read-mode log --concurrency 4";
+        let test = crate::config::resolve(RunOptions::from_command(line).unwrap()).unwrap();
+        let (file, mut generator) = (tempfile::NamedTempFile::new().unwrap(), test.generator().unwrap());
+        while generator.large_read() < Some(30_000) {
+            generator.next(Thread(0), false);
+        }
+        let recorder = Recorder::create(file.path(), &test.header(), Encoding::Json, Clock::start()).unwrap();
+        let pace = Pace::Closed {
+            reader_interval: Duration::ZERO,
+        };
+        let load = Arc::new(Load::new(generator, recorder.pen(), pace, test.all_nodes(), 1, 4));
+        let server: &Slow = Box::leak(Box::new(Slow(timeouts, AtomicU32::new(0))));
+        let client = |(thread, place)| {
+            let session = NodeSession::new(SessionSetup {
+                client: format!("c{thread}"),
+                nodes: vec![(NodeId(1), ([127, 0, 0, 1], 0).into())],
+                first: 0,
+                movement: None,
+                read_mode: "log".into(),
+                timeout: TIMEOUT,
+                driver: Box::leak(Box::new(server)),
+                has_sessions: false,
+                has_versions: false,
+                greeting: None,
+            });
+            Client::new(Thread(thread), place, session, Arc::clone(&load))
+        };
+        let clients = test.placements().into_iter().enumerate().map(client).collect();
+        let limits = Limits {
+            stall: PAUSE,
+            load: Duration::from_secs(3600),
+            reads_min: 10,
+        };
+        let (_, problems) = final_reads::run(clients, Vec::new(), &test.all_nodes(), limits)
+            .await
+            .unwrap();
+        (problems, load.served.reads(0))
+    }
+
+    #[tokio::test]
+    async fn a_large_set_is_read_in_turns_until_there_are_enough_reads() {
+        assert_eq!(read(2).await, (Vec::new(), 10));
+    }
+
+    #[tokio::test]
+    async fn a_node_that_is_slower_than_the_size_explains_is_reported() {
+        let problem = "n1 did not complete the final reads".to_owned();
+        assert_eq!(read(3).await, (vec![problem], 0));
+    }
+}
