@@ -36,7 +36,7 @@ pub(super) fn read(source: &mut Source<impl Read>, collector: &mut Collector) ->
     loop {
         let (rest, number) = (source.rest(), source.line());
         // Lines may end as they did on old Macs.
-        let Some(end) = rest.find(['\n', '\r']) else {
+        let Some(end) = rest.bytes().position(|byte| matches!(byte, b'\n' | b'\r')) else {
             if source.is_ended() {
                 break;
             }
@@ -105,6 +105,13 @@ pub(super) fn is_of_log(line: &str) -> bool {
 
 /// The part of a line that begins with the process of an event, if it has one, and the mark before it.
 fn event_text(line: &str) -> Option<(&str, &'static str)> {
+    // A search for the mark takes longer than parsing the event.
+    if let Some(event) = line
+        .strip_prefix("INFO  ")
+        .and_then(|rest| rest.strip_prefix(OLD_MARK))
+    {
+        return Some((event, OLD_MARK));
+    }
     let bare = in_brackets(line).unwrap_or(line);
     if is_event(bare) {
         return Some((bare, ""));

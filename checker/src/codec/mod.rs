@@ -22,6 +22,7 @@ mod json;
 mod keys;
 mod knossos;
 mod plain;
+mod plain_registers;
 mod registers;
 mod sessions;
 mod source;
@@ -35,6 +36,7 @@ use std::str::FromStr;
 
 pub use edn::edn_value;
 pub use export::{ExportError, KeyPart, Loss, each_key, export, export_calls};
+pub use plain_registers::read_registers;
 pub use registers::to_registers;
 pub use sessions::read_cobra;
 pub use transactions::{Deed, Interval, MicroOp, Transactions, read_plume, read_transactions};

@@ -92,6 +92,11 @@ impl<'a> Plain<'a> {
         (self.at == self.text.len()).then_some(value)
     }
 
+    /// How many bytes were read.
+    pub(super) fn position(&self) -> usize {
+        self.at
+    }
+
     /// Whether all of the text was read.
     pub(super) fn is_at_end(&self) -> bool {
         self.at == self.text.len()

@@ -156,7 +156,7 @@ fn check_file(
     args: &CheckArgs,
     kept: &mut Option<Imported>,
 ) -> Result<Checked> {
-    if let Some(checked) = check_flat(file, asked, args) {
+    if let Some(checked) = check_flat(file, asked, args).or_else(|| check_flat_registers(file, asked, args)) {
         return Ok(checked);
     }
     if let Some(checked) = check_long_run(file, args)? {
@@ -282,6 +282,31 @@ fn check_flat(file: &Path, asked: Option<Consistency>, args: &CheckArgs) -> Opti
     );
     checked.report.isolation = is_strict.then(IsolationReport::strict);
     Some(checked)
+}
+
+/// Checks an EDN file of integer registers for linearizability, without building its calls.
+fn check_flat_registers(file: &Path, asked: Option<Consistency>, args: &CheckArgs) -> Option<Checked> {
+    let is_other = args.by.consistency().is_some()
+        && (asked != Some(Consistency::Linearizable) || args.by.level().is_some())
+        || !matches!(args.format, None | Some(Format::JepsenEdn))
+        || args.by.initial().is_some()
+        || args.by.read_mode().is_some()
+        || args.html.is_some()
+        || args.witness.is_used();
+    if is_other || history_file::is_stdin(file) {
+        return None;
+    }
+    let started = Instant::now();
+    let registers = flat::registers(&history_file::history_of(file))?;
+    let parse_ms = started.elapsed().as_secs_f64() * 1e3;
+    let (model, judged) = flat::check_registers(&registers, file, &args.by().for_part(1))?;
+    let times_ms = [parse_ms, started.elapsed().as_secs_f64() * 1e3 - parse_ms];
+    Some(Checked::new(
+        file,
+        (Format::JepsenEdn, model.into(), Consistency::Linearizable.name()),
+        judged,
+        times_ms,
+    ))
 }
 
 /// A file that was checked.

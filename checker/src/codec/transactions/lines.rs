@@ -13,7 +13,7 @@ const LINE_BYTES_MAX: usize = 16 << 20;
 
 /// Gives parts of `input`, each of some whole lines, to `parse`, and what that makes of them to `take`. `None` if one of these gives
 /// that, or if the input cannot be read.
-pub(super) fn for_each_part<T: Send>(
+pub(in crate::codec) fn for_each_part<T: Send>(
     input: &mut dyn Read,
     parse: impl Fn(&[u8]) -> Option<T> + Sync,
     mut take: impl FnMut(T) -> Option<()> + Send,

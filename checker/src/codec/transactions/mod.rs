@@ -14,7 +14,7 @@ use std::io::Read;
 use crate::call::{Call, Datum};
 use crate::history::Outcome;
 use event::{Event, Events, Kind, Who};
-use lines::for_each_part;
+pub(super) use lines::for_each_part;
 use numbers::Numbers;
 pub use plume::read_plume;
 
@@ -212,6 +212,7 @@ impl Transactions {
 pub fn read_transactions(mut input: impl Read) -> Option<Transactions> {
     let mut reader = Reader::default();
     for_each_part(&mut input, Events::read, |events| reader.take(&events))?;
+    reader.txns.has_times = reader.clock.has_times;
     (!reader.txns.is_empty()).then_some(reader.txns)
 }
 
@@ -223,9 +224,35 @@ struct Reader {
     steps: Vec<MicroOp>,
     /// By session its open transaction, or [`NONE`].
     open: Vec<u32>,
+    clock: Clock,
+}
+
+/// Gives events their times, by the rules of [`crate::call::CallsBuilder`].
+#[derive(Default)]
+pub(super) struct Clock {
+    pub(super) has_times: bool,
     events: u64,
     last_ns: u64,
     latest_ns: u64,
+}
+
+impl Clock {
+    /// When the next event counts. `None` if the general reader would report an error or a warning.
+    pub(super) fn advance(&mut self, time_ns: Option<u64>) -> Option<u64> {
+        let (is_first, now) = (self.events == 0, time_ns.unwrap_or(self.events));
+        self.has_times |= is_first && time_ns.is_some();
+        self.events += 1;
+        if self.has_times != time_ns.is_some() || now < self.latest_ns {
+            return None;
+        }
+        self.latest_ns = now;
+        self.last_ns = if is_first {
+            now
+        } else {
+            now.max(self.last_ns.saturating_add(1))
+        };
+        Some(self.last_ns)
+    }
 }
 
 impl Reader {
@@ -254,7 +281,7 @@ impl Reader {
     }
 
     fn event(&mut self, event: &Event) -> Option<()> {
-        let now = self.time(event)?;
+        let now = self.clock.advance(event.time_ns)?;
         let Who::Process(process) = event.who else {
             return Some(());
         };
@@ -267,28 +294,6 @@ impl Reader {
             Kind::Invoke => None,
             Kind::Complete(outcome) => self.complete(session, now, outcome, event.has_value),
         }
-    }
-
-    /// When an event counts.
-    fn time(&mut self, event: &Event) -> Option<u64> {
-        let is_first = self.events == 0;
-        if is_first {
-            self.txns.has_times = event.time_ns.is_some();
-        }
-        self.events += 1;
-        if self.txns.has_times != event.time_ns.is_some() {
-            return None;
-        }
-        let now = event.time_ns.unwrap_or(self.events - 1);
-        if now < self.latest_ns {
-            return None;
-        }
-        self.latest_ns = now;
-        self.last_ns = match is_first {
-            true => now,
-            false => now.max(self.last_ns.saturating_add(1)),
-        };
-        Some(self.last_ns)
     }
 
     fn invoke(&mut self, session: u32, now: u64) -> Option<()> {

@@ -1,31 +1,113 @@
-//! `check` of transactions that were read into flat arrays, which takes a fraction of the time and memory that calls do. What this
-//! says is what [`super::calls`] and [`super::isolation`] say; what it does not know is left to them.
+//! `check` of transactions and registers that were read into flat arrays, which takes a fraction of the time and memory that calls do.
+//! The results equal those of [`super::calls`] and [`super::isolation`], which handle all other cases.
 
-use std::fs::File;
+use std::collections::HashMap;
+use std::fs::{File, Metadata};
+use std::io::{BufRead as _, BufReader, Read};
 use std::path::Path;
 
 use splitbrain_checker::call::Calls;
-use splitbrain_checker::codec::{Deed, Transactions, read_plume, read_transactions};
-use splitbrain_checker::history::Outcome;
+use splitbrain_checker::codec::{Deed, Transactions, read_plume, read_registers, read_transactions};
+use splitbrain_checker::consistency::Consistency;
+use splitbrain_checker::history::{Action, History, Outcome, VersionScope};
 use splitbrain_checker::model::BuiltIn;
 use splitbrain_isolation::{Anomaly, Level, Report, Standing, check_transactions};
 use splitbrain_reports::results::Counterexample;
 
 use super::isolation::{judged_by, limits, shown};
 use super::memory::WithinRoom;
+use super::registers::judge_registers;
 use super::{JudgeOptions, Judged, isolation, observations};
 use crate::output;
+use crate::workload::Model;
 
-/// Reads the transactions of a file, if it is of the plain form. A pipe is left alone, since nobody else could read it then.
+/// The first character of a file is looked for in this many bytes.
+const PEEK_BYTES: usize = 256;
+
+/// Opens a file whose first character is one of these. A pipe is left alone, since nobody else could read it then.
+fn open(file: &Path, first: &[u8]) -> Option<impl Read> {
+    file.metadata().ok().filter(Metadata::is_file)?;
+    let mut input = BufReader::with_capacity(PEEK_BYTES, File::open(file).ok()?);
+    let begins = first.contains(input.fill_buf().ok()?.trim_ascii_start().first()?);
+    begins.then(|| WithinRoom::new(input))
+}
+
+/// Reads the transactions of a file, if it is of the plain form.
 #[must_use]
 pub fn read(file: &Path) -> Option<Transactions> {
-    let is_file = file.metadata().is_ok_and(|metadata| metadata.is_file());
-    let open = || {
-        is_file
-            .then(|| File::open(file).ok().map(WithinRoom::new))
-            .flatten()
+    open(file, b"{")
+        .and_then(read_transactions)
+        .or_else(|| read_plume(open(file, b"rw")?))
+}
+
+/// Reads the registers of an EDN file, if it is of the plain form, and whether they have keys.
+#[must_use]
+pub fn registers(file: &Path) -> Option<(History, bool)> {
+    read_registers(open(file, b"{")?)
+}
+
+/// Checks that registers are linearizable. `None` if the options name another model, or the result needs the calls.
+#[must_use]
+pub fn check_registers(
+    (history, has_keys): &(History, bool),
+    file: &Path,
+    options: &JudgeOptions,
+) -> Option<(BuiltIn, Judged)> {
+    let has_cas = history
+        .ops
+        .iter()
+        .any(|op| matches!(op.action, Action::Cas { .. }));
+    let model = match options.model().map(Model::built_in) {
+        None | Some(Some(BuiltIn::Register)) if !has_cas => BuiltIn::Register,
+        None | Some(Some(BuiltIn::CasRegister)) => BuiltIn::CasRegister,
+        Some(_) => return None,
     };
-    read_transactions(open()?).or_else(|| read_plume(open()?))
+    let mut judged = judge_registers(
+        history,
+        VersionScope::None,
+        None,
+        None,
+        Consistency::Linearizable,
+        options,
+    );
+    if let Some(found) = &mut judged.counterexample {
+        // The calls show whether another initial value would explain the history.
+        if sees_unwritten(history) {
+            return None;
+        }
+        found.untimed = history.is_untimed;
+        found.key_name = (!has_keys).then(String::new);
+    }
+    if history.is_untimed {
+        output::note(&super::calls::no_times(file));
+    }
+    Some((model, judged))
+}
+
+/// Whether an op saw a value before any op could have written it.
+fn sees_unwritten(history: &History) -> bool {
+    let mut written = HashMap::new();
+    for op in history.ops.iter().filter(|op| op.outcome != Outcome::Fail) {
+        if let Action::Write { value } | Action::Cas { to: value, .. } = op.action {
+            written.entry((op.key, value)).or_insert(op.invoked_ns);
+        }
+    }
+    history
+        .ops
+        .iter()
+        .filter(|op| op.outcome == Outcome::Ok)
+        .any(|op| {
+            let seen = if let Action::Cas { from, .. } = op.action {
+                Some(from)
+            } else {
+                op.observed.flatten()
+            };
+            seen.is_some_and(|value| {
+                written
+                    .get(&(op.key, value))
+                    .is_none_or(|first| op.end_ns() < *first)
+            })
+        })
 }
 
 /// Judges them by the level asked for, or tells that they are strictly serializable, if they are.
