@@ -36,6 +36,8 @@ pub(crate) fn terminate() -> Outcome {
             start_ms: 0,
             stop_ms: 1_000,
             when: None,
+            at: None,
+            until: None,
             alone: false,
             nodes: Vec::new(),
             seed: 5,
@@ -221,6 +223,9 @@ pub(crate) fn memory() -> Outcome {
         fault.stop(arena)?;
         ensure_proven(&fault.evidence_after(arena)?)?;
     }
+    // A process that was denied memory while it started may have survived without ever serving.
+    cluster.processes.kill(LEADER)?;
+    cluster.processes.start(LEADER)?;
     cluster.wait_until_answers(LEADER)?;
 
     // A death that does not name the want of memory is a finding.
