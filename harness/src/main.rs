@@ -56,6 +56,7 @@ const MANUAL: &[Bundled] = bundled! {
     "docs/reference/results.md"
     "docs/reference/support-matrix.md"
     "docs/reference/system-file.md"
+    "docs/reference/triggers.md"
     "docs/reference/witnesses.md"
     "docs/reference/workloads.md"
     "docs/report.png"

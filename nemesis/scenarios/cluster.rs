@@ -85,6 +85,7 @@ impl Cluster {
             has_leader: true,
             moments: &NoMoments,
             membership: &FixedMembers,
+            actions: None,
             cut_off: &[],
         }
     }

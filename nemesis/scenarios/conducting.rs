@@ -32,6 +32,8 @@ fn fault(id: u32, variant: FaultVariant, start_ms: u64, stop_ms: u64) -> Schedul
         start_ms,
         stop_ms,
         when: None,
+        at: None,
+        until: None,
         alone: false,
         nodes: Vec::new(),
         seed: 1,
@@ -167,6 +169,7 @@ pub(crate) fn conduct(group: usize, seed: u64) -> Outcome {
                 );
             }
             Event::Died { death, .. } => return Err(death.to_string().into()),
+            Event::Missed { reason, .. } => return Err(reason.clone().into()),
         }
     }
     ensure!(

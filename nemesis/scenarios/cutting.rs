@@ -24,6 +24,8 @@ fn scheduled(shape: CutShape, seed: u64, nodes: Vec<Node>) -> ScheduledFault {
         start_ms: 0,
         stop_ms: 1,
         when: None,
+        at: None,
+        until: None,
         alone: false,
         nodes,
         seed,

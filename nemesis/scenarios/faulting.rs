@@ -34,6 +34,8 @@ pub(crate) fn build(variant: FaultVariant, seed: u64) -> Box<dyn Fault> {
         start_ms: 0,
         stop_ms: 1,
         when: None,
+        at: None,
+        until: None,
         alone: false,
         nodes: Vec::new(),
         seed,
@@ -537,6 +539,18 @@ impl Nodes for Late<'_> {
 
     fn clock(&self, node: Node) -> Option<ClockControl> {
         self.0.clock(node)
+    }
+
+    fn logs(&self, node: Node) -> Option<splitbrain_nemesis::process::LogFiles> {
+        self.0.logs(node)
+    }
+
+    fn is_upgraded(&self, node: Node) -> Option<bool> {
+        self.0.is_upgraded(node)
+    }
+
+    fn set_upgraded(&self, node: Node, upgraded: bool) -> Result<(), ProcessError> {
+        self.0.set_upgraded(node, upgraded)
     }
 
     fn disk(&self, node: Node) -> Option<Disk> {

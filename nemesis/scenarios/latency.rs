@@ -19,7 +19,8 @@ pub(crate) fn latency(count: u16) -> Outcome {
     println!("| {count} nodes | in force, median | most | gone, median | most |\n|---|---|---|---|---|");
     for kind in FaultKind::ALL
         .into_iter()
-        .filter(|kind| kind.strikes_the_network())
+        // A hold changes no firewall rule, and needs the conductor.
+        .filter(|kind| kind.strikes_the_network() && *kind != FaultKind::Hold)
     {
         for variant in kind.variants(usize::from(count)) {
             let (mut started, mut stopped) = (Vec::new(), Vec::new());

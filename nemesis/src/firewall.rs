@@ -82,6 +82,7 @@ impl Treatment {
                 Channel::Orders,
                 Channel::Copies,
                 Channel::Corruptions,
+                Channel::Holds,
             ],
             Self::Classify(_) => &[Channel::Rates],
         }

@@ -11,6 +11,8 @@
 //! | [`impair`] | holding packets back, copying and damaging them |
 //! | [`grudge`] | who drops packets from whom: the shapes of partitions |
 //! | [`membership`] | who belongs to the cluster, where that may change |
+//! | [`actions`] | administrative actions, which the caller performs |
+//! | [`events`] | file operations, messages and other events that triggers wait for |
 //! | [`schedule`] | which fault strikes when, drawn from a seed |
 //! | [`faults`] | each fault with its evidence |
 //! | [`conductor`] | carries out a schedule and heals |
@@ -21,8 +23,10 @@
 //! This crate deliberately knows nothing of histories, protocols or reports: what a node is, who leads, who belongs to
 //! the cluster, and what the time is, it is told by its caller.
 
+pub mod actions;
 pub mod conductor;
 pub mod disk;
+pub mod events;
 pub mod facility;
 pub mod faults;
 pub mod firewall;

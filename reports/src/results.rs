@@ -171,6 +171,9 @@ pub struct Fault {
     pub proven: bool,
     /// The evidence, a sentence each: "n1 dropped 131 packets from n2".
     pub evidence: Vec<String>,
+    /// The event at which it was injected, as a clause: "after it synced `wal`".
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub trigger: Option<String>,
 }
 
 impl Fault {

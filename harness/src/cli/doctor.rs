@@ -268,6 +268,9 @@ mod tests {
             ("corrupt-file", false),
             ("membership", true),
             ("traitor", true),
+            ("hold", false),
+            ("action", true),
+            ("upgrade", true),
         ];
         assert_eq!(possible(&probe), expected);
         let findings = Findings {
@@ -277,7 +280,7 @@ mod tests {
         };
         let text = text(&findings);
         assert!(
-            text.starts_with("10 of 24 faults are possible on this machine, as an unprivileged user.\n"),
+            text.starts_with("12 of 27 faults are possible on this machine, as an unprivileged user.\n"),
             "{text}"
         );
         let mended = |mend: &str| text.matches(mend).count();

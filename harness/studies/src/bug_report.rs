@@ -443,6 +443,7 @@ mod tests {
             start_asked_ns: None,
             start_ns: start_s * 1_000_000_000,
             stop_asked_ns: None,
+            trigger: None,
             stop_ns: Some((start_s + 1) * 1_000_000_000),
             proven: true,
             evidence: Vec::new(),

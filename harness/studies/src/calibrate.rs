@@ -21,6 +21,8 @@ pub(crate) fn schedule(variant: FaultVariant, wait: Duration) -> Schedule {
         start_ms,
         stop_ms: start_ms + DURATION_MS,
         when: None,
+        at: None,
+        until: None,
         alone: false,
         nodes: Vec::new(),
         seed: 0,

@@ -294,6 +294,12 @@ fn the_configuration_reference_lists_exactly_the_accepted_keys() {
 }
 
 #[test]
+fn the_trigger_reference_lists_exactly_the_accepted_keys() {
+    let accepted = accepted_schedule_keys("[[fault]]\nat.unknown = 0\n");
+    assert_eq!(documented_keys("triggers.md", "Keys"), accepted);
+}
+
+#[test]
 fn the_system_file_reference_and_the_schema_list_exactly_the_accepted_keys() {
     let schema: Value = serde_json::from_str(SCHEMA).unwrap();
     for (heading, pointer, file) in [
@@ -317,6 +323,11 @@ fn the_system_file_reference_and_the_schema_list_exactly_the_accepted_keys() {
             "Set-up commands",
             "/properties/setup/items",
             json!({"setup": [{"unknown": 0}]}),
+        ),
+        (
+            "Actions",
+            "/properties/action/items",
+            json!({"action": [{"unknown": 0}]}),
         ),
         (
             "Groups",

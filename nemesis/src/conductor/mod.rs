@@ -13,6 +13,7 @@
 mod hold;
 mod settle;
 mod stop;
+mod triggers;
 
 use std::time::{Duration, Instant};
 
@@ -21,10 +22,11 @@ pub use stop::StopRequest;
 
 use splitbrain_collections::{SortIndirect as _, SortedSet};
 
+use crate::events::{Fired, LogFollower};
 use crate::faults::{self, Arena, Evidence, Fault, FaultError};
 use crate::node::Node;
 use crate::process::{Death, NodeState, ProcessError};
-use crate::schedule::{FaultKind, FaultVariant, Schedule, ScheduledFault};
+use crate::schedule::{FaultKind, FaultVariant, Schedule, ScheduledFault, Trigger};
 
 /// How often nodes are looked after between faults.
 const WATCH_INTERVAL: Duration = Duration::from_millis(50);
@@ -46,6 +48,15 @@ pub enum Event {
         start_asked_ns: u64,
         /// When all of it was in force.
         start_ns: u64,
+        /// The event at which it was injected, as a clause.
+        trigger: Option<String>,
+    },
+    /// A trigger did not fire. A fault that was to start at it is skipped, and one that was to end at it is healed.
+    Missed {
+        /// The fault's number in the schedule.
+        id: u32,
+        /// Which trigger, and why.
+        reason: String,
     },
     /// A fault is healed.
     Stopped {
@@ -97,6 +108,12 @@ pub enum ConductError {
     /// The nodes' processes could not be watched.
     #[error("watching the nodes failed")]
     Watch(#[source] ProcessError),
+    /// A log could not be read for a trigger.
+    #[error("reading the log of a node failed")]
+    Log(#[source] std::io::Error),
+    /// The packets between nodes could not be passed through the harness.
+    #[error("watching the messages between nodes failed")]
+    Messages(#[source] FaultError),
     /// The heal could not be verified.
     #[error("verifying the heal failed")]
     Verify(#[source] FaultError),
@@ -141,6 +158,8 @@ pub fn conduct_holding(
         fault: faults::build(event),
         state: PartState::Waiting,
         moment: None,
+        fired: None,
+        healed_at: None,
         nodes: Vec::new(),
         overdue: false,
         during: None,
@@ -155,9 +174,22 @@ pub fn conduct_holding(
         parts,
         deaths: Vec::new(),
         watched: None,
+        previous: Vec::new(),
+        upcoming: None,
+        armed: None,
+        wants_roles: false,
     };
-    let played = conductor.set_up().and_then(|()| conductor.play(hold));
-    let healed = conductor.heal();
+    let is_hold = |fault: &ScheduledFault| fault.variant.kind() == FaultKind::Hold;
+    let needs_messages =
+        schedule.events.iter().any(is_hold) || schedule.triggers().any(|it| it.event.is_message());
+    let watch_messages = |is_watched| match needs_messages {
+        true => faults::watch_messages(arena, is_watched).map_err(ConductError::Messages),
+        false => Ok(()),
+    };
+    let played = watch_messages(true)
+        .and_then(|()| conductor.set_up())
+        .and_then(|()| conductor.play(hold));
+    let healed = conductor.heal().and(watch_messages(false));
     let verified = conductor.verify();
     // The first failure is the cause: the later ones may be its consequences.
     let interrupted = played.and_then(|interrupted| healed.and(verified).map(|()| interrupted))?;
@@ -207,6 +239,9 @@ struct Part<'a> {
     state: PartState,
     /// What it is about the moment at which it struck, where it waited for one.
     moment: Option<String>,
+    /// The event at which it was injected, and a sentence about the one at which it was healed.
+    fired: Option<Fired>,
+    healed_at: Option<String>,
     /// Whom it strikes, once it was started.
     nodes: Vec<Node>,
     /// Whether it is to stop as soon as it has had half of its time.
@@ -225,10 +260,24 @@ struct Conductor<'a> {
     deaths: Vec<Death>,
     /// When the nodes were last looked after.
     watched: Option<Instant>,
+    /// The nodes of the fault that was injected last.
+    previous: Vec<Node>,
+    /// The trigger to arm just before the next fault is healed, because both are due at the same time.
+    upcoming: Option<&'a Trigger>,
+    /// Set while a trigger is armed, with the logs that it reads.
+    armed: Option<Vec<LogFollower>>,
+    /// Whether a trigger needs the roles of the nodes promptly.
+    wants_roles: bool,
 }
 
-impl Conductor<'_> {
+impl<'a> Conductor<'a> {
     fn set_up(&mut self) -> Result<(), ConductError> {
+        for node in self.arena.nodes.nodes() {
+            self.arena
+                .nodes
+                .disk(node)
+                .inspect(|disk| disk.report_to(self.arena.network.events(), node));
+        }
         // Faults of one variant have the same prerequisites, and a long run has many thousands of them.
         let mut checked = SortedSet::new();
         for Part { event, fault, .. } in &mut self.parts {
@@ -241,11 +290,26 @@ impl Conductor<'_> {
 
     /// Returns whether it was interrupted.
     fn play(&mut self, hold: &mut dyn FnMut(Held<'_>) -> Hold) -> Result<bool, ConductError> {
-        for (time_ms, action, index) in self.agenda() {
-            if self.wait_until(self.time_ns(time_ms))? {
+        let agenda = self.agenda();
+        for (place, &(time_ms, action, index)) in agenda.iter().enumerate() {
+            // Nothing may come between a fault and a trigger that waits for its effects.
+            let is_simultaneous = place > 0 && agenda[place - 1].0 == time_ms;
+            if !is_simultaneous && self.wait_until(self.time_ns(time_ms))? {
+                return Ok(true);
+            }
+            let Part { event, state, .. } = self.parts[index];
+            let is_interrupted = match (action, &event.at, &event.until) {
+                (Action::Start, Some(trigger), _) => self.start_at(index, trigger)?,
+                (Action::Stop, _, Some(trigger)) if state != PartState::Healed => {
+                    self.await_end(index, trigger)?
+                }
+                _ => false,
+            };
+            if is_interrupted {
                 return Ok(true);
             }
             match action {
+                Action::Start if event.at.is_some() => {}
                 Action::Start if self.parts[index].event.when.is_some() => self.arm(index),
                 Action::Start => self.start_fault(index)?,
                 Action::Stop => {
@@ -264,11 +328,26 @@ impl Conductor<'_> {
                     {
                         return Ok(true);
                     }
+                    self.upcoming = self.trigger_after(&agenda[place..]);
                     self.stop_where_overdue(index)?;
+                    self.upcoming = None;
                 }
             }
         }
         self.wait_until_settled()
+    }
+
+    /// The trigger of the next fault, if only the healing of other faults comes before it, and all that at the same time.
+    fn trigger_after(&self, agenda: &[(u64, Action, usize)]) -> Option<&'a Trigger> {
+        let simultaneous = agenda
+            .iter()
+            .skip(1)
+            .take_while(|(time_ms, ..)| *time_ms == agenda[0].0);
+        let mut faults = simultaneous.map(|(_, action, index)| (action, self.parts[*index].event));
+        match faults.find(|(action, fault)| matches!(action, Action::Start) || fault.until.is_some())? {
+            (Action::Start, fault) => fault.at.as_deref(),
+            (Action::Stop, _) => None,
+        }
     }
 
     /// A time of the schedule on the caller's clock.
@@ -353,7 +432,7 @@ impl Conductor<'_> {
             }
             self.start_fault(index)?;
         }
-        self.arena.moments.look_closely(waits);
+        self.arena.moments.look_closely(waits || self.wants_roles);
         Ok(waits)
     }
 
@@ -388,6 +467,10 @@ impl Conductor<'_> {
 
     /// Stops what is in force, the last first, and waits until it is over. Tries everything; returns the first failure.
     fn heal(&mut self) -> Result<(), ConductError> {
+        // A trigger may still be armed, or hold an operation.
+        let _ = self.arena.network.events().disarm();
+        self.arena.network.events().release();
+        self.upcoming = None;
         let mut first_error = Ok(());
         for index in (0..self.parts.len()).rev() {
             let Part {

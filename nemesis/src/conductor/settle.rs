@@ -28,7 +28,7 @@ impl Conductor<'_> {
             );
             at_work && part.event.variant.kind() == kind
         };
-        if self.parts.iter().any(is_busy) {
+        if !kind.may_overlap() && self.parts.iter().any(is_busy) {
             let part = &mut self.parts[index];
             let was_due = std::mem::replace(&mut part.state, PartState::Due) == PartState::Due;
             if let (Some(moment), false) = (&mut part.moment, was_due) {
@@ -44,7 +44,9 @@ impl Conductor<'_> {
             cut_off: &cut_off,
             ..self.arena
         };
+        arena.network.events().begin_window(part.event.id, false);
         part.nodes = part.fault.start(arena).map_err(failed("starting", part.event))?;
+        self.previous.clone_from(&part.nodes);
         part.state = PartState::Coming { start_asked_ns };
         self.advance(index)
     }
@@ -65,7 +67,11 @@ impl Conductor<'_> {
             return Ok(());
         };
         part.during = Some(part.fault.evidence_during(self.arena));
-        let stop_asked_ns = (self.clock)();
+        self.arena.network.events().begin_window(part.event.id, true);
+        if let Some(trigger) = self.upcoming.take() {
+            self.arm_trigger(trigger)?;
+        }
+        let (part, stop_asked_ns) = (&mut self.parts[index], (self.clock)());
         part.fault
             .stop(self.arena)
             .map_err(failed("stopping", part.event))?;
@@ -163,6 +169,7 @@ impl Conductor<'_> {
             nodes: part.nodes.clone(),
             start_asked_ns,
             start_ns,
+            trigger: part.fired.as_ref().map(|fired| fired.clause(&part.nodes)),
         });
     }
 
@@ -202,7 +209,15 @@ impl Conductor<'_> {
             }
         }
         let proven = evidence.is_proof();
-        evidence.sentences.extend(part.moment.take());
+        let injected = part
+            .fired
+            .take()
+            .map(|fired| format!("injected {}", fired.clause(&part.nodes)));
+        evidence.sentences.extend(
+            [injected, part.moment.take(), part.healed_at.take()]
+                .into_iter()
+                .flatten(),
+        );
         let Evidence {
             sentences,
             objections,

@@ -24,7 +24,9 @@ use nix::errno::Errno;
 use super::image::{INODES_MAX, NAME_MAX};
 use super::inode::{Body, File, Folder, Ino};
 use super::state::{Doing, Settings, State, body_of};
+use super::watch::Subject;
 use super::{Disk, Refusal};
+use crate::schedule::FileOp;
 
 /// Names and attributes are asked for anew each time.
 const TTL: Duration = Duration::ZERO;
@@ -112,14 +114,30 @@ impl Server {
         Self { disk }
     }
 
+    /// Performs an operation that triggers can wait for.
+    fn watched<T>(
+        &self,
+        op: FileOp,
+        subject: Subject<'_>,
+        work: impl FnOnce(&mut State) -> Result<T, Errno>,
+    ) -> Result<T, Errno> {
+        let watched = self.disk.begin(op, subject)?;
+        let result = work(&mut self.disk.state());
+        watched.finish(result)
+    }
+
     /// Syncs by `make_durable`, now or when the disk's faults allow it.
     fn sync(
         &self,
         by: &Request,
-        handle: FileHandle,
+        (ino, handle): (Ino, FileHandle),
         reply: ReplyEmpty,
         make_durable: impl FnOnce(&mut State) -> Result<(), Errno> + Send + 'static,
     ) {
+        let watched = match self.disk.begin(FileOp::Fsync, Subject::Inode(ino)) {
+            Ok(watched) => watched,
+            Err(error) => return reply.error(errno(error)),
+        };
         let (admitted, delay) = {
             let mut state = self.disk.state();
             let admitted = state.is_open(handle).and_then(|()| state.admit(by, Doing::Using));
@@ -132,8 +150,9 @@ impl Server {
         let sync = move || {
             let mut state = disk.state();
             // Power may have failed meanwhile.
-            state.is_open(handle)?;
-            make_durable(&mut state)
+            let synced = state.is_open(handle).and_then(|()| make_durable(&mut state));
+            drop(state);
+            watched.finish(synced)
         };
         match (admitted, delay) {
             (Ok(()), Some(delay)) => {
@@ -158,12 +177,11 @@ impl Server {
     }
 
     fn remove(&self, by: &Request, parent: Ino, name: &OsStr, is_folder: bool, reply: ReplyEmpty) {
-        let mut state = self.disk.state();
-        let admitted = state.admit(by, Doing::Using);
-        finish(
-            admitted.and_then(|()| state.image.remove(parent, name, is_folder)),
-            reply,
-        );
+        let removed = self.watched(FileOp::Unlink, Subject::Entry(parent, name), |state| {
+            state.admit(by, Doing::Using)?;
+            state.image.remove(parent, name, is_folder)
+        });
+        finish(removed, reply);
     }
 }
 
@@ -206,8 +224,7 @@ impl Filesystem for Server {
         _: Option<BsdFileFlags>,
         reply: ReplyAttr,
     ) {
-        let mut state = self.disk.state();
-        let now = state.image.time;
+        let now = self.disk.state().image.time;
         let time = |time: Option<TimeOrNow>| {
             time.map(|time| match time {
                 TimeOrNow::SpecificTime(time) => time,
@@ -222,8 +239,16 @@ impl Filesystem for Server {
             accessed: time(accessed),
             modified: time(modified),
         };
-        let set = state.set(by, ino.0, handle, settings);
-        match set.and_then(|()| attr(&state, ino.0)) {
+        let set = |state: &mut State| {
+            state
+                .set(by, ino.0, handle, settings)
+                .and_then(|()| attr(state, ino.0))
+        };
+        let set = match size {
+            Some(_) => self.watched(FileOp::Truncate, Subject::Inode(ino.0), set),
+            None => set(&mut self.disk.state()),
+        };
+        match set {
             Ok(attr) => reply.attr(&TTL, &attr),
             Err(error) => reply.error(errno(error)),
         }
@@ -292,8 +317,8 @@ impl Filesystem for Server {
         if flags.bits() & !NO_REPLACE != 0 {
             return reply.error(fuser::Errno::EINVAL);
         }
-        let mut state = self.disk.state();
-        let renamed = state.admit(by, Doing::Using).and_then(|()| {
+        let renamed = self.watched(FileOp::Rename, Subject::Entry(new_parent.0, new_name), |state| {
+            state.admit(by, Doing::Using)?;
             let replace = flags.bits() & NO_REPLACE == 0;
             state
                 .image
@@ -316,14 +341,11 @@ impl Filesystem for Server {
         _: i32,
         reply: ReplyCreate,
     ) {
-        let mut state = self.disk.state();
-        let body = Body::File(File::default());
-        let made = state
-            .make(by, (parent.0, name), body, mode & !umask)
-            .and_then(|ino| {
-                let handle = state.open(by, ino)?;
-                Ok((attr(&state, ino)?, handle))
-            });
+        let made = self.watched(FileOp::Create, Subject::Entry(parent.0, name), |state| {
+            let ino = state.make(by, (parent.0, name), Body::File(File::default()), mode & !umask)?;
+            let handle = state.open(by, ino)?;
+            Ok((attr(state, ino)?, handle))
+        });
         match made {
             Ok((attr, handle)) => reply.created(&TTL, &attr, Generation(0), handle, FopenFlags::empty()),
             Err(error) => reply.error(errno(error)),
@@ -359,13 +381,16 @@ impl Filesystem for Server {
         _: Option<LockOwner>,
         reply: ReplyWrite,
     ) {
-        let mut state = self.disk.state();
-        // The kernel writes back the mapped pages of a process that lost power. They are discarded without an error, which the kernel
-        // would remember and report to the restarted process.
-        if flags.contains(WriteFlags::FUSE_WRITE_CACHE) && state.is_open(handle).is_err() {
-            return reply.written(bytes.len() as u32);
-        }
-        match state.write(by, ino.0, handle, at, bytes) {
+        let write = |state: &mut State| state.write(by, ino.0, handle, at, bytes);
+        let written = if flags.contains(WriteFlags::FUSE_WRITE_CACHE) {
+            // The kernel writes back the mapped pages of a process that lost power. They are discarded without an error, which the kernel
+            // would remember and report to the restarted process.
+            let mut state = self.disk.state();
+            state.is_open(handle).map_or(Ok(()), |()| write(&mut state))
+        } else {
+            self.watched(FileOp::Write, Subject::Inode(ino.0), write)
+        };
+        match written {
             Ok(()) => reply.written(bytes.len() as u32),
             Err(error) => reply.error(errno(error)),
         }
@@ -391,7 +416,7 @@ impl Filesystem for Server {
     }
 
     fn fsync(&self, by: &Request, ino: INodeNo, handle: FileHandle, data_only: bool, reply: ReplyEmpty) {
-        self.sync(by, handle, reply, move |state| match data_only {
+        self.sync(by, (ino.0, handle), reply, move |state| match data_only {
             true => state.image.sync_data(ino.0),
             false => state.image.sync(ino.0),
         });
@@ -421,7 +446,7 @@ impl Filesystem for Server {
     }
 
     fn fsyncdir(&self, by: &Request, ino: INodeNo, handle: FileHandle, _: bool, reply: ReplyEmpty) {
-        self.sync(by, handle, reply, move |state| state.image.sync(ino.0));
+        self.sync(by, (ino.0, handle), reply, move |state| state.image.sync(ino.0));
     }
 
     fn statfs(&self, _: &Request, _: INodeNo, reply: ReplyStatfs) {

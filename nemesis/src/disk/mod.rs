@@ -53,6 +53,7 @@ mod state;
 mod syncfs;
 #[cfg(test)]
 mod tests;
+mod watch;
 
 use std::fs;
 use std::io;

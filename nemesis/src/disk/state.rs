@@ -12,6 +12,8 @@ use splitbrain_collections::SortedMap;
 use super::Refusal;
 use super::image::Image;
 use super::inode::{Body, File, Ino, Owner};
+use crate::events::Events;
+use crate::node::Node;
 
 /// Where the number of a reader begins in a handle, above that of the last power failure.
 const READER_BITS: u32 = 32;
@@ -34,6 +36,10 @@ pub(super) struct State {
     listings: SortedMap<u64, Vec<(OsString, Ino)>>,
     /// How many have read a folder.
     readers: u64,
+    /// Where the operations are reported, and as whose.
+    pub(super) events: Option<(Events, Node)>,
+    /// The last known directory and name of the inodes in these reports.
+    pub(super) entries: SortedMap<Ino, (Ino, OsString)>,
 }
 
 /// What a request does, as far as a disk may refuse it.
@@ -68,6 +74,8 @@ impl State {
             missed_syncs: None,
             listings: SortedMap::new(),
             readers: 0,
+            events: None,
+            entries: SortedMap::new(),
         }
     }
 

@@ -219,6 +219,8 @@ mod tests {
                 start_ms: 1_000,
                 stop_ms,
                 when: None,
+                at: None,
+                until: None,
                 alone: false,
                 nodes: Vec::new(),
                 seed: 0,

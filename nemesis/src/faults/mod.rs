@@ -14,12 +14,14 @@
 //! A fault that is aimed at the leader waits a while for one to be known. Where none comes to be, it strikes
 //! another node, and its evidence says so.
 
+mod action;
 mod aim;
 mod clients;
 mod clock;
 mod corrupt_file;
 mod crash_loop;
 mod flapping;
+mod hold;
 mod impaired;
 mod kill;
 mod loss;
@@ -39,15 +41,18 @@ mod slow_disk;
 mod terminate;
 mod traitor;
 mod treated;
+mod upgrade;
 mod whole;
 
 use std::io;
 
 pub use aim::Aim;
+pub(crate) use hold::watch_messages;
 pub(crate) use right_clock::check_clocks_are_right;
 pub(crate) use traitor::check_nobody_lies;
 pub(crate) use whole::check_network_is_whole;
 
+use crate::actions::Actions;
 use crate::disk::{Corruption, Disk, DiskError, Refusal, Tail};
 use crate::firewall::{FirewallError, Treatment};
 use crate::grudge::CutShape;
@@ -76,6 +81,8 @@ pub struct Arena<'a> {
     pub moments: &'a dyn Moments,
     /// Knows who belongs to the cluster, and lets that change.
     pub membership: &'a dyn Membership,
+    /// Performs administrative actions, if the system has any.
+    pub actions: Option<&'a dyn Actions>,
     /// Whom a partition has cut off that is to be left [alone](ScheduledFault::alone): no fault that chooses whom it strikes
     /// chooses these.
     pub cut_off: &'a [Node],
@@ -84,7 +91,7 @@ pub struct Arena<'a> {
 impl Arena<'_> {
     /// The nodes that belong to the cluster just now: neither those that could join it, nor those that have left. What
     /// strikes none of these tests nothing.
-    fn members(&self) -> Vec<Node> {
+    pub(crate) fn members(&self) -> Vec<Node> {
         let (can_change, members) = (self.membership.can_change(), self.membership.in_force().members);
         let mut nodes = self.nodes.nodes();
         nodes.retain(|node| !can_change.contains(node) || members.contains(node));
@@ -285,6 +292,9 @@ pub fn build(scheduled: &ScheduledFault) -> Box<dyn Fault> {
         }
         FaultVariant::Traitor(variant) => Box::new(traitor::Betrayal::new(variant, scheduled)),
         FaultVariant::Membership(variant) => Box::new(membership::Membership::new(variant, scheduled)),
+        FaultVariant::Hold(variant) => Box::new(hold::Hold::new(variant, scheduled)),
+        FaultVariant::Action(name) => Box::new(action::Action::new(name, scheduled)),
+        FaultVariant::Upgrade(variant) => Box::new(upgrade::Upgrade::new(variant, scheduled)),
         FaultVariant::Custom(fault, set) => (fault.build)(aim(set)),
         FaultVariant::Memory(set) => Box::new(memory::NoMemory::new(aim(set))),
         FaultVariant::SlowCpu(set) => Box::new(slow_cpu::SlowCpu::new(aim(set))),

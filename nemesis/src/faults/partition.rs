@@ -311,6 +311,8 @@ mod tests {
                     start_ms: 0,
                     stop_ms: 1,
                     when: None,
+                    at: None,
+                    until: None,
                     alone: false,
                     nodes: Vec::new(),
                     seed,

@@ -27,6 +27,8 @@ pub(super) struct Power {
     of_all: bool,
     /// Whether it uses the strict model, regardless of the disk's default.
     is_strict: bool,
+    /// Whether a trigger has chosen the moment. Then there is no backlog, and the probe is written after the kill.
+    is_exact: bool,
     tail: Tail,
     seed: u64,
     killed: Vec<(Node, u32)>,
@@ -39,6 +41,7 @@ impl Power {
             aim,
             of_all: set == NodeSet::All && scheduled.nodes.is_empty(),
             is_strict: scheduled.variant.is_strict(),
+            is_exact: scheduled.at.is_some(),
             tail,
             seed: scheduled.seed,
             killed: Vec::new(),
@@ -115,14 +118,23 @@ impl Fault for Power {
             |_, state: &NodeState| matches!(state, NodeState::Running { .. } | NodeState::Paused { .. });
         let chosen = self.aim.choose(arena, is_alive)?;
         // At once: a slow disk may take its time.
-        let planted = parallel::for_each(&chosen, |node| Ok(disk(arena, *node)?.plant()));
-        let planted = planted.into_iter().collect::<Result<Vec<_>, _>>()?;
-        let disks = chosen.iter().map(|node| disk(arena, *node));
-        let disks = disks.collect::<Result<Vec<_>, _>>()?;
-        disks.iter().for_each(|disk| disk.stall(true));
-        thread::sleep(BACKLOG);
-        let results = parallel::for_each(&chosen, |node| Ok(arena.nodes.cut_power(*node)?));
-        disks.iter().for_each(|disk| disk.stall(false));
+        let plant = || {
+            let planted = parallel::for_each(&chosen, |node| Ok(disk(arena, *node)?.plant()));
+            planted.into_iter().collect::<Result<Vec<_>, _>>()
+        };
+        let cut_power = || parallel::for_each(&chosen, |node| Ok(arena.nodes.cut_power(*node)?));
+        let (results, planted) = if self.is_exact {
+            (cut_power(), plant()?)
+        } else {
+            let planted = plant()?;
+            let disks = chosen.iter().map(|node| disk(arena, *node));
+            let disks = disks.collect::<Result<Vec<_>, _>>()?;
+            disks.iter().for_each(|disk| disk.stall(true));
+            thread::sleep(BACKLOG);
+            let results = cut_power();
+            disks.iter().for_each(|disk| disk.stall(false));
+            (results, planted)
+        };
         let mut first_error = Ok(());
         for ((node, result), planted) in chosen.iter().zip(results).zip(planted) {
             match result {

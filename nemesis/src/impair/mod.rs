@@ -13,17 +13,20 @@
 //! again: rules do not queue what comes from there.
 
 mod effect;
+mod messages;
 mod packet;
 mod queue;
 mod worker;
 
 use std::io;
 use std::net::Ipv4Addr;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 pub use effect::{Effect, Spread, Tally};
 use rand_chacha::ChaCha8Rng;
 
+use crate::events::Events;
 use crate::firewall::{Firewall, FirewallError, Treatment};
 use crate::network::{Channel, Namespace};
 use effect::Applied;
@@ -51,7 +54,10 @@ pub(crate) struct Impairer {
     /// Those that may be impaired: all other nodes.
     peers: Vec<Ipv4Addr>,
     effects: Effects,
-    /// Exists while there are effects.
+    events: Events,
+    /// Whether triggers or holds need to see the messages.
+    is_watched: AtomicBool,
+    /// Exists while there are effects, or the messages are watched.
     worker: Mutex<Option<Worker>>,
 }
 
@@ -63,11 +69,13 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 impl Impairer {
     /// Nothing is impaired yet.
-    pub(crate) fn new(namespace: Namespace, peers: Vec<Ipv4Addr>) -> Self {
+    pub(crate) fn new(namespace: Namespace, peers: Vec<Ipv4Addr>, events: Events) -> Self {
         Self {
             namespace,
             peers,
             effects: Effects::default(),
+            events,
+            is_watched: AtomicBool::new(false),
             worker: Mutex::new(None),
         }
     }
@@ -81,10 +89,27 @@ impl Impairer {
     ) -> Result<(), ImpairError> {
         let mut worker = lock(&self.worker);
         lock(&self.effects).push(Applied::new(effect, sources, rng));
+        self.open(&mut worker)
+    }
+
+    /// Starts or stops reporting the packets to the node as events.
+    pub(crate) fn watch(&self, is_watched: bool) -> Result<(), ImpairError> {
+        let mut worker = lock(&self.worker);
+        self.is_watched.store(is_watched, Ordering::Relaxed);
+        if is_watched {
+            self.open(&mut worker)
+        } else if worker.is_some() && lock(&self.effects).is_empty() {
+            self.close(&mut worker)
+        } else {
+            Ok(())
+        }
+    }
+
+    fn open(&self, worker: &mut Option<Worker>) -> Result<(), ImpairError> {
         if worker.is_some() {
             return Ok(());
         }
-        let started = Worker::start(&self.namespace, Arc::clone(&self.effects));
+        let started = Worker::start(&self.namespace, Arc::clone(&self.effects), self.events.clone());
         let queued = started.map_err(ImpairError::Queue).and_then(|started| {
             *worker = Some(started);
             let firewall = Firewall::find()?;
@@ -104,11 +129,18 @@ impl Impairer {
         let mut worker = lock(&self.worker);
         {
             let mut effects = lock(&self.effects);
-            if effects.len() > 1 || !effects.iter().any(|applied| applied.effect.channel() == channel) {
+            if self.is_watched.load(Ordering::Relaxed)
+                || effects.len() > 1
+                || !effects.iter().any(|applied| applied.effect.channel() == channel)
+            {
                 effects.retain(|applied| applied.effect.channel() != channel);
                 return Ok(());
             }
         }
+        self.close(&mut worker)
+    }
+
+    fn close(&self, worker: &mut Option<Worker>) -> Result<(), ImpairError> {
         Firewall::find()?.remove(Some(&self.namespace), Treatment::Queue(QUEUE))?;
         lock(&self.effects).clear();
         match worker.take() {

@@ -5,11 +5,11 @@ use std::ops::Range;
 
 use crate::network::Channel;
 
-const TCP: u8 = 6;
-const UDP: u8 = 17;
+pub(super) const TCP: u8 = 6;
+pub(super) const UDP: u8 = 17;
 /// Where the length is within a UDP header, between the ports and the checksum, and where the data begin (RFC 768).
 const UDP_LENGTH: Range<usize> = 4..6;
-const UDP_DATA: usize = 8;
+pub(super) const UDP_DATA: usize = 8;
 
 /// What a packet is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,8 +19,8 @@ pub(super) struct Kind {
     /// The channel that it probes for, if it is a probe.
     pub(super) channel: Option<Channel>,
     /// Where its transport header begins.
-    header: usize,
-    protocol: u8,
+    pub(super) header: usize,
+    pub(super) protocol: u8,
 }
 
 impl Kind {

@@ -18,13 +18,17 @@ use nix::sys::socket::{
 use nix::sys::time::TimeSpec;
 
 use super::effect::decide;
+use super::messages::Messages;
 use super::packet::Kind;
 use super::queue::{Queue, Queued};
 use super::{Effects, QUEUE, lock};
+use crate::events::{Events, Flow, Packet};
 use crate::network::Namespace;
 
 /// How long it takes at most until the thread sees that it is to stop.
 const STOP_POLL: Duration = Duration::from_millis(10);
+/// The same until it sees that a hold has ended.
+const RELEASE_POLL: Duration = Duration::from_millis(1);
 /// How many packets are read before those are let go that are due.
 const BATCH: usize = 64;
 
@@ -37,7 +41,7 @@ pub(super) struct Worker {
 
 impl Worker {
     /// Binds the queue of the namespace and reads it from now on.
-    pub(super) fn start(namespace: &Namespace, effects: Effects) -> io::Result<Self> {
+    pub(super) fn start(namespace: &Namespace, effects: Effects, events: Events) -> io::Result<Self> {
         let (queue, raw) = namespace.run(|| Ok((Queue::bind(QUEUE)?, raw_socket()?)))?;
         let stop = Arc::new(AtomicBool::new(false));
         let requested = Arc::clone(&stop);
@@ -47,6 +51,10 @@ impl Worker {
             effects,
             held: BinaryHeap::new(),
             count: 0,
+            events,
+            messages: Messages::new(Instant::now()),
+            parked: Vec::new(),
+            releases: 0,
         };
         let thread = thread::Builder::new().name("impairer".to_owned());
         let thread = thread.spawn(move || line.run(&requested))?;
@@ -97,6 +105,11 @@ struct Line {
     held: BinaryHeap<Reverse<Held>>,
     /// How many packets came.
     count: u64,
+    events: Events,
+    messages: Messages,
+    /// The packets that a trigger or a fault holds, and [`Events::releases`] when they were last checked.
+    parked: Vec<(Flow, Packet, Held)>,
+    releases: u64,
 }
 
 impl Line {
@@ -107,9 +120,12 @@ impl Line {
                 let Some(queued) = self.queue.next()? else { break };
                 self.take(queued);
             }
+            self.unpark();
             self.release(Some(Instant::now()))?;
         }
         // No rule fills the queue any more: what is left are those that we hold, and those not read yet.
+        self.held
+            .extend(self.parked.drain(..).map(|(_, _, held)| Reverse(held)));
         self.release(None)?;
         while let Some(queued) = self.queue.next()? {
             self.queue.accept(queued.id)?;
@@ -120,8 +136,13 @@ impl Line {
     /// Waits for a packet, or until one is due.
     fn wait(&self) -> io::Result<()> {
         let due = self.held.peek().map(|Reverse(held)| held.release);
-        let patience = due.map_or(STOP_POLL, |due| {
-            due.saturating_duration_since(Instant::now()).min(STOP_POLL)
+        let poll = if self.parked.is_empty() {
+            STOP_POLL
+        } else {
+            RELEASE_POLL
+        };
+        let patience = due.map_or(poll, |due| {
+            due.saturating_duration_since(Instant::now()).min(poll)
         });
         let mut fds = [PollFd::new(self.queue.as_fd(), PollFlags::POLLIN)];
         match ppoll(&mut fds, Some(TimeSpec::from_duration(patience)), None) {
@@ -142,6 +163,7 @@ impl Line {
         };
         // What is no IPv4 packet is none of ours.
         if let Some(kind) = Kind::of(&payload) {
+            let classified = self.messages.classify(kind, &payload, now);
             let decision = decide(&mut lock(&self.effects), kind, now);
             held.release = decision.release;
             let flipped = decision
@@ -149,8 +171,27 @@ impl Line {
                 .is_some_and(|draw| kind.flip_bit(&mut payload, draw));
             held.damaged = flipped.then(|| payload.clone());
             held.copy = decision.copy.then_some(payload);
+            if let Some((flow, packet)) =
+                classified.filter(|(flow, packet)| self.events.packet(*flow, *packet))
+            {
+                return self.parked.push((flow, packet, held));
+            }
         }
         self.held.push(Reverse(held));
+    }
+
+    /// Lets the packets continue that no rule holds any more. They keep their time, and so their order.
+    fn unpark(&mut self) {
+        if self.parked.is_empty() {
+            return;
+        }
+        let releases = self.events.releases();
+        if std::mem::replace(&mut self.releases, releases) != releases {
+            let free = self
+                .parked
+                .extract_if(.., |(flow, packet, _)| !self.events.holds(*flow, *packet));
+            self.held.extend(free.map(|(_, _, held)| Reverse(held)));
+        }
     }
 
     /// Lets go what is due at `now`, or all.

@@ -29,6 +29,7 @@ pub(crate) use links::NODE_LINK;
 pub use namespace::Namespace;
 pub use probe::{Arrival, Channel, DATAGRAM_BYTES_MIN, Endpoint, ProbeRound};
 
+use crate::events::Events;
 use crate::impair::Impairer;
 use crate::node::Node;
 use blocked::BlockedLinks;
@@ -88,6 +89,7 @@ pub struct Network {
     probes: Arc<[Probes]>,
     impairers: Arc<[Impairer]>,
     blocked: Arc<Mutex<Option<BlockedLinks>>>,
+    events: Events,
 }
 
 impl Network {
@@ -124,9 +126,14 @@ impl Network {
             .into_iter()
             .collect::<io::Result<_>>()
             .map_err(io("opening a socket for probes"))?;
+        let events = Events::default();
         let impairer = |(node, namespace): (&Node, &Namespace)| {
             let peers = nodes.iter().filter(|peer| *peer != node);
-            Impairer::new(namespace.clone(), peers.map(|peer| address(*peer)).collect())
+            Impairer::new(
+                namespace.clone(),
+                peers.map(|peer| address(*peer)).collect(),
+                events.clone(),
+            )
         };
         let network = Self {
             impairers: nodes.iter().zip(&namespaces).map(impairer).collect(),
@@ -134,6 +141,7 @@ impl Network {
             namespaces,
             probes,
             blocked: Arc::default(),
+            events,
         };
         network.wait_until_ready()?;
         Ok(network)
@@ -176,6 +184,12 @@ impl Network {
         blocked
             .as_mut()
             .map_or(Ok(()), |blocked| blocked.change(links, faults))
+    }
+
+    /// The events of its nodes.
+    #[must_use]
+    pub fn events(&self) -> &Events {
+        &self.events
     }
 
     /// All nodes, in order.

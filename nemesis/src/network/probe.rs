@@ -58,11 +58,13 @@ pub enum Channel {
     Corruptions,
     /// How much comes in a time.
     Rates,
+    /// Which links hold their packets.
+    Holds,
 }
 
 impl Channel {
     /// Every channel.
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 9] = [
         Self::Ways,
         Self::Losses,
         Self::Cuts,
@@ -71,6 +73,7 @@ impl Channel {
         Self::Copies,
         Self::Corruptions,
         Self::Rates,
+        Self::Holds,
     ];
 
     /// The UDP port from and to which its datagrams go, in every namespace.

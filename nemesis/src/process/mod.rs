@@ -15,6 +15,7 @@ mod nodes;
 mod preload;
 mod threads;
 mod throttle;
+mod versions;
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
@@ -159,6 +160,8 @@ enum State {
 pub struct NodeProcess {
     node: Node,
     command: Command,
+    /// The command of the version that it does not run now, if there are two, and whether `command` is the new one.
+    other_version: Option<(Command, bool)>,
     logs: LogFiles,
     /// How long they were when it was started last.
     logs_before: log_tail::Lengths,
@@ -186,19 +189,7 @@ impl NodeProcess {
         logs: LogFiles,
         namespace: &Namespace,
     ) -> Result<Self, ProcessError> {
-        let open = |path: &Path| {
-            open_log(path).map_err(|source| ProcessError::Io {
-                node,
-                step: "opening a log file",
-                source,
-            })
-        };
-        command
-            .stdin(Stdio::null())
-            .stdout(open(&logs.stdout)?)
-            .stderr(open(&logs.stderr)?)
-            .process_group(0);
-        namespace.attach(&mut command);
+        prepare(node, &mut command, &logs, namespace)?;
         let namespace = namespace.number().map_err(|source| ProcessError::Io {
             node,
             step: "inspecting the network namespace",
@@ -207,6 +198,7 @@ impl NodeProcess {
         Ok(Self {
             node,
             command,
+            other_version: None,
             logs,
             logs_before: log_tail::Lengths::default(),
             clock: None,
@@ -324,6 +316,7 @@ impl NodeProcess {
     /// If it does not run, had died by itself before, or cannot be waited for.
     pub fn kill(&mut self) -> Result<Killed, ProcessError> {
         self.signal(Signal::SIGKILL)?;
+        self.release_file_operation(false);
         self.wait_for_kill()
     }
 
@@ -337,7 +330,13 @@ impl NodeProcess {
         if let Some(disk) = &self.disk {
             disk.go_dark();
         }
+        self.release_file_operation(false);
         self.wait_for_kill()
+    }
+
+    /// A thread whose file operation is held for a trigger cannot react to a signal.
+    fn release_file_operation(&self, survives: bool) {
+        self.disk.iter().for_each(|disk| disk.signalled(survives));
     }
 
     fn wait_for_kill(&mut self) -> Result<Killed, ProcessError> {
@@ -378,6 +377,7 @@ impl NodeProcess {
     pub fn ask_to_end(&mut self) -> Result<u32, ProcessError> {
         let pid = self.pid()?;
         self.signal(Signal::SIGTERM)?;
+        self.release_file_operation(true);
         if let State::Up { leaving, .. } = &mut self.state {
             *leaving = true;
         }
@@ -402,6 +402,7 @@ impl NodeProcess {
         // Nobody else may continue it.
         *self.gate.lock().unwrap_or_else(PoisonError::into_inner) = true;
         self.signal(Signal::SIGSTOP)?;
+        self.release_file_operation(true);
         // From here on it must be resumed, however long its threads take to stop.
         self.set_paused(true);
         self.wait_for_threads("paused", |states| states.stopped == states.threads)
@@ -603,6 +604,29 @@ impl Drop for NodeProcess {
         // Not running is the usual case, and nobody is left to be told of another.
         let _ = self.kill();
     }
+}
+
+/// Sets up a command as [`NodeProcess::new`] describes.
+fn prepare(
+    node: Node,
+    command: &mut Command,
+    logs: &LogFiles,
+    namespace: &Namespace,
+) -> Result<(), ProcessError> {
+    let open = |path: &Path| {
+        open_log(path).map_err(|source| ProcessError::Io {
+            node,
+            step: "opening a log file",
+            source,
+        })
+    };
+    command
+        .stdin(Stdio::null())
+        .stdout(open(&logs.stdout)?)
+        .stderr(open(&logs.stderr)?)
+        .process_group(0);
+    namespace.attach(command);
+    Ok(())
 }
 
 /// Whether this is how a process ends that was asked to.

@@ -3,7 +3,8 @@
 use std::sync::{Mutex, PoisonError};
 
 use super::{
-    ClockControl, Death, Exited, Killed, Memory, NodeProcess, NodeState, ProcessError, ThreadStates, Throttle,
+    ClockControl, Death, Exited, Killed, LogFiles, Memory, NodeProcess, NodeState, ProcessError,
+    ThreadStates, Throttle,
 };
 use crate::disk::Disk;
 use crate::node::Node;
@@ -76,6 +77,18 @@ pub trait Nodes: Sync {
     fn clock(&self, node: Node) -> Option<ClockControl>;
     /// The disk that its data folder is on, if it is one that can fail.
     fn disk(&self, node: Node) -> Option<Disk>;
+
+    /// Its log files.
+    fn logs(&self, node: Node) -> Option<LogFiles>;
+
+    /// Whether it starts the new one of two versions; `None` if it has only one.
+    fn is_upgraded(&self, node: Node) -> Option<bool>;
+
+    /// Selects the version of its later starts.
+    ///
+    /// # Errors
+    /// If there is no such node.
+    fn set_upgraded(&self, node: Node, upgraded: bool) -> Result<(), ProcessError>;
 }
 
 /// The processes of the nodes `n1` and up.
@@ -230,6 +243,21 @@ impl Nodes for NodeProcesses {
         self.with(node, |process| Ok(process.clock().cloned()))
             .ok()
             .flatten()
+    }
+
+    fn logs(&self, node: Node) -> Option<LogFiles> {
+        self.with(node, |process| Ok(process.logs.clone())).ok()
+    }
+
+    fn is_upgraded(&self, node: Node) -> Option<bool> {
+        self.with(node, |process| Ok(process.is_upgraded())).ok()?
+    }
+
+    fn set_upgraded(&self, node: Node, upgraded: bool) -> Result<(), ProcessError> {
+        self.with(node, |process| {
+            process.set_upgraded(upgraded);
+            Ok(())
+        })
     }
 
     fn disk(&self, node: Node) -> Option<Disk> {

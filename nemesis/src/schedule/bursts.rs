@@ -11,7 +11,7 @@ use rand_chacha::rand_core::Rng as _;
 use splitbrain_collections::{SortIndirect as _, SortedMap};
 
 use super::generate::finish;
-use super::{FaultKind, FaultVariant, Moment, Schedule, ScheduledFault};
+use super::{EventKind, FaultKind, FaultVariant, Moment, Schedule, ScheduledFault};
 use crate::rng;
 
 /// Which stream of a seed decides: none that a kind of fault, a timeline or the rounds have.
@@ -42,6 +42,8 @@ pub enum Feature {
     Length(u64),
     /// No other fault was in force for so many milliseconds before it, likewise.
     Quiet(u64),
+    /// The event at which it is injected.
+    Event(EventKind),
 }
 
 impl fmt::Display for Feature {
@@ -51,6 +53,7 @@ impl fmt::Display for Feature {
             Self::Aim(variant) => write!(f, "{variant}"),
             Self::Moment(None) => f.write_str("at any moment"),
             Self::Moment(Some(moment)) => write!(f, "{moment}"),
+            Self::Event(event) => write!(f, "at {event}"),
             Self::Length(ms) => write!(f, "for {ms} ms or more"),
             Self::Quiet(ms) => write!(f, "after {ms} ms of quiet or more"),
         }
@@ -166,6 +169,8 @@ impl Bursts<'_> {
             start_ms,
             stop_ms: start_ms + self.length(&LENGTHS_MS, Feature::Length, rng),
             when: when.flatten(),
+            at: None,
+            until: None,
             alone: variant.leaves_alone() && rng::below(3, rng) > 0,
             nodes: Vec::new(),
             seed: rng.next_u64(),
@@ -216,7 +221,12 @@ impl Schedule {
         events.retain_mut(|fault| {
             let free_ms = free_from_ms.entry(fault.variant.kind()).or_insert(HEAD_MS);
             let length_ms = fault.stop_ms.saturating_sub(fault.start_ms);
-            fault.start_ms = fault.start_ms.max(*free_ms);
+            // A trigger that is armed when the last fault ends sees the restart.
+            let gap_ms = u64::from(fault.at.is_some());
+            if !fault.variant.kind().may_overlap() {
+                fault.start_ms = fault.start_ms.max(*free_ms - gap_ms);
+            }
+            fault.start_ms = fault.start_ms.max(HEAD_MS);
             fault.stop_ms = (fault.start_ms + length_ms).min(end_ms);
             let fits = fault.start_ms + SHORTEST_MS <= fault.stop_ms;
             if fits {
@@ -239,6 +249,7 @@ impl Schedule {
                 Feature::Moment(fault.when),
                 Feature::Length(class(&LENGTHS_MS, fault.stop_ms - fault.start_ms)),
             ];
+            of_fault.extend(fault.at.iter().map(|trigger| Feature::Event(trigger.event)));
             if fault.start_ms > over_ms {
                 of_fault.push(Feature::Quiet(class(&LULLS_MS, fault.start_ms - over_ms)));
             }

@@ -195,6 +195,8 @@ pub(super) fn draw_fault(
         start_ms,
         stop_ms,
         when: None,
+        at: None,
+        until: None,
         alone: variant.leaves_alone(),
         nodes: Vec::new(),
         seed: rng.next_u64(),
@@ -225,7 +227,10 @@ impl Bag {
             .copied()
             .filter(|variant| variant.kind() == kind)
             .collect();
-        if let Some(variant) = named.iter().find(|variant| !variants.contains(variant)) {
+        if let Some(variant) = named
+            .iter()
+            .find(|variant| kind != FaultKind::Action && !variants.contains(variant))
+        {
             return Err(ScheduleError::NoVariant {
                 variant: *variant,
                 nodes: count,
@@ -362,6 +367,8 @@ mod tests {
             start_ms,
             stop_ms,
             when: None,
+            at: None,
+            until: None,
             alone: false,
             nodes: Vec::new(),
             seed: 0,

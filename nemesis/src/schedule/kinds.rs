@@ -5,6 +5,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
+use super::control::{ANY_ACTION, HoldVariant, UpgradeVariant};
 use super::custom::CustomFault;
 use super::links::{DelayVariant, LinksVariant};
 use super::variants::{
@@ -65,6 +66,12 @@ pub enum FaultKind {
     Membership,
     /// Nodes tell each other node something else.
     Traitor,
+    /// Messages between nodes are held, and delivered later.
+    Hold,
+    /// The system performs an administrative action.
+    Action,
+    /// A node is restarted with another version.
+    Upgrade,
     /// A fault from another crate.
     Custom(&'static CustomFault),
 }
@@ -95,7 +102,7 @@ fn known() -> String {
 
 impl FaultKind {
     /// The built-in kinds.
-    pub const ALL: [Self; 24] = [
+    pub const ALL: [Self; 27] = [
         Self::Partition,
         Self::Kill,
         Self::Pause,
@@ -120,6 +127,9 @@ impl FaultKind {
         Self::CorruptFile,
         Self::Membership,
         Self::Traitor,
+        Self::Hold,
+        Self::Action,
+        Self::Upgrade,
     ];
 
     /// The built-in kinds, and those that have been [installed](CustomFault::install).
@@ -157,6 +167,9 @@ impl FaultKind {
             Self::CorruptFile => "corrupt-file",
             Self::Membership => "membership",
             Self::Traitor => "traitor",
+            Self::Hold => "hold",
+            Self::Action => "action",
+            Self::Upgrade => "upgrade",
             Self::Custom(fault) => fault.name,
         }
     }
@@ -188,6 +201,9 @@ impl FaultKind {
             Self::CorruptFile => 30,
             Self::Membership => 32,
             Self::Traitor => 33,
+            Self::Hold => 34,
+            Self::Action => 35,
+            Self::Upgrade => 36,
             Self::Custom(fault) => fault.stream(),
         }
     }
@@ -224,6 +240,11 @@ impl FaultKind {
                 "membership changes: a spare node joins, a member leaves, or a spare replaces a member"
             }
             Self::Traitor => "Byzantine nodes send conflicting messages to their peers",
+            Self::Hold => "messages between nodes are held, and arrive in order when the fault ends",
+            Self::Action => {
+                "an administrative action of the system, such as a compaction; the variant is its name"
+            }
+            Self::Upgrade => "nodes are restarted in turn with the version that --upgrade-to selects",
             Self::Custom(fault) => fault.summary,
             Self::Memory => "processes cannot allocate more memory",
             Self::SlowCpu => {
@@ -245,6 +266,7 @@ impl FaultKind {
                 | Self::Duplicate
                 | Self::Corrupt
                 | Self::Slow
+                | Self::Hold
         )
     }
 
@@ -262,7 +284,17 @@ impl FaultKind {
 
     /// Whether it needs a process that runs when it starts.
     pub(super) fn needs_a_process(self) -> bool {
-        !self.strikes_the_network() && !matches!(self, Self::SlowDisk | Self::Membership | Self::Traitor)
+        !self.strikes_the_network()
+            && !matches!(
+                self,
+                Self::SlowDisk | Self::Membership | Self::Traitor | Self::Action
+            )
+    }
+
+    /// Whether several faults of this kind can be active at once.
+    #[must_use]
+    pub fn may_overlap(self) -> bool {
+        self == Self::Hold
     }
 
     /// Whether it bends the clocks of nodes.
@@ -285,7 +317,7 @@ impl FaultKind {
             Self::Partition => &[Facility::Cuts],
             Self::Loss => &[Facility::Losses],
             Self::Cut => &[Facility::Cuts, Facility::Resets],
-            Self::Delay | Self::Reorder | Self::Duplicate | Self::Corrupt => &[Facility::Queues],
+            Self::Delay | Self::Reorder | Self::Duplicate | Self::Corrupt | Self::Hold => &[Facility::Queues],
             Self::Slow => &[Facility::Rates],
             Self::Kill | Self::Pause | Self::Drift | Self::Clock => &[],
             Self::Terminate
@@ -293,7 +325,9 @@ impl FaultKind {
             | Self::SlowCpu
             | Self::Memory
             | Self::Membership
-            | Self::Traitor => &[],
+            | Self::Traitor
+            | Self::Action
+            | Self::Upgrade => &[],
             Self::Power | Self::TornWrite => &[Facility::Disks],
             Self::DiskFull | Self::DiskError | Self::SlowDisk | Self::CorruptFile => &[Facility::Disks],
         }
@@ -325,7 +359,9 @@ impl FaultKind {
                 let shapes = CutShape::ALL.into_iter().filter(|shape| shape.exists(count));
                 shapes.map(FaultVariant::Cut).collect()
             }
-            Self::Delay | Self::Reorder | Self::Duplicate | Self::Corrupt | Self::Slow if count < 2 => {
+            Self::Delay | Self::Reorder | Self::Duplicate | Self::Corrupt | Self::Slow | Self::Hold
+                if count < 2 =>
+            {
                 Vec::new()
             }
             Self::Delay => DelayVariant::ALL.map(FaultVariant::Delay).into(),
@@ -333,6 +369,10 @@ impl FaultKind {
             Self::Duplicate => LinksVariant::ALL.map(FaultVariant::Duplicate).into(),
             Self::Corrupt => LinksVariant::ALL.map(FaultVariant::Corrupt).into(),
             Self::Slow => LinksVariant::ALL.map(FaultVariant::Slow).into(),
+            Self::Hold => HoldVariant::ALL.map(FaultVariant::Hold).into(),
+            Self::Action | Self::Upgrade if count == 0 => Vec::new(),
+            Self::Action => vec![FaultVariant::Action(ANY_ACTION)],
+            Self::Upgrade => UpgradeVariant::ALL.map(FaultVariant::Upgrade).into(),
             Self::Terminate => sets.map(FaultVariant::Terminate).collect(),
             Self::CrashLoop => few(count).map(FaultVariant::CrashLoop).collect(),
             Self::SlowCpu => few(count).map(FaultVariant::SlowCpu).collect(),

@@ -7,6 +7,7 @@
 //! tail begins.
 
 mod bursts;
+mod control;
 mod custom;
 mod generate;
 mod kinds;
@@ -15,6 +16,7 @@ mod mixture;
 mod moment;
 mod room;
 mod rounds;
+mod trigger;
 mod variants;
 
 use std::time::Duration;
@@ -23,17 +25,20 @@ use serde::{Deserialize, Serialize};
 use splitbrain_collections::{SortIndirect as _, SortedMap, SortedSet};
 
 pub use bursts::{Bursts, Feature};
+pub use control::{ANY_ACTION, ActionName, HoldVariant, UpgradeVariant, action_name};
 pub use custom::CustomFault;
 pub use generate::Intervals;
 pub use kinds::{FaultKind, FaultKindError};
 pub use links::{DelayVariant, LinksVariant};
 pub use mixture::Mixture;
 pub use moment::{Moment, Moments, NoMoments};
+pub use trigger::{EventKind, FileOp, Selector, Trigger};
 pub use variants::{
     ClockVariant, DRIFT, DRIFT_PPM, DriftVariant, FaultVariant, FileCorruption, LossVariant,
     MembershipVariant, Naming, TraitorVariant,
 };
 
+use crate::facility::Facility;
 use crate::grudge::Grudge;
 use crate::node::Node;
 use crate::rng;
@@ -54,6 +59,12 @@ pub struct ScheduledFault {
     /// it strikes all the same.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub when: Option<Moment>,
+    /// The event at which it is injected. The schedule stands still from `start_ms` until then.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub at: Option<Box<Trigger>>,
+    /// The event at which it is healed. The schedule stands still from `stop_ms` until then.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub until: Option<Box<Trigger>>,
     /// Whether no other fault strikes the nodes that it cuts off, for as long as it does: what they say then is what a client
     /// that is cut off with them hears.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -66,6 +77,28 @@ pub struct ScheduledFault {
 }
 
 impl ScheduledFault {
+    /// A fault that chooses its nodes by its variant, and waits for nothing.
+    #[must_use]
+    pub fn new(variant: FaultVariant, start_ms: u64, stop_ms: u64, seed: u64) -> Self {
+        Self {
+            id: 0,
+            variant,
+            start_ms,
+            stop_ms,
+            when: None,
+            at: None,
+            until: None,
+            alone: false,
+            nodes: Vec::new(),
+            seed,
+        }
+    }
+
+    /// Its triggers.
+    pub fn triggers(&self) -> impl Iterator<Item = &Trigger> {
+        self.at.iter().chain(&self.until).map(AsRef::as_ref)
+    }
+
     /// How long it is to be in force; 0 where it stops before it starts.
     #[must_use]
     pub fn duration(&self) -> Duration {
@@ -157,6 +190,7 @@ impl ScheduledFault {
             (Naming::Must, true) => Err(ScheduleError::NamesNobody { id, variant }),
             (Naming::MustNot, false) => Err(ScheduleError::TakesNoNames { id, variant }),
             (Naming::Must, false) => Ok(()),
+            _ if kind == FaultKind::Action => Ok(()),
             _ if !kind.variants(members).contains(&variant) => {
                 Err(ScheduleError::TooFewNodes { kind, nodes: members })
             }
@@ -318,6 +352,31 @@ impl Schedule {
         kinds.into_iter().collect()
     }
 
+    /// The triggers of all its faults.
+    pub fn triggers(&self) -> impl Iterator<Item = &Trigger> {
+        self.events.iter().flat_map(ScheduledFault::triggers)
+    }
+
+    /// What its triggers need of the host, each once, with an event that needs it.
+    #[must_use]
+    pub fn trigger_needs(&self) -> Vec<(EventKind, Facility)> {
+        let first = |is: fn(EventKind) -> bool, facility| {
+            Some((self.triggers().find(|trigger| is(trigger.event))?.event, facility))
+        };
+        let needs = [
+            first(EventKind::is_file, Facility::Disks),
+            first(EventKind::is_message, Facility::Queues),
+        ];
+        needs.into_iter().flatten().collect()
+    }
+
+    /// Whether its faults or triggers need this of the host.
+    #[must_use]
+    pub fn needs(&self, facility: Facility) -> bool {
+        self.kinds().iter().any(|kind| kind.needs().contains(&facility))
+            || self.trigger_needs().iter().any(|(_, needed)| *needed == facility)
+    }
+
     /// How many nodes its faults need that do not belong to the cluster at first.
     #[must_use]
     pub fn spares(&self) -> usize {
@@ -343,6 +402,7 @@ impl Schedule {
             fault.validate(count, spares)?;
             if let Some(earlier) = last_of_kind.insert(kind, fault)
                 && fault.start_ms < earlier.stop_ms
+                && !kind.may_overlap()
             {
                 return Err(ScheduleError::Overlap {
                     kind,

@@ -195,6 +195,8 @@ impl Table<'_> {
             start_ms,
             stop_ms,
             when: None,
+            at: None,
+            until: None,
             alone: variant.leaves_alone(),
             nodes: Vec::new(),
             seed: self.rng.next_u64(),

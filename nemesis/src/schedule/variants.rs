@@ -4,6 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use super::control::{ActionName, HoldVariant, UpgradeVariant, action_name};
 use super::links::{DelayVariant, LinksVariant};
 use super::{CustomFault, FaultKind};
 use crate::grudge::{CutShape, PartitionShape};
@@ -65,6 +66,12 @@ pub enum FaultVariant {
     StrictPower(NodeSet),
     /// [`TornWrite`](Self::TornWrite) under the strict disk model.
     StrictTornWrite(NodeSet),
+    /// Hold messages.
+    Hold(HoldVariant),
+    /// Perform the action of this [name](action_name).
+    Action(ActionName),
+    /// Restart a node with another version.
+    Upgrade(UpgradeVariant),
     /// A fault from another crate, at these nodes.
     Custom(&'static CustomFault, NodeSet),
 }
@@ -89,13 +96,32 @@ impl TryFrom<Named> for FaultVariant {
     type Error = String;
 
     fn try_from(Named { kind, variant }: Named) -> Result<Self, String> {
-        let mut known = Self::all(kind).into_iter();
-        let found = known.find(|known| known.name() == variant);
-        found.ok_or_else(|| format!("unknown variant `{variant}` of {kind}; see `splitbrain list faults`"))
+        Self::named(kind, &variant)
+            .ok_or_else(|| format!("unknown variant `{variant}` of {kind}; see `splitbrain list faults`"))
     }
 }
 
 impl FaultVariant {
+    /// The variant of this name. Only the system knows its actions, so any name is accepted for one.
+    #[must_use]
+    pub fn named(kind: FaultKind, name: &str) -> Option<Self> {
+        match kind {
+            FaultKind::Action => Some(Self::Action(action_name(name))),
+            _ => Self::all(kind).into_iter().find(|known| known.name() == name),
+        }
+    }
+
+    /// Whether it chooses one node at random. After a trigger, that is the node of the event.
+    #[must_use]
+    pub fn targets_one(self) -> bool {
+        match self {
+            Self::Partition(shape) => shape == PartitionShape::One,
+            Self::Hold(variant) => !variant.aims_at_leader(),
+            Self::Drift(_) | Self::Clock(_) | Self::CorruptFile(_) => !self.aims_at_leader(),
+            _ => self.node_set() == Some(NodeSet::One),
+        }
+    }
+
     /// The kind.
     #[must_use]
     pub fn kind(self) -> FaultKind {
@@ -124,6 +150,9 @@ impl FaultVariant {
             Self::CorruptFile(_) => FaultKind::CorruptFile,
             Self::Membership(_) => FaultKind::Membership,
             Self::Traitor(_) => FaultKind::Traitor,
+            Self::Hold(_) => FaultKind::Hold,
+            Self::Action(_) => FaultKind::Action,
+            Self::Upgrade(_) => FaultKind::Upgrade,
             Self::Custom(fault, _) => FaultKind::Custom(fault),
         }
     }
@@ -150,6 +179,9 @@ impl FaultVariant {
             Self::CorruptFile(variant) => variant.name(),
             Self::Membership(variant) => variant.name(),
             Self::Traitor(variant) => variant.name(),
+            Self::Hold(variant) => variant.name(),
+            Self::Action(name) => name,
+            Self::Upgrade(variant) => variant.name(),
             Self::StrictPower(nodes) | Self::StrictTornWrite(nodes) => match nodes {
                 NodeSet::One => "strict-one",
                 NodeSet::Minority => "strict-minority",
@@ -236,7 +268,7 @@ impl FaultVariant {
         match self {
             Self::SlowCpu(_) | Self::SlowDisk(_) => None,
             Self::Custom(fault, _) if !fault.stops_nodes => None,
-            Self::CorruptFile(_) => Some(NodeSet::One),
+            Self::CorruptFile(_) | Self::Upgrade(_) => Some(NodeSet::One),
             _ => self.node_set(),
         }
     }
@@ -272,7 +304,10 @@ impl FaultVariant {
 
     /// Whether it strikes only where somebody has asked for this very variant: a correct system need not tolerate it.
     pub(super) fn must_be_asked_for(self) -> bool {
-        self == Self::Traitor(TraitorVariant::Third) || self.is_strict()
+        matches!(
+            self,
+            Self::Traitor(TraitorVariant::Third) | Self::Upgrade(UpgradeVariant::RoundTrip)
+        ) || self.is_strict()
     }
 
     /// Whether it strikes at whoever leads. Such variants come early: they are what most bugs wait for.
@@ -289,6 +324,7 @@ impl FaultVariant {
             Self::Corrupt(variant) | Self::Slow(variant) => variant == LinksVariant::LeaderLinks,
             Self::CorruptFile(variant) => variant == FileCorruption::LeaderBitFlip,
             Self::Membership(variant) => variant == MembershipVariant::LeaderLeaves,
+            Self::Hold(variant) => variant.aims_at_leader(),
             _ => self.node_set() == Some(NodeSet::Primaries),
         }
     }

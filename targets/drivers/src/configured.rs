@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use splitbrain_consensus::{NodeId, Role};
 
 use crate::call::{Call, Completion};
-use crate::driver::{Connection, Driver, Endpoint, ReadMode};
+use crate::driver::{Action, Connection, Driver, Endpoint, ReadMode};
 use crate::settings::{SettingError, Settings};
 use crate::status::{NodeStatus, StatusError};
 use crate::status_check::StatusCheck;
@@ -137,6 +137,14 @@ impl Driver for Configured {
 
     async fn prepare(&self, at: Endpoint) -> Result<(), StatusError> {
         self.inner().prepare(self.endpoint(at.node, at)).await
+    }
+
+    fn actions(&self) -> &'static [Action] {
+        self.plain.actions()
+    }
+
+    async fn act(&self, name: &str, at: Endpoint, leader: Endpoint) -> Result<String, StatusError> {
+        self.inner().act(name, at, leader).await
     }
 
     fn port(&self) -> u16 {

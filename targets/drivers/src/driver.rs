@@ -61,6 +61,15 @@ impl ReadMode {
     }
 }
 
+/// An administrative action, such as a compaction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Action {
+    /// Its name, which is the variant of the fault `action`.
+    pub name: &'static str,
+    /// The role of the node that it is for; `None` for any.
+    pub on: Option<Role>,
+}
+
 /// One wire protocol.
 #[async_trait]
 pub trait Driver: Send + Sync {
@@ -105,6 +114,22 @@ pub trait Driver: Send + Sync {
     /// If a key is unknown or its value is invalid.
     fn configure(&self, settings: &Settings<'_>) -> Result<Option<Box<dyn Driver>>, SettingError> {
         settings.table.only(&[]).map(|()| None)
+    }
+
+    /// The administrative actions that its protocol offers.
+    fn actions(&self) -> &'static [Action] {
+        &[]
+    }
+
+    /// Performs an action for the node `at`, and describes the result. `leader` is `at` if no leader is known.
+    ///
+    /// # Errors
+    /// If the system rejects it, or does not respond in time.
+    async fn act(&self, name: &str, _at: Endpoint, _leader: Endpoint) -> Result<String, StatusError> {
+        Err(StatusError::Rejected(format!(
+            "the {} driver has no action {name}",
+            self.name()
+        )))
     }
 
     /// The standard port of its protocol.

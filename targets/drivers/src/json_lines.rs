@@ -16,7 +16,7 @@ use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::call::{Call, Completion};
-use crate::driver::{Connection, Driver, Endpoint};
+use crate::driver::{Action, Connection, Driver, Endpoint};
 use crate::status::{NodeStatus, StatusError};
 use crate::transcript;
 
@@ -25,6 +25,12 @@ const ANSWER_BYTES_MAX: usize = 16 << 20;
 
 /// How much of a malformed response an error quotes.
 const SHOWN_BYTES_MAX: usize = 200;
+
+/// The action of a system that implements the request `transfer_leadership`.
+pub const TRANSFER_LEADERSHIP: Action = Action {
+    name: "transfer-leadership",
+    on: Some(Role::Follower),
+};
 
 /// The driver of the bundled systems, and the default for system files.
 #[derive(Clone, Copy, Debug)]
@@ -44,6 +50,20 @@ impl Driver for JsonLines {
 
     async fn status(&self, of: Endpoint) -> Result<NodeStatus, StatusError> {
         status(&mut *self.connect(of, "status").await?, of.timeout).await
+    }
+
+    async fn act(&self, _name: &str, at: Endpoint, leader: Endpoint) -> Result<String, StatusError> {
+        ask(
+            leader.addr,
+            leader.node,
+            RequestBody::TransferLeadership { target: at.node },
+            leader.timeout,
+        )
+        .await?;
+        Ok(format!(
+            "{} began to transfer its leadership to {}",
+            leader.node, at.node
+        ))
     }
 
     async fn leaderless_status(&self, of: Endpoint) -> Result<NodeStatus, StatusError> {

@@ -31,7 +31,7 @@ pub mod zookeeper;
 pub use async_trait::async_trait;
 pub use call::{Call, Completion};
 pub use configured::Configured;
-pub use driver::{Connection, Driver, Endpoint, ReadMode};
+pub use driver::{Action, Connection, Driver, Endpoint, ReadMode};
 pub use splitbrain_consensus::{NodeId, Role, Version};
 pub use splitbrain_service::wire;
 pub use status::{NodeStatus, StatusError};

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use splitbrain_consensus::{NodeId, Planted};
 use splitbrain_drivers::json_lines::JsonLines;
-use splitbrain_drivers::{Driver, Endpoint};
+use splitbrain_drivers::{Action, Driver, Endpoint};
 
 use crate::file::SystemFile;
 use crate::installation::Missing;
@@ -128,6 +128,8 @@ pub struct Properties<'a> {
     pub rate_max: f64,
     /// Which nodes can join and leave a running cluster.
     pub membership: MembershipChanges,
+    /// Its administrative actions. The driver performs those that no system file defines.
+    pub actions: &'a [Action],
     /// How its clocks can be skewed.
     pub clocks: Clocks,
     /// The option that sets the clock drift, in parts per million, which its read modes tolerate.
@@ -182,6 +184,7 @@ impl Properties<'_> {
         rate_max: f64::INFINITY,
         membership: MembershipChanges::Nobody("its membership is fixed"),
         clocks: Clocks::Fixed("its description does not say how to skew its clocks"),
+        actions: &[],
         clock_drift_option: None,
         needs_real_disks: None,
         write_quorum: |_, _, _| None,

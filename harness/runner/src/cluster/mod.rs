@@ -1,5 +1,6 @@
 //! The cluster of a run: its processes, and what its nodes report about themselves.
 
+pub(crate) mod command;
 pub(crate) mod convergence;
 pub(crate) mod crashes;
 pub(crate) mod host_load;

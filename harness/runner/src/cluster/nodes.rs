@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use splitbrain_consensus::NodeId;
 use splitbrain_drivers::Driver;
+use splitbrain_drivers::settings::Hosts;
 use splitbrain_nemesis::disk::{Model, Mount};
 use splitbrain_nemesis::facility::Facility;
 use splitbrain_nemesis::network::{Network, address};
@@ -21,6 +22,7 @@ use splitbrain_systems::{CLIENT_PORT, Clocks, NodeAddrs, NodeSpec, Plan, Site, S
 use super::{host_names, maelstrom, supervisor};
 use crate::config::catalog;
 use crate::config::test_file::Test;
+use crate::config::upgrade::upgraded;
 use crate::failure::{Failure, Result, host};
 use crate::fetch;
 use crate::store::RunFolder;
@@ -49,6 +51,8 @@ pub(crate) struct Cluster {
     driver: &'static dyn Driver,
     /// The commands to run when all nodes are ready, if supervisors start them.
     set_up: Option<Vec<Task>>,
+    /// The variables of the templates of a system file.
+    hosts: Option<Hosts>,
     /// How many nodes the driver talks to. The others belong to groups of a system file.
     with_clients: usize,
     /// The disks of the nodes, where faults need them, each with the folder for what is on it in the end.
@@ -75,12 +79,14 @@ impl Cluster {
         let network = network.map_err(|error| host("creating the network", &error))?;
         let all = Node::range(count + file.map_or(0, |file| file.group_nodes(false)));
         // A file system of our own costs time: where no fault needs it, the nodes use the host's.
-        let has_disk = |node: Node| needs_disks(test) && node.0 <= count;
+        let needs_disks = test.schedule.needs(Facility::Disks);
+        let has_disk = |node: Node| needs_disks && node.0 <= count;
         let data_of = |node: Node| match has_disk(node) {
             true => Path::new(DISKS).join(node.to_string()).join(DATA),
             false => folder.node(&node.to_string()).join(DATA),
         };
         let (mut driver, mut port, mut set_up) = (system.properties().driver, CLIENT_PORT, None);
+        let mut hosts = None;
         if let Some(file) = file.filter(|file| file.client.is_some() || !file.processes.is_empty()) {
             let plan = plan(file, test, folder, &data_of)?;
             host_names::publish(&all).map_err(|error| host("mounting /etc/hosts", &error))?;
@@ -94,6 +100,16 @@ impl Cluster {
             };
             // Clients hold it for as long as the run, which is this process.
             driver = Box::leak(Box::new(plan.driver));
+            hosts = Some(plan.hosts);
+        }
+        let upgrade = upgraded(test)?;
+        if let Some((new, file)) = upgrade
+            .as_ref()
+            .and_then(|new| Some((new, new.system().ok()?.properties().file?)))
+        {
+            for (id, node) in (1..).map(NodeId).zip(&plan(file, new, folder, &data_of)?.nodes) {
+                supervisor::prepare_upgrade(id, node).map_err(|error| host("preparing a node", &error))?;
+            }
         }
         let mut addrs: Vec<NodeAddrs> = (network.nodes().iter())
             .map(|node| NodeAddrs::at(NodeId(node.0), IpAddr::V4(network.address(*node))))
@@ -146,10 +162,21 @@ impl Cluster {
                 .supervising(set_up.is_some())
                 // The host of a Maelstrom program reports its exit, and watching many nodes would slow them down.
                 .watching_descendants(file.is_some() && set_up.is_none() && test.maelstrom().is_none());
-            Ok(match clock_of(system, clock, bends_clocks && node.0 <= count)? {
+            let process = match clock_of(system, clock.clone(), bends_clocks && node.0 <= count)? {
                 Some(clock) => process.with_clock(clock),
                 None => process,
-            })
+            };
+            let Some(new) = &upgrade else { return Ok(process) };
+            let options: Vec<_> = new.options.clone().into_iter().collect();
+            let mut command = new.system()?.node_command(&NodeSpec {
+                options: &options,
+                program: new.program(),
+                ..spec
+            });
+            command.envs(set_up.as_ref().map(|_| (supervisor::UPGRADED, "1")));
+            process
+                .with_upgrade(command, network.namespace(*node))
+                .map_err(|error| host("preparing a node", &error))
         });
         let mut processes: Vec<NodeProcess> = processes.collect::<Result<_>>()?;
         Ok(Self {
@@ -158,6 +185,7 @@ impl Cluster {
             processes: NodeProcesses::new(processes),
             driver,
             set_up,
+            hosts,
             with_clients: addrs.len() - usize::from(file.map_or(0, |file| file.group_nodes(true))),
             disks: Mutex::new(disks),
             addrs,
@@ -258,6 +286,11 @@ impl Cluster {
         self.set_up.as_deref()
     }
 
+    /// The variables of the templates of a system file.
+    pub(crate) fn hosts(&self) -> Option<&Hosts> {
+        self.hosts.as_ref()
+    }
+
     /// The supervised nodes that are not ready, and what each waits for.
     pub(crate) fn pending(&self) -> Vec<(Node, String)> {
         let nodes = [self.processes.nodes(), self.exempt.nodes()].concat().into_iter();
@@ -350,12 +383,6 @@ pub(crate) fn no_faketime() -> Failure {
         problem: "clock faults for this system require libfaketime, which is not installed".to_owned(),
         mend: Some("sudo apt-get install libfaketime".to_owned()),
     }
-}
-
-/// Whether a fault of the run needs disks that can fail.
-fn needs_disks(test: &Test) -> bool {
-    let kinds = test.schedule.kinds();
-    kinds.iter().any(|kind| kind.needs().contains(&Facility::Disks))
 }
 
 /// The node's place among the run's nodes.

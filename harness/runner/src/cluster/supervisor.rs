@@ -29,6 +29,9 @@ const PLAN: &str = "plan.json";
 const SET_UP: &str = "set-up";
 const PENDING: &str = "pending";
 
+/// The variable that makes a supervisor execute the plan of the upgraded node, and the file of that plan.
+pub(super) const UPGRADED: &str = "SPLITBRAIN_UPGRADED";
+const UPGRADED_PLAN: &str = "upgraded-plan.json";
 const POLL: Duration = Duration::from_millis(25);
 /// The pause before a process is restarted or a command is repeated.
 pub(crate) const REPEAT_DELAY: Duration = Duration::from_millis(500);
@@ -41,6 +44,11 @@ pub(super) fn prepare(node: NodeId, plan: &NodePlan) -> io::Result<()> {
     fs::write(dir.join(PLAN), serde_json::to_vec(plan)?)
 }
 
+/// The same for the plan that applies after an upgrade.
+pub(super) fn prepare_upgrade(node: NodeId, plan: &NodePlan) -> io::Result<()> {
+    fs::write(state_dir(node).join(UPGRADED_PLAN), serde_json::to_vec(plan)?)
+}
+
 /// What a node waits for; `None` if all its processes are ready.
 pub(crate) fn pending(node: NodeId) -> Option<String> {
     let pending = fs::read_to_string(state_dir(node).join(PENDING));
@@ -50,7 +58,8 @@ pub(crate) fn pending(node: NodeId) -> Option<String> {
 /// Supervises the node whose state is in `dir`.
 #[must_use]
 pub fn supervise(dir: &Path) -> ExitCode {
-    let supervised = fs::read(dir.join(PLAN)).and_then(|plan| {
+    let plan = std::env::var_os(UPGRADED).map_or(PLAN, |_| UPGRADED_PLAN);
+    let supervised = fs::read(dir.join(plan)).and_then(|plan| {
         let plan = serde_json::from_slice(&plan)?;
         let mut supervisor = Supervisor {
             plan: &plan,

@@ -365,6 +365,9 @@ pub(crate) async fn watch(
             match view.update(index, standing, term) {
                 None => view.nodes()[index].still_ns = Some(asked_ns),
                 Some((node, standing, term)) => {
+                    if let Standing::Role(role) = standing {
+                        cluster.network().events().role(node_of(&at), role.name());
+                    }
                     if let Some(still) = view.take_still(index) {
                         log.write(&still);
                     }

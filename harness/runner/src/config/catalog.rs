@@ -386,6 +386,11 @@ pub fn faults(wanted: &[String]) -> Result<ChosenFaults> {
             whole.insert(kind);
             continue;
         };
+        if kind == FaultKind::Action {
+            // The name is checked against the system.
+            variants.extend(FaultVariant::named(kind, variant));
+            continue;
+        }
         let known = kind.variants(usize::MAX);
         let what = format!("variant of the fault {kind}");
         variants.insert(*names::find(&what, variant, &known, |variant| variant.name())?);

@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use splitbrain_nemesis::facility::Facility;
 use splitbrain_nemesis::schedule::{Intervals, Mixture, Schedule, ScheduledFault};
 use splitbrain_systems::System;
 
+use super::actions::name_actions;
 use super::catalog::{self, ChosenFaults};
 use super::defaults::TIME_LIMIT_DEFAULT;
 use super::options::RunOptions;
@@ -63,7 +65,9 @@ pub(super) fn faults(
 pub(super) fn complete(test: &mut Test, time_limit: Option<Span>) -> Result<()> {
     let scale = TimeScale::of(test)?;
     if test.schedule_file.is_some() {
-        return Ok(());
+        let system = test.system()?;
+        check_triggers(&test.schedule, system)?;
+        return name_actions(&mut test.schedule, system);
     }
     let generated = generate(test, &scale, time_limit)?;
     let may_adapt = scale.adapts() && generated.schedule.failover_wait_ms.is_some();
@@ -71,6 +75,28 @@ pub(super) fn complete(test: &mut Test, time_limit: Option<Span>) -> Result<()> 
         time_limit.is_none() && (may_adapt || generated.time_limit != TIME_LIMIT_DEFAULT);
     (test.schedule, test.time_limit) = (generated.schedule, generated.time_limit);
     Ok(())
+}
+
+/// Rejects triggers that can never fire in this system.
+fn check_triggers(schedule: &Schedule, system: &dyn System) -> Result<()> {
+    let (name, properties) = (system.name(), system.properties());
+    if let Some(trigger) = schedule
+        .triggers()
+        .find(|trigger| trigger.needs_leader() && !properties.has_leader)
+    {
+        return Err(contradiction(format!(
+            "the trigger ({trigger}) needs a leader, and {name} reports none; select nodes by name, or wait for another event"
+        )));
+    }
+    match properties
+        .needs_real_disks
+        .filter(|_| schedule.needs(Facility::Disks))
+    {
+        Some(reason) => Err(contradiction(format!(
+            "file triggers are impossible with {name}: {reason}; wait for another event"
+        ))),
+        None => Ok(()),
+    }
 }
 
 /// The schedule that the seed of a stored test generates now. An earlier version may have generated another.
@@ -124,6 +150,7 @@ pub fn generate(test: &Test, scale: &TimeScale, time_limit: Option<Span>) -> Res
     let (seed, nodes) = (mix_seed(test.seed, "nemesis"), targets(test.system()?, test));
     let schedule = Schedule::generate_mixed(seed, &test.nemesis, limit_ms, &intervals, nodes, &mixture);
     let mut schedule = schedule.map_err(contradiction)?;
+    name_actions(&mut schedule, test.system()?)?;
     if test.timing == Timing::Targeted {
         schedule.target(seed, nodes);
     }

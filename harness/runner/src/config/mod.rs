@@ -1,5 +1,6 @@
 //! The first phase of a run: options, names and files are resolved into a [`test_file::Test`].
 
+mod actions;
 pub mod availability;
 mod byzantine;
 pub mod catalog;
@@ -18,6 +19,7 @@ pub mod schedule_file;
 pub mod test_file;
 pub mod time_scale;
 mod unused;
+pub(crate) mod upgrade;
 
 pub use byzantine::{unpromised, unpromised_by, without_trust_in_nodes};
 pub use faults::{Generated, drawn, generate};

@@ -311,6 +311,10 @@ pub struct RunOptions {
         help_heading = "Faults"
     )]
     pub timing: Option<Timing>,
+    /// What the fault `upgrade` restarts nodes with: a version such as 3.5.1, a system file, or an option such as
+    /// binary=PATH
+    #[arg(long, value_name = "TARGET", help_heading = "Faults")]
+    pub upgrade_to: Option<String>,
     /// Replay the fault schedule in this file, such as the schedule.toml of an earlier run
     #[arg(
         long,
@@ -479,6 +483,7 @@ impl RunOptions {
             fault_weights: self.fault_weights.or(lower.fault_weights),
             fault_overlap: self.fault_overlap.or(lower.fault_overlap),
             timing: self.timing.or(lower.timing),
+            upgrade_to: self.upgrade_to.or(lower.upgrade_to),
             schedule: self.schedule.or(lower.schedule),
             time_limit: self.time_limit.or(lower.time_limit),
             stop_on_violation: self.stop_on_violation.or(lower.stop_on_violation),

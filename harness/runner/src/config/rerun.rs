@@ -114,6 +114,9 @@ pub fn arguments(test: &Test, all_read_modes: bool) -> Vec<(&'static str, String
     } else if !test.nemesis.is_empty() {
         add("nemesis", test.fault_names().join(","));
     }
+    if let Some(target) = &test.upgrade_to {
+        add("upgrade-to", target.clone());
+    }
     if let Some(range) = test.fault_time {
         add("fault-time", range.to_string());
     }

@@ -171,6 +171,7 @@ pub fn resolve(options: RunOptions) -> Result<Test> {
         fault_weights: options.fault_weights,
         fault_overlap: options.fault_overlap,
         timing: options.timing.unwrap_or_default(),
+        upgrade_to: options.upgrade_to,
         schedule_file: options.schedule,
         schedule,
         sights: options.sights,
@@ -184,6 +185,7 @@ pub fn resolve(options: RunOptions) -> Result<Test> {
         },
     };
     super::faults::complete(&mut test, options.time_limit)?;
+    super::upgrade::upgraded(&test)?;
     members_can_change(system, &test.schedule, voters, observers)?;
     let possible = all_read_modes(system, observers).count();
     test.command = rerun::command(&test, test.read_modes.len() == possible);
@@ -265,7 +267,7 @@ fn without_trust_in_clocks(
 }
 
 /// The settings of the system, each once; a later one replaces an earlier.
-fn system_options(system: &dyn System, wanted: &[String]) -> Result<BTreeMap<String, String>> {
+pub(super) fn system_options(system: &dyn System, wanted: &[String]) -> Result<BTreeMap<String, String>> {
     let mut options = BTreeMap::new();
     for text in wanted {
         let Some((name, value)) = text.split_once('=') else {

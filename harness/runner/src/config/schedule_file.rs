@@ -19,13 +19,16 @@
 //! strikes, and where that is left to chance, `seed` decides, or in its absence the seed of the run. With `when` a fault
 //! waits, from its start on, for a moment such as `after-election`. With `alone = true` no other fault strikes whom this one cuts
 //! off. With `wait-for-load = true` before all faults, they come later if the first is due before clients have been served.
+//! With `at` and `until`, a fault is injected and healed at a [`Trigger`].
 //! With `wait-for-failover = "60s"`, a fault that removes the leader is held for up to that long until the run's first failover.
 
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use splitbrain_nemesis::node::Node;
-use splitbrain_nemesis::schedule::{FaultKind, FaultVariant, Moment, Schedule, ScheduledFault};
+use splitbrain_nemesis::schedule::{
+    FaultKind, FaultVariant, Moment, Naming, Schedule, ScheduledFault, Trigger,
+};
 use splitbrain_reports::results::Fault;
 use splitbrain_systems::input_file;
 
@@ -74,6 +77,10 @@ struct Entry {
     nodes: Vec<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     seed: Option<Seed>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    at: Option<Box<Trigger>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    until: Option<Box<Trigger>>,
 }
 
 /// A seed. TOML knows no whole number as great as some seeds are: those are written as text.
@@ -118,6 +125,10 @@ pub fn read(
         failover_wait_ms: file.failover_wait.map(Span::as_millis),
     };
     schedule.validate(nodes).map_err(|error| fail(&error))?;
+    for fault in &schedule.events {
+        let checked = check(fault, nodes + schedule.spares(), first_node);
+        checked.map_err(|error| fail(&format!("in fault {}: {error}", fault.id)))?;
+    }
     if let Some(late) = schedule
         .events
         .iter()
@@ -132,15 +143,39 @@ pub fn read(
     Ok(schedule)
 }
 
+/// Checks a fault's triggers, and how they fit its other keys.
+fn check(fault: &ScheduledFault, nodes: usize, first_node: u16) -> std::result::Result<(), String> {
+    fault
+        .triggers()
+        .try_for_each(|trigger| trigger.check(nodes, first_node))?;
+    let has_target =
+        |trigger: &Option<Box<Trigger>>| trigger.as_ref().is_some_and(|trigger| trigger.target.is_some());
+    let variant = fault.variant;
+    let problem = if fault.at.is_some() && fault.when.is_some() {
+        "`at` and `when` both delay the fault; keep one of them".to_owned()
+    } else if has_target(&fault.until) {
+        "`target` has no effect in `until`; remove it".to_owned()
+    } else if has_target(&fault.at) && (!fault.nodes.is_empty() || variant.takes_names() == Naming::MustNot) {
+        format!("the nodes of {variant} are already determined; remove `target`")
+    } else if matches!(variant.kind(), FaultKind::Action | FaultKind::Upgrade) && fault.nodes.len() > 1 {
+        format!("{variant} targets one node; write a fault for each")
+    } else {
+        return Ok(());
+    };
+    Err(problem)
+}
+
 /// The file of a schedule as it was played: with the nodes that its faults struck.
 ///
 /// # Panics
 /// Never: all fields can be written as TOML.
 #[must_use]
 pub fn recorded(schedule: &Schedule, faults: &[Fault], first_node: u16) -> String {
+    // Events happen at other nodes in another run, so their faults must not be tied to names.
+    let has_triggers = schedule.triggers().next().is_some();
     let entry = |scheduled: &ScheduledFault| {
         let struck = faults.iter().find(|fault| fault.id == scheduled.id);
-        let chosen = struck.filter(|_| scheduled.variant.chooses_when_it_strikes());
+        let chosen = struck.filter(|_| scheduled.variant.chooses_when_it_strikes() && !has_triggers);
         let nodes = chosen.map_or(&[][..], |fault| &fault.nodes);
         Entry {
             kind: scheduled.variant.kind(),
@@ -148,6 +183,8 @@ pub fn recorded(schedule: &Schedule, faults: &[Fault], first_node: u16) -> Strin
             start: Span::millis(scheduled.start_ms),
             stop: Span::millis(scheduled.stop_ms),
             when: scheduled.when,
+            at: scheduled.at.clone(),
+            until: scheduled.until.clone(),
             alone: scheduled.alone,
             nodes: match scheduled.nodes.is_empty() {
                 true => nodes
@@ -177,8 +214,9 @@ impl Entry {
     ) -> std::result::Result<ScheduledFault, String> {
         let what = format!("variant of {}", self.kind);
         let known = FaultVariant::all(self.kind);
-        let variant = names::find(&what, &self.variant, &known, |variant| variant.name());
-        let variant = *variant.map_err(|failure| format!("in fault {id}: {failure}"))?;
+        let find = || names::find(&what, &self.variant, &known, |variant| variant.name()).copied();
+        let variant = FaultVariant::named(self.kind, &self.variant).map_or_else(find, Ok);
+        let variant = variant.map_err(|failure| format!("in fault {id}: {failure}"))?;
         let seed = match self.seed {
             Some(seed) => seed
                 .number()
@@ -193,6 +231,8 @@ impl Entry {
             start_ms: self.start.as_millis(),
             stop_ms: self.stop.as_millis(),
             when: self.when,
+            at: self.at,
+            until: self.until,
             alone: self.alone,
             nodes: nodes.map_err(|error| format!("in fault {id}: {error}"))?,
             seed,
@@ -245,6 +285,7 @@ mod tests {
             start_ns: 1,
             start_asked_ns: None,
             stop_asked_ns: None,
+            trigger: None,
             stop_ns: Some(2),
             proven: true,
             evidence: Vec::new(),

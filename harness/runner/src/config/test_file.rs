@@ -107,6 +107,9 @@ pub struct Test {
     /// When the faults strike.
     #[serde(default)]
     pub timing: Timing,
+    /// The value of `--upgrade-to`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub upgrade_to: Option<String>,
     /// The file that the faults came from, where they were not drawn.
     #[serde(default)]
     pub schedule_file: Option<PathBuf>,

@@ -148,6 +148,9 @@ pub fn stretch(schedule: &mut Schedule, factor: f64) {
     for fault in &mut schedule.events {
         fault.start_ms = stretched_ms(fault.start_ms, factor);
         fault.stop_ms = stretched_ms(fault.stop_ms, factor);
+        for trigger in fault.at.iter_mut().chain(&mut fault.until) {
+            trigger.within_ms = Some(stretched_ms(trigger.wait_ms(), factor));
+        }
     }
 }
 

@@ -253,6 +253,7 @@ mod tests {
             start_ns,
             start_asked_ns: None,
             stop_asked_ns: None,
+            trigger: None,
             stop_ns: Some(start_ns + 10),
             proven: true,
             evidence: Vec::new(),

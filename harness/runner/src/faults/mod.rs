@@ -1,5 +1,6 @@
 //! The faults of a run: the nemesis, and the failovers that it causes.
 
+pub(crate) mod actions;
 pub(crate) mod clocks;
 pub(crate) mod failovers;
 mod holding;

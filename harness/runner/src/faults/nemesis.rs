@@ -10,6 +10,7 @@ use splitbrain_nemesis::conductor::{ConductError, Conducted, Held, Hold, StopReq
 use splitbrain_nemesis::faults::Arena;
 use splitbrain_nemesis::schedule::Schedule;
 
+use super::actions::Administrator;
 use super::failovers::Failovers;
 use super::holding::Holder;
 use crate::cluster::membership::Roster;
@@ -27,6 +28,7 @@ pub(crate) struct Context {
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) view: Arc<View>,
     pub(crate) roster: Arc<Roster>,
+    pub(crate) administrator: Administrator,
     pub(crate) log: Arc<NemesisLog>,
     pub(crate) load: Arc<Load>,
     pub(crate) failovers: Arc<Failovers>,
@@ -76,8 +78,14 @@ impl Context {
             has_leader: self.view.has_leader,
             moments: &*self.view,
             membership: &*self.roster,
+            actions: Some(&self.administrator),
             cut_off: &[],
         };
+        let events = arena.network.events();
+        self.load.events.get_or_init(|| events.clone());
+        if self.test.sights {
+            events.record_files();
+        }
         let mut schedule = self.test.schedule.clone();
         self.cluster.processes().note_servers();
         let postponed = self.wait_for_load(&schedule, stop);

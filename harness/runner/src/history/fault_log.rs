@@ -31,6 +31,8 @@ pub(crate) struct State {
     active: SortedSet<u32>,
     /// By how much all faults came later than scheduled, since the first waited for the load.
     pub(crate) postponed: Duration,
+    /// The faults whose triggers did not fire, each with the reason.
+    pub(crate) missed: Vec<(u32, String)>,
     /// The nodes that have crashed.
     pub(crate) crashed: SortedSet<Node>,
     /// How long faults have been held for a failover, and whether one is held now.
@@ -59,6 +61,7 @@ impl NemesisLog {
             faults: SortedMap::new(),
             active: SortedSet::new(),
             postponed: Duration::ZERO,
+            missed: Vec::new(),
             crashed: SortedSet::new(),
             held: Duration::ZERO,
             is_holding: false,
@@ -97,6 +100,7 @@ impl NemesisLog {
                 nodes,
                 start_asked_ns,
                 start_ns,
+                trigger,
             } => {
                 let nodes: Vec<String> = nodes.iter().map(ToString::to_string).collect();
                 let fault = Fault {
@@ -107,6 +111,7 @@ impl NemesisLog {
                     start_asked_ns: Some(start_asked_ns),
                     start_ns,
                     stop_asked_ns: None,
+                    trigger,
                     stop_ns: None,
                     proven: false,
                     evidence: Vec::new(),
@@ -136,6 +141,7 @@ impl NemesisLog {
                     evidence,
                 });
             }
+            Event::Missed { id, reason } => self.state().missed.push((id, reason)),
             // Deaths are asked of the cluster at the end, those after the last fault among them.
             Event::Died { death, .. } => {
                 tracing::error!("{death}");

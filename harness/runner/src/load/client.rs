@@ -5,6 +5,8 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use splitbrain_checker::history::{Action, Outcome, ProcessId};
+use splitbrain_nemesis::events::Events;
+use splitbrain_nemesis::node::Node;
 use tokio::sync::watch;
 use tokio::time;
 
@@ -37,6 +39,8 @@ pub struct Load {
     /// The first malformed response, described in a sentence.
     pub malformed: OnceLock<String>,
     pub(crate) errors: Errors,
+    /// Where acknowledgements are reported to triggers.
+    pub(crate) events: OnceLock<Events>,
 }
 
 impl Load {
@@ -56,6 +60,7 @@ impl Load {
             served: Served::new(read_modes, nodes.len()),
             malformed: OnceLock::new(),
             errors: Errors::default(),
+            events: OnceLock::new(),
             nodes,
             concurrency,
             pen,
@@ -189,6 +194,9 @@ impl Client {
         }
         if response.outcome == Outcome::Ok && !op.is_local() {
             load.served.count(op.action(), read_mode, node, invoked_ns);
+            if let Some(events) = load.events.get().filter(|_| op.action() != Action::Read) {
+                events.acknowledged(Node(node as u16 + 1));
+            }
             let read_mode = (op.action() == Action::Read).then_some(read_mode);
             load.latencies()
                 .record(read_mode, due_ns.unwrap_or(invoked_ns), invoked_ns, completed_ns);

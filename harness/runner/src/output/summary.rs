@@ -356,6 +356,7 @@ again   splitbrain run --seed 7
             start_ns: 1,
             start_asked_ns: None,
             stop_asked_ns: None,
+            trigger: None,
             stop_ns: Some(2),
             proven: true,
             evidence: Vec::new(),

@@ -6,5 +6,6 @@ pub(crate) mod messages;
 pub mod quorums;
 pub mod redraw;
 pub mod responders;
+pub mod scenario;
 pub mod voters;
 pub mod write;

@@ -7,7 +7,7 @@ use splitbrain_checker::history::History;
 use splitbrain_nemesis::network::ear::{Ear, Heard};
 use splitbrain_reports::results::{Fault, NemesisEvent};
 
-use super::live::Aftermath;
+use super::record::Recorded;
 use crate::config::test_file::Test;
 use crate::failure::Result;
 use crate::history::Clock;
@@ -43,13 +43,18 @@ pub(super) fn note(heard: Option<&io::Result<Heard>>) -> Option<String> {
 /// If it cannot be written.
 pub(super) fn write(
     folder: &RunFolder,
-    heard: Option<&io::Result<Heard>>,
-    after: &Aftermath,
+    recorded: &Recorded,
     faults: &[Fault],
     nemesis: &[NemesisEvent],
     history: &History,
 ) -> Result<()> {
-    let Some(heard) = heard else {
+    let Recorded {
+        heard: Some(heard),
+        after,
+        file_events,
+        ..
+    } = recorded
+    else {
         return Ok(());
     };
     let nothing = Heard::default();
@@ -61,6 +66,10 @@ pub(super) fn write(
         history,
         load_ns: (after.load_start_ns.unwrap_or(load_end_ns), load_end_ns),
     });
+    let sights = Sights {
+        file_events: file_events.clone(),
+        ..sights
+    };
     let json = serde_json::to_string(&sights).expect("sights are plain data");
     RunFolder::write(&folder.sights(), format!("{json}\n").as_bytes())
 }

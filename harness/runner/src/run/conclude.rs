@@ -179,14 +179,7 @@ pub(super) fn conclude(
     let mut written = vec![
         // The schedule and the time limit may have been adapted since the file was first written.
         RunFolder::write(&folder.test_json(), test.to_json().as_bytes()),
-        capture::write(
-            folder,
-            recorded.heard.as_ref(),
-            after,
-            &results.faults,
-            &nemesis,
-            history,
-        ),
+        capture::write(folder, recorded, &results.faults, &nemesis, history),
         write::write_report(folder, test, &results, run, &nemesis),
     ];
     if !test.schedule.events.is_empty() {
@@ -232,12 +225,14 @@ fn conditions(
     faults: &[Fault],
 ) -> Result<Vec<Condition>> {
     let after = &recorded.after;
+    let missed = recorded.log.state().missed.clone();
     let mut conditions = evidence::conditions(&Observed {
         test,
         scale: TimeScale::of(test)?,
         weights: after.weights,
         history,
         faults,
+        missed: &missed,
         kept_down: &after.kept_down,
         failovers: after
             .failovers

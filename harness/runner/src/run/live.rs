@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use splitbrain_checker::history::{Key, VersionScope};
 use splitbrain_nemesis::node::Node;
-use splitbrain_nemesis::schedule::FaultKind;
+use splitbrain_nemesis::schedule::{FaultKind, Schedule, Trigger};
 use splitbrain_reports::results::SystemError;
 use splitbrain_systems::System;
 use tokio::sync::watch;
@@ -25,6 +25,7 @@ use crate::config::test_file::Test;
 use crate::config::time_scale::TimeScale;
 use crate::exit::Exit;
 use crate::failure::Result;
+use crate::faults::actions::{ACTION_TIMEOUT, Administrator};
 use crate::faults::clocks::ClockReader;
 use crate::faults::failovers::{Change, Failovers};
 use crate::faults::nemesis::{Context, Nemesis};
@@ -215,6 +216,12 @@ impl Stage<'_> {
             cluster: Arc::clone(&self.cluster),
             view: Arc::clone(view),
             roster,
+            administrator: Administrator {
+                system: self.system,
+                cluster: Arc::clone(&self.cluster),
+                view: Arc::clone(view),
+                runtime: tokio::runtime::Handle::current(),
+            },
             log: Arc::clone(&self.log),
             load: Arc::clone(&load),
             failovers: Arc::clone(&failovers),
@@ -418,6 +425,7 @@ impl Stage<'_> {
         let mut tick_before = started;
         let mut faults_ended = None;
         let mut time_limit = self.test.time_limit.0;
+        let waits = longest_waits(&self.test.schedule);
         loop {
             if faults_ended.is_none() && nemesis.is_finished() {
                 faults_ended = Some(started.elapsed());
@@ -430,7 +438,7 @@ impl Stage<'_> {
                     adapted.as_secs()
                 ));
             }
-            if started.elapsed() >= load_lasts(time_limit, postponed, faults_ended) {
+            if started.elapsed() >= load_lasts(time_limit, postponed + waits, faults_ended) {
                 return Ok(());
             }
             tokio::select! {
@@ -478,6 +486,16 @@ fn load_lasts(time_limit: Duration, postponed: Duration, faults_ended: Option<Du
     let latest = time_limit + postponed + LATE_FAULTS;
     let end = faults_ended.map_or(latest, |after| after + AFTERWARDS);
     end.clamp(time_limit, latest)
+}
+
+/// How long the schedule may wait for its triggers and actions in total.
+fn longest_waits(schedule: &Schedule) -> Duration {
+    let actions = schedule
+        .events
+        .iter()
+        .filter(|fault| fault.variant.kind() == FaultKind::Action);
+    Duration::from_millis(schedule.triggers().map(Trigger::wait_ms).sum())
+        + ACTION_TIMEOUT * 2 * actions.count() as u32
 }
 
 /// When the nodes' processes are looked after.

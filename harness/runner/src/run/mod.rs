@@ -31,12 +31,12 @@ use serde::Serialize;
 use splitbrain_nemesis::facility::Facility;
 use splitbrain_nemesis::process::find_faketime;
 use splitbrain_nemesis::sandbox::{self, Entered, SandboxError};
-use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_reports::results::{Results, RunVerdict};
 use splitbrain_systems::{Clocks, Missing};
 use tokio::runtime;
 
 use crate::config::test_file::{Test, node_names};
+use crate::config::upgrade::upgraded;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::fetch;
@@ -56,9 +56,14 @@ use record::record;
 /// [`Failure::Host`] if the host does not allow a run.
 pub fn run(test: &Test, json: bool, junit: Option<&Path>) -> Result<ExitCode> {
     preflight(test)?;
+    let mut paths = used(test)?;
+    if let Some(upgraded) = upgraded(test)? {
+        preflight(&upgraded)?;
+        paths.extend(used(&upgraded)?);
+    }
     output::note(&format!("seed {}", test.seed));
     let junit = junit.map(Junit::open).transpose()?;
-    match sandbox::enter(&used(test)?) {
+    match sandbox::enter(&paths) {
         Ok(Entered::Finished(code)) => Ok(code),
         Ok(Entered::Inside) => Ok(inside(test, json, junit.as_ref())?.into()),
         Err(error) => Err(no_sandbox(&error)),
@@ -109,11 +114,17 @@ fn preflight(test: &Test) -> Result<()> {
     if system.properties().clocks == Clocks::Preload && bends_clocks && find_faketime().is_none() {
         return Err(crate::cluster::nodes::no_faketime());
     }
-    let needs: Vec<(FaultKind, Facility)> = test
-        .nemesis
-        .iter()
-        .flat_map(|kind| kind.needs().iter().map(|facility| (*kind, *facility)))
-        .collect();
+    let of_faults = test.nemesis.iter().flat_map(|kind| {
+        kind.needs()
+            .iter()
+            .map(move |facility| (format!("fault {kind}"), *facility))
+    });
+    let of_triggers = test
+        .schedule
+        .trigger_needs()
+        .into_iter()
+        .map(|(event, facility)| (format!("trigger {event}"), facility));
+    let needs: Vec<(String, Facility)> = of_faults.chain(of_triggers).collect();
     if needs.is_empty() {
         return Ok(());
     }
@@ -121,10 +132,10 @@ fn preflight(test: &Test) -> Result<()> {
     if let Err(error) = &probe.world {
         return Err(no_sandbox(error));
     }
-    for (kind, facility) in needs {
+    for (what, facility) in needs {
         if let Some(error) = probe.lacks(facility) {
             return Err(Failure::Host {
-                problem: format!("the fault {kind} is impossible here: {error}"),
+                problem: format!("the {what} is impossible here: {error}"),
                 mend: error.mend().map(str::to_owned),
             });
         }

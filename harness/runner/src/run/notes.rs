@@ -4,6 +4,8 @@ use super::capture;
 use super::examine::Examined;
 use super::record::Recorded;
 use crate::config::test_file::Test;
+use crate::faults::actions;
+use crate::report::scenario::scenario;
 use crate::verdict::evidence;
 use crate::workload::ops::OWN_RULE;
 
@@ -39,6 +41,8 @@ pub(super) fn notes(
             Some(_) => "all ops were checked; the timeline and the plots show a sample of them",
         }.to_owned());
     }
+    notes.extend(scenario(&log.faults()).map(|sentence| format!("events: {sentence}")));
+    notes.extend(actions::rejections(&log.faults()));
     notes.extend(after.notes.iter().cloned());
     let broken = after.broken.as_ref().zip(after.load_start_ns);
     notes.extend(broken.map(|(broken, start_ns)| broken.told(start_ns)));

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use splitbrain_nemesis::events::FileEvent;
 use splitbrain_nemesis::network::ear::Heard;
 use splitbrain_nemesis::process::Death;
 
@@ -29,6 +30,8 @@ pub(super) struct Recorded {
     pub(super) deaths: Vec<Death>,
     /// What the nodes said to each other, if somebody was to listen.
     pub(super) heard: Option<std::io::Result<Heard>>,
+    /// Their file operations, likewise.
+    pub(super) file_events: Vec<FileEvent>,
     pub(super) teardown: Duration,
     /// Which version of the system ran, if its program says so.
     pub(super) version: Option<String>,
@@ -100,6 +103,7 @@ pub(super) async fn record(test: &Test, folder: &RunFolder) -> Result<Recorded> 
         log,
         deaths,
         heard,
+        file_events: cluster.network().events().recorded_files(),
         teardown,
         version,
         interrupts,

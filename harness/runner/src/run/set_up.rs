@@ -1,23 +1,20 @@
 //! Forming a new cluster: its processes become ready, its set-up commands run, and its driver creates what clients expect.
 
 use std::collections::BTreeMap;
-use std::fs::OpenOptions;
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::time::Duration;
 
 use splitbrain_drivers::StatusError;
-use splitbrain_nemesis::process::last_lines;
 use splitbrain_systems::System;
 use tokio::net::TcpStream;
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::live::{Stage, ticks};
 use super::start_up::{REJECTION_LIMIT, check_driver, more_time};
+use crate::cluster::command::Logged;
 use crate::cluster::nodes::Cluster;
-use crate::cluster::readiness::cannot_start;
-use crate::cluster::supervisor::REPEAT_DELAY;
 use crate::config::test_file::Test;
-use crate::failure::{Failure, Result, host};
+use crate::failure::{Failure, Result};
 
 const POLL: Duration = Duration::from_millis(20);
 /// The time limit of one attempt to prepare the cluster. The servers of a system file may have to create much more.
@@ -25,8 +22,6 @@ const PREPARE_TIMEOUT: Duration = Duration::from_secs(2);
 const PREPARE_INTERVAL: Duration = Duration::from_millis(50);
 /// The output of the set-up commands, in the run's directory.
 const LOG: &str = "after-start.log";
-/// How many of its last lines an error quotes.
-const LAST_LINES: usize = 5;
 
 impl Stage<'_> {
     /// Forms the cluster. Returns `false` if a node crashed or a signal came first.
@@ -112,36 +107,21 @@ impl SetUp<'_> {
     }
 
     /// Runs a command on the clients' side until it succeeds, or only once.
-    async fn execute(&self, kind: &str, mut command: Command, repeats: bool) -> Result<()> {
-        let path = self.cluster.folder().join(LOG);
-        let log = OpenOptions::new().create(true).append(true).open(&path);
-        let log = log.and_then(|log| Ok((log.metadata()?.len(), log.try_clone()?, log)));
-        let (skipped, stdout, stderr) = log.map_err(|error| Failure::not_writable(&path, &error))?;
-        let program = command.get_program().to_string_lossy().into_owned();
-        command.stdin(Stdio::null()).stdout(stdout).stderr(stderr);
-        let mut command = tokio::process::Command::from(command);
-        let deadline = Instant::now() + self.limit;
-        let how = loop {
-            let child = command.kill_on_drop(true).spawn();
-            let mut child =
-                child.map_err(|error| Failure::host(cannot_start(&program, &error).to_string()))?;
-            match timeout_at(deadline, child.wait()).await {
-                Ok(Ok(status)) if status.success() => return Ok(()),
-                Ok(Ok(_)) if repeats && Instant::now() + REPEAT_DELAY < deadline => sleep(REPEAT_DELAY).await,
-                Ok(Ok(status)) => break format!("failed ({status})"),
-                Ok(Err(error)) => return Err(host(&format!("waiting for `{program}`"), &error)),
-                Err(_) => break format!("did not finish within {} s", self.limit.as_secs()),
-            }
-        };
-        let last = last_lines(&path, skipped, LAST_LINES);
-        let last = match last.is_empty() {
-            true => "and printed nothing".to_owned(),
-            false => format!("and last printed: {}", last.join(" / ")),
-        };
-        Err(Failure::host(format!(
-            "the {kind} command `{program}` {how}, {last}. Correct the command; its output is in {}",
-            path.display()
-        )))
+    async fn execute(&self, kind: &str, command: Command, repeats: bool) -> Result<()> {
+        let log = &self.cluster.folder().join(LOG);
+        let executed = Logged {
+            log,
+            limit: self.limit,
+            repeats,
+        }
+        .execute(command)
+        .await?;
+        executed.map_err(|how| {
+            Failure::host(format!(
+                "the {kind} command {how}. Correct the command; its output is in {}",
+                log.display()
+            ))
+        })
     }
 
     /// Lets the driver create what clients expect, at the first node that can do so.

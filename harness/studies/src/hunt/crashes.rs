@@ -35,6 +35,8 @@ pub(super) fn draw(
             start_ms: at_ms,
             stop_ms,
             when: None,
+            at: None,
+            until: None,
             alone: false,
             nodes: Vec::new(),
             seed: random.below(u64::MAX),

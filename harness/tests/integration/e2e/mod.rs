@@ -18,6 +18,7 @@ mod robustness;
 mod runs;
 mod shrink;
 mod system_files;
+mod triggers;
 mod tutorial;
 mod workload_runs;
 

@@ -26,6 +26,7 @@ pub fn faults() -> Vec<Fault> {
             start_ns: start * MS,
             start_asked_ns: None,
             stop_asked_ns: None,
+            trigger: None,
             stop_ns: Some(stop * MS),
             proven: true,
             evidence: evidence.iter().map(|&line| line.into()).collect(),

@@ -1,5 +1,6 @@
 //! The driver for etcd's v3 API, through its JSON gateway.
 
+mod actions;
 mod client;
 mod gateway;
 mod lock;
@@ -11,8 +12,9 @@ use std::io;
 
 use async_trait::async_trait;
 
-use crate::driver::{Connection, Driver, Endpoint, ReadMode};
+use crate::driver::{Action, Connection, Driver, Endpoint, ReadMode};
 use crate::status::{NodeStatus, StatusError};
+pub use actions::ACTIONS;
 use client::EtcdConn;
 
 /// The read mode that asks no quorum.
@@ -73,6 +75,14 @@ impl Driver for Etcd {
 
     async fn connect(&self, to: Endpoint, _client: &str) -> io::Result<Box<dyn Connection>> {
         Ok(Box::new(EtcdConn::connect(to.addr, to.node, to.timeout).await?))
+    }
+
+    fn actions(&self) -> &'static [Action] {
+        ACTIONS
+    }
+
+    async fn act(&self, name: &str, at: Endpoint, leader: Endpoint) -> Result<String, StatusError> {
+        actions::act(name, at, leader).await
     }
 
     async fn status(&self, of: Endpoint) -> Result<NodeStatus, StatusError> {

@@ -14,7 +14,7 @@ use serde_json::{Map, Value, json};
 use splitbrain_consensus::{NodeId, Role};
 
 use crate::client::{Calls, unavailable, within};
-use crate::driver::{Connection, Driver, Endpoint, ReadMode, not_configured};
+use crate::driver::{Action, Connection, Driver, Endpoint, ReadMode, not_configured};
 use crate::optimistic::Lost;
 use crate::settings::{Hosts, SettingError, Settings, scalar};
 use crate::status::{NodeStatus, StatusError};
@@ -191,6 +191,35 @@ impl Driver for MongoDb {
         let last = &hello["lastWrite"]["opTime"];
         let term = last["t"].as_u64().unwrap_or(0).max(1);
         Ok(NodeStatus::new(role, term).at(last["ts"].as_u64().unwrap_or(0)))
+    }
+
+    fn actions(&self) -> &'static [Action] {
+        &[
+            Action {
+                name: "step-down",
+                on: Some(Role::Leader),
+            },
+            Action {
+                name: "checkpoint",
+                on: None,
+            },
+        ]
+    }
+
+    async fn act(&self, name: &str, at: Endpoint, _leader: Endpoint) -> Result<String, StatusError> {
+        let (command, fields) = match name {
+            // The period in which it cannot be elected again must exceed the wait for a secondary.
+            "step-down" => (
+                "replSetStepDown",
+                json!({"replSetStepDown": 3, "secondaryCatchUpPeriodSecs": 2, "$db": "admin"}),
+            ),
+            _ => ("fsync", json!({"fsync": 1, "$db": "admin"})),
+        };
+        within(at.timeout, async {
+            Link::open(at.addr).await?.succeed(command, &fields).await
+        })
+        .await?;
+        Ok(format!("{} executed {command}", at.node))
     }
 
     async fn prepare(&self, at: Endpoint) -> Result<(), StatusError> {

@@ -109,6 +109,7 @@ impl System for Etcd {
                 "Splitbrain does not support its member add and member remove commands yet",
             ),
             clocks: Clocks::Fixed("Go programs read the clock without libc, so libfaketime has no effect"),
+            actions: etcd::ACTIONS,
             versions: Some("all-keys"),
             program: self,
             ..Properties::DEFAULT

@@ -15,7 +15,7 @@ const NODES_MAX: u16 = 100;
 
 type Checked = Result<(), SettingError>;
 
-fn require(holds: bool, path: &[&str], message: &str) -> Checked {
+pub(super) fn require(holds: bool, path: &[&str], message: &str) -> Checked {
     holds.then_some(()).ok_or_else(|| SettingError::at(path, message))
 }
 
@@ -26,7 +26,7 @@ fn check_name(name: &str, path: &[&str], is_allowed: fn(char) -> bool, allowed: 
     require(!name.is_empty() && name.chars().all(is_allowed), path, &invalid)
 }
 
-fn check_plain_name(name: &str, path: &[&str]) -> Checked {
+pub(super) fn check_plain_name(name: &str, path: &[&str]) -> Checked {
     let is_plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
     check_name(name, path, is_plain, "lowercase letters, digits and hyphens")
 }
@@ -157,6 +157,7 @@ impl SystemFile {
             ("group", !self.groups.is_empty()),
             ("files", !self.files.is_empty()),
             ("setup", !self.setup.is_empty()),
+            ("action", !self.actions.is_empty()),
         ] {
             require(
                 !is_set,

@@ -3,6 +3,7 @@
 //! A file has either one `command` with [placeholders](PLACEHOLDERS), or `[[process]]` tables whose strings are templates. The
 //! templates are rendered into a [`Plan`] for each run.
 
+mod actions;
 mod check;
 mod location;
 mod maelstrom;
@@ -19,6 +20,7 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+pub use actions::FileAction;
 pub use maelstrom::{LatencyDistribution, Maelstrom, Topology};
 pub use placeholders::PLACEHOLDERS;
 pub use plan::{NodePlan, Plan, Site, Task, state_dir};
@@ -113,6 +115,9 @@ pub struct SystemFile {
     /// Commands that run once.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub setup: Vec<Setup>,
+    /// Administrative actions.
+    #[serde(rename = "action", default, skip_serializing_if = "Vec::is_empty")]
+    pub actions: Vec<FileAction>,
     /// The driver of its clients, if they do not use the JSON client protocol.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client: Option<FileClient>,
@@ -232,6 +237,11 @@ impl SystemFile {
                 .map(|process| ("process", process.command.clone())),
         );
         commands.extend(self.setup.iter().map(|setup| ("setup", setup.command.clone())));
+        let actions = self
+            .actions
+            .iter()
+            .flat_map(|action| [&action.command, &action.undo]);
+        commands.extend(actions.map(|words| ("action", words.clone())));
         if let Some(FileClient(client)) = &self.client {
             let lists = [
                 client.get("command"),

@@ -19,6 +19,15 @@ const VARIABLES: [&str; 16] = [
     "dir", "seed", "version", "prefix",
 ];
 
+/// The variables that describe a node, each with its field in the lists of nodes.
+pub(super) const NODE_FIELDS: [(&str, &str); 5] = [
+    ("node", "name"),
+    ("ip", "ip"),
+    ("id", "id"),
+    ("index", "index"),
+    ("data", "data"),
+];
+
 /// The directory in which the harness and the supervisor of a node exchange its plan and its state. The sandbox has its own `/run`.
 #[must_use]
 pub fn state_dir(node: NodeId) -> PathBuf {
@@ -69,6 +78,8 @@ pub struct Plan {
     pub version: Option<Task>,
     /// The driver.
     pub driver: Configured,
+    /// The variables of each node, with which actions are rendered when they are injected.
+    pub hosts: Hosts,
 }
 
 /// What the supervisor of one node does.
@@ -151,7 +162,7 @@ impl Install {
 }
 
 /// Renders the values of one table for one node.
-struct Renderer<'a> {
+pub(super) struct Renderer<'a> {
     file: &'a SystemFile,
     host: &'a Host,
     /// The path of the table.
@@ -212,7 +223,7 @@ impl Renderer<'_> {
         Ok(words)
     }
 
-    fn task(&self, key: &str, command: &[String], repeats: bool) -> Result<Task, SettingError> {
+    pub(super) fn task(&self, key: &str, command: &[String], repeats: bool) -> Result<Task, SettingError> {
         let words = self.words(&[key], command)?;
         Ok(Task {
             name: words[0].rsplit('/').next().unwrap_or_default().to_owned(),
@@ -295,11 +306,14 @@ impl SystemFile {
             },
             logs: site.logs,
         };
+        let driver = Configured::new(driver, &settings)?;
+        self.check_actions(&hosts, self.leader && driver.reports_leader())?;
         Ok(Plan {
             nodes,
             after_start,
             version,
-            driver: Configured::new(driver, &settings)?,
+            driver,
+            hosts,
         })
     }
 
@@ -311,7 +325,7 @@ impl SystemFile {
         }
     }
 
-    fn renderer<'a>(&'a self, host: &'a Host, key: &str, index: usize) -> Renderer<'a> {
+    pub(super) fn renderer<'a>(&'a self, host: &'a Host, key: &str, index: usize) -> Renderer<'a> {
         Renderer {
             table: vec![key.to_owned(), index.to_string()],
             ..self.top_level(host)
@@ -371,13 +385,7 @@ impl SystemFile {
             let (own, peers): (Vec<&Value>, Vec<&Value>) =
                 members[&group].iter().partition(|node| node["id"] == id.0);
             let mut variables = common.clone();
-            for (name, field) in [
-                ("node", "name"),
-                ("ip", "ip"),
-                ("id", "id"),
-                ("index", "index"),
-                ("data", "data"),
-            ] {
+            for (name, field) in NODE_FIELDS {
                 variables.set(name, &own[0][field]);
             }
             variables.set("peers", &json!(peers));

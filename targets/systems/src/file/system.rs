@@ -6,7 +6,7 @@ use std::process::Command;
 use std::sync::{Mutex, PoisonError};
 
 use splitbrain_drivers::settings::SettingError;
-use splitbrain_drivers::{Driver, ReadMode};
+use splitbrain_drivers::{Action, Driver, ReadMode};
 
 use super::placeholders::fill;
 use super::{FileReadMode, Plan, Protocol, Site, SystemFile, Task, state_dir};
@@ -30,6 +30,7 @@ struct Registered {
     own: &'static SystemFile,
     read_modes: &'static [ReadModeInfo],
     workloads: Vec<&'static str>,
+    actions: Vec<Action>,
     plain: &'static dyn Driver,
     /// The plan of a cluster of the default size. A run makes its own.
     sample: &'static Plan,
@@ -80,6 +81,7 @@ pub fn register(
         own,
         read_modes: Vec::leak(modes.collect()),
         workloads,
+        actions: own.all_actions(driver),
         plain: driver,
         sample: Box::leak(Box::new(sample)),
         prefix: prefix.map(Path::to_owned),
@@ -193,7 +195,10 @@ impl System for Registered {
                 },
                 None => Properties::DEFAULT.fallback_claim,
             },
-            membership: MembershipChanges::Nobody("system files do not support membership changes"),
+            membership: MembershipChanges::Nobody(
+                "a system file changes members by an [[action]] with `undo`",
+            ),
+            actions: &self.actions,
             clocks: match self.own.libfaketime {
                 true => Clocks::Preload,
                 false => Clocks::Fixed("its file does not set `libfaketime = true`"),

@@ -29,6 +29,7 @@ use splitbrain_collections::{SortIndirect as _, SortedSet};
 use crate::workload::mix_seed;
 use anchors::anchors;
 pub use scene::Scene;
+use splitbrain_nemesis::events::FileEvent;
 use turns::turns;
 
 /// How long after an anchor what happens belongs to it, unless there is another one before.
@@ -47,6 +48,9 @@ pub struct Sights {
     pub missed: u64,
     /// Each sight as often as it was seen, in the order of time.
     pub sights: Vec<Sight>,
+    /// The file operations of the nodes, if their disks can fail.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub file_events: Vec<FileEvent>,
 }
 
 /// Something that happened.
@@ -97,6 +101,7 @@ impl Sights {
             packets: scene.heard.segments.len() as u64,
             missed: scene.heard.missed,
             sights: seen.into_iter().map(sight).collect(),
+            file_events: Vec::new(),
         }
     }
 }

@@ -35,6 +35,7 @@ fn partition(struck: u16) -> Fault {
         start_asked_ns: None,
         start_ns: 1000 * MS,
         stop_asked_ns: None,
+        trigger: None,
         stop_ns: Some(2000 * MS),
         proven: true,
         evidence: Vec::new(),

@@ -64,7 +64,7 @@ impl<'a> Strikes<'a> {
         let gap = duration(fault.start_ns - when.start);
         Some(match kind {
             FaultKind::Power | FaultKind::TornWrite => format!("it lost power {gap} later"),
-            FaultKind::Terminate => format!("it was terminated {gap} later"),
+            FaultKind::Terminate | FaultKind::Upgrade => format!("it was terminated {gap} later"),
             _ => format!("it was killed {gap} later"),
         })
     }
@@ -101,7 +101,14 @@ fn stops(kind: FaultKind) -> bool {
     use FaultKind as K;
     matches!(
         kind,
-        K::Kill | K::Terminate | K::CrashLoop | K::Pause | K::Power | K::TornWrite | K::CorruptFile
+        K::Kill
+            | K::Terminate
+            | K::CrashLoop
+            | K::Pause
+            | K::Power
+            | K::TornWrite
+            | K::CorruptFile
+            | K::Upgrade
     )
 }
 
@@ -125,8 +132,17 @@ fn effect(kind: FaultKind) -> Option<&'static str> {
         K::Clock => "with clock skew",
         K::CrashLoop => "in a crash loop",
         K::Traitor => "Byzantine",
+        K::Hold => "with held messages",
         K::Custom(_) => "under a custom fault",
-        K::Kill | K::Terminate | K::Pause | K::Power | K::TornWrite | K::CorruptFile | K::Membership => {
+        K::Kill
+        | K::Terminate
+        | K::Pause
+        | K::Power
+        | K::TornWrite
+        | K::CorruptFile
+        | K::Membership
+        | K::Action
+        | K::Upgrade => {
             return None;
         }
     })
@@ -139,6 +155,8 @@ fn aftermath(kind: FaultKind) -> Option<&'static str> {
         K::Partition | K::Cut => "it had been partitioned until",
         K::Kill | K::CrashLoop => "it had been killed, and was restarted",
         K::Terminate => "it had been terminated, and was restarted",
+        K::Upgrade => "it had been restarted with another version",
+        K::Hold => "its messages had been held until",
         K::Pause => "it had been paused until",
         K::Power | K::TornWrite => "it had no power until",
         K::CorruptFile => "its log had been corrupted until",

@@ -29,7 +29,9 @@ pub const AT_THE_END: [&str; 3] = [RECOVERED, FINAL_READS, READ_BACK];
 
 /// The conditions that apply to the run.
 pub(crate) fn conditions(run: &Observed<'_>) -> Vec<Condition> {
-    let others = [run.faults_took_effect(), run.failover()].into_iter().flatten();
+    let others = [run.triggers_fired(), run.faults_took_effect(), run.failover()]
+        .into_iter()
+        .flatten();
     let last = [run.recovered(), run.final_reads(), run.read_back()];
     others
         .chain(service::conditions(run))
@@ -38,9 +40,28 @@ pub(crate) fn conditions(run: &Observed<'_>) -> Vec<Condition> {
 }
 
 impl Observed<'_> {
+    fn triggers_fired(&self) -> Option<Condition> {
+        self.test.schedule.triggers().next()?;
+        let problem = |(id, reason): &(u32, String)| {
+            let fault = self.test.schedule.events.iter().find(|fault| fault.id == *id)?;
+            Some(format!("fault {id} ({}): {reason}", fault.variant))
+        };
+        let problems: Vec<String> = self.missed.iter().filter_map(problem).collect();
+        let advice = || {
+            "raise `within-ms`, or correct the trigger; with --coverage, sights.json lists the file operations of each node".to_owned()
+        };
+        Some(condition(
+            "triggers-fired",
+            "no trigger timed out",
+            &problems,
+            advice,
+        ))
+    }
+
     fn faults_took_effect(&self) -> Option<Condition> {
-        let (scheduled, injected) = (self.test.schedule.events.len(), self.faults.len());
-        let mut problems = Vec::new();
+        let is_skipped = |(id, _): &&(u32, String)| self.faults.iter().all(|fault| fault.id != *id);
+        let scheduled = self.test.schedule.events.len() - self.missed.iter().filter(is_skipped).count();
+        let (injected, mut problems) = (self.faults.len(), Vec::new());
         if injected < scheduled {
             problems.push(format!(
                 "only {injected} of {scheduled} scheduled faults were injected"

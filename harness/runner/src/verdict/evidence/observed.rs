@@ -20,6 +20,8 @@ pub(crate) struct Observed<'a> {
     pub(crate) weights: Weights,
     pub(crate) history: &'a History,
     pub(crate) faults: &'a [Fault],
+    /// The faults whose triggers did not fire, each with the reason.
+    pub(crate) missed: &'a [(u32, String)],
     /// Nodes that a fault had to keep down.
     pub(crate) kept_down: &'a [Node],
     /// The number of failovers that a fault at the leader caused.

@@ -1,0 +1,37 @@
+//! The actions in a schedule: each must be one of the system's.
+
+use splitbrain_nemesis::schedule::{ANY_ACTION, FaultKind, FaultVariant, Schedule};
+use splitbrain_systems::System;
+
+use crate::failure::{Result, contradiction};
+use crate::names;
+
+/// Checks the name of each action, and replaces `any` by the system's actions in turn.
+///
+/// # Errors
+/// [`Failure::Usage`](crate::failure::Failure::Usage) if the system has no such action.
+pub(super) fn name_actions(schedule: &mut Schedule, system: &dyn System) -> Result<()> {
+    let actions = system.properties().actions;
+    let mut turn = None;
+    for fault in &mut schedule.events {
+        let FaultVariant::Action(name) = &mut fault.variant else {
+            continue;
+        };
+        if actions.is_empty() {
+            return Err(contradiction(format!(
+                "the fault {} is impossible with {}, which has no actions; omit the fault, or add an [[action]] to a system file",
+                FaultKind::Action,
+                system.name()
+            )));
+        } else if *name == ANY_ACTION {
+            let turn = turn.get_or_insert(fault.seed % actions.len() as u64);
+            *name = actions[*turn as usize % actions.len()].name;
+            *turn += 1;
+        } else {
+            names::find(&format!("action of {}", system.name()), name, actions, |action| {
+                action.name
+            })?;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,63 @@
+//! The second version of a system, to which the fault `upgrade` restarts its nodes.
+
+use splitbrain_nemesis::schedule::FaultKind;
+use splitbrain_systems::System;
+
+use super::catalog;
+use super::resolve::system_options;
+use super::test_file::{Resolved, Test};
+use crate::failure::{Result, contradiction};
+
+/// The test as it is on upgraded nodes, if it has an upgrade. `--upgrade-to` is a version, a system or an option.
+///
+/// # Errors
+/// [`Failure::Usage`](crate::failure::Failure::Usage) if that is unknown, or cannot replace the system in a running cluster.
+pub(crate) fn upgraded(test: &Test) -> Result<Option<Test>> {
+    let Some(target) = &test.upgrade_to else {
+        return match test.nemesis.contains(&FaultKind::Upgrade) {
+            true => Err(contradiction(
+                "the fault upgrade needs a second version; add --upgrade-to",
+            )),
+            false => Ok(None),
+        };
+    };
+    let (old, mut upgraded) = (test.system()?, test.clone());
+    if target
+        .split_once('=')
+        .is_some_and(|(name, _)| !name.contains('/'))
+    {
+        upgraded
+            .options
+            .extend(system_options(old, std::slice::from_ref(target))?);
+        return Ok(Some(upgraded));
+    }
+    let new = match target.starts_with(|c: char| c.is_ascii_digit()) && !catalog::names_a_file(target) {
+        true => catalog::system(&format!(
+            "{}@{target}",
+            old.name().split('@').next().unwrap_or_default()
+        ))?,
+        false => catalog::system(target)?,
+    };
+    if layout(old) != layout(new) {
+        return Err(contradiction(format!(
+            "{} cannot replace {} in a running cluster; give --upgrade-to another version of the same system, with the same driver and groups",
+            new.name(),
+            old.name()
+        )));
+    }
+    new.name().clone_into(&mut upgraded.system);
+    (upgraded.own_system, upgraded.resolved) = (new.properties().file.cloned(), Resolved::default());
+    Ok(Some(upgraded))
+}
+
+/// What both versions must have in common.
+fn layout(system: &dyn System) -> impl PartialEq {
+    let properties = system.properties();
+    match properties.file {
+        Some(file) => (
+            properties.driver.name(),
+            Some((file.protocol, file.processes.is_empty(), file.groups.clone())),
+        ),
+        None => (system.name().split('@').next().unwrap_or_default(), None),
+    }
+}

@@ -1,0 +1,213 @@
+//! Faults at events, held messages, actions and upgrades.
+
+use splitbrain_reports::results::{Fault, Results};
+
+use crate::support::{Workspace, assert_contains};
+
+/// A schedule with one fault for each `KIND VARIANT START STOP` and its further keys.
+fn workspace(faults: &[(&str, &str)]) -> Workspace {
+    let table = |(fault, keys): &(&str, &str)| {
+        let [kind, variant, start, stop] = fault.split(' ').collect::<Vec<_>>()[..] else {
+            panic!("incomplete fault: {fault}");
+        };
+        format!(
+            "[[fault]]\nkind = '{kind}'\nvariant = '{variant}'\nstart = '{start}'\nstop = '{stop}'\n{keys}\n"
+        )
+    };
+    let workspace = Workspace::new();
+    workspace.write(
+        "faults.toml",
+        &("wait-for-load = true\n".to_owned() + &faults.iter().map(table).collect::<String>()),
+    );
+    workspace
+}
+
+fn play(workspace: &Workspace, options: &str, code: i32) -> (Results, String) {
+    workspace.run(&format!("{options} --schedule faults.toml --time-limit 3s"), code)
+}
+
+fn trigger(fault: &Fault) -> &str {
+    fault.trigger.as_deref().unwrap()
+}
+
+/// A system file that runs the bundled Raft, and logs its option `release` at each start.
+fn raft_file(more: &str) -> String {
+    let program = env!("CARGO_BIN_EXE_splitbrain");
+    format!(
+        r#"
+        name = "wrapped"
+        options.release = "old"
+        [[process]]
+        command = [
+          "sh", "-c", "echo release {{{{ release }}}}; exec \"$@\"", "sh", "{program}", "node", "--protocol=raft", "--id={{{{ id }}}}",
+          "--members=1,2,3", "--client-addr={{{{ ip }}}}:7000", "--data={{{{ data }}}}", "{{{{ nodes | each('--peer={{id}}={{ip}}:7001') }}}}",
+        ]
+        [[read-mode]]
+        name = "log"
+        {more}
+        "#
+    )
+}
+
+#[test]
+fn a_chain_of_faults_follows_an_election_by_its_events() {
+    let workspace = workspace(&[
+        (
+            "hold leader 1s 1010ms",
+            "at = { event = 'ack', count = 5 }\nuntil = { event = 'role', role = 'leader', on = 'others' }",
+        ),
+        (
+            "kill one 1500ms 1600ms",
+            "at = { event = 'after-send', on = 'leader', peer = 'follower' }",
+        ),
+        (
+            "pause one 1600ms 1700ms",
+            "at = { event = 'log', text = 'connected', on = 'previous' }",
+        ),
+    ]);
+    let (results, output) = play(&workspace, "--read-mode log", 0);
+    let [held, killed, paused] = &results.faults[..] else {
+        panic!("{output}")
+    };
+    assert_contains(trigger(held), &["acknowledged an update"]);
+    assert_contains(&held.evidence.join("\n"), &["packets were held", "became leader"]);
+    assert_contains(trigger(killed), &["after it sent a message of"]);
+    assert_eq!(
+        (trigger(paused), &paused.nodes),
+        ("after it logged `connected`", &killed.nodes)
+    );
+    assert_contains(&output, &["events: the messages from and to"]);
+    let recorded = workspace.read("store/latest/schedule.toml");
+    assert!(
+        recorded.contains("after-send") && !recorded.contains("nodes = "),
+        "{recorded}"
+    );
+}
+
+#[test]
+fn holds_overlap_and_end_in_any_order() {
+    let workspace = workspace(&[
+        (
+            "hold connection 1s 1500ms",
+            "at = { event = 'before-receive', on = 'leader' }",
+        ),
+        ("hold link 1100ms 1200ms", "nodes = ['n1', 'n2']"),
+    ]);
+    let (results, _) = play(&workspace, "--read-mode log", 0);
+    let [first, second] = &results.faults[..] else {
+        panic!("{:?}", results.faults)
+    };
+    assert!(first.start_ns < second.start_ns && second.stop_ns < first.stop_ns);
+    assert_contains(&first.evidence.join("\n"), &["packets were held"]);
+}
+
+#[test]
+fn a_trigger_that_never_fires_makes_the_run_unknown() {
+    let workspace = workspace(&[(
+        "kill one 1s 2s",
+        "at = { event = 'log', text = 'never logged', within-ms = 200 }",
+    )]);
+    let (results, output) = play(&workspace, "", 3);
+    assert!(results.faults.is_empty());
+    assert_contains(
+        &results.reason,
+        &["fault 0 (kill one)", "log `never logged`", "did not fire"],
+    );
+    assert_contains(&output, &["within-ms"]);
+}
+
+#[test]
+fn invalid_triggers_actions_and_upgrades_start_no_cluster() {
+    for (fault, keys, cause) in [
+        (
+            "kill one 1s 2s",
+            "at = { event = 'after-fsync', path = 'wal-[0-9]' }",
+            "wildcards",
+        ),
+        (
+            "kill one 1s 2s",
+            "at = { event = 'ack' }\nwhen = 'after-election'",
+            "keep one",
+        ),
+        ("action compact 1s 2s", "", "transfer-leadership"),
+        ("upgrade forward 1s 2s", "", "--upgrade-to"),
+    ] {
+        let workspace = workspace(&[(fault, keys)]);
+        assert_contains(&workspace.expect("run --schedule faults.toml", 2), &[cause]);
+        assert!(!workspace.path("store").exists());
+    }
+}
+
+#[test]
+fn actions_are_performed_and_reverted_and_a_rejection_is_only_recorded() {
+    let workspace = workspace(&[
+        ("action drain 1s 1200ms", ""),
+        ("action refuse 1200ms 1300ms", ""),
+    ]);
+    let actions = r#"
+        [[action]]
+        name = "drain"
+        on = "leader"
+        command = ["echo", "drain {{ node }} under {{ leader.name }}"]
+        undo = ["echo", "undo {{ node }}"]
+        [[action]]
+        name = "refuse"
+        command = ["sh", "-c", "echo busy; exit 1"]
+    "#;
+    workspace.write("wrapped.toml", &raft_file(actions));
+    let (results, _) = play(&workspace, "wrapped.toml", 0);
+    let node = &results.faults[0].nodes[0];
+    assert_eq!(
+        workspace.read("store/latest/actions.log"),
+        format!("drain {node} under {node}\nundo {node}\nbusy\n")
+    );
+    assert_contains(
+        &results.notes.join("\n"),
+        &[
+            "refuse was rejected in 1 of 1 attempts, so it is untested",
+            "busy",
+        ],
+    );
+}
+
+#[test]
+fn a_round_trip_restarts_a_node_with_each_version() {
+    let workspace = workspace(&[
+        ("upgrade round-trip 1s 1400ms", "nodes = ['n2']"),
+        (
+            "upgrade round-trip 1400ms 1800ms",
+            "nodes = ['n2']\nat = { event = 'log', text = 'connected', on = 'n2' }",
+        ),
+    ]);
+    workspace.write("wrapped.toml", &raft_file(""));
+    play(&workspace, "wrapped.toml --upgrade-to release=new", 0);
+    let releases = |node: &str| {
+        let log = workspace.read(&format!("store/latest/nodes/{node}/stdout.log"));
+        log.lines()
+            .filter_map(|line| line.strip_prefix("release "))
+            .collect::<Vec<_>>()
+            .join(" ")
+    };
+    assert_eq!([releases("n1"), releases("n2")], ["old", "old new old"]);
+}
+
+/// The node counts its starts in a file that it replaces at each start.
+fn starts_after_a_crash(kind: &str, event: &str) -> String {
+    let at = format!("at = {{ event = '{event}', path = 'incarnation', on = 'previous' }}");
+    let workspace = workspace(&[
+        ("kill named 1s 1100ms", "nodes = ['n2']"),
+        (&format!("{kind} one 1100ms 1200ms"), &at),
+    ]);
+    let (results, _) = play(&workspace, "--read-mode log", 0);
+    assert_contains(trigger(&results.faults[1]), &["renamed a file to `incarnation`"]);
+    workspace.read("store/latest/nodes/n2/data/incarnation")
+}
+
+#[test]
+#[ignore = "needs /dev/fuse; run make test-systems"]
+fn a_crash_at_a_file_operation_is_exact_on_fuse() {
+    assert_eq!(starts_after_a_crash("kill", "before-rename"), "2\n");
+    assert_eq!(starts_after_a_crash("kill", "after-rename"), "3\n");
+    // The directory had not been synced.
+    assert_eq!(starts_after_a_crash("power", "after-rename"), "2\n");
+}

@@ -1,0 +1,24 @@
+//! Administrative actions, such as a compaction. The caller knows the system, and performs them.
+
+use std::sync::mpsc::Receiver;
+
+use crate::node::Node;
+use crate::schedule::Selector;
+
+/// How the evidence of an action begins if the system rejected it.
+pub const REJECTED: &str = "the system rejected it";
+
+/// The response of the system, or why it rejected the action.
+pub type Response = Result<String, String>;
+
+/// The actions of a system.
+pub trait Actions: Sync {
+    /// The nodes that an action can target.
+    fn targets(&self, name: &str) -> (Selector, Vec<Node>);
+
+    /// Starts an action for `node`. The response must arrive within a time limit.
+    fn start(&self, name: &str, node: Node) -> Receiver<Response>;
+
+    /// Starts to revert it, if it needs that.
+    fn revert(&self, name: &str, node: Node) -> Option<Receiver<Response>>;
+}

@@ -1,0 +1,183 @@
+//! The events of a run, on their way from where they happen to the trigger that waits for one.
+//!
+//! Disks report file operations, packet queues report messages, and the caller reports roles and acknowledgements. At most one
+//! trigger is armed at a time. The file operation or the message that fires it is held until the conductor has injected the fault.
+
+mod files;
+mod logs;
+mod messages;
+mod pattern;
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+pub use files::FileEvent;
+pub(crate) use logs::LogFollower;
+pub(crate) use messages::{Connections, Flow, Packet};
+
+use crate::node::Node;
+use crate::schedule::{EventKind, Trigger};
+
+/// The events of one run. Clones are the same.
+#[derive(Clone, Debug, Default)]
+pub struct Events(Arc<Shared>);
+
+#[derive(Debug, Default)]
+struct Shared {
+    state: Mutex<State>,
+    fired: Condvar,
+    /// These spare frequent events the lock.
+    awaits_ack: AtomicBool,
+    watches_files: AtomicBool,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    armed: Option<Armed>,
+    fired: Option<Fired>,
+    files: files::Files,
+    holds: messages::Holds,
+}
+
+/// A trigger with its nodes resolved.
+#[derive(Debug)]
+struct Armed {
+    trigger: Trigger,
+    nodes: Vec<Node>,
+    peers: Vec<Node>,
+    /// The matching events so far.
+    seen: u64,
+}
+
+/// The event that fired a trigger.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Fired {
+    pub(crate) node: Node,
+    /// A clause is the conjunction, the node and the predicate: `after`, `synced x`.
+    conjunction: &'static str,
+    predicate: String,
+}
+
+impl Fired {
+    /// The event as a clause of a sentence about `subject`.
+    pub(crate) fn clause(&self, subject: &[Node]) -> String {
+        let node = if subject == [self.node] {
+            "it".to_owned()
+        } else {
+            self.node.to_string()
+        };
+        format!("{} {node} {}", self.conjunction, self.predicate)
+    }
+}
+
+impl State {
+    /// Counts an event if it matches the armed trigger. Returns whether it is the one that fires it.
+    fn counts(&mut self, event: EventKind, node: Node, matches: impl FnOnce(&Armed) -> bool) -> bool {
+        let is_match = |armed: &&mut Armed| armed.trigger.event == event && armed.nodes.contains(&node);
+        let Some(armed) = self.armed.as_mut().filter(is_match) else {
+            return false;
+        };
+        armed.seen += u64::from(matches(armed));
+        armed.seen >= armed.trigger.count.unwrap_or(1)
+    }
+}
+
+impl Events {
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn set_armed(&self, state: &mut State, armed: Option<Armed>) {
+        let event = armed.as_ref().map(|armed| armed.trigger.event);
+        let watches_files = state.files.is_recording() || event.is_some_and(EventKind::is_file);
+        self.0
+            .awaits_ack
+            .store(event == Some(EventKind::Ack), Ordering::Relaxed);
+        self.0.watches_files.store(watches_files, Ordering::Relaxed);
+        state.armed = armed;
+    }
+
+    fn fire(&self, state: &mut State, node: Node, conjunction: &'static str, predicate: String) {
+        self.set_armed(state, None);
+        state.fired = Some(Fired {
+            node,
+            conjunction,
+            predicate,
+        });
+        self.0.fired.notify_all();
+    }
+
+    /// Counts the events of `trigger` at `nodes` from now on; for messages, those exchanged with `peers`.
+    pub(crate) fn arm(&self, trigger: &Trigger, nodes: Vec<Node>, peers: Vec<Node>) {
+        let (mut state, trigger) = (self.state(), trigger.clone());
+        state.files.forget_last();
+        self.set_armed(
+            &mut state,
+            Some(Armed {
+                trigger,
+                nodes,
+                peers,
+                seen: 0,
+            }),
+        );
+    }
+
+    /// Waits for the armed trigger, but no longer than `limit`.
+    pub(crate) fn wait(&self, limit: Duration) -> Option<Fired> {
+        let waited = self
+            .0
+            .fired
+            .wait_timeout_while(self.state(), limit, |state| state.fired.is_none());
+        waited.unwrap_or_else(PoisonError::into_inner).0.fired.take()
+    }
+
+    /// Disarms the trigger. Returns its event if it has just fired, or else the number of matching events.
+    pub(crate) fn disarm(&self) -> Result<Fired, u64> {
+        let mut state = self.state();
+        let seen = state.armed.as_ref().map_or(0, |armed| armed.seen);
+        self.set_armed(&mut state, None);
+        state.fired.take().ok_or(seen)
+    }
+
+    /// Lets the operation that fired the trigger continue. Returns `false` if it had already been held for too long.
+    pub(crate) fn release(&self) -> bool {
+        let mut state = self.state();
+        state.holds.release_trigger();
+        state.files.release()
+    }
+
+    /// Reports that a node has a new role, or a new term.
+    pub fn role(&self, node: Node, role: &str) {
+        let mut state = self.state();
+        if state.counts(EventKind::Role, node, |armed| {
+            armed.trigger.role.as_ref().is_none_or(|it| it == role)
+        }) {
+            self.fire(&mut state, node, "when", format!("became {role}"));
+        }
+    }
+
+    /// Reports that a client of `node` has received the acknowledgement of an update.
+    pub fn acknowledged(&self, node: Node) {
+        if !self.0.awaits_ack.load(Ordering::Relaxed) {
+            return;
+        }
+        let mut state = self.state();
+        if state.counts(EventKind::Ack, node, |_| true) {
+            self.fire(&mut state, node, "after", "acknowledged an update".to_owned());
+        }
+    }
+
+    fn logged(&self, node: Node, line: &[u8]) {
+        let mut state = self.state();
+        let text = state.armed.as_ref().and_then(|armed| armed.trigger.text.clone());
+        if let Some(text) = text
+            && state.counts(EventKind::Log, node, |_| pattern::matches_line(&text, line))
+        {
+            self.fire(&mut state, node, "after", format!("logged `{text}`"));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

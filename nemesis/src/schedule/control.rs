@@ -1,0 +1,111 @@
+//! The variants of the faults `hold`, `action` and `upgrade`.
+
+use std::sync::{Mutex, PoisonError};
+
+/// The name of an action. serde would take a plain `&str` for a borrow of its input.
+pub type ActionName = &'static str;
+
+/// The variant of `action` that stands for any action of the system.
+pub const ANY_ACTION: &str = "any";
+
+/// The name of an action, for as long as the program runs. Variants are `Copy`, and a system has few actions.
+#[must_use]
+pub fn action_name(name: &str) -> &'static str {
+    static NAMES: Mutex<Vec<&'static str>> = Mutex::new(Vec::new());
+    let mut names = NAMES.lock().unwrap_or_else(PoisonError::into_inner);
+    names
+        .iter()
+        .copied()
+        .find(|known| *known == name)
+        .unwrap_or_else(|| {
+            let name: &'static str = String::leak(name.to_owned());
+            names.push(name);
+            name
+        })
+}
+
+/// Which messages are held.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum HoldVariant {
+    /// Those in one direction of one connection.
+    Connection,
+    /// Those from one node to another.
+    Link,
+    /// Those from a node.
+    FromOne,
+    /// Those to a node.
+    ToOne,
+    /// Both.
+    One,
+    /// Those from the leader.
+    FromLeader,
+    /// Those to the leader.
+    ToLeader,
+    /// Both.
+    Leader,
+}
+
+impl HoldVariant {
+    /// Every variant.
+    pub const ALL: [Self; 8] = [
+        Self::Connection,
+        Self::Link,
+        Self::FromOne,
+        Self::ToOne,
+        Self::One,
+        Self::FromLeader,
+        Self::ToLeader,
+        Self::Leader,
+    ];
+
+    /// Its name in schedules and reports.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        [
+            "connection",
+            "link",
+            "from-one",
+            "to-one",
+            "one",
+            "from-leader",
+            "to-leader",
+            "leader",
+        ][self as usize]
+    }
+
+    pub(crate) fn is_of_one_link(self) -> bool {
+        matches!(self, Self::Connection | Self::Link)
+    }
+
+    pub(crate) fn aims_at_leader(self) -> bool {
+        matches!(self, Self::FromLeader | Self::ToLeader | Self::Leader)
+    }
+
+    /// Whether it holds what its nodes send, and what they receive.
+    pub(crate) fn directions(self) -> (bool, bool) {
+        (
+            !matches!(self, Self::ToOne | Self::ToLeader),
+            !matches!(self, Self::FromOne | Self::FromLeader),
+        )
+    }
+}
+
+/// The direction in which nodes change their version.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum UpgradeVariant {
+    /// The next node is upgraded.
+    Forward,
+    /// The same until all are; then they are downgraded in turn. A named node changes to the version that it does not run.
+    RoundTrip,
+}
+
+impl UpgradeVariant {
+    /// Every variant.
+    pub const ALL: [Self; 2] = [Self::Forward, Self::RoundTrip];
+
+    /// Its name in schedules and reports.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        ["forward", "round-trip"][self as usize]
+    }
+}

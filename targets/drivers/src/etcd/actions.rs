@@ -1,0 +1,69 @@
+//! etcd's maintenance requests.
+
+use serde_json::{Value, json};
+use splitbrain_consensus::Role;
+use tokio::time::Instant;
+
+use super::client::EtcdConn;
+use super::gateway::{Answer, Post};
+use crate::driver::{Action, Endpoint};
+use crate::status::StatusError;
+
+const COMPACT: &str = "compact";
+const DEFRAGMENT: &str = "defragment";
+
+/// The actions of etcd.
+pub const ACTIONS: &[Action] = &[
+    Action {
+        name: COMPACT,
+        on: None,
+    },
+    Action {
+        name: DEFRAGMENT,
+        on: None,
+    },
+    Action {
+        name: "transfer-leadership",
+        on: Some(Role::Follower),
+    },
+];
+
+async fn post(to: Endpoint, path: &'static str, body: Value) -> Result<Answer, StatusError> {
+    let mut conn = EtcdConn::connect(to.addr, to.node, to.timeout).await?;
+    conn.deadline = Instant::now() + to.timeout;
+    conn.ask(Post { path, body })
+        .await
+        .map_err(|(_, text)| StatusError::NoAnswer(text))
+}
+
+pub(super) async fn act(name: &str, at: Endpoint, leader: Endpoint) -> Result<String, StatusError> {
+    let header = post(at, "/v3/maintenance/status", json!({})).await?.header;
+    let (to, path, body, result) = match name {
+        COMPACT => {
+            let revision = header.revision.to_string();
+            let result = format!("the revisions before {revision} were compacted");
+            (
+                at,
+                "/v3/kv/compaction",
+                json!({"revision": revision, "physical": true}),
+                result,
+            )
+        }
+        DEFRAGMENT => (
+            at,
+            "/v3/maintenance/defragment",
+            json!({}),
+            format!("{} was defragmented", at.node),
+        ),
+        _ => {
+            let body = json!({"targetID": header.member_id.to_string()});
+            (
+                leader,
+                "/v3/maintenance/transfer-leadership",
+                body,
+                format!("{} became the leader", at.node),
+            )
+        }
+    };
+    post(to, path, body).await.map(|_| result)
+}
