@@ -179,6 +179,9 @@ pub struct Shrunk {
     /// Which failures counted as the same bug, in words; empty in records of older versions.
     #[serde(default)]
     pub counted: String,
+    /// Its faults and the events at which they were injected, if it has triggers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub events: Option<String>,
     /// The size of the run as it was.
     pub before: Size,
     /// The size of the smallest.
@@ -233,6 +236,10 @@ impl Shrunk {
             roughly(std::time::Duration::from_secs_f64(self.seconds)),
             first_upper(self.end.text()),
         );
+        let events = self
+            .events
+            .as_ref()
+            .map(|events| format!("\n{}\n", wrap(&format!("Events: {events}."), width)));
         let others = self.others.iter().map(|other| {
             let met = output::plural(other.times.into(), "time");
             let line = format!(
@@ -246,7 +253,7 @@ impl Shrunk {
             "{}: {}\n\n{}\n{}\n{}\nreport  {}\nagain   {}\n",
             self.subject,
             self.target,
-            table.render(width),
+            table.render(width) + &events.unwrap_or_default(),
             wrap(&grounds, width),
             others.collect::<String>(),
             self.run.join("report.html").display(),

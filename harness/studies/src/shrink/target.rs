@@ -54,7 +54,17 @@ impl Target {
             .as_ref()
             .filter(|drawn| (&drawn.read_mode, &drawn.model) == (&self.read_mode, &self.model))?;
         let ends = drawn.ops.iter().map(|op| op.end_ns.unwrap_or(op.start_ns));
-        let seen_ns = ends.max()?.saturating_sub(load_start_ns(results, schedule));
+        let end_ns = ends.max()?;
+        // A schedule stands still while it waits for triggers, so only the last fault relates its time to the clock.
+        let earlier = results.faults.iter().filter(|fault| fault.start_ns <= end_ns);
+        let last = earlier
+            .max_by_key(|fault| fault.start_ns)
+            .filter(|_| schedule.triggers().next().is_some());
+        if let Some(last) = last {
+            let scheduled = schedule.events.iter().find(|scheduled| scheduled.id == last.id)?;
+            return Some(scheduled.start_ms + (end_ns - last.start_ns).div_ceil(NS_PER_MS));
+        }
+        let seen_ns = end_ns.saturating_sub(load_start_ns(results, schedule));
         Some(seen_ns.div_ceil(NS_PER_MS))
     }
 }
@@ -194,6 +204,7 @@ pub(super) mod tests {
             start_asked_ns: Some(first_ms * NS_PER_MS + 500_000_000),
             start_ns: 0,
             stop_asked_ns: None,
+            trigger: None,
             stop_ns: None,
             proven: true,
             evidence: Vec::new(),
