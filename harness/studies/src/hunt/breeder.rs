@@ -4,6 +4,7 @@ use splitbrain_nemesis::schedule::{Bursts, FaultKind, Feature, Intervals, Moment
 
 use super::corpus::Corpus;
 use super::crashes;
+use super::episodes::{self, Episodes};
 use super::field::Field;
 use super::trial::Trial;
 use crate::workload::{Random, Workload};
@@ -98,7 +99,10 @@ impl Breeder {
         };
         bred.unwrap_or_else(|| {
             let workload = field.workload(&mut self.random);
-            self.drawn(field, corpus, workload, self.load_ms())
+            let chained = (self.random.below(2) == 0).then(|| self.chained(field, corpus, workload));
+            chained
+                .flatten()
+                .unwrap_or_else(|| self.drawn(field, corpus, workload, self.load_ms()))
         })
     }
 
@@ -132,6 +136,35 @@ impl Breeder {
             }),
             seed,
         }
+    }
+
+    /// A run of episodes; `None` if there can be none.
+    fn chained(&mut self, field: &Field, corpus: &Corpus, workload: &Workload) -> Option<Trial> {
+        // The waits for events take the rest of the usual time.
+        let (load_ms, restart_ms) = (
+            self.load_ms() * 2 / 3,
+            self.start_ms().saturating_sub(QUICK_START_MS),
+        );
+        let random = &mut self.random;
+        let mut kinds = field.swarm(&corpus.worth, random);
+        // Holds take effect within a packet, and power failures within a file operation.
+        for kind in [FaultKind::Hold, FaultKind::Power] {
+            if field.has_kind(kind) && !kinds.contains(&kind) && random.below(4) > 0 {
+                kinds.push(kind);
+            }
+        }
+        let (nodes, observers) = field.cluster(&kinds, random);
+        let schedule = Episodes::new(field, (&kinds, nodes.into()), restart_ms, &corpus.worth, random)?
+            .draw(load_ms, nodes.into());
+        let load = field.load(workload, &kinds, observers, random);
+        Some(Trial {
+            nodes,
+            observers,
+            load,
+            load_ms,
+            schedule,
+            seed: random.below(u64::from(u32::MAX)),
+        })
     }
 
     /// Crashes in a row under a flood of writes, in each way in turn; `None` if nothing may crash.
@@ -255,8 +288,15 @@ impl Breeder {
                 events.extend(again);
             }
             _ => {
-                let moment = random.below(Moment::ALL.len() as u64 + 1) as usize;
-                events[place].when = Moment::ALL.get(moment).copied();
+                let ScheduledFault { at, when, .. } = &mut events[place];
+                match at {
+                    Some(trigger) => trigger.count = Some(episodes::count(trigger.event, random)),
+                    None => {
+                        *when = Moment::ALL
+                            .get(random.below(Moment::ALL.len() as u64 + 1) as usize)
+                            .copied()
+                    }
+                }
             }
         }
     }

@@ -3,7 +3,7 @@
 use splitbrain_nemesis::facility::Facility;
 use splitbrain_nemesis::process::find_faketime;
 use splitbrain_nemesis::sandbox::{self, Probe};
-use splitbrain_nemesis::schedule::{FaultKind, Feature};
+use splitbrain_nemesis::schedule::{ANY_ACTION, FaultKind, FaultVariant, Feature};
 use splitbrain_systems::{Asked, Clocks, MembershipChanges, System};
 
 use super::trial::Trial;
@@ -33,6 +33,13 @@ const FLOOD: [(&str, &str); 4] = [
     ("key-distribution", "uniform"),
 ];
 
+/// A lost write is seldom overwritten before it is read.
+const MANY_KEYS: [(&str, &str); 3] = [
+    ("keys", "2000"),
+    ("key-distribution", "uniform"),
+    ("mix", "read=10,write=90"),
+];
+
 /// What may be varied.
 pub(super) struct Field {
     pub(super) system: &'static dyn System,
@@ -41,6 +48,9 @@ pub(super) struct Field {
     pub(super) workloads: Vec<&'static Workload>,
     /// How many nodes have a vote, one choice as likely as another, the smallest first.
     pub(super) sizes: Vec<u16>,
+    /// Whether triggers can wait for messages, and for file operations.
+    pub(super) sees_messages: bool,
+    pub(super) sees_files: bool,
 }
 
 /// What the user has narrowed down.
@@ -48,6 +58,7 @@ pub(super) struct Wanted<'a> {
     pub(super) faults: &'a [String],
     pub(super) workloads: &'a [String],
     pub(super) nodes: Option<u16>,
+    pub(super) has_upgrade: bool,
 }
 
 impl Field {
@@ -58,9 +69,9 @@ impl Field {
     pub(super) fn new(system: &'static dyn System, wanted: &Wanted<'_>) -> Result<Self> {
         let asked_for = catalog::faults(wanted.faults)?;
         let probe = sandbox::probe().map_err(|error| Failure::host(format!("no sandbox: {error}")))?;
-        let possible = FaultKind::all()
-            .into_iter()
-            .filter(|kind| is_possible(*kind, system, &probe));
+        let possible = FaultKind::all().into_iter().filter(|kind| {
+            is_possible(*kind, system, &probe) && (*kind != FaultKind::Upgrade || wanted.has_upgrade)
+        });
         let kinds: Vec<(FaultKind, u32)> = match wanted.faults.is_empty() {
             true => possible
                 .map(|kind| (kind, usual_weight(kind)))
@@ -90,6 +101,8 @@ impl Field {
             system,
             kinds,
             workloads,
+            sees_messages: is_possible(FaultKind::Hold, system, &probe),
+            sees_files: is_possible(FaultKind::Power, system, &probe),
             sizes: wanted
                 .nodes
                 .map_or_else(|| usual_sizes(system), |nodes| vec![nodes]),
@@ -101,12 +114,33 @@ impl Field {
         self.kinds.iter().any(|(known, _)| *known == kind)
     }
 
+    /// A system file may have lost an action since a corpus was saved.
+    fn has_variant(&self, variant: FaultVariant) -> bool {
+        let FaultVariant::Action(name) = variant else {
+            return true;
+        };
+        name == ANY_ACTION
+            || self
+                .system
+                .properties()
+                .actions
+                .iter()
+                .any(|action| action.name == name)
+    }
+
     /// Whether a run of an earlier search is one that this search may make.
     pub(super) fn has(&self, trial: &Trial) -> bool {
         let mut asked = trial.load.iter().filter(|(flag, _)| flag == "workload");
         let is_served = |name: &String| self.workloads.iter().any(|workload| workload.name == name);
         self.sizes.contains(&trial.nodes)
             && trial.schedule.kinds().into_iter().all(|kind| self.has_kind(kind))
+            && (self.sees_messages || !trial.schedule.needs(Facility::Queues))
+            && (self.sees_files || !trial.schedule.needs(Facility::Disks))
+            && trial
+                .schedule
+                .events
+                .iter()
+                .all(|fault| self.has_variant(fault.variant))
             && asked.all(|(_, workload)| is_served(workload))
     }
 
@@ -171,22 +205,13 @@ impl Field {
     ) -> Vec<(String, String)> {
         let mut load = vec![("workload", workload.name.to_owned())];
         if workload.ops.is_none() {
-            let rate = if self.system.is_bundled() {
-                RATE
-            } else {
-                RATE_FOREIGN
-            };
-            load.push(("rate", rate.min(self.system.properties().rate_max).to_string()));
+            load.push(("rate", self.rate().to_string()));
             match random.below(3) {
                 0 => load.extend([
                     ("keys", (5 + random.below(20)).to_string()),
                     ("key-distribution", "uniform".to_owned()),
                 ]),
-                1 => load.extend([
-                    ("keys", "2000".to_owned()),
-                    ("key-distribution", "uniform".to_owned()),
-                    ("mix", "read=10,write=90".to_owned()),
-                ]),
+                1 => load.extend(MANY_KEYS.map(|(flag, value)| (flag, value.to_owned()))),
                 _ => {}
             }
         }
@@ -196,6 +221,29 @@ impl Field {
         );
         load.into_iter()
             .map(|(flag, value)| (flag.to_owned(), value))
+            .collect()
+    }
+
+    /// The rate of operations on registers.
+    fn rate(&self) -> f64 {
+        let rate = if self.system.is_bundled() {
+            RATE
+        } else {
+            RATE_FOREIGN
+        };
+        rate.min(self.system.properties().rate_max)
+    }
+
+    /// Writes to many registers, all of which are read in the end; where these are not asked for, any other load.
+    pub(super) fn durability_load(&self, random: &mut Random) -> Vec<(String, String)> {
+        let Some(registers) = self.workloads.iter().find(|workload| workload.ops.is_none()) else {
+            return self.load(self.workload(random), &[FaultKind::Power], 0, random);
+        };
+        let rate = self.rate().to_string();
+        let load = [("workload", registers.name), ("rate", &rate)]
+            .into_iter()
+            .chain(MANY_KEYS);
+        load.map(|(flag, value)| (flag.to_owned(), value.to_owned()))
             .collect()
     }
 
@@ -286,6 +334,7 @@ pub(super) fn suits(kind: FaultKind, system: &dyn System) -> bool {
             MembershipChanges::Observers => system.has_observers(),
             MembershipChanges::Nobody(_) => false,
         },
+        FaultKind::Action => !system.properties().actions.is_empty(),
         FaultKind::Traitor => {
             (system.properties().byzantine_nodes_max)(system.properties().default_size.voters.into()) > 0
         }
@@ -298,9 +347,13 @@ pub(super) fn suits(kind: FaultKind, system: &dyn System) -> bool {
 fn usual_weight(kind: FaultKind) -> u32 {
     match kind {
         FaultKind::Partition => 8,
-        FaultKind::Kill => 6,
+        FaultKind::Kill | FaultKind::Hold | FaultKind::Upgrade => 6,
         FaultKind::Pause => 5,
-        FaultKind::Power | FaultKind::Cut | FaultKind::Membership | FaultKind::Custom(_) => 3,
+        FaultKind::Power
+        | FaultKind::Cut
+        | FaultKind::Membership
+        | FaultKind::Action
+        | FaultKind::Custom(_) => 3,
         FaultKind::Delay | FaultKind::Loss | FaultKind::Traitor => 2,
         FaultKind::Reorder
         | FaultKind::Duplicate
@@ -330,6 +383,8 @@ mod tests {
     fn every_level_is_tried_but_the_one_that_is_known_to_break() {
         let (system, _) = catalog::subject("galera").unwrap();
         let field = Field {
+            sees_messages: false,
+            sees_files: false,
             system,
             kinds: Vec::new(),
             workloads: catalog::served(system),

@@ -11,6 +11,8 @@
 //!
 //! The bundled protocols are simulated at the same time, with what processor time that leaves (`simulator.rs`).
 //!
+//! Runs come from bursts of timed faults, from chains of faults at events (`episodes.rs`), and from `crash_points.rs`.
+//!
 //! Each run is short, on a small cluster, with a dozen faults or more of 20 ms to 2.5 s in bursts, and ends with the first broken claim.
 //! What nodes say to each other around a fault is seen from outside (`run --sights`). Where that was new, the run is kept, and others
 //! are made of it (Mallory: Meng et al., CCS 2023); and each feature of a fault, such as its kind, its length or the quiet
@@ -18,8 +20,10 @@
 
 mod breeder;
 mod corpus;
+mod crash_points;
 mod crashes;
 mod crew;
+mod episodes;
 mod field;
 mod pacing;
 mod progress;
@@ -34,7 +38,9 @@ mod worth;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+pub use crash_points::CrashPoint;
 pub use record::{Failed, Found, Record, Seen};
+use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_systems::System;
 
 use self::corpus::Corpus;
@@ -101,6 +107,12 @@ pub struct HuntOptions {
     /// Generate every run at random, without coverage feedback or a corpus
     #[arg(long, conflicts_with = "corpus")]
     unguided: bool,
+    /// Only crash nodes after each distinct file operation, and stop when all are covered
+    #[arg(long)]
+    crash_points: bool,
+    /// Also inject rolling upgrades to this version, system file or option (see `run --upgrade-to`)
+    #[arg(long, value_name = "TARGET")]
+    upgrade_to: Option<String>,
     /// Do not shrink the failing run
     #[arg(long = "no-shrink", visible_alias = "whole")]
     whole: bool,
@@ -139,8 +151,21 @@ pub fn hunt(options: &HuntOptions) -> Result<Exit> {
             faults: &options.nemesis,
             workloads: &options.workload,
             nodes: options.nodes,
+            has_upgrade: options.upgrade_to.is_some(),
         },
     )?;
+    if options.crash_points && !field.has_kind(FaultKind::Power) {
+        return Err(Failure::Usage(format!(
+            "--crash-points needs the fault power; add it to --nemesis, or see why it is impossible with `splitbrain run {} --nemesis power`",
+            catalog::reference(system)
+        )));
+    }
+    splitbrain_nemesis::node::Node::display_from(
+        system
+            .properties()
+            .file
+            .map_or(1, splitbrain_systems::SystemFile::first_node),
+    );
     let subject = match mutant {
         Some(mutant) => format!("{}/{}", system.name(), mutant.name),
         None => system.name().to_owned(),
@@ -152,6 +177,7 @@ pub fn hunt(options: &HuntOptions) -> Result<Exit> {
         option: options.option.clone(),
         nodes: Some(field.sizes[0]),
         failover_time: options.failover_time,
+        upgrade_to: options.upgrade_to.clone(),
         ..RunOptions::default()
     })?)?;
     store::check_writable(&options.store)?;
@@ -170,8 +196,17 @@ pub fn hunt(options: &HuntOptions) -> Result<Exit> {
     let mut arguments = vec![format!("--system={named_system}"), format!("--name={name}")];
     arguments.extend(mutant.map(|mutant| format!("--mutant={}/{}", system.name(), mutant.name)));
     arguments.extend(options.option.iter().map(|option| format!("--option={option}")));
+    arguments.extend(
+        options
+            .upgrade_to
+            .iter()
+            .map(|target| format!("--upgrade-to={target}")),
+    );
     // The simulator has its own words for faults, workloads and settings.
-    let is_whole = options.nemesis.is_empty() && options.workload.is_empty() && options.option.is_empty();
+    let is_whole = options.nemesis.is_empty()
+        && options.workload.is_empty()
+        && options.option.is_empty()
+        && !options.crash_points;
     let simulated = (is_whole && system.is_bundled() && !options.no_simulator).then(|| subject.clone());
     let plan = Plan {
         arguments,

@@ -66,6 +66,11 @@ impl Pacing {
         self.probe.is_some()
     }
 
+    /// Whether the run that measures the failover time is in progress.
+    pub(super) fn is_probing(&self) -> bool {
+        self.probing.is_some()
+    }
+
     pub(super) fn failover_time(&self) -> Option<Span> {
         self.scale.failover_time.map(Span)
     }
@@ -138,6 +143,8 @@ mod tests {
         let scale = TimeScale::of(&resolve(options).unwrap()).unwrap();
         let system = catalog::system(system).unwrap();
         let field = Field {
+            sees_messages: false,
+            sees_files: false,
             system,
             kinds: vec![(FaultKind::Kill, 1)],
             workloads: catalog::served(system),

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 use splitbrain_reports::results::{Results, SystemError};
 
+use super::crash_points::{self, CrashPoint};
 use crate::campaign::roughly;
 use crate::output::{self, wrap};
 use crate::verdict::evidence::{AT_THE_END, FINAL_READS};
@@ -57,6 +58,12 @@ pub struct Record {
     pub failed: Vec<Failed>,
     /// How much of the behaviour was seen, in this search and the earlier ones that it goes on from.
     pub seen: Seen,
+    /// The crash points that were recorded, and which of them were covered.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub crash_points: Vec<CrashPoint>,
+    /// Whether the hunt tested nothing else.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub only_crash_points: bool,
 }
 
 /// A broken claim.
@@ -69,6 +76,9 @@ pub struct Found {
     pub system_error: Option<SystemError>,
     /// The counterexample in a sentence or two.
     pub reason: String,
+    /// The faults and the events at which they were injected, if they are few.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub events: Option<String>,
     /// The run; none where the simulator has found it.
     pub run: Option<PathBuf>,
     /// The command that repeats it.
@@ -137,6 +147,9 @@ impl Record {
         match (self.runs, self.failovers) {
             (0, _) => Some("No run ended with a claim that could be checked.".to_owned()),
             _ if self.complete_runs == 0 && self.incomplete_runs > 0 => self.incomplete(),
+            _ if self.only_crash_points && !self.crash_points.iter().any(|point| point.one || point.all) => {
+                Some("No crash point was covered. Raise --budget, and check that the nodes write to their data directories.".to_owned())
+            }
             (_, Some(0)) if self.requires_failover => Some(NO_FAILOVER.to_owned()),
             _ => None,
         }
@@ -162,6 +175,7 @@ impl Record {
             (Some(found), _) => {
                 paragraphs.push(format!("✗ {}: {}", self.subject, found.what));
                 paragraphs.push(found.reason.clone());
+                paragraphs.extend(found.events.iter().map(|events| format!("Events: {events}.")));
                 paragraphs.push(match found.run {
                     Some(_) => format!("Found after {tried}."),
                     None => format!("The simulator found it after {:.1} s.", self.seconds),
@@ -189,6 +203,9 @@ impl Record {
                     paragraphs.push("The simulator searched as well, and found nothing.".to_owned());
                 }
             }
+        }
+        if !self.crash_points.is_empty() {
+            paragraphs.push(crash_points::summary(&self.crash_points));
         }
         for failed in &self.failed {
             paragraphs.push(format!(

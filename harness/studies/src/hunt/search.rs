@@ -13,6 +13,7 @@ use tokio::sync::watch;
 use super::HuntOptions;
 use super::breeder::Breeder;
 use super::corpus::Corpus;
+use super::crash_points::{CrashPoints, Times};
 use super::crew::{Crew, Ended};
 use super::field::Field;
 use super::pacing::Pacing;
@@ -27,6 +28,7 @@ use crate::failure::{Failure, Result};
 use crate::output;
 use crate::program::{Stored, last_words, this_program};
 use crate::report::redraw::redraw;
+use crate::report::scenario::scenario;
 use crate::report::write::write_results;
 use crate::run::interrupt;
 use crate::shrink::target::Target;
@@ -44,6 +46,11 @@ const REFUSED_MAX: u32 = 5;
 const LAST_WRITES: Duration = Duration::from_secs(1);
 /// How many runs are kept that failed by themselves, each in another way.
 const FAILED_MAX: usize = 5;
+
+/// Every so many runs test crash points, while any remain.
+const CRASH_POINTS_EVERY: u64 = 4;
+/// The failover time of a system for which none was measured, in milliseconds.
+const FAILOVER_MS_DEFAULT: u64 = 400;
 
 /// Why a search ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -86,6 +93,9 @@ pub(super) struct Search<'a> {
     /// Whether what was seen decides what is tried.
     is_guided: bool,
     breeder: Breeder,
+    crash_points: CrashPoints,
+    /// The number of runs that were started.
+    started: u64,
     crew: Crew,
     /// What is simulated on the side, if anything is to be.
     simulated: Option<String>,
@@ -115,6 +125,8 @@ impl<'a> Search<'a> {
             arguments,
             budget: options.budget.0,
             breeder: Breeder::new(seed, &field),
+            crash_points: CrashPoints::new(&field, seed),
+            started: 0,
             field,
             corpus,
             memory,
@@ -131,6 +143,7 @@ impl<'a> Search<'a> {
             record: Record {
                 splitbrain: env!("CARGO_PKG_VERSION").to_owned(),
                 seed,
+                only_crash_points: options.crash_points,
                 failovers: pacing.awaits_failover().then_some(0),
                 requires_failover: pacing.requires_failover(),
                 ..Record::default()
@@ -213,6 +226,7 @@ impl<'a> Search<'a> {
                 self.record.found = Some(Found {
                     what: caught.anomaly.clone(),
                     reason: caught.what.clone(),
+                    events: None,
                     run: None,
                     system_error: None,
                     again: caught.again().to_owned(),
@@ -241,15 +255,19 @@ impl<'a> Search<'a> {
         let probe = self
             .pacing
             .probe(&self.field, self.record.seed, left + BEYOND_LOAD);
-        let (trial, fitted) = match probe {
-            Some(probe) => (probe.clone(), probe),
+        let (trial, fitted) = match probe.or_else(|| self.crash_point_trial(left)) {
+            Some(trial) => (trial.clone(), trial),
+            None if self.record.only_crash_points => return Ok(false),
             None => {
                 let trial = self
                     .breeder
                     .next(&self.field, &mut self.corpus, left.as_millis() as u64);
-                (trial.clone(), self.pacing.fit(&trial, left))
+                let mut fitted = self.pacing.fit(&trial, left);
+                fitted.limit_waits(left.as_millis() as u64);
+                (trial, fitted)
             }
         };
+        self.started += 1;
         self.first.get_or_insert(trial.seed);
         let store = self.folder.join(TRIED);
         fs::create_dir_all(&store).map_err(|error| Failure::not_writable(&store, &error))?;
@@ -274,6 +292,21 @@ impl<'a> Search<'a> {
         Ok(true)
     }
 
+    /// A run for crash points, if it is their turn. They need the system's time scale, and are not stretched afterwards.
+    fn crash_point_trial(&mut self, left: Duration) -> Option<Trial> {
+        let is_due =
+            self.record.only_crash_points || self.started % CRASH_POINTS_EVERY == CRASH_POINTS_EVERY - 1;
+        let times = Times {
+            start_ms: self.breeder.start_ms(),
+            failover_ms: self
+                .pacing
+                .failover_time()
+                .map_or(FAILOVER_MS_DEFAULT, |time| time.as_millis()),
+        };
+        let fits = self.started == 0 || times.run_ms() <= left.as_millis() as u64;
+        (is_due && fits && !self.pacing.is_probing()).then(|| self.crash_points.next(&self.field, times))?
+    }
+
     /// Where the faults of a run are written.
     fn faults(&self, trial: &Trial) -> PathBuf {
         self.folder
@@ -290,6 +323,7 @@ impl<'a> Search<'a> {
         self.pacing
             .learn(&ended.trial, stored.as_ref().map(|stored| &stored.results));
         let Some(Stored { results, folder }) = stored else {
+            self.crash_points.learn(ended.trial.seed, &[], &[]);
             if ended.was_cut_short {
                 return Ok(false);
             }
@@ -310,9 +344,8 @@ impl<'a> Search<'a> {
         self.refused = 0;
         // One of which nobody can tell whether a claim held has tested nothing.
         let is_judged = |claim: &Claim| claim.verdict != ClaimVerdict::Unknown;
-        if results.verdict != RunVerdict::HarnessError && results.claims.iter().any(is_judged) {
-            self.record.runs += 1;
-        }
+        let is_checked = results.verdict != RunVerdict::HarnessError && results.claims.iter().any(is_judged);
+        self.record.runs += u64::from(is_checked);
         if let Some(ms) = results.first_ok_ms {
             self.breeder.served_after(ms);
         }
@@ -323,8 +356,12 @@ impl<'a> Search<'a> {
             *failovers += results.failovers.unwrap_or(0);
         }
         self.record.weigh_evidence(&results);
-        let sights = RunFolder::open(&folder).map_or_else(|_| Vec::new(), |run| sights_of(&run));
-        if self.is_guided {
+        let (sights, file_events) = RunFolder::open(&folder)
+            .map(|run| sights_of(&run))
+            .unwrap_or_default();
+        let faults = if is_checked { &results.faults[..] } else { &[] };
+        let is_systematic = self.crash_points.learn(ended.trial.seed, faults, &file_events);
+        if self.is_guided && !is_systematic {
             self.corpus.learn(&ended.trial, &sights);
             self.save_corpus();
         } else {
@@ -396,6 +433,7 @@ impl<'a> Search<'a> {
             ),
             system_error,
             reason: results.reason.clone(),
+            events: scenario(&results.faults),
             again: crate::rerun::repro(&run.display().to_string()),
             run: Some(run.to_owned()),
         });
@@ -452,6 +490,7 @@ impl<'a> Search<'a> {
         Record {
             subject,
             seen: self.seen(),
+            crash_points: self.crash_points.points.clone(),
             ..self.record.clone()
         }
     }

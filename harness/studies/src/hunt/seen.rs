@@ -4,14 +4,17 @@ use std::fs;
 
 use serde::{Deserialize, Serialize};
 use splitbrain_collections::SortedMap;
+use splitbrain_nemesis::events::FileEvent;
 
 use crate::report::coverage::{Sight, Sights};
 use crate::store::RunFolder;
 
-/// The sights of a run; none where it was cut short.
-pub(super) fn sights_of(run: &RunFolder) -> Vec<Sight> {
+/// The sights and the file operations of a run; none where it was cut short.
+pub(super) fn sights_of(run: &RunFolder) -> (Vec<Sight>, Vec<FileEvent>) {
     let text = fs::read_to_string(run.sights()).unwrap_or_default();
-    serde_json::from_str::<Sights>(&text).map_or_else(|_| Vec::new(), |file| file.sights)
+    serde_json::from_str::<Sights>(&text)
+        .map(|file| (file.sights, file.file_events))
+        .unwrap_or_default()
 }
 
 /// All that was ever seen of a system.

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
-use splitbrain_nemesis::schedule::Schedule;
+use splitbrain_nemesis::schedule::{Schedule, ScheduledFault, Trigger};
 
 use crate::failure::Result;
 use crate::schedule_file;
@@ -27,6 +27,17 @@ pub(super) struct Trial {
 }
 
 impl Trial {
+    /// Drops the faults that could end after `limit_ms` if every trigger waited in vain. A prefix keeps the ids of its faults.
+    pub(super) fn limit_waits(&mut self, limit_ms: u64) {
+        let mut waits_ms = 0;
+        let fits = |fault: &&ScheduledFault| {
+            waits_ms += fault.triggers().map(Trigger::wait_ms).sum::<u64>();
+            waits_ms == 0 || fault.stop_ms + waits_ms <= limit_ms
+        };
+        let events = &mut self.schedule.events;
+        events.truncate(events.iter().take_while(fits).count());
+    }
+
     /// The arguments of `run` for it, beside those that all runs of the search have. Its faults go to `faults`.
     ///
     /// # Errors

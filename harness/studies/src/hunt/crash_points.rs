@@ -1,0 +1,451 @@
+//! Systematic crash points (PACE: Alagappan et al., OSDI 2016).
+//!
+//! A first run takes the cluster through each phase and records its file operations. Later runs provoke a phase again, and crash one
+//! node, or all nodes, after one of these operations.
+
+use std::collections::VecDeque;
+
+use serde::{Deserialize, Serialize};
+use splitbrain_collections::SortIndirect as _;
+use splitbrain_nemesis::events::FileEvent;
+use splitbrain_nemesis::grudge::PartitionShape;
+use splitbrain_nemesis::node::NodeSet;
+use splitbrain_nemesis::schedule::{
+    EventKind, FaultKind, FaultVariant, FileOp, Schedule, ScheduledFault, Trigger,
+};
+use splitbrain_reports::results::Fault;
+
+use super::field::Field;
+use super::trial::Trial;
+use crate::workload::Random;
+
+const STEADY: &str = "steady";
+const SNAPSHOT: &str = "snapshot";
+/// How many repetitions of an operation in a phase count as points of their own.
+const ORDINALS_MAX: u64 = 3;
+/// How often a crash is attempted. An operation need not recur in every run.
+const ATTEMPTS_MAX: u32 = 2;
+const CRASHES_PER_RUN: usize = 6;
+/// How long a crashed node stays down, and the outages that make a follower catch up by its log and by a snapshot.
+const DOWN_MS: u64 = 100;
+const CATCH_UP_MS: u64 = 1_000;
+const SNAPSHOT_MS: u64 = 6_000;
+/// The acknowledgements before a phase is provoked: they show that the cluster has recovered, and are data to lose.
+const ACKS: u64 = 20;
+
+/// A point at which nodes are crashed, in `hunt.json`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CrashPoint {
+    /// `steady`, `start-up`, `catch-up`, `snapshot`, `election`, or the name of an action.
+    pub phase: String,
+    /// The operation.
+    pub trigger: Trigger,
+    /// Whether one node was crashed there.
+    pub one: bool,
+    /// Whether all nodes were.
+    pub all: bool,
+}
+
+/// The time scale of the system.
+#[derive(Clone, Copy)]
+pub(super) struct Times {
+    pub(super) start_ms: u64,
+    pub(super) failover_ms: u64,
+}
+
+impl Times {
+    /// About how long a run takes.
+    pub(super) fn run_ms(self) -> u64 {
+        SNAPSHOT_MS + CRASHES_PER_RUN as u64 * self.phase_ms()
+    }
+
+    /// How long a phase takes at most.
+    fn phase_ms(self) -> u64 {
+        1_000 + 2 * self.start_ms.max(self.failover_ms)
+    }
+}
+
+/// A phase, and the fault that provokes it.
+#[derive(Clone, Copy)]
+struct Phase {
+    name: &'static str,
+    variant: FaultVariant,
+    target: Option<&'static str>,
+    /// How long the fault lasts, if the phase begins when it ends.
+    outage_ms: Option<u64>,
+}
+
+impl Phase {
+    /// Those that the faults of the hunt can provoke.
+    fn all(field: &Field) -> Vec<Self> {
+        let (power, isolation) = (
+            FaultVariant::Power(NodeSet::One),
+            FaultVariant::Partition(PartitionShape::One),
+        );
+        let phase = |name, variant, target, outage_ms| Self {
+            name,
+            variant,
+            target,
+            outage_ms,
+        };
+        let mut phases = vec![phase("start-up", power, Some("follower"), Some(DOWN_MS))];
+        if field.sizes[0] > 1 {
+            phases.push(phase("catch-up", isolation, Some("follower"), Some(CATCH_UP_MS)));
+            phases.push(phase(SNAPSHOT, power, Some("follower"), Some(SNAPSHOT_MS)));
+            phases.extend(field.system.properties().has_leader.then_some(phase(
+                "election",
+                isolation,
+                Some("leader"),
+                None,
+            )));
+        }
+        let actions = field.system.properties().actions.iter();
+        phases
+            .extend(actions.map(|action| phase(action.name, FaultVariant::Action(action.name), None, None)));
+        for phase in phases.iter_mut().filter(|_| field.sizes[0] == 1) {
+            phase.target = phase.target.and(Some("any"));
+        }
+        phases.retain(|phase| field.has_kind(phase.variant.kind()));
+        phases
+    }
+
+    /// The nodes that go through it.
+    fn on(self) -> &'static str {
+        match (self.outage_ms, self.target) {
+            (Some(_), _) => "previous",
+            (None, Some(_)) => "others",
+            (None, None) => "any",
+        }
+    }
+
+    fn provoke(self, start_ms: u64, length_ms: u64, times: Times, random: &mut Random) -> ScheduledFault {
+        let mut trigger = Trigger::new(EventKind::Ack, "any");
+        (trigger.count, trigger.within_ms) = (Some(ACKS), Some(3 * times.phase_ms()));
+        trigger.target = self.target.map(str::to_owned);
+        let stop_ms = start_ms + self.outage_ms.unwrap_or(length_ms);
+        ScheduledFault {
+            at: Some(Box::new(trigger)),
+            ..ScheduledFault::new(self.variant, start_ms, stop_ms, random.below(u64::MAX))
+        }
+    }
+
+    /// Whether an operation belongs to it, given the fault that provoked it.
+    fn includes(self, event: &FileEvent, fault: &Fault) -> bool {
+        let is_target = fault.nodes.contains(&event.node.to_string());
+        event.fault == Some(fault.id)
+            && match self.on() {
+                "previous" => event.healed && is_target,
+                "others" => !event.healed && !is_target,
+                _ => true,
+            }
+    }
+}
+
+/// One crash to inject.
+#[derive(Clone, Copy)]
+struct Crash {
+    point: usize,
+    of_all: bool,
+    attempts: u32,
+}
+
+/// The crash points of a hunt, and which of them remain.
+pub(super) struct CrashPoints {
+    phases: Vec<Phase>,
+    pub(super) points: Vec<CrashPoint>,
+    /// The number of attempts to record the points, and the seed of the run that is doing so.
+    surveys: u32,
+    surveying: Option<u64>,
+    waiting: VecDeque<Crash>,
+    /// The crashes in progress, each with the seed of its run and the ids of its faults.
+    running: Vec<(u64, std::ops::Range<usize>, Crash)>,
+    random: Random,
+}
+
+impl CrashPoints {
+    pub(super) fn new(field: &Field, seed: u64) -> Self {
+        Self {
+            phases: Phase::all(field),
+            points: Vec::new(),
+            surveys: 0,
+            surveying: None,
+            waiting: VecDeque::new(),
+            running: Vec::new(),
+            random: Random::new(seed, "crash points"),
+        }
+    }
+
+    /// The next run; `None` if there is none now.
+    pub(super) fn next(&mut self, field: &Field, times: Times) -> Option<Trial> {
+        let seed = self.random.below(u64::from(u32::MAX));
+        let (mut faults, mut now_ms) = (Vec::new(), times.phase_ms());
+        if self.points.is_empty() {
+            if self.surveying.is_some() || self.surveys == ATTEMPTS_MAX || !field.has_kind(FaultKind::Power) {
+                return None;
+            }
+            (self.surveys, self.surveying) = (self.surveys + 1, Some(seed));
+            for phase in &self.phases {
+                let fault = phase.provoke(now_ms, times.phase_ms(), times, &mut self.random);
+                now_ms = fault.stop_ms
+                    + if phase.target.is_some() {
+                        times.phase_ms()
+                    } else {
+                        DOWN_MS
+                    };
+                faults.push(fault);
+            }
+        } else {
+            now_ms = times.start_ms + CATCH_UP_MS;
+            for _ in 0..CRASHES_PER_RUN {
+                let Some(crash) = self.waiting.pop_front() else {
+                    break;
+                };
+                let first = faults.len();
+                faults.extend(self.crash(crash, field, now_ms, times));
+                self.running.push((seed, first..faults.len(), crash));
+                now_ms = faults.last()?.stop_ms + times.start_ms + 3 * DOWN_MS;
+            }
+        }
+        (0..).zip(&mut faults).for_each(|(id, fault)| fault.id = id);
+        let load = field.durability_load(&mut self.random);
+        let schedule = Schedule {
+            events: faults,
+            waits_for_load: true,
+            failover_wait_ms: None,
+        };
+        let trial = Trial {
+            nodes: field.sizes[0],
+            observers: 0,
+            load,
+            load_ms: now_ms,
+            schedule,
+            seed,
+        };
+        (!trial.schedule.events.is_empty()).then_some(trial)
+    }
+
+    /// The faults of one crash.
+    fn crash(&mut self, crash: Crash, field: &Field, now_ms: u64, times: Times) -> Vec<ScheduledFault> {
+        let CrashPoint { phase, trigger, .. } = &self.points[crash.point];
+        let phase = self.phases.iter().find(|known| known.name == phase);
+        let mut faults =
+            Vec::from_iter(phase.map(|phase| phase.provoke(now_ms, DOWN_MS, times, &mut self.random)));
+        let start_ms = now_ms + phase.and_then(|phase| phase.outage_ms).unwrap_or(0);
+        // A power failure would discard any other operation, and so repeat the point of the last sync.
+        let variant = match (crash.of_all, trigger.event) {
+            (true, _) => FaultVariant::Power(NodeSet::All),
+            (false, EventKind::After(op)) if op != FileOp::Fsync && field.has_kind(FaultKind::Kill) => {
+                FaultVariant::Kill(NodeSet::One)
+            }
+            (false, _) => FaultVariant::Power(NodeSet::One),
+        };
+        let at = Some(Box::new(Trigger {
+            within_ms: Some(times.phase_ms()),
+            ..trigger.clone()
+        }));
+        faults.push(ScheduledFault {
+            at,
+            ..ScheduledFault::new(variant, start_ms, start_ms + DOWN_MS, self.random.below(u64::MAX))
+        });
+        faults
+    }
+
+    /// Takes a finished run into account, with the faults that it injected if it could be checked. Returns whether it was one of these.
+    pub(super) fn learn(&mut self, seed: u64, faults: &[Fault], events: &[FileEvent]) -> bool {
+        if self.surveying.take_if(|surveying| *surveying == seed).is_some() {
+            self.points = points(&self.phases, faults, events);
+            let crashes = |point| {
+                [false, true].map(|of_all| Crash {
+                    point,
+                    of_all,
+                    attempts: 0,
+                })
+            };
+            self.waiting = (0..self.points.len()).flat_map(crashes).collect();
+            return true;
+        }
+        let finished: Vec<_> = self.running.extract_if(.., |(of, ..)| *of == seed).collect();
+        for (_, ids, crash) in &finished {
+            let is_injected = |id| {
+                faults
+                    .iter()
+                    .any(|fault| fault.id as usize == id && fault.proven && fault.trigger.is_some())
+            };
+            let point = &mut self.points[crash.point];
+            if ids.clone().all(is_injected) {
+                *(if crash.of_all {
+                    &mut point.all
+                } else {
+                    &mut point.one
+                }) = true;
+            } else if crash.attempts + 1 < ATTEMPTS_MAX {
+                self.waiting.push_back(Crash {
+                    attempts: crash.attempts + 1,
+                    ..*crash
+                });
+            }
+        }
+        !finished.is_empty()
+    }
+}
+
+/// The points in the file operations of a run that provoked these phases in turn. The rarest operations come first.
+fn points(phases: &[Phase], faults: &[Fault], events: &[FileEvent]) -> Vec<CrashPoint> {
+    let is_like = |a: &FileEvent, b: &FileEvent| (a.op, &a.path) == (b.op, &b.path);
+    let mut groups = vec![(
+        STEADY,
+        "any",
+        events
+            .iter()
+            .filter(|event| event.fault.is_none())
+            .collect::<Vec<_>>(),
+    )];
+    for (id, phase) in (0..).zip(phases) {
+        let Some(fault) = faults.iter().find(|fault| fault.id == id) else {
+            continue;
+        };
+        groups.push((
+            phase.name,
+            phase.on(),
+            events
+                .iter()
+                .filter(|event| phase.includes(event, fault))
+                .collect(),
+        ));
+    }
+    let mut points = Vec::new();
+    for (place, (phase, on, group)) in groups.iter().enumerate() {
+        for (index, event) in group.iter().enumerate() {
+            let is_in = |others: &[&FileEvent]| others.iter().any(|other| is_like(other, event));
+            let is_new = !groups[..place].iter().any(|(_, _, earlier)| is_in(earlier));
+            let count: u64 = group
+                .iter()
+                .filter(|other| is_like(other, event))
+                .map(|other| other.count)
+                .sum();
+            let ordinals = match (*phase, event.op) {
+                _ if is_in(&group[..index]) => 0,
+                // A long outage is a start-up and a catch-up too.
+                (SNAPSHOT, _) if !is_new => 0,
+                (STEADY, _) => 1,
+                (_, FileOp::Write) => u64::from(!is_in(&groups[0].2)),
+                _ => count.min(ORDINALS_MAX),
+            };
+            let total: u64 = events
+                .iter()
+                .filter(|other| is_like(other, event))
+                .map(|other| other.count)
+                .sum();
+            for ordinal in 1..=ordinals {
+                let trigger = Trigger {
+                    count: Some(ordinal),
+                    path: Some(event.path.clone()),
+                    ..Trigger::new(EventKind::After(event.op), on)
+                };
+                points.push((
+                    total,
+                    CrashPoint {
+                        phase: (*phase).to_owned(),
+                        trigger,
+                        one: false,
+                        all: false,
+                    },
+                ));
+            }
+        }
+    }
+    points.sort_indirect_by_key(|(total, point)| (point.trigger.count, *total));
+    points.into_iter().map(|(_, point)| point).collect()
+}
+
+/// How many points were covered, in a sentence.
+pub(super) fn summary(points: &[CrashPoint]) -> String {
+    let share = |phase: Option<&str>| {
+        let of_phase = || {
+            points
+                .iter()
+                .filter(move |point| phase.is_none_or(|phase| point.phase == phase))
+        };
+        format!(
+            "{} of {}",
+            of_phase().filter(|point| point.one && point.all).count(),
+            of_phase().count()
+        )
+    };
+    let mut phases: Vec<&str> = points.iter().map(|point| point.phase.as_str()).collect();
+    phases.sort_unstable();
+    phases.dedup();
+    let phases: Vec<String> = phases
+        .into_iter()
+        .map(|phase| format!("{phase} {}", share(Some(phase))))
+        .collect();
+    format!(
+        "Crash points covered with one node and with all nodes: {} ({}).",
+        share(None),
+        phases.join(", ")
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use splitbrain_nemesis::node::Node;
+
+    use super::*;
+
+    #[test]
+    fn points_are_the_distinct_operations_of_each_phase_at_its_nodes() {
+        let restart = Phase {
+            name: "start-up",
+            variant: FaultVariant::Power(NodeSet::One),
+            target: Some("follower"),
+            outage_ms: Some(1),
+        };
+        let fault = |id: u32| {
+            let json = serde_json::json!({
+                "id": id, "kind": "power", "variant": "one", "nodes": ["n2"], "start_ns": 0, "stop_ns": 1, "proven": true, "evidence": [],
+            });
+            serde_json::from_value::<Fault>(json).unwrap()
+        };
+        let event = |fault: Option<u32>, node, op, path: &str, count| FileEvent {
+            fault,
+            healed: fault.is_some(),
+            node: Node(node),
+            op,
+            path: path.to_owned(),
+            count,
+        };
+        let events = [
+            event(None, 1, FileOp::Write, "wal", 50),
+            event(None, 2, FileOp::Write, "wal", 50),
+            event(Some(0), 2, FileOp::Write, "wal", 9),
+            event(Some(0), 2, FileOp::Rename, "epoch", 2),
+            event(Some(0), 1, FileOp::Unlink, "elsewhere", 1),
+            event(Some(1), 2, FileOp::Rename, "epoch", 2),
+            event(Some(1), 2, FileOp::Fsync, "snapshot.*", 1),
+        ];
+        let found = points(
+            &[
+                restart,
+                Phase {
+                    name: SNAPSHOT,
+                    ..restart
+                },
+            ],
+            &[fault(0), fault(1)],
+            &events,
+        );
+        let found: Vec<_> = found
+            .iter()
+            .map(|it| format!("{} {} {:?}", it.phase, it.trigger, it.trigger.count))
+            .collect();
+        assert_eq!(
+            found,
+            [
+                "snapshot after-fsync `snapshot.*` on previous Some(1)",
+                "start-up after-rename `epoch` on previous Some(1)",
+                "steady after-write `wal` on any Some(1)",
+                "start-up after-rename `epoch` on previous Some(2)",
+            ]
+        );
+    }
+}
