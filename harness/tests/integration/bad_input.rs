@@ -477,7 +477,7 @@ fn names_complete_also_in_lists() {
             "partition:isolated-leader",
         ),
         ("splitbrain run --read-mode follower-l", "follower-local"),
-        ("splitbrain run --mutant zab/trunc", "zab/trunc-ignored"),
+        ("splitbrain run --mutant zab/trunc-i", "zab/trunc-ignored"),
         ("splitbrain run --workload reg", "register"),
         ("splitbrain check --consistency strict", "strict-serializable"),
     ] {

@@ -56,6 +56,9 @@ impl Raft {
     }
 
     pub(crate) fn on_pre_vote_reply(&mut self, from: NodeId, term: Term, granted: bool) {
+        if term == self.term && self.is(Mutant::PreVoteCounted) {
+            self.on_request_vote_reply(from, granted);
+        }
         let asked = Term(self.term.0 + 1);
         if let RoleState::Candidate(Candidacy {
             pre: true,

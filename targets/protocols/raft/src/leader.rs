@@ -327,9 +327,11 @@ impl Raft {
     pub(crate) fn on_append_entries_reply(&mut self, from: NodeId, round: u64, outcome: AppendOutcome) {
         let (now, last_index, commit_index) = (self.now, self.log.last_index(), self.commit_index);
         let goes_back = !self.is(Mutant::ConflictNotProbed);
+        let ignores_round = self.is(Mutant::ReadIndexOfOldRound);
         let Some(leader) = self.role.leader_state_mut() else {
             return;
         };
+        let round = if ignores_round { leader.round } else { round };
         let Some(progress) = leader.progress.get_mut(&from) else {
             return;
         };

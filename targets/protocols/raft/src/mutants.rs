@@ -43,6 +43,12 @@ pub enum Mutant {
     ChangeWithoutJoint,
     /// A leader whose entries a follower refuses sends the same again.
     ConflictNotProbed,
+    /// A candidate counts a late pre-vote as a vote, which etcd's Raft guards against.
+    PreVoteCounted,
+    /// A late response to an earlier heartbeat confirms a read, as a stale read index did in etcd#20418.
+    ReadIndexOfOldRound,
+    /// Recovery keeps the first entry of each index in the write-ahead log, instead of the last.
+    OverwriteNotReplayed,
 }
 
 /// All planted bugs.
@@ -157,6 +163,24 @@ pub const MUTANTS: &[Planted<Mutant>] = &[
         breaks: "when a follower rejects entries, the leader retries with earlier ones until their logs match \
              (§5.3)",
         anomaly: "a follower that never catches up",
+    },
+    Planted {
+        mutant: Mutant::PreVoteCounted,
+        name: "pre-vote-counted",
+        breaks: "a pre-vote binds nobody, and is not a vote (thesis §9.6)",
+        anomaly: "two leaders in one term",
+    },
+    Planted {
+        mutant: Mutant::ReadIndexOfOldRound,
+        name: "read-index-of-old-round",
+        breaks: "the heartbeats that confirm a read begin after it (thesis §6.4)",
+        anomaly: "stale read",
+    },
+    Planted {
+        mutant: Mutant::OverwriteNotReplayed,
+        name: "overwrite-not-replayed",
+        breaks: "deleted entries stay deleted after a restart (§5.3)",
+        anomaly: "read of an uncommitted write, divergent replicas",
     },
 ];
 

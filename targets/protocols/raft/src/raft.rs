@@ -85,6 +85,9 @@ impl Raft {
             Record::Vote { term, voted_for } => (self.term, self.voted_for) = (term, voted_for),
             Record::Entry(entry) => {
                 if entry.index <= self.log.last_index() {
+                    if self.is(Mutant::OverwriteNotReplayed) {
+                        return;
+                    }
                     self.log.truncate(entry.index);
                     self.memberships.truncate(entry.index);
                 }

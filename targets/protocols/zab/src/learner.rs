@@ -220,6 +220,7 @@ impl Zab {
     pub(crate) fn advance_learning(&mut self) {
         let (durable, last_zxid) = (self.durable.marks(), self.log.last());
         let (voter, current_epoch) = (self.has_say(), self.current_epoch);
+        let is_early = self.is(Mutant::NewLeaderAckedEarly);
         let Some(learner) = self.learner() else { return };
         match learner.stage {
             Stage::AcceptingEpoch { epoch, counts } if durable.accepted_epoch >= epoch => {
@@ -229,7 +230,9 @@ impl Zab {
                     last_zxid,
                 });
             }
-            Stage::TakingOver { epoch, last } if durable.current_epoch >= epoch && durable.last >= last => {
+            Stage::TakingOver { epoch, last }
+                if is_early || durable.current_epoch >= epoch && durable.last >= last =>
+            {
                 learner.stage = Stage::Synchronized;
                 learner.acked = last;
                 let zxid = Zxid::new(epoch, 0);

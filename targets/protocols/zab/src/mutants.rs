@@ -34,6 +34,14 @@ pub enum Mutant {
     SessionWithoutZxidCheck,
     /// The leader applies and answers what it has logged, before a quorum has.
     AnswerBeforeCommit,
+    /// A learner persists the new current epoch before the leader's history (ZOOKEEPER-4643).
+    EpochBeforeHistory,
+    /// A learner acknowledges `NewLeader` before the history is on its disk (ZOOKEEPER-3911).
+    NewLeaderAckedEarly,
+    /// A learner truncates its log only in memory.
+    TruncNotPersisted,
+    /// A learner keeps the leader's snapshot only in memory, and continues its old log.
+    SnapNotPersisted,
 }
 
 /// All planted bugs.
@@ -123,6 +131,30 @@ pub const MUTANTS: &[Planted<Mutant>] = &[
         name: "answer-before-commit",
         breaks: "a leader delivers a proposal once a quorum has acknowledged it (DSN paper, phase 3)",
         anomaly: "lost write, divergent replicas",
+    },
+    Planted {
+        mutant: Mutant::EpochBeforeHistory,
+        name: "epoch-before-history",
+        breaks: "the current epoch and the history are persisted atomically (DSN paper, phase 2)",
+        anomaly: "lost write",
+    },
+    Planted {
+        mutant: Mutant::NewLeaderAckedEarly,
+        name: "new-leader-acked-early",
+        breaks: "the history is on stable storage before NewLeader is acknowledged (DSN paper, phase 2)",
+        anomaly: "lost write after power failure",
+    },
+    Planted {
+        mutant: Mutant::TruncNotPersisted,
+        name: "trunc-not-persisted",
+        breaks: "deleted transactions stay deleted after a restart (ZooKeeper's TRUNC)",
+        anomaly: "read of an uncommitted write, divergent replicas",
+    },
+    Planted {
+        mutant: Mutant::SnapNotPersisted,
+        name: "snap-not-persisted",
+        breaks: "a snapshot is on stable storage before NewLeader is acknowledged (ZooKeeper's SNAP)",
+        anomaly: "divergent replicas, lost write",
     },
 ];
 

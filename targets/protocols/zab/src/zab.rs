@@ -189,6 +189,9 @@ impl Zab {
         );
         self.accepted_epoch = epoch;
         self.record(Record::AcceptedEpoch(self.accepted_epoch_to_persist()));
+        if self.is(Mutant::EpochBeforeHistory) && matches!(self.state, State::Learning(_)) {
+            self.record(Record::CurrentEpoch(epoch));
+        }
     }
 
     /// Begins to lead an epoch, with the log as it is.
@@ -226,6 +229,7 @@ impl Zab {
             keep >= self.committed || self.options.mutant.is_some(),
             "a committed transaction was deleted"
         );
+        let last = self.log.last();
         self.log.truncate(keep);
         self.forget_deleted();
         for txn in &txns {
@@ -234,6 +238,11 @@ impl Zab {
         self.current_epoch = epoch;
         self.durable.log_replaced();
         let epoch = self.current_epoch_to_persist();
+        let keep = if self.is(Mutant::TruncNotPersisted) {
+            last
+        } else {
+            keep
+        };
         self.record(Record::Synchronized { keep, txns, epoch });
     }
 
@@ -244,6 +253,9 @@ impl Zab {
         }
         self.current_epoch = epoch;
         self.durable.log_replaced();
+        if self.is(Mutant::SnapNotPersisted) {
+            return self.record(Record::CurrentEpoch(epoch));
+        }
         self.rewrite_records();
     }
 

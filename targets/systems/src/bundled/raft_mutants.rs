@@ -63,6 +63,9 @@ pub(crate) const MUTANTS: &[MutantInfo] = &[
     processes(Mutant::AckBeforeSync, "power", SHORT_POWER_FAILURES),
     simulator(Mutant::ChangeWithoutJoint, "partition,reconfigure"),
     processes(Mutant::ConflictNotProbed, "partition", NO_SNAPSHOTS),
+    simulator(Mutant::PreVoteCounted, "partition,kill"),
+    simulator(Mutant::ReadIndexOfOldRound, "partition,pause"),
+    simulator(Mutant::OverwriteNotReplayed, "partition,kill"),
 ];
 
 #[cfg(test)]

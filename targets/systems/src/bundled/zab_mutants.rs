@@ -63,6 +63,10 @@ pub(crate) const MUTANTS: &[MutantInfo] = &[
     processes(Mutant::SyncWithoutFlush, "none", STRICT_SYNC),
     processes(Mutant::SessionWithoutZxidCheck, "partition", MOVING_CLIENTS),
     processes(Mutant::AnswerBeforeCommit, "partition", MANY_KEYS),
+    simulator(Mutant::EpochBeforeHistory, "partition,kill"),
+    simulator(Mutant::NewLeaderAckedEarly, "partition,kill"),
+    simulator(Mutant::TruncNotPersisted, "partition,kill"),
+    simulator(Mutant::SnapNotPersisted, "partition,kill"),
 ];
 
 #[cfg(test)]

@@ -30,6 +30,9 @@ fn scenario(mutant: Mutant) -> Scenario {
         Mutant::AckBeforeSync => answered_write_lost_by_power_failure,
         Mutant::ChangeWithoutJoint => old_and_new_voters_that_both_commit,
         Mutant::ConflictNotProbed => follower_that_never_catches_up,
+        Mutant::PreVoteCounted => two_leaders_by_pre_votes,
+        Mutant::ReadIndexOfOldRound => stale_read_confirmed_by_a_late_response,
+        Mutant::OverwriteNotReplayed => deleted_entry_applied_after_a_restart,
     }
 }
 
@@ -390,4 +393,54 @@ fn old_and_new_voters_that_both_commit(mutant: Option<Mutant>) -> bool {
     cluster.deliver_all();
     let ok = Answer::Result("ok".into());
     writes.iter().all(|write| cluster.answer(*write) == Some(&ok))
+}
+
+fn two_leaders_by_pre_votes(mutant: Option<Mutant>) -> bool {
+    let mut cluster = Cluster::with_mutant(3, mutant);
+    cluster.advance_ms(200, &cluster.ids());
+    cluster.time_out(n(1));
+    cluster.time_out(n(3));
+    cluster.deliver(&Which::of_kind("PreVote"));
+    cluster.deliver(&Which::of_kind("PreVoteReply"));
+    cluster.leads(n(1)) && cluster.leads(n(3))
+}
+
+/// A cluster whose leader `n1` has committed `x=old`.
+fn with_old_value(mutant: Option<Mutant>) -> Cluster {
+    let mut cluster = Cluster::with_mutant(3, mutant);
+    cluster.elect(n(1));
+    cluster.write(n(1), "x=old");
+    cluster.deliver_all();
+    cluster
+}
+
+fn stale_read_confirmed_by_a_late_response(mutant: Option<Mutant>) -> bool {
+    let mut cluster = with_old_value(mutant);
+    cluster.time_out(n(1));
+    cluster.deliver(&Which::of_kind("AppendEntries"));
+    let late = cluster.on_their_way().pop_front().expect("a response");
+    cluster.partition(&[n(1)]);
+    cluster.elect(n(2));
+    cluster.write(n(2), "x=new");
+    cluster.deliver_all();
+    let read = cluster.read(n(1), ReadMode::ReadIndex, "x");
+    cluster.hand_over(late);
+    cluster.answer(read) == Some(&Answer::Result("x=old".into()))
+}
+
+fn deleted_entry_applied_after_a_restart(mutant: Option<Mutant>) -> bool {
+    let mut cluster = with_old_value(mutant);
+    cluster.partition(&[n(1)]);
+    cluster.write(n(1), "x=lost");
+    cluster.elect(n(2));
+    cluster.write(n(2), "y=kept");
+    cluster.heal();
+    for is_restarted in [false, true] {
+        if is_restarted {
+            cluster.restart(n(1));
+        }
+        cluster.time_out(n(2));
+        cluster.deliver_all();
+    }
+    cluster.state(n(1)) != "x=old y=kept"
 }

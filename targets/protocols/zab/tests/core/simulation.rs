@@ -54,6 +54,10 @@ fn mutants_break_an_invariant() {
         (Mutant::DiffSkipsOne, 0),
         (Mutant::SnapLosesProposals, 12),
         (Mutant::AnswerBeforeCommit, 18),
+        (Mutant::EpochBeforeHistory, 14),
+        (Mutant::NewLeaderAckedEarly, 575),
+        (Mutant::TruncNotPersisted, 8),
+        (Mutant::SnapNotPersisted, 87),
     ];
     assert_eq!(pinned.len() + 3, MUTANTS.len(), "pin a seed for the new mutant");
     let config = SimConfig {
