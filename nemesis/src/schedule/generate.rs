@@ -143,8 +143,11 @@ impl Schedule {
 /// The schedule of these faults, each of which leaves what others need.
 pub(super) fn finish(mut events: Vec<ScheduledFault>, count: usize) -> Schedule {
     events.sort_indirect_by_key(|fault| (fault.start_ms, fault.variant.kind()));
-    leave_someone_to_pause(&mut events, count);
-    leave_someone_alive(&mut events, count);
+    // Triggers wait for an unknown time, so faults that are close in such a schedule need not overlap.
+    if events.iter().all(|fault| fault.at.is_none()) {
+        leave_someone_to_pause(&mut events, count);
+        leave_someone_alive(&mut events, count);
+    }
     leave_the_leaders_clock(&mut events);
     let is_traitor = |event: &&mut ScheduledFault| event.variant.kind() == FaultKind::Traitor;
     let mut betrayals = events.iter_mut().filter(is_traitor);

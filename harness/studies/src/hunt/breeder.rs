@@ -93,16 +93,17 @@ impl Breeder {
             return trial;
         }
         let bred = match self.random.below(10) {
-            0..=3 => None,
-            4..=7 => self.changed(field, corpus),
-            _ => self.crossed(field, corpus),
+            0..=3 => {
+                let workload = field.workload(&mut self.random);
+                self.chained(field, corpus, workload)
+            }
+            4..=6 => self.changed(field, corpus),
+            7 => self.crossed(field, corpus),
+            _ => None,
         };
         bred.unwrap_or_else(|| {
             let workload = field.workload(&mut self.random);
-            let chained = (self.random.below(2) == 0).then(|| self.chained(field, corpus, workload));
-            chained
-                .flatten()
-                .unwrap_or_else(|| self.drawn(field, corpus, workload, self.load_ms()))
+            self.drawn(field, corpus, workload, self.load_ms())
         })
     }
 
@@ -147,8 +148,8 @@ impl Breeder {
         );
         let random = &mut self.random;
         let mut kinds = field.swarm(&corpus.worth, random);
-        // Holds take effect within a packet, and power failures within a file operation.
-        for kind in [FaultKind::Hold, FaultKind::Power] {
+        // Holds take effect within a packet, and crashes within a file operation.
+        for kind in [FaultKind::Hold, FaultKind::Power, FaultKind::Kill] {
             if field.has_kind(kind) && !kinds.contains(&kind) && random.below(4) > 0 {
                 kinds.push(kind);
             }

@@ -289,7 +289,8 @@ impl CrashPoints {
     }
 }
 
-/// The points in the file operations of a run that provoked these phases in turn. The rarest operations come first.
+/// The points in the file operations of a run that provoked these phases in turn. Syncs come first, and rare operations before
+/// frequent ones.
 fn points(phases: &[Phase], faults: &[Fault], events: &[FileEvent]) -> Vec<CrashPoint> {
     let is_like = |a: &FileEvent, b: &FileEvent| (a.op, &a.path) == (b.op, &b.path);
     let mut groups = vec![(
@@ -354,7 +355,13 @@ fn points(phases: &[Phase], faults: &[Fault], events: &[FileEvent]) -> Vec<Crash
             }
         }
     }
-    points.sort_indirect_by_key(|(total, point)| (point.trigger.count, *total));
+    points.sort_indirect_by_key(|(total, point)| {
+        (
+            point.trigger.event != EventKind::After(FileOp::Fsync),
+            point.trigger.count,
+            *total,
+        )
+    });
     points.into_iter().map(|(_, point)| point).collect()
 }
 

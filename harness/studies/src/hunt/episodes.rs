@@ -1,10 +1,10 @@
-//! Episodes: chains of faults in which each waits for an event that the previous one causes.
+//! Episodes: short sequences of faults that wait for events.
 //!
-//! The first fault hits a cluster that serves its clients. Each later one waits either for the reaction of the other nodes, such as an
-//! election, or for the recovery of the previous target. Counting messages and syncs steps through these phases without knowing the
-//! protocol.
+//! The first fault hits a cluster that serves its clients. Counting messages and syncs then steps through the phases of an election or
+//! a recovery without knowing the protocol.
 
-use splitbrain_nemesis::node::NodeSet;
+use splitbrain_nemesis::grudge::PartitionShape;
+use splitbrain_nemesis::node::{Node, NodeSet};
 use splitbrain_nemesis::schedule::{
     EventKind, FaultKind, FaultVariant, Feature, FileOp, HoldVariant, Schedule, ScheduledFault, Trigger,
 };
@@ -26,6 +26,12 @@ const IDLE_MS: u64 = 120;
 /// A larger message carries entries or a snapshot.
 const SMALL_BYTES_MAX: u64 = 200;
 
+/// How long a rotation has two nodes down, and how long it leaves the cluster alone afterwards.
+const OVERLAP_MS: u64 = 12;
+const REST_MS: u64 = 600;
+/// How long a leader is down if it is to be replaced.
+const OUTAGES_MS: [u64; 3] = [100, 500, 900];
+
 /// Draws episodes for one run.
 pub(super) struct Episodes<'a> {
     variants: Vec<FaultVariant>,
@@ -46,6 +52,17 @@ fn pick<T: Copy>(items: &[T], weight: impl Fn(T) -> u64, random: &mut Random) ->
             .is_none()
     });
     *found.expect("the point is below the sum of the weights")
+}
+
+/// Whether it takes one node out of the cluster.
+fn is_outage(variant: FaultVariant) -> bool {
+    matches!(
+        variant,
+        FaultVariant::Hold(HoldVariant::One)
+            | FaultVariant::Partition(PartitionShape::One)
+            | FaultVariant::Kill(NodeSet::One)
+            | FaultVariant::Pause(NodeSet::One)
+    )
 }
 
 /// Which matching event to wait for. The first few are the steps of a protocol's phase, and later ones come after it.
@@ -103,20 +120,127 @@ impl<'a> Episodes<'a> {
     /// Episodes that fill `load_ms` of the schedule. The run lasts longer by the waits for their events.
     pub(super) fn draw(mut self, load_ms: u64, nodes: usize) -> Schedule {
         let (mut faults, mut now_ms) = (Vec::new(), HEAD_MS);
+        let shape = self.random.below(4);
         while now_ms + TAIL_MS < load_ms {
-            let episode = self.episode(now_ms);
+            let episode = match shape {
+                0 | 1 if nodes == 3 => self.rotation(now_ms),
+                2 if self.has_leader => self.late_message(now_ms),
+                _ => None,
+            };
+            let rest_ms = if episode.is_some() { REST_MS } else { self.length() };
+            let episode = episode.unwrap_or_else(|| self.chain(now_ms));
             now_ms = episode.iter().map(|fault| fault.stop_ms).max().unwrap_or(load_ms)
                 + self.restart_ms
-                + self.length();
+                + rest_ms;
             faults.extend(episode);
         }
         Schedule::fitted(faults, load_ms, nodes)
     }
 
-    fn episode(&mut self, start_ms: u64) -> Vec<ScheduledFault> {
-        let mut opening = Trigger::new(EventKind::Ack, "any");
-        opening.count = Some(5 + self.random.below(20));
-        opening.within_ms = Some(2 * WITHIN_MS + self.restart_ms);
+    /// Fires once the cluster has served clients for a while.
+    fn acknowledgements(&mut self) -> Trigger {
+        Trigger {
+            count: Some(5 + self.random.below(20)),
+            within_ms: Some(2 * WITHIN_MS + self.restart_ms),
+            ..Trigger::new(EventKind::Ack, "any")
+        }
+    }
+
+    /// One of these variants, if the run may have any.
+    fn any_of(&mut self, wanted: impl Fn(FaultVariant) -> bool) -> Option<FaultVariant> {
+        let variants: Vec<_> = self.variants.iter().copied().filter(|it| wanted(*it)).collect();
+        (!variants.is_empty()).then(|| pick(&variants, |_| 1, self.random))
+    }
+
+    fn scheduled(
+        &mut self,
+        variant: FaultVariant,
+        (start_ms, length_ms): (u64, u64),
+        at: Option<Trigger>,
+    ) -> ScheduledFault {
+        let seed = self.random.below(u64::MAX);
+        ScheduledFault {
+            at: at.map(Box::new),
+            ..ScheduledFault::new(variant, start_ms, start_ms + length_ms, seed)
+        }
+    }
+
+    /// Keeps one of three nodes down, and changes which. Successive quorums then share a single node, so all depends on what that node
+    /// has received and persisted at the moment of the change.
+    fn rotation(&mut self, mut now_ms: u64) -> Option<Vec<ScheduledFault>> {
+        let mut faults: Vec<ScheduledFault> = Vec::new();
+        let (mut node, mut last) = (self.random.below(3), None::<usize>);
+        for step in 0..3 + self.random.below(STEPS_MAX) {
+            let active = last.map(|last| faults[last].variant.kind());
+            let variant =
+                self.any_of(|it| is_outage(it) && (Some(it.kind()) != active || it.kind().may_overlap()))?;
+            let mut at = Some(match step > 1 && self.random.below(5) < 3 {
+                true => self.trigger("others"),
+                false => self.acknowledgements(),
+            });
+            if let Some(power) = self.any_of(|it| it == FaultVariant::Power(NodeSet::One))
+                && let Some(sync) = at.take_if(|at| at.event.is_file())
+            {
+                faults.push(self.scheduled(power, (now_ms, OVERLAP_MS - 1), Some(sync)));
+            }
+            node = (node + 1 + self.random.below(2)) % 3;
+            let start_ms = now_ms + u64::from(at.is_none());
+            let fault = self.scheduled(variant, (start_ms, OUTAGES_MS[2] + self.restart_ms), at);
+            now_ms += OVERLAP_MS;
+            if let Some(last) = last.replace(faults.len()) {
+                faults[last].stop_ms = now_ms;
+            }
+            faults.push(ScheduledFault {
+                nodes: vec![Node(node as u16 + 1)],
+                ..fault
+            });
+        }
+        Some(faults)
+    }
+
+    /// Holds a message to the leader while leadership changes. The leader is then often cut off, so that only this message supports it.
+    fn late_message(&mut self, start_ms: u64) -> Option<Vec<ScheduledFault>> {
+        let hold = self.any_of(|it| {
+            matches!(
+                it,
+                FaultVariant::Hold(HoldVariant::Connection | HoldVariant::Link | HoldVariant::ToOne)
+            )
+        })?;
+        let at = Trigger {
+            count: Some(count(EventKind::Receive, self.random)),
+            within_ms: Some(2 * WITHIN_MS + self.restart_ms),
+            ..Trigger::new(EventKind::Receive, "leader")
+        };
+        let mut faults = vec![self.scheduled(hold, (start_ms, 0), Some(at))];
+        let mut now_ms = start_ms + 1;
+        let changes = 1 + self.random.below(3);
+        for change in 1..=changes {
+            let is_last = change == changes;
+            let variant = self.any_of(|it| is_outage(it) || !is_last && it.kind() == FaultKind::Action)?;
+            let variant = match (variant, is_last) {
+                // The held message must still reach it, but no news of a successor.
+                (FaultVariant::Hold(_), _) | (_, true) => FaultVariant::Hold(HoldVariant::FromLeader),
+                (FaultVariant::Kill(_), _) => FaultVariant::Kill(NodeSet::Primaries),
+                (FaultVariant::Pause(_), _) => FaultVariant::Pause(NodeSet::Primaries),
+                (FaultVariant::Partition(_), _) => FaultVariant::Partition(PartitionShape::IsolatedLeader),
+                _ => variant,
+            };
+            let outage_ms = pick(&OUTAGES_MS[usize::from(is_last)..], |_| 1, self.random);
+            faults[0].stop_ms = now_ms
+                + if self.random.below(2) == 0 {
+                    OVERLAP_MS
+                } else {
+                    outage_ms
+                };
+            faults.push(self.scheduled(variant, (now_ms, outage_ms + OUTAGES_MS[0]), None));
+            now_ms += outage_ms + self.restart_ms + REST_MS / 2;
+        }
+        Some(faults)
+    }
+
+    /// Each fault waits for the reaction of the other nodes to the previous one, or for the recovery of its target.
+    fn chain(&mut self, start_ms: u64) -> Vec<ScheduledFault> {
+        let mut opening = self.acknowledgements();
         opening.target = Some(
             if self.has_leader && self.random.below(4) > 0 {
                 "leader"
@@ -177,19 +301,55 @@ impl<'a> Episodes<'a> {
         };
         let variant = pick(&self.variants, weight, self.random);
         trigger.target.take_if(|_| !variant.targets_one());
-        let fault = ScheduledFault::new(
-            variant,
-            start_ms,
-            start_ms + self.length(),
-            self.random.below(u64::MAX),
-        );
-        ScheduledFault {
-            at: Some(Box::new(trigger)),
-            ..fault
-        }
+        let length_ms = self.length();
+        self.scheduled(variant, (start_ms, length_ms), Some(trigger))
     }
 
     fn length(&mut self) -> u64 {
         pick(&LENGTHS_MS, |_| 1, self.random)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::catalog;
+
+    #[test]
+    fn episodes_of_every_shape_are_valid_schedules() {
+        let kinds = [
+            FaultKind::Hold,
+            FaultKind::Power,
+            FaultKind::Kill,
+            FaultKind::Pause,
+            FaultKind::Partition,
+        ];
+        let field = Field {
+            sees_messages: true,
+            sees_files: true,
+            system: catalog::system("raft").unwrap(),
+            kinds: Vec::new(),
+            workloads: Vec::new(),
+            sizes: vec![3],
+        };
+        let (mut rotations, mut late_messages) = (0, 0);
+        for seed in 0..200 {
+            let (worth, mut random) = (Worth::default(), Random::new(seed, "episodes"));
+            let kinds = &kinds[..=seed as usize % kinds.len()];
+            let schedule = Episodes::new(&field, (kinds, 3), 0, &worth, &mut random)
+                .unwrap()
+                .draw(6_000, 3);
+            schedule.validate(3).unwrap();
+            schedule
+                .triggers()
+                .for_each(|trigger| trigger.check(3, 1).unwrap());
+            let first = &schedule.events[0];
+            rotations += usize::from(!first.nodes.is_empty());
+            late_messages += usize::from(first.at.as_ref().unwrap().event == EventKind::Receive);
+        }
+        assert!(
+            rotations > 50 && late_messages > 20,
+            "{rotations}, {late_messages}"
+        );
     }
 }

@@ -48,7 +48,7 @@ const LAST_WRITES: Duration = Duration::from_secs(1);
 const FAILED_MAX: usize = 5;
 
 /// Every so many runs test crash points, while any remain.
-const CRASH_POINTS_EVERY: u64 = 4;
+const CRASH_POINTS_EVERY: u64 = 6;
 /// The failover time of a system for which none was measured, in milliseconds.
 const FAILOVER_MS_DEFAULT: u64 = 400;
 
