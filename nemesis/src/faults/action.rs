@@ -111,7 +111,7 @@ impl Fault for Action {
         }
         match &self.responses[..] {
             [_, Ok(_)] => evidence.add(true, "it was reverted".to_owned()),
-            [first, Err(reason)] => evidence.add(first.is_err(), format!("reverting it failed: {reason}")),
+            [_, Err(reason)] => evidence.add(false, format!("reverting it failed: {reason}")),
             _ if self.pending.is_some() => {
                 evidence.add(false, "it had not finished when the run ended".to_owned())
             }

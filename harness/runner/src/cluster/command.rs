@@ -5,6 +5,8 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
+use nix::sys::signal::{Signal, killpg};
+use nix::unistd::Pid;
 use splitbrain_nemesis::process::last_lines;
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -38,7 +40,7 @@ impl Logged<'_> {
         let mut command = tokio::process::Command::from(command);
         let deadline = Instant::now() + self.limit;
         let how = loop {
-            let child = command.kill_on_drop(true).spawn();
+            let child = command.process_group(0).kill_on_drop(true).spawn();
             let mut child =
                 child.map_err(|error| Failure::host(cannot_start(&program, &error).to_string()))?;
             match timeout_at(deadline, child.wait()).await {
@@ -48,7 +50,13 @@ impl Logged<'_> {
                 }
                 Ok(Ok(status)) => break format!("failed ({status})"),
                 Ok(Err(error)) => return Err(host(&format!("waiting for `{program}`"), &error)),
-                Err(_) => break format!("did not finish within {} s", self.limit.as_secs()),
+                Err(_) => {
+                    // Its children could otherwise act at any later time. The group exists while the command has not been waited for.
+                    if let Some(pid) = child.id() {
+                        let _ = killpg(Pid::from_raw(pid.cast_signed()), Signal::SIGKILL);
+                    }
+                    break format!("did not finish within {} s", self.limit.as_secs());
+                }
             }
         };
         let last = last_lines(self.log, skipped, LAST_LINES);

@@ -5,7 +5,7 @@ use std::sync::mpsc::{self, Receiver};
 use std::time::Duration;
 
 use splitbrain_consensus::{NodeId, Role};
-use splitbrain_nemesis::actions::{Actions, REJECTED, Response};
+use splitbrain_nemesis::actions::{Actions, Response};
 use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::schedule::{FaultKind, Selector};
 use splitbrain_reports::results::Fault;
@@ -16,6 +16,7 @@ use tokio::time::timeout;
 use crate::cluster::command::Logged;
 use crate::cluster::nodes::{Cluster, node_of};
 use crate::cluster::view::View;
+use crate::output::summary::rejection;
 
 /// The time limit of an action, and again of reverting it.
 pub(crate) const ACTION_TIMEOUT: Duration = Duration::from_secs(30);
@@ -132,10 +133,7 @@ pub(crate) fn rejections(faults: &[Fault]) -> Vec<String> {
     names.dedup();
     let note = |name: &String| {
         let attempts = || actions().filter(|fault| fault.variant == *name);
-        let reasons: Vec<&str> = attempts()
-            .flat_map(|fault| &fault.evidence)
-            .filter_map(|it| it.strip_prefix(REJECTED))
-            .collect();
+        let reasons: Vec<&str> = attempts().filter_map(rejection).collect();
         let (last, rejected, all) = (reasons.last()?, reasons.len(), attempts().count());
         let untested = if rejected == all {
             ", so it is untested"

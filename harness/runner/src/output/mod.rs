@@ -3,7 +3,7 @@
 mod escape;
 mod prose;
 mod style;
-mod summary;
+pub(crate) mod summary;
 mod table;
 mod wrap;
 

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use splitbrain_nemesis::actions::REJECTED;
 use splitbrain_reports::results::{Claim, ClaimVerdict, EndedNode, Fault, Results, RunVerdict};
 
 use super::plural;
@@ -170,6 +171,11 @@ fn load(results: &Results, width: usize) -> String {
     lines.iter().map(|line| wrap(line, width) + "\n").collect()
 }
 
+/// The reason, after a colon, if this fault is an action that the system rejected.
+pub(crate) fn rejection(fault: &Fault) -> Option<&str> {
+    fault.evidence.iter().find_map(|it| it.strip_prefix(REJECTED))
+}
+
 /// The faults that were injected, and how many of the whole schedule are shown to have taken effect.
 fn faults(faults: &[Fault], scheduled: usize) -> String {
     let proven = match faults.iter().filter(|fault| fault.proven).count() {
@@ -188,7 +194,14 @@ fn faults(faults: &[Fault], scheduled: usize) -> String {
         .iter()
         .map(|kind| format!("{} {kind}", count(kind)))
         .collect();
-    format!("faults: {}; {proven} to have taken effect", list.join(", "))
+    let rejected = match faults.iter().filter(|fault| rejection(fault).is_some()).count() {
+        0 => String::new(),
+        count => format!(", except for {count} that the system rejected"),
+    };
+    format!(
+        "faults: {}; {proven} to have taken effect{rejected}",
+        list.join(", ")
+    )
 }
 
 fn whereabouts(results: &Results, folder: &Path) -> String {

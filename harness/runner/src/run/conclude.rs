@@ -21,6 +21,7 @@ use crate::failure::Result;
 use crate::faults::failovers;
 use crate::history::read_nemesis;
 use crate::output;
+use crate::output::summary::rejection;
 use crate::report::messages::{Journals, Summary};
 use crate::report::responders::Scene;
 use crate::report::write;
@@ -89,7 +90,10 @@ pub(super) fn conclude(
         &checked.claims,
         &troubles,
         &shortfalls,
-        Stakes::of(system, faults.len()),
+        Stakes::of(
+            system,
+            faults.iter().filter(|fault| rejection(fault).is_none()).count(),
+        ),
         after.interrupted.is_some(),
     );
     if let (RunVerdict::Unknown, Some(shortage)) = (verdict, &examined.shortage) {

@@ -171,6 +171,15 @@ fn actions_are_performed_and_reverted_and_a_rejection_is_only_recorded() {
 }
 
 #[test]
+fn a_run_whose_actions_were_all_rejected_is_unknown() {
+    let workspace = workspace(&[("action typo 1s 1200ms", "")]);
+    let action = "[[action]]\nname = 'typo'\ncommand = ['sh', '-c', 'no-such-program']\n";
+    workspace.write("wrapped.toml", &raft_file(action));
+    let (results, _) = play(&workspace, "wrapped.toml", 3);
+    assert_contains(&results.reason, &["every action was rejected", "no-such-program"]);
+}
+
+#[test]
 fn a_round_trip_restarts_a_node_with_each_version() {
     let workspace = workspace(&[
         ("upgrade round-trip 1s 1400ms", "nodes = ['n2']"),

@@ -12,6 +12,7 @@ use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_reports::results::{Condition, Fault};
 
 use crate::config::time_scale::{FAILOVER_WAIT, Failover};
+use crate::output::summary::rejection;
 use crate::units::Span;
 pub(crate) use observed::Observed;
 use observed::{SEE_LOGS, condition};
@@ -76,6 +77,13 @@ impl Observed<'_> {
                 (_, None) => format!("{name} was not verified"),
             });
         }
+        let actions = self
+            .faults
+            .iter()
+            .filter(|fault| fault.kind == FaultKind::Action.name());
+        let rejections: Option<Vec<&str>> = actions.map(rejection).collect();
+        let last_rejection = rejections.and_then(|mut reasons| reasons.pop());
+        problems.extend(last_rejection.map(|reason| format!("every action was rejected{reason}")));
         if !self.kept_down.is_empty() {
             problems.push(format!(
                 "{} modified a corrupted file, and had to stay down",
@@ -88,7 +96,14 @@ impl Observed<'_> {
                 let (own, mut others) = (fault.felt_ns(), self.faults.iter().filter(|it| it.id != fault.id));
                 others.any(|other| other.felt_ns().start < own.end && own.start < other.felt_ns().end)
             };
-            if unverified
+            if last_rejection.is_some()
+                || unverified
+                    .clone()
+                    .any(|fault| fault.kind == FaultKind::Action.name())
+            {
+                "correct the action's `command`, `undo` or `on`; the run's actions.log has their output"
+                    .to_owned()
+            } else if unverified
                 .clone()
                 .any(|fault| fault.kind == FaultKind::CorruptFile.name())
             {
