@@ -9,7 +9,7 @@ use super::{
 };
 use crate::faults::{Arena, Evidence};
 use crate::node::Node;
-use crate::schedule::FaultVariant;
+use crate::schedule::{FaultKind, FaultVariant};
 
 /// How long what was stopped may take to be over once all else is healed. A cluster that is whole again elects a leader and
 /// agrees within a second or two.
@@ -68,7 +68,16 @@ impl Conductor<'_> {
         };
         part.during = Some(part.fault.evidence_during(self.arena));
         self.arena.network.events().begin_window(part.event.id, true);
-        if let Some(trigger) = self.upcoming.take() {
+        // The end of these faults is probed through the disk, where a held operation would block the probe.
+        let probes_disk = matches!(
+            part.event.variant.kind(),
+            FaultKind::SlowDisk | FaultKind::DiskFull | FaultKind::DiskError
+        );
+        if let Some(trigger) = self
+            .upcoming
+            .take()
+            .filter(|it| !(probes_disk && it.event.is_file()))
+        {
             self.arm_trigger(trigger)?;
         }
         let (part, stop_asked_ns) = (&mut self.parts[index], (self.clock)());

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use super::{ConductError, Conductor, Event, Part, PartState, WATCH_INTERVAL};
+use super::{ConductError, Conductor, Event, PartState, WATCH_INTERVAL};
 use crate::events::{Fired, LogFollower};
 use crate::faults;
 use crate::node::Node;
 use crate::rng;
-use crate::schedule::{EventKind, ScheduledFault, Selector, Trigger};
+use crate::schedule::{EventKind, Naming, ScheduledFault, Selector, Trigger};
 
 /// How often logs are read, and whether a leader is known, while a trigger depends on that.
 const POLL: Duration = Duration::from_millis(1);
@@ -109,59 +109,74 @@ impl<'a> Conductor<'a> {
         )
     }
 
-    /// The nodes of a fault whose trigger has fired at `node`; empty if its variant chooses them.
-    fn targets(&self, fault: &ScheduledFault, trigger: &Trigger, node: Node) -> Vec<Node> {
+    /// The nodes of a fault whose trigger has fired at `node`; empty if its variant chooses them, `None` if its target selects none.
+    fn targets(&self, fault: &ScheduledFault, trigger: &Trigger, node: Node) -> Option<Vec<Node>> {
         match trigger.target.as_ref().and_then(|text| selector(Some(text))) {
-            _ if !fault.nodes.is_empty() => fault.nodes.clone(),
+            _ if !fault.nodes.is_empty() => Some(fault.nodes.clone()),
             Some(selector) => {
-                let mut nodes = self.select(selector).unwrap_or_default();
-                if matches!(selector, Selector::Any | Selector::Follower) {
+                let mut nodes = self.select(selector).filter(|nodes| !nodes.is_empty())?;
+                if matches!(selector, Selector::Any | Selector::Follower)
+                    || fault.variant.takes_names() != Naming::Must
+                {
                     rng::shuffle(&mut nodes, &mut rng::from_seed(fault.seed));
                     nodes.truncate(1);
                 }
-                nodes
+                Some(nodes)
             }
-            None => Vec::from_iter(fault.variant.targets_one().then_some(node)),
+            None => Some(Vec::from_iter(fault.variant.targets_one().then_some(node))),
         }
     }
 
     /// Injects a fault at its trigger, or skips it if that does not fire. Returns whether a stop was requested.
     pub(super) fn start_at(&mut self, index: usize, trigger: &'a Trigger) -> Result<bool, ConductError> {
-        let scheduled = self.parts[index].event;
-        match self.await_trigger(trigger)? {
+        let ScheduledFault { id, start_ms, .. } = *self.parts[index].event;
+        let missed = match self.await_trigger(trigger)? {
             Awaited::Interrupted => return Ok(true),
             Awaited::Missed(reason) => {
                 self.parts[index].state = PartState::Healed;
-                (self.sink)(Event::Missed {
-                    id: scheduled.id,
-                    reason,
-                });
+                Some(reason)
             }
-            Awaited::Fired(fired) => {
-                let nodes = self.targets(scheduled, trigger, fired.node);
-                let part = &mut self.parts[index];
-                part.fault = faults::build(&ScheduledFault {
-                    nodes,
-                    ..scheduled.clone()
-                });
-                part.fired = Some(fired);
-                let started = self.start_fault(index);
-                let was_held = self.arena.network.events().release();
-                started?;
-                let Part {
-                    state, fired, moment, ..
-                } = &mut self.parts[index];
-                if !was_held || *state == PartState::Due {
-                    *fired = None;
-                    *moment = Some(
-                        "the operation that fired its trigger continued before the fault took effect"
-                            .to_owned(),
-                    );
-                }
-            }
+            Awaited::Fired(fired) => self
+                .start_fired(index, trigger, fired)?
+                .map(|cause| format!("its trigger ({trigger}) fired, but {cause}")),
+        };
+        if let Some(reason) = missed {
+            (self.sink)(Event::Missed { id, reason });
         }
-        self.resume_at(scheduled.start_ms);
+        self.resume_at(start_ms);
         Ok(false)
+    }
+
+    /// Injects a fault while its event is held. Returns the cause if it missed that event.
+    fn start_fired(
+        &mut self,
+        index: usize,
+        trigger: &Trigger,
+        fired: Fired,
+    ) -> Result<Option<&'static str>, ConductError> {
+        let (scheduled, events) = (self.parts[index].event, self.arena.network.events());
+        let Some(nodes) = self.targets(scheduled, trigger, fired.node) else {
+            events.release();
+            self.parts[index].state = PartState::Healed;
+            return Ok(Some("its `target` selected no node"));
+        };
+        let part = &mut self.parts[index];
+        part.fault = faults::build(&ScheduledFault {
+            nodes,
+            ..scheduled.clone()
+        });
+        part.fired = Some(fired);
+        let started = self.start_fault(index);
+        let was_held = events.release();
+        started?;
+        let part = &mut self.parts[index];
+        let cause = match part.state {
+            PartState::Due => "an earlier fault of the same type had not ended",
+            _ if !was_held => "the operation continued before the fault took effect",
+            _ => return Ok(None),
+        };
+        part.fired = None;
+        Ok(Some(cause))
     }
 
     /// Waits for the trigger that ends a fault. Returns whether a stop was requested.

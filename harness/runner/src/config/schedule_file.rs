@@ -151,11 +151,17 @@ fn check(fault: &ScheduledFault, nodes: usize, first_node: u16) -> std::result::
     let has_target =
         |trigger: &Option<Box<Trigger>>| trigger.as_ref().is_some_and(|trigger| trigger.target.is_some());
     let variant = fault.variant;
+    let takes_target = variant.targets_one()
+        || variant.takes_names() == Naming::Must
+        || matches!(
+            variant.kind(),
+            FaultKind::Action | FaultKind::Upgrade | FaultKind::Membership
+        );
     let problem = if fault.at.is_some() && fault.when.is_some() {
         "`at` and `when` both delay the fault; keep one of them".to_owned()
     } else if has_target(&fault.until) {
         "`target` has no effect in `until`; remove it".to_owned()
-    } else if has_target(&fault.at) && (!fault.nodes.is_empty() || variant.takes_names() == Naming::MustNot) {
+    } else if has_target(&fault.at) && (!fault.nodes.is_empty() || !takes_target) {
         format!("the nodes of {variant} are already determined; remove `target`")
     } else if matches!(variant.kind(), FaultKind::Action | FaultKind::Upgrade) && fault.nodes.len() > 1 {
         format!("{variant} targets one node; write a fault for each")

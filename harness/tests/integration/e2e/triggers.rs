@@ -117,6 +117,14 @@ fn a_trigger_that_never_fires_makes_the_run_unknown() {
 }
 
 #[test]
+fn a_target_that_selects_no_node_makes_the_run_unknown() {
+    let workspace = workspace(&[("kill one 1s 2s", "at = { event = 'ack', target = 'previous' }")]);
+    let (results, _) = play(&workspace, "", 3);
+    assert!(results.faults.is_empty());
+    assert_contains(&results.reason, &["`target` selected no node"]);
+}
+
+#[test]
 fn invalid_triggers_actions_and_upgrades_start_no_cluster() {
     for (fault, keys, cause) in [
         (
@@ -128,6 +136,11 @@ fn invalid_triggers_actions_and_upgrades_start_no_cluster() {
             "kill one 1s 2s",
             "at = { event = 'ack' }\nwhen = 'after-election'",
             "keep one",
+        ),
+        (
+            "kill majority 1s 2s",
+            "at = { event = 'ack', target = 'follower' }",
+            "remove `target`",
         ),
         ("action compact 1s 2s", "", "transfer-leadership"),
         ("upgrade forward 1s 2s", "", "--upgrade-to"),

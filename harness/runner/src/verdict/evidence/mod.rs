@@ -53,7 +53,7 @@ impl Observed<'_> {
         };
         Some(condition(
             "triggers-fired",
-            "no trigger timed out",
+            "every fault met its trigger",
             &problems,
             advice,
         ))
