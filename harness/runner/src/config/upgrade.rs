@@ -22,6 +22,11 @@ pub(crate) fn upgraded(test: &Test) -> Result<Option<Test>> {
         };
     };
     let (old, mut upgraded) = (test.system()?, test.clone());
+    let unchanged = || {
+        contradiction(format!(
+            "--upgrade-to {target} is what the nodes already run; give another version"
+        ))
+    };
     if target
         .split_once('=')
         .is_some_and(|(name, _)| !name.contains('/'))
@@ -29,7 +34,11 @@ pub(crate) fn upgraded(test: &Test) -> Result<Option<Test>> {
         upgraded
             .options
             .extend(system_options(old, std::slice::from_ref(target))?);
-        return Ok(Some(upgraded));
+        return if upgraded.options == test.options {
+            Err(unchanged())
+        } else {
+            Ok(Some(upgraded))
+        };
     }
     let new = match target.starts_with(|c: char| c.is_ascii_digit()) && !catalog::names_a_file(target) {
         true => catalog::system(&format!(
@@ -38,6 +47,9 @@ pub(crate) fn upgraded(test: &Test) -> Result<Option<Test>> {
         ))?,
         false => catalog::system(target)?,
     };
+    if (old.name(), old.properties().file) == (new.name(), new.properties().file) {
+        return Err(unchanged());
+    }
     if layout(old) != layout(new) {
         return Err(contradiction(format!(
             "{} cannot replace {} in a running cluster; give --upgrade-to another version of the same system, with the same driver and groups",

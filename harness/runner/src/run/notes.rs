@@ -1,5 +1,7 @@
 //! What a run tells beside its verdict.
 
+use splitbrain_nemesis::schedule::FaultKind;
+
 use super::capture;
 use super::examine::Examined;
 use super::record::Recorded;
@@ -42,6 +44,9 @@ pub(super) fn notes(
         }.to_owned());
     }
     notes.extend(scenario(&log.faults()).map(|sentence| format!("events: {sentence}")));
+    if test.upgrade_to.is_some() && !test.nemesis.contains(&FaultKind::Upgrade) {
+        notes.push("--upgrade-to had no effect; add the fault upgrade".to_owned());
+    }
     notes.extend(actions::rejections(&log.faults()));
     notes.extend(after.notes.iter().cloned());
     let broken = after.broken.as_ref().zip(after.load_start_ns);

@@ -149,6 +149,8 @@ fn invalid_triggers_actions_and_upgrades_start_no_cluster() {
         assert_contains(&workspace.expect("run --schedule faults.toml", 2), &[cause]);
         assert!(!workspace.path("store").exists());
     }
+    let output = Workspace::new().expect("run raft --nemesis upgrade --upgrade-to raft", 2);
+    assert_contains(&output, &["already run"]);
 }
 
 #[test]
