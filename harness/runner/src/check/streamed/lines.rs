@@ -178,15 +178,19 @@ pub(super) fn visit(
     each: &mut dyn FnMut(&Entry, Stage),
 ) -> Result<bool, (u64, String)> {
     let (mut open, mut index, mut last_ns) = (HashMap::<u64, Entry>::new(), 0_u32, 0);
-    let (mut bytes, mut number) = (Vec::new(), 0);
+    let (mut bytes, mut number, mut blank_lines) = (Vec::new(), 0, 0);
     loop {
-        let failed = |why: &str| (number + 1, why.to_owned());
+        let failed = move |why: &str| (number + blank_lines + 1, why.to_owned());
         bytes.clear();
         input
             .read_until(b'\n', &mut bytes)
             .map_err(|error| failed(&error.to_string()))?;
         if bytes.last() != Some(&b'\n') {
             break;
+        }
+        if bytes.trim_ascii().is_empty() {
+            blank_lines += 1;
+            continue;
         }
         let line = str::from_utf8(&bytes)
             .ok()
