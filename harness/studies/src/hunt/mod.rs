@@ -41,6 +41,7 @@ use clap::Args;
 pub use crash_points::CrashPoint;
 pub use record::{Failed, Found, Record, Seen};
 use splitbrain_nemesis::schedule::FaultKind;
+use splitbrain_reports::results::SystemError;
 use splitbrain_systems::System;
 
 use self::corpus::Corpus;
@@ -282,8 +283,7 @@ fn finish(options: &HuntOptions, search: &Search<'_>, subject: String, stop: Sto
             _ => Exit::Pass,
         });
     };
-    // Only a violation of a claim can be shrunk.
-    if !options.whole && !options.json && found.system_error.is_none() {
+    if !options.whole && !options.json && matches!(found.system_error, None | Some(SystemError::Crash)) {
         let half = Span::millis(options.budget.as_millis() / 2);
         let left = Span::millis(
             options

@@ -31,6 +31,9 @@ pub(super) enum Bug {
 impl Bug {
     /// Those that a stored run may have shown, the widest first.
     pub(super) fn all(results: &Results, is_planted: bool) -> Vec<Self> {
+        if let Some(crash) = Target::crash(results) {
+            return vec![Self::Shown(vec![crash])];
+        }
         let broken = broken(results);
         let promises: Vec<&Claim> = broken
             .iter()
@@ -65,6 +68,12 @@ impl Bug {
 
     /// The failure by which a run shows it, that of its counterexample first.
     pub(super) fn shown_in(&self, results: &Results) -> Option<Target> {
+        if let (Self::Shown(targets), Some(crash)) = (self, Target::crash(results)) {
+            return targets
+                .iter()
+                .any(|target| target.covers(&crash))
+                .then_some(crash);
+        }
         let shows = |claim: &&Claim| match self {
             Self::Planted => !claim.claim_overridden,
             Self::Updates => !claim.claim_overridden && is_of_updates(claim, results),
@@ -95,6 +104,8 @@ impl fmt::Display for Bug {
 #[cfg(test)]
 mod tests {
     use splitbrain_reports::results::ClaimVerdict;
+
+    use splitbrain_reports::results::{EndedNode, RunVerdict};
 
     use super::*;
     use crate::shrink::target::tests::{breaking, target};
@@ -160,6 +171,25 @@ mod tests {
             // Where there is nothing else it is what the user asked about.
             assert_eq!(Bug::all(&only_local, is_planted), [shown(&local)]);
         }
+    }
+
+    #[test]
+    fn a_crash_is_the_same_at_any_node_that_exits_in_the_same_way() {
+        let crashed = |node: &str, status: u8| Results {
+            verdict: RunVerdict::HarnessError,
+            ended: vec![EndedNode {
+                node: node.to_owned(),
+                how: format!("{node} exited with status {status}"),
+                last_lines: Vec::new(),
+            }],
+            ..Results::default()
+        };
+        let [bug] = &Bug::all(&crashed("n1", 2), false)[..] else {
+            panic!("one crash is one bug")
+        };
+        assert_eq!(bug.to_string(), "node not running (exited with status 2)");
+        assert!(bug.is_in(&crashed("n3", 2)));
+        assert!(!bug.is_in(&crashed("n1", 1)) && !bug.is_in(&breaking(&[target("log", "lost-write")])));
     }
 
     #[test]

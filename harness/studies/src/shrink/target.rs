@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use splitbrain_collections::SortIndirect as _;
 use splitbrain_nemesis::schedule::Schedule;
-use splitbrain_reports::results::{Claim, ClaimVerdict, Results};
+use splitbrain_reports::results::{Claim, ClaimVerdict, Results, SystemError};
 
 const NS_PER_MS: u64 = 1_000_000;
 
@@ -30,6 +30,22 @@ impl Target {
     /// All that a run broke, that of its counterexample first.
     pub(crate) fn all(results: &Results) -> Vec<Self> {
         broken(results).into_iter().map(Self::of).collect()
+    }
+
+    /// The crash that ended a run. Crashes of different nodes are the same if they exit in the same way.
+    pub(super) fn crash(results: &Results) -> Option<Self> {
+        let ended = results
+            .ended
+            .first()
+            .filter(|_| results.error_of_system() == Some(SystemError::Crash))?;
+        let how = ["exited ", "was killed "]
+            .iter()
+            .find_map(|verb| ended.how.find(verb));
+        Some(Self {
+            read_mode: "node".to_owned(),
+            model: "running".to_owned(),
+            anomaly: how.map(|at| ended.how[at..].to_owned()),
+        })
     }
 
     /// The same for any kind of violation.

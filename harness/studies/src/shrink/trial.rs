@@ -77,8 +77,10 @@ impl Bench {
             Played::Judged(results, folder) => (results, folder),
             Played::Refused(why) => return Ok(Shown::Impossible(why)),
         };
+        let is_known = |crash| self.known.iter().any(|known| known.covers(&crash));
         match results.verdict {
             RunVerdict::Violation => return Ok(Shown::Broken(results, folder)),
+            _ if Target::crash(&results).is_some_and(is_known) => return Ok(Shown::Broken(results, folder)),
             RunVerdict::Pass => {}
             RunVerdict::Unknown | RunVerdict::HarnessError => step.without_verdict += 1,
         }
