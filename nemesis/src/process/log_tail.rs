@@ -53,11 +53,18 @@ fn is_frame(line: &str) -> bool {
 pub fn last_lines(path: &Path, skipped: u64, count: usize) -> Vec<String> {
     let bytes = last_bytes(path, skipped).unwrap_or_default();
     let text = String::from_utf8_lossy(&bytes);
-    let lines: Vec<&str> = text
-        .lines()
-        .map(str::trim_end)
-        .filter(|line| !line.is_empty() && !is_frame(line))
-        .collect();
+    let mut lines: Vec<&str> = Vec::new();
+    for line in text.lines().map(str::trim_end) {
+        // A frame of Go is a function, followed by its indented location.
+        if line.starts_with('\t') && (line.contains(".go:") || line.contains(".s:")) {
+            lines.pop_if(|function| function.ends_with(')') || function.starts_with("created by "));
+        } else if !(line.is_empty()
+            || is_frame(line)
+            || line.starts_with("goroutine ") && line.ends_with("]:"))
+        {
+            lines.push(line);
+        }
+    }
     lines[lines.len().saturating_sub(count)..]
         .iter()
         .map(|line| without_colors(line))
@@ -105,6 +112,18 @@ mod tests {
         assert!(before.last_lines(&logs).is_empty());
         fs::write(&logs.stdout, "bye\n").unwrap();
         assert_eq!(before.last_lines(&logs), ["bye"]);
+    }
+
+    #[test]
+    fn a_go_panic_is_the_last_line_despite_its_goroutines() {
+        let log = tempfile::NamedTempFile::new().unwrap();
+        let frames = "main.restart(0x2)\n\t/src/main.go:28 +0x20\ncreated by main.main\n\t/src/main.go:9\n";
+        fs::write(
+            &log,
+            format!("panic: out of range\n\ngoroutine 1 [running]:\n{frames}"),
+        )
+        .unwrap();
+        assert_eq!(last_lines(log.path(), 0, 5), ["panic: out of range"]);
     }
 
     #[test]
