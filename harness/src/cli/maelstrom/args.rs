@@ -47,7 +47,7 @@ pub(in crate::cli) struct TestArgs {
     )]
     pub(super) nodes: Vec<String>,
     /// Duration of the load
-    #[arg(long, value_name = "SECONDS", default_value_t = 60, value_parser = value_parser!(u32).range(1..))]
+    #[arg(long, value_name = "SECONDS", default_value_t = 60, value_parser = seconds)]
     pub(super) time_limit: u32,
     /// Requests per second
     #[arg(long, value_name = "RATE", default_value_t = 5.0)]
@@ -130,4 +130,9 @@ pub(in crate::cli) struct TestArgs {
 fn positive(text: &str) -> Result<f64, &'static str> {
     let number = text.parse().ok().filter(|number: &f64| *number > 0.0);
     number.ok_or("expected a number of seconds greater than 0")
+}
+
+fn seconds(text: &str) -> Result<u32, &'static str> {
+    let seconds = text.parse().ok().filter(|seconds| *seconds > 0);
+    seconds.ok_or("Maelstrom takes whole seconds without a unit; write a number such as 20")
 }
