@@ -25,6 +25,7 @@
 //! other things in; what the program was told of by its path stays there (see `memory`).
 
 mod diagnosis;
+mod ids;
 mod memory;
 mod probe;
 mod signals;
@@ -37,6 +38,7 @@ use std::process::ExitCode;
 use nix::errno::Errno;
 
 pub use diagnosis::SandboxError;
+pub use ids::SubordinateIds;
 pub use probe::{Probe, probe};
 
 /// Who returns from [`enter`].
@@ -59,9 +61,18 @@ pub enum Entered {
 /// # Errors
 /// If the program already has threads, or the host forbids a step; [`SandboxError::mend`] then says what helps.
 pub fn enter(used: &[PathBuf]) -> Result<Entered, SandboxError> {
+    enter_with_ids(used, None)
+}
+
+/// Like [`enter`], but a user namespace also gets these IDs, so that programs inside can change users. If they cannot be mapped, it
+/// has only root.
+///
+/// # Errors
+/// As [`enter`].
+pub fn enter_with_ids(used: &[PathBuf], ids: Option<&SubordinateIds>) -> Result<Entered, SandboxError> {
     diagnosis::require_single_thread()?;
     let mask = signals::block()?;
-    let code = match world::create(used) {
+    let code = match world::create(used, ids) {
         Ok(world::Created::Init(init)) => {
             // The mask is the caller's again in the process inside, which alone returns from here.
             init.start_inside(&mask);

@@ -41,7 +41,7 @@ pub fn probe() -> Result<Probe, SandboxError> {
     diagnosis::require_single_thread()?;
     let (read, write) = pipe2(OFlag::O_CLOEXEC).map_err(|errno| failure("creating a pipe", errno))?;
     let mask = signals::block()?;
-    let created = world::create(&[]);
+    let created = world::create(&[], None);
     let world = match created {
         Ok(Created::Init(init)) => {
             drop(read);

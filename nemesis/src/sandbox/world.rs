@@ -18,7 +18,7 @@ use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::{ForkResult, Gid, Pid, Uid, fork, pipe2, setpgid};
 
 use super::diagnosis::{Report, Step};
-use super::{SandboxError, diagnosis, failure, memory, signals};
+use super::{SandboxError, SubordinateIds, diagnosis, failure, memory, signals};
 use crate::network::loopback;
 
 /// What the supervisor holds of the world.
@@ -46,10 +46,11 @@ pub(super) struct Init {
 
 /// Creates the world, in which `used` is visible although it lies in `/dev/shm`. In its first process this returns only if
 /// everything is set up.
-pub(super) fn create(used: &[PathBuf]) -> Result<Created, SandboxError> {
+pub(super) fn create(used: &[PathBuf], ids: Option<&SubordinateIds>) -> Result<Created, SandboxError> {
     let pipe = || pipe2(OFlag::O_CLOEXEC).map_err(|errno| failure("creating a pipe", errno));
     let (report_read, report_write) = pipe()?;
     let (liveline_read, liveline_write) = pipe()?;
+    let (mapped_read, mapped_write) = pipe()?;
     let identity = diagnosis::needs_user_namespace().then(|| (Uid::effective(), Gid::effective()));
     let mut flags = CloneFlags::CLONE_NEWNS
         | CloneFlags::CLONE_NEWNET
@@ -72,6 +73,10 @@ pub(super) fn create(used: &[PathBuf]) -> Result<Created, SandboxError> {
             // The child does the same; whoever comes first, no signal reaches a group that is not there yet.
             let _ = setpgid(pid, pid);
             drop(report_write);
+            if let Some(ids) = ids.filter(|_| identity.is_some()) {
+                let _ = ids.map(pid);
+            }
+            drop(mapped_write);
             Ok(Created::Supervisor(World {
                 pid,
                 report: report_read,
@@ -79,7 +84,9 @@ pub(super) fn create(used: &[PathBuf]) -> Result<Created, SandboxError> {
             }))
         }
         Ok(None) => {
-            drop((report_read, liveline_write));
+            drop((report_read, liveline_write, mapped_write));
+            // Returns when the parent has mapped the subordinate IDs, or has died.
+            let _ = nix::unistd::read(&mapped_read, &mut [0]);
             match set_up(identity, &liveline_read, used) {
                 Ok(()) => Ok(Created::Init(Init { report: report_write })),
                 Err(report) => {
@@ -115,9 +122,14 @@ fn set_up(identity: Option<(Uid, Gid)>, liveline: &OwnedFd, used: &[PathBuf]) ->
     if let Some((uid, gid)) = identity {
         // A process without privilege may map its own ids only, and its group only once setgroups(2) is denied
         // (user_namespaces(7)). It is root inside, since tools such as iptables lose their capabilities otherwise.
-        fs::write("/proc/self/setgroups", "deny").map_err(io_at(Step::IdMaps))?;
-        fs::write("/proc/self/uid_map", format!("0 {uid} 1")).map_err(io_at(Step::IdMaps))?;
-        fs::write("/proc/self/gid_map", format!("0 {gid} 1")).map_err(io_at(Step::IdMaps))?;
+        let is_unmapped = |map: &str| fs::read(map).unwrap_or_default().is_empty();
+        if is_unmapped("/proc/self/uid_map") {
+            fs::write("/proc/self/uid_map", format!("0 {uid} 1")).map_err(io_at(Step::IdMaps))?;
+        }
+        if is_unmapped("/proc/self/gid_map") {
+            fs::write("/proc/self/setgroups", "deny").map_err(io_at(Step::IdMaps))?;
+            fs::write("/proc/self/gid_map", format!("0 {gid} 1")).map_err(io_at(Step::IdMaps))?;
+        }
     }
     // Private first: no mount from here may spread to the host.
     let nothing = None::<&str>;
