@@ -188,7 +188,11 @@ pub fn conduct_holding(
     };
     let played = watch_messages(true)
         .and_then(|()| conductor.set_up())
-        .and_then(|()| conductor.play(hold));
+        .and_then(|()| conductor.play(hold))
+        .and_then(|stopped| match stopped && stop.take_drain() {
+            true => conductor.abandon(),
+            false => Ok(stopped),
+        });
     let healed = conductor.heal().and(watch_messages(false));
     let verified = conductor.verify();
     // The first failure is the cause: the later ones may be its consequences.
