@@ -13,6 +13,7 @@ use crate::output;
 use crate::rerun::quoted;
 use crate::store::ComparisonFolder;
 use crate::store::compaction::{self, Keep};
+use crate::units::Span;
 
 /// The arguments of `gc`.
 #[derive(Args, Debug)]
@@ -23,10 +24,22 @@ pub(super) struct GcArgs {
     /// Runs to keep in full: failures, all, or the failures and the newest N passing runs
     #[arg(long, value_name = "failures|all|N", default_value = "failures")]
     keep: Keep,
+    /// Remove unpacked container images from the cache instead: all that no run is using, or those unused for this long
+    #[arg(long, value_name = "TIME", num_args = 0..=1, default_missing_value = "0s", conflicts_with_all = ["folder", "keep"])]
+    images: Option<Span>,
 }
 
 /// Shrinks what need not be kept whole.
 pub(super) fn gc(args: &GcArgs) -> Result<Exit> {
+    if let Some(age) = args.images {
+        let (count, bytes) = splitbrain_runner::fetch::image::collect(age.0)?;
+        output::print(&format!(
+            "{} removed, {:.1} MB freed\n",
+            output::plural(count, "image"),
+            bytes as f64 / 1e6
+        ));
+        return Ok(Exit::Pass);
+    }
     if !args.folder.is_dir() {
         return Err(Failure::Input(format!(
             "{} is not a directory; give a store or a campaign directory",

@@ -2,6 +2,7 @@
 //! started. Each package is verified before it is unpacked (`pins.rs`).
 
 pub(crate) mod conda;
+pub mod image;
 pub(crate) mod newest;
 pub(crate) mod packages;
 mod pins;
