@@ -8,6 +8,7 @@
 //! Whatever comes from a node, a history or a file is data here, never markup: the templates escape, the timeline's
 //! data travel as JSON and as base64, and the scripts write text nodes only.
 
+pub mod assertions;
 mod assets;
 pub mod campaign;
 pub mod check;

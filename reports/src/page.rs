@@ -21,7 +21,7 @@ pub fn run_page(report: &RunReport<'_>) -> String {
     let data = timeline::build(report, &selection);
     let span = report.span();
     let results = report.results;
-    let claims: Vec<ClaimRow<'_>> = results.claims.iter().map(ClaimRow::new).collect();
+    let claims: Vec<ClaimRow<'_>> = results.history_claims().map(ClaimRow::new).collect();
     let page = RunPage {
         policy: assets::policy(&assets::SCRIPTS, &assets::STYLES),
         styles: &assets::STYLES,
@@ -208,7 +208,7 @@ fn facts(results: &Results) -> Vec<Fact> {
         Some(ms) => format!("first ok op after {}", duration_ms(ms)),
         None => "no op succeeded".into(),
     };
-    vec![
+    let mut facts = vec![
         fact("System", results.system_with_version(), nodes(results)),
         fact("Load", format!("{} s", quantity(results.load_seconds)), first_ok),
         fact(
@@ -254,7 +254,21 @@ fn facts(results: &Results) -> Vec<Fact> {
             duration_ms(results.check_ms),
             plural(results.claims.len() as u64, "claim", "claims"),
         ),
-    ]
+    ];
+    if results.is_only_suite() {
+        facts.retain(|fact| ["System", "Faults"].contains(&fact.name));
+        let failed = results
+            .assertions
+            .iter()
+            .filter(|it| it.violation.is_some())
+            .count();
+        facts.push(fact(
+            "Assertions and commands",
+            count(results.assertions.len() as u64),
+            format!("{failed} failed"),
+        ));
+    }
+    facts
 }
 
 /// A latency, unless there was no op to take it of.

@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
+use crate::assertions::{Assertion, SATISFIED};
 use crate::messages::MessageStats;
 
 /// The verdict of a whole run. In ascending order of precedence: a later one outranks the earlier.
@@ -396,6 +397,9 @@ pub struct Results {
     /// The stable latencies, for sets and broadcasts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stable_latency_ms: Option<StableLatencyMs>,
+    /// The assertions, test commands and forbidden log patterns, with the failed ones first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub assertions: Vec<Assertion>,
     /// The conditions that a pass depends on, besides the claims.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub evidence: Vec<Condition>,
@@ -465,6 +469,17 @@ pub struct EndedNode {
 }
 
 impl Results {
+    /// The claims about the history and the cluster: all but those that stand for [`assertions`](Self::assertions).
+    pub fn history_claims(&self) -> impl Iterator<Item = &Claim> {
+        self.claims.iter().filter(|claim| claim.claim != SATISFIED)
+    }
+
+    /// Whether the run had assertions, but no clients.
+    #[must_use]
+    pub fn is_only_suite(&self) -> bool {
+        self.ops.total == 0 && !self.assertions.is_empty() && self.history_claims().next().is_none()
+    }
+
     /// The system with the version that ran, as people call it: `etcd 3.4.23`.
     #[must_use]
     pub fn system_with_version(&self) -> String {

@@ -5,13 +5,14 @@
 //! | module | responsibility |
 //! |---|---|
 //! | [`exit`], [`failure`], [`host`], [`names`], [`output`], [`utc`] | errors, terminal output and other support |
-//! | [`fetch`] | downloads released versions of systems |
+//! | [`fetch`] | downloads released versions of systems, and unpacks images |
 //! | [`config`] | resolves options, names and files |
 //! | [`store`] | the directory of a run |
 //! | [`history`] | records operations and faults |
 //! | `cluster` | starts and observes the nodes |
 //! | [`load`] | the clients |
 //! | `faults` | the nemesis |
+//! | `suite` | test commands, assertions and forbidden log patterns |
 //! | [`check`] | checks a history against claims |
 //! | [`verdict`] | combines claims and evidence |
 //! | [`report`] | writes and explains the results |
@@ -34,6 +35,7 @@ pub mod output;
 pub mod report;
 pub mod run;
 pub mod store;
+mod suite;
 pub mod utc;
 pub mod verdict;
 

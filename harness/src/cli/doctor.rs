@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 use serde::Serialize;
-use splitbrain_nemesis::sandbox::{self, Probe};
+use splitbrain_nemesis::sandbox::{self, Probe, SubordinateIds};
 use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_systems::System;
 
@@ -53,6 +53,8 @@ struct Findings {
     checks: Vec<Check>,
     /// The systems of others. That one is not installed is no fault of the host.
     systems: Vec<Check>,
+    /// What container images may need. None of it is required.
+    images: Vec<Check>,
 }
 
 /// Tries everything, and says what it found.
@@ -75,6 +77,7 @@ pub(super) fn doctor(args: DoctorArgs) -> Result<ExitCode> {
         privilege: if probe.user_namespace { "user" } else { "root" },
         checks: checks(&probe),
         systems: foreign_systems(),
+        images: image_checks(&probe),
     };
     output::print(&if args.json {
         serde_json::to_string(&findings).expect("findings are plain data") + "\n"
@@ -138,6 +141,36 @@ fn checks(probe: &Probe) -> Vec<Check> {
     [check("sandbox", world)].into_iter().chain(faults).collect()
 }
 
+fn image_checks(probe: &Probe) -> Vec<Check> {
+    let ids = match probe.user_namespace {
+        true => SubordinateIds::find().and_then(|ids| ids.try_out()),
+        false => Ok(()),
+    };
+    let engine = ["docker", "podman", "skopeo"]
+        .into_iter()
+        .find(|engine| splitbrain_systems::is_in_path(engine));
+    vec![
+        Check {
+            name: "users",
+            possible: ids.is_ok(),
+            reason: match &ids {
+                Ok(()) => "entrypoints can chown files and switch users".to_owned(),
+                Err(problem) => format!("entrypoints cannot chown files or switch users: {problem}"),
+            },
+            mend: ids.is_err().then(|| {
+                let range = SubordinateIds::free_range();
+format!("sudo apt-get install uidmap\n  sudo usermod --add-subuids {range} --add-subgids {range} $USER")
+            }),
+        },
+        Check {
+            name: "image names",
+            possible: engine.is_some(),
+            reason: engine.map_or("only archives and layouts can be used".to_owned(), |engine| format!("{engine} is installed")),
+            mend: engine.is_none().then(|| "sudo apt-get install skopeo".to_owned()),
+        },
+    ]
+}
+
 /// Whether the systems are installed that are no part of this program.
 fn foreign_systems() -> Vec<Check> {
     let foreign = registry().systems().iter().filter(|system| !system.is_bundled());
@@ -185,6 +218,13 @@ fn text(findings: &Findings) -> String {
     for (mend, names) in mends {
         let heading = output::wrap(&format!("To enable {}:", names.join(", ")), output::width());
         text += &format!("\n{heading}\n  {mend}\n");
+    }
+    text += &format!("\nContainer images:\n\n{}", table(&findings.images, "–"));
+    for Check { name, mend, .. } in &findings.images {
+        text.extend(
+            mend.as_ref()
+                .map(|mend| format!("\nTo enable {name}:\n  {mend}\n")),
+        );
     }
     text += &format!(
         "\nOther systems that splitbrain can run:\n\n{}",
@@ -277,6 +317,7 @@ mod tests {
             privilege: "user",
             checks: checks(&probe),
             systems: Vec::new(),
+            images: Vec::new(),
         };
         let text = text(&findings);
         assert!(

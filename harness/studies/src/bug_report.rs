@@ -86,7 +86,11 @@ fn confirmed(folder: &RunFolder) -> Option<(u64, u64)> {
 fn report(test: &Test, results: &Results, claim: &Claim, extras: &Extras) -> String {
     // A violation that is found by querying the nodes, such as a failure to recover, has no counterexample.
     let example = results.counterexample.as_ref();
-    let reason = example.map_or(&claim.reason, |example| &example.reason);
+    let assertion = results.assertions.iter().find(|it| it.title() == claim.read_mode);
+    let reason = match assertion {
+        Some(assertion) => &format!("{} failed {}", assertion.title(), claim.reason),
+        None => example.map_or(&claim.reason, |example| &example.reason),
+    };
     let title = format!("{}: {}", results.system_with_version(), first_sentence(reason));
     let mut text = format!("# {}\n\n", markdown_text(&title));
     let mut section = |heading: &str, body: &str| {
@@ -242,6 +246,9 @@ fn setting(test: &Test, results: &Results) -> String {
     {
         let setting = without_directory(&format!("{name}={value}"), &mut Vec::new());
         let _ = writeln!(text, "- Setting: {}", markdown_code(&setting));
+    }
+    if test.is_driverless() {
+        return text;
     }
     let _ = writeln!(
         text,

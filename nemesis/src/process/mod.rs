@@ -174,6 +174,8 @@ pub struct NodeProcess {
     descendants: Option<Descendants>,
     /// Whether a death is attributed to the name that the first process has when it exits.
     names_program: bool,
+    /// Whether only the first process is asked to end, and stops the others.
+    forwards_termination: bool,
     state: State,
 }
 
@@ -207,6 +209,7 @@ impl NodeProcess {
             gate: Gate::default(),
             descendants: None,
             names_program: false,
+            forwards_termination: false,
             state: State::Down,
         })
     }
@@ -250,6 +253,13 @@ impl NodeProcess {
     #[must_use]
     pub fn supervising(mut self, is_supervisor: bool) -> Self {
         self.names_program |= is_supervisor;
+        self
+    }
+
+    /// The same. With `forwards`, SIGTERM goes only to the first process, as it does in a container.
+    #[must_use]
+    pub fn forwarding_termination(mut self, forwards: bool) -> Self {
+        self.forwards_termination = forwards;
         self
     }
 
@@ -376,7 +386,11 @@ impl NodeProcess {
     /// If it does not run, or has died by itself.
     pub fn ask_to_end(&mut self) -> Result<u32, ProcessError> {
         let pid = self.pid()?;
-        self.signal(Signal::SIGTERM)?;
+        match self.forwards_termination {
+            true => nix::sys::signal::kill(nix::unistd::Pid::from_raw(pid.cast_signed()), Signal::SIGTERM)
+                .map_err(|errno| self.io("signalling", errno.into()))?,
+            false => self.signal(Signal::SIGTERM)?,
+        }
         self.release_file_operation(true);
         if let State::Up { leaving, .. } = &mut self.state {
             *leaving = true;

@@ -57,6 +57,17 @@ pub struct Host {
     pub env: Vec<(String, String)>,
 }
 
+/// The variable that lists the host name and the aliases of a node in a container.
+pub const ALIASES: &str = "hostnames";
+
+impl Host {
+    /// Whether the node has [other names](ALIASES).
+    #[must_use]
+    pub fn has_aliases(&self) -> bool {
+        !self.variables.list(ALIASES).is_empty()
+    }
+}
+
 /// All nodes of a cluster, in order. There is at least one.
 #[derive(Clone, Debug)]
 pub struct Hosts(pub Vec<Host>);
@@ -80,7 +91,11 @@ impl Hosts {
     #[must_use]
     pub fn named(&self, name: &str) -> Option<&Host> {
         let is_named = |host: &&Host| host.id.to_string() == name || name.parse() == Ok(host.ip);
-        self.0.iter().find(is_named)
+        let has_alias = |host: &&Host| host.variables.list(ALIASES).iter().any(|alias| alias == name);
+        self.0
+            .iter()
+            .find(is_named)
+            .or_else(|| self.0.iter().find(has_alias))
     }
 
     /// The node and the address that a server refers to as `HOST:PORT`.

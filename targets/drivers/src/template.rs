@@ -69,6 +69,16 @@ impl Variables {
         self.0.insert(name.into(), from_json(value));
     }
 
+    /// The elements of a variable, if it is a list.
+    pub(crate) fn list(&self, name: &str) -> Vec<String> {
+        let list = self
+            .0
+            .get(&name.into())
+            .filter(|value| value.kind() == ValueKind::Seq);
+        let elements = list.and_then(|list| list.try_iter().ok()).into_iter().flatten();
+        elements.map(|element| element.to_string()).collect()
+    }
+
     /// Renders a template.
     ///
     /// # Errors

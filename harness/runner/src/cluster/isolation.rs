@@ -17,7 +17,10 @@ const UNPRIVILEGED: u32 = 65_534;
 /// Moves this process, which must have one thread, into the node's namespaces. `state` is the node's state directory.
 pub(super) fn isolate(plan: &NodePlan, state: &Path) -> io::Result<()> {
     unshare(CloneFlags::CLONE_NEWUTS | CloneFlags::CLONE_NEWIPC | CloneFlags::CLONE_NEWNS)?;
-    sethostname(&plan.name)?;
+    sethostname(plan.hostname())?;
+    if plan.container.is_some() {
+        return Ok(());
+    }
     // A copy of another node's mount would keep that disk alive after the harness unmounts it.
     for disk in fs::read_dir(DISKS).into_iter().flatten().flatten() {
         if disk.file_name() != plan.name.as_str() {

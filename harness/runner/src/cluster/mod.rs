@@ -1,8 +1,10 @@
 //! The cluster of a run: its processes, and what its nodes report about themselves.
 
 pub(crate) mod command;
+pub(crate) mod container;
 pub(crate) mod convergence;
 pub(crate) mod crashes;
+pub(crate) mod exec;
 pub(crate) mod host_load;
 mod host_names;
 mod isolation;
@@ -13,5 +15,6 @@ pub(crate) mod nodes;
 pub(crate) mod readiness;
 pub(crate) mod recovery;
 pub(crate) mod replicas;
+pub(crate) mod sdk;
 pub(crate) mod supervisor;
 pub(crate) mod view;

@@ -14,12 +14,14 @@ use splitbrain_nemesis::facility::Facility;
 use splitbrain_nemesis::network::{Network, address};
 use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::process::{
-    ClockControl, Death, LogFiles, NodeProcess, NodeProcesses, Nodes as _, find_faketime,
+    ClockControl, Death, LogFiles, NodeProcess, NodeProcesses, NodeState, Nodes as _, find_faketime,
 };
 use splitbrain_nemesis::schedule::FaultKind;
-use splitbrain_systems::{CLIENT_PORT, Clocks, NodeAddrs, NodeSpec, Plan, Site, System, SystemFile, Task};
+use splitbrain_systems::{
+    CLIENT_PORT, Clocks, NodeAddrs, NodePlan, NodeSpec, Phase, Plan, Site, System, SystemFile, Task,
+};
 
-use super::{host_names, maelstrom, supervisor};
+use super::{container, exec, host_names, maelstrom, sdk, supervisor};
 use crate::config::catalog;
 use crate::config::test_file::Test;
 use crate::config::upgrade::upgraded;
@@ -53,6 +55,9 @@ pub(crate) struct Cluster {
     set_up: Option<Vec<Task>>,
     /// The variables of the templates of a system file.
     hosts: Option<Hosts>,
+    /// The plans of the supervised nodes, and the test commands.
+    plans: Vec<NodePlan>,
+    tests: Vec<(Phase, Task)>,
     /// How many nodes the driver talks to. The others belong to groups of a system file.
     with_clients: usize,
     /// The disks of the nodes, where faults need them, each with the folder for what is on it in the end.
@@ -83,17 +88,30 @@ impl Cluster {
         let has_disk = |node: Node| needs_disks && node.0 <= count;
         let data_of = |node: Node| match has_disk(node) {
             true => Path::new(DISKS).join(node.to_string()).join(DATA),
+            false if file.is_some_and(SystemFile::has_containers) => {
+                Path::new(container::DATA).join(node.to_string())
+            }
             false => folder.node(&node.to_string()).join(DATA),
         };
         let (mut driver, mut port, mut set_up) = (system.properties().driver, CLIENT_PORT, None);
         let mut hosts = None;
+        let (mut plans, mut tests) = (Vec::new(), Vec::new());
+        if let Some(file) = file.filter(|file| file.has_suite()) {
+            tests = plan(file, test, folder, &data_of)?.tests;
+            let mut places = all.iter().map(|node| Some(node.0)).chain([None]);
+            places
+                .try_for_each(|node| sdk::create(&exec::state_of(node)))
+                .map_err(|error| host("preparing a node", &error))?;
+        }
         if let Some(file) = file.filter(|file| file.client.is_some() || !file.processes.is_empty()) {
-            let plan = plan(file, test, folder, &data_of)?;
-            host_names::publish(&all).map_err(|error| host("mounting /etc/hosts", &error))?;
+            let mut plan = plan(file, test, folder, &data_of)?;
+            container::prepare(&mut plan.nodes, count.into(), false)?;
+            host_names::publish(&all, &plan.nodes).map_err(|error| host("mounting /etc/hosts", &error))?;
             for (id, node) in (1..).map(NodeId).zip(&plan.nodes) {
                 supervisor::prepare(id, node).map_err(|error| host("preparing a node", &error))?;
             }
             set_up = (!plan.nodes.is_empty()).then_some(plan.after_start);
+            plans = plan.nodes;
             port = match set_up {
                 Some(_) => plan.driver.port(),
                 None => plan.driver.stated_port().unwrap_or(CLIENT_PORT),
@@ -107,7 +125,9 @@ impl Cluster {
             .as_ref()
             .and_then(|new| Some((new, new.system().ok()?.properties().file?)))
         {
-            for (id, node) in (1..).map(NodeId).zip(&plan(file, new, folder, &data_of)?.nodes) {
+            let mut nodes = plan(file, new, folder, &data_of)?.nodes;
+            container::prepare(&mut nodes, count.into(), true)?;
+            for (id, node) in (1..).map(NodeId).zip(&nodes) {
                 supervisor::prepare_upgrade(id, node).map_err(|error| host("preparing a node", &error))?;
             }
         }
@@ -156,10 +176,17 @@ impl Cluster {
                 stdout: folder.join("stdout.log"),
                 stderr: folder.join("stderr.log"),
             };
-            let process = NodeProcess::new(*node, system.node_command(&spec), logs, network.namespace(*node))
+            let mut command = system.node_command(&spec);
+            sdk::set_variables(&mut command, &exec::state_of(Some(node.0)), "process-0");
+            let process = NodeProcess::new(*node, command, logs, network.namespace(*node))
                 .map_err(|error| host("preparing a node", &error))?
                 .with_disk(disk)
                 .supervising(set_up.is_some())
+                .forwarding_termination(
+                    plans
+                        .get(node.index())
+                        .is_some_and(|plan| plan.container.is_some()),
+                )
                 // The host of a Maelstrom program reports its exit, and watching many nodes would slow them down.
                 .watching_descendants(file.is_some() && set_up.is_none() && test.maelstrom().is_none());
             let process = match clock_of(system, clock.clone(), bends_clocks && node.0 <= count)? {
@@ -173,6 +200,7 @@ impl Cluster {
                 program: new.program(),
                 ..spec
             });
+            sdk::set_variables(&mut command, &exec::state_of(Some(node.0)), "process-0");
             command.envs(set_up.as_ref().map(|_| (supervisor::UPGRADED, "1")));
             process
                 .with_upgrade(command, network.namespace(*node))
@@ -186,7 +214,12 @@ impl Cluster {
             driver,
             set_up,
             hosts,
-            with_clients: addrs.len() - usize::from(file.map_or(0, |file| file.group_nodes(true))),
+            plans,
+            tests,
+            with_clients: match test.is_driverless() {
+                true => 0,
+                false => addrs.len() - usize::from(file.map_or(0, |file| file.group_nodes(true))),
+            },
             disks: Mutex::new(disks),
             addrs,
             voters,
@@ -243,7 +276,8 @@ impl Cluster {
         let kept: Vec<_> = kept.collect();
         kept.into_iter()
             .collect::<std::result::Result<(), _>>()
-            .map_err(|error| host("saving the data of the nodes", &error))
+            .map_err(|error| host("saving the data of the nodes", &error))?;
+        container::save(&self.folder).map_err(|error| host("saving the volumes", &error))
     }
 
     /// The nodes that have died by themselves.
@@ -293,10 +327,49 @@ impl Cluster {
 
     /// The supervised nodes that are not ready, and what each waits for.
     pub(crate) fn pending(&self) -> Vec<(Node, String)> {
-        let nodes = [self.processes.nodes(), self.exempt.nodes()].concat().into_iter();
-        nodes
+        (self.all_nodes().into_iter())
             .filter_map(|node| Some((node, supervisor::pending(NodeId(node.0))?)))
             .collect()
+    }
+
+    /// All nodes, including those that are exempt from faults.
+    pub(crate) fn all_nodes(&self) -> Vec<Node> {
+        [self.processes.nodes(), self.exempt.nodes()].concat()
+    }
+
+    pub(crate) fn has_faults(&self, node: Node) -> bool {
+        node.index() < self.addrs.len()
+    }
+
+    /// The first process of a node, if it is running or paused.
+    pub(crate) fn pid(&self, node: Node) -> Option<u32> {
+        match if self.has_faults(node) {
+            &self.processes
+        } else {
+            &self.exempt
+        }
+        .state(node)
+        {
+            Ok(NodeState::Running { pid } | NodeState::Paused { pid }) => Some(pid),
+            _ => None,
+        }
+    }
+
+    /// The name of a node, with its host name if that differs.
+    pub(crate) fn label(&self, node: Node) -> String {
+        match self
+            .plans
+            .get(node.index())
+            .filter(|plan| plan.hostname() != plan.name)
+        {
+            Some(plan) => format!("{node} ({})", plan.hostname()),
+            None => node.to_string(),
+        }
+    }
+
+    /// The test commands of the system's file.
+    pub(crate) fn tests(&self) -> &[(Phase, Task)] {
+        &self.tests
     }
 
     /// The nodes that the driver talks to.

@@ -14,12 +14,16 @@ const CHECK_TIMEOUT: Duration = Duration::from_secs(1);
 const COMMAND_INTERVAL: Duration = Duration::from_millis(500);
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(15);
 
+/// Makes the command that runs these words on the node, in the environment of a task.
+pub(super) type CommandOf<'a> = &'a dyn Fn(&Task, &[String]) -> io::Result<std::process::Command>;
+
 /// The first readiness check of a process that does not succeed yet.
 pub(super) fn failing_check(
     plan: &NodePlan,
     task: &Task,
     output: &mut Output,
     probe: &mut Probe,
+    command_of: CommandOf<'_>,
 ) -> io::Result<Option<String>> {
     let ready = &task.ready;
     if let Some(port) = ready.port {
@@ -38,7 +42,7 @@ pub(super) fn failing_check(
     if let Some(text) = ready.log.as_ref().filter(|text| !output.contains(text)) {
         return Ok(Some(format!("its output does not contain `{text}`")));
     }
-    let is_ready = ready.command.is_empty() || probe.has_succeeded(plan, task)?;
+    let is_ready = ready.command.is_empty() || probe.has_succeeded(task, command_of)?;
     Ok((!is_ready).then(|| format!("`{}` does not succeed", ready.command.join(" "))))
 }
 
@@ -65,7 +69,7 @@ fn http_status(mut stream: TcpStream, path: &str) -> io::Result<String> {
 pub(super) struct Probe(Option<(Child, Instant)>);
 
 impl Probe {
-    fn has_succeeded(&mut self, plan: &NodePlan, task: &Task) -> io::Result<bool> {
+    fn has_succeeded(&mut self, task: &Task, command_of: CommandOf<'_>) -> io::Result<bool> {
         if let Some((child, started)) = &mut self.0 {
             match child.try_wait()? {
                 Some(status) if status.success() => return Ok(true),
@@ -74,12 +78,8 @@ impl Probe {
                 _ => return Ok(false),
             }
         }
-        let mut command = task.command_of(&task.ready.command);
-        let child = command
-            .current_dir(&plan.data)
-            .stdout(Stdio::null())
-            .stderr(Stdio::null())
-            .spawn();
+        let mut command = command_of(task, &task.ready.command)?;
+        let child = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn();
         self.0 = Some((
             child.map_err(|error| cannot_start(&task.ready.command[0], &error))?,
             Instant::now(),
@@ -96,16 +96,24 @@ pub(super) struct Output {
 }
 
 impl Output {
-    pub(super) fn from_now() -> Self {
+    pub(super) fn open() -> Self {
         let open = |fd: u8| {
-            let mut file = File::open(PathBuf::from(format!("/proc/self/fd/{fd}"))).ok()?;
-            file.seek(io::SeekFrom::End(0)).ok()?;
+            let file = File::open(PathBuf::from(format!("/proc/self/fd/{fd}"))).ok()?;
             Some((file, Vec::new()))
         };
         Self {
             files: [1, 2].into_iter().filter_map(open).collect(),
             has_matched: false,
         }
+    }
+
+    /// Ignores what was written until now.
+    pub(super) fn skip(&mut self) {
+        for (file, tail) in &mut self.files {
+            let _ = file.seek(io::SeekFrom::End(0));
+            tail.clear();
+        }
+        self.has_matched = false;
     }
 
     fn contains(&mut self, text: &str) -> bool {

@@ -1,15 +1,15 @@
 //! The first process of a node whose system file has `[[process]]` tables. It writes the node's files, runs its set-up commands,
 //! starts its processes in order, and exits like the first of them that exits.
 //!
-//! Faults signal every process of a node directly, so the supervisor forwards nothing.
+//! Faults signal every process of a node directly, so the supervisor forwards nothing but the stop signal of a container.
 
 use std::ffi::CString;
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::os::unix::process::ExitStatusExt as _;
-use std::path::Path;
-use std::process::{Child, ExitCode, ExitStatus};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, ExitCode, ExitStatus};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -21,13 +21,19 @@ use nix::sys::signal::{SigHandler, Signal, raise, signal};
 use splitbrain_consensus::NodeId;
 use splitbrain_systems::{NodePlan, Task, state_dir};
 
-use super::isolation;
+use super::container::{self, Entered};
 use super::readiness::{Output, Probe, cannot_start, failing_check};
+use super::{exec, isolation, sdk};
 
 /// Files in a node's state directory: its plan, whether its set-up is done, and what it waits for (nothing, once it is ready).
 const PLAN: &str = "plan.json";
 const SET_UP: &str = "set-up";
 const PENDING: &str = "pending";
+/// These two are named after the conditions of `depends-on`.
+const STARTED: &str = "started";
+const COMPLETED: &str = "completed";
+const NOTES: &str = "notes";
+const TEMPLATES: &str = "templates";
 
 /// The variable that makes a supervisor execute the plan of the upgraded node, and the file of that plan.
 pub(super) const UPGRADED: &str = "SPLITBRAIN_UPGRADED";
@@ -55,18 +61,42 @@ pub(crate) fn pending(node: NodeId) -> Option<String> {
     Some(pending.unwrap_or_else(|_| "its start".to_owned())).filter(|pending| !pending.is_empty())
 }
 
+/// The files of the test templates in the container of a node that is ready.
+pub(crate) fn template_files(node: NodeId) -> Vec<PathBuf> {
+    let text = fs::read_to_string(state_dir(node).join(TEMPLATES)).unwrap_or_default();
+    text.lines().map(PathBuf::from).collect()
+}
+
+/// Which processes of a node exited without counting as a crash, a sentence each.
+pub(crate) fn notes(node: NodeId) -> Vec<String> {
+    let text = fs::read_to_string(state_dir(node).join(NOTES)).unwrap_or_default();
+    let mut lines: Vec<&str> = text.lines().collect();
+    lines.sort_unstable();
+    let note = |same: &[&str]| match same.len() {
+        1 => format!("{node}: {}", same[0]),
+        times => format!("{node}: {} ({times} times)", same[0]),
+    };
+    lines.chunk_by(|a, b| a == b).map(note).collect()
+}
+
 /// Supervises the node whose state is in `dir`.
 #[must_use]
 pub fn supervise(dir: &Path) -> ExitCode {
-    let plan = std::env::var_os(UPGRADED).map_or(PLAN, |_| UPGRADED_PLAN);
+    let plan = if is_upgraded() { UPGRADED_PLAN } else { PLAN };
     let supervised = fs::read(dir.join(plan)).and_then(|plan| {
         let plan = serde_json::from_slice(&plan)?;
         let mut supervisor = Supervisor {
             plan: &plan,
             dir,
             running: Vec::new(),
+            spawned: 0,
+            container: None,
+            has_forwarded: false,
         };
-        supervisor.run()
+        let ended = supervisor.run();
+        // The last lines explain a crash.
+        supervisor.pause(Duration::ZERO);
+        ended
     });
     match supervised {
         Ok(None) => ExitCode::SUCCESS,
@@ -96,33 +126,55 @@ type Exited = Option<(String, ExitStatus)>;
 struct Supervisor<'a> {
     plan: &'a NodePlan,
     dir: &'a Path,
-    /// Each process, and since when it is due to be restarted.
-    running: Vec<(&'a Task, Child, Option<Instant>)>,
+    /// Each process by its index in the plan, and since when it is due to be restarted.
+    running: Vec<(usize, Child, Option<Instant>)>,
+    /// How many processes it has started.
+    spawned: u64,
+    container: Option<Entered>,
+    /// Whether the processes of the container were sent its stop signal.
+    has_forwarded: bool,
 }
 
 fn failed(what: &str) -> impl FnOnce(io::Error) -> io::Error {
     move |error| io::Error::other(format!("cannot {what}: {error}"))
 }
 
-impl<'a> Supervisor<'a> {
+fn is_upgraded() -> bool {
+    std::env::var_os(UPGRADED).is_some()
+}
+
+fn is_terminating() -> bool {
+    IS_TERMINATING.load(Ordering::Relaxed)
+}
+
+impl Supervisor<'_> {
     fn run(&mut self) -> io::Result<Exited> {
         extern "C" fn note_termination(_: libc::c_int) {
             IS_TERMINATING.store(true, Ordering::Relaxed);
         }
         // SAFETY: the handler only stores to an atomic.
         unsafe { signal(Signal::SIGTERM, SigHandler::Handler(note_termination)) }?;
-        self.wait_for("its set-up")?;
-        isolation::isolate(self.plan, self.dir).map_err(failed("create the namespaces of the node"))?;
+        // A container's `/proc` does not show this process.
+        let mut output = Output::open();
         if let Some(exited) = self.set_up()? {
             return Ok(Some(exited));
         }
-        for task in &self.plan.processes {
-            if IS_TERMINATING.load(Ordering::Relaxed) {
-                break;
+        for (index, task) in self.plan.processes.iter().enumerate() {
+            if is_terminating() || self.completion(index).exists() {
+                continue;
             }
-            let (mut output, mut probe) = (Output::from_now(), Probe::default());
-            self.running.push((task, self.spawn(task)?, None));
-            while let Some(check) = failing_check(self.plan, task, &mut output, &mut probe)? {
+            output.skip();
+            let (child, mut probe) = (self.spawn(task)?, Probe::default());
+            self.running.push((index, child, None));
+            fs::write(self.dir.join(STARTED), "")?;
+            while !self.completion(index).exists() {
+                let check = match task.oneshot {
+                    true => Some("it has not completed".to_owned()),
+                    false => failing_check(self.plan, task, &mut output, &mut probe, &|task, words| {
+                        self.command(task, words)
+                    })?,
+                };
+                let Some(check) = check else { break };
                 self.wait_for(&format!("the process `{}` to be ready: {check}", task.name))?;
                 if let Some(exited) = self.poll()? {
                     return Ok(exited);
@@ -130,7 +182,9 @@ impl<'a> Supervisor<'a> {
             }
         }
         self.wait_for("")?;
+        let mut server = exec::Server::default();
         loop {
+            server.serve(self.dir, &|task, words| self.command(task, words), is_terminating)?;
             if let Some(exited) = self.poll()? {
                 return Ok(exited);
             }
@@ -139,24 +193,75 @@ impl<'a> Supervisor<'a> {
 
     fn wait_for(&self, what: &str) -> io::Result<()> {
         // An empty file means ready, so it must never be seen half written.
-        let new = self.dir.join("pending.new");
-        fs::write(&new, what)?;
-        fs::rename(new, self.dir.join(PENDING))
+        exec::write_atomically(&self.dir.join(PENDING), what.as_bytes())
     }
 
-    fn set_up(&self) -> io::Result<Exited> {
-        let is_first = !self.dir.join(SET_UP).exists();
-        fs::create_dir_all(&self.plan.data).map_err(failed("create the data directory"))?;
-        for (path, content, _) in self.plan.files.iter().filter(|(_, _, once)| is_first || !once) {
+    /// The file that shows that a process has completed, and never runs again.
+    fn completion(&self, index: usize) -> PathBuf {
+        self.dir.join(format!("{COMPLETED}-{index}"))
+    }
+
+    /// Adds a note to the results of the run.
+    fn note(&self, note: &str) -> io::Result<()> {
+        writeln!(
+            OpenOptions::new()
+                .create(true)
+                .append(true)
+                .open(self.dir.join(NOTES))?,
+            "{note}"
+        )
+    }
+
+    fn await_dependencies(&self) -> io::Result<()> {
+        for (index, name, condition) in &self.plan.awaits {
+            self.wait_for(&format!("{name} to be {condition}"))?;
+            let node = NodeId(*index as u16 + 1);
+            let is_met = || match condition.as_str() {
+                "healthy" => pending(node).is_none(),
+                marker => state_dir(node).join(marker).exists(),
+            };
+            while !is_met() {
+                thread::sleep(POLL);
+            }
+        }
+        Ok(())
+    }
+
+    fn set_up(&mut self) -> io::Result<Exited> {
+        let (plan, is_first) = (self.plan, !self.dir.join(SET_UP).exists());
+        if is_first {
+            self.await_dependencies()?;
+        }
+        self.wait_for("its set-up")?;
+        isolation::isolate(plan, self.dir).map_err(failed("create the namespaces of the node"))?;
+        fs::create_dir_all(&plan.data).map_err(failed("create the data directory"))?;
+        for (path, content, _) in plan.files.iter().filter(|(_, _, once)| is_first || !once) {
             write_file(path, content).map_err(failed(&format!("write {}", path.display())))?;
         }
-        for task in self.plan.before_start.iter().filter(|_| is_first) {
+        if plan.container.is_some() {
+            self.container = Some(
+                container::enter(plan, self.dir, is_first, is_upgraded())
+                    .map_err(failed("create the container"))?,
+            );
+        }
+        if let Some(dir) = plan.test_templates.as_ref().filter(|_| is_first) {
+            let files: String = sdk::template_files(Path::new(dir))
+                .iter()
+                .map(|file| format!("{}\n", file.display()))
+                .collect();
+            fs::write(self.dir.join(TEMPLATES), files)?;
+        }
+        for task in plan.before_start.iter().filter(|_| is_first) {
             self.wait_for(&format!("the set-up command `{:.60}`", task.words.join(" ")))?;
             loop {
-                let status = self.spawn(task)?.wait()?;
+                let mut child = self.spawn(task)?;
+                while self.container.is_some() && child.try_wait()?.is_none() {
+                    self.pause(POLL);
+                }
+                let status = child.wait()?;
                 match (status.success(), task.repeats) {
                     (true, _) => break,
-                    (false, true) => thread::sleep(REPEAT_DELAY),
+                    (false, true) => self.pause(REPEAT_DELAY),
                     (false, false) => return Ok(Some((task.name.clone(), status))),
                 }
             }
@@ -164,39 +269,87 @@ impl<'a> Supervisor<'a> {
         fs::write(self.dir.join(SET_UP), "").map(|()| None)
     }
 
-    fn spawn(&self, task: &Task) -> io::Result<Child> {
-        let spawned = task.command().current_dir(&self.plan.data).spawn();
-        spawned.map_err(|error| cannot_start(&task.words[0], &error))
+    fn command(&self, task: &Task, words: &[String]) -> io::Result<Command> {
+        let mut command = task.command_of(words);
+        command.current_dir(&self.plan.data);
+        if let Some(container) = &self.container {
+            container.configure(&mut command)?;
+            command.envs(task.env.iter().cloned());
+        }
+        Ok(command)
+    }
+
+    fn spawn(&mut self, task: &Task) -> io::Result<Child> {
+        let mut command = self.command(task, &task.words)?;
+        self.spawned += 1;
+        sdk::set_variables(
+            &mut command,
+            self.dir,
+            &format!("process-{}-{}", std::process::id(), self.spawned),
+        );
+        command
+            .spawn()
+            .map_err(|error| cannot_start(&task.words[0], &error))
+    }
+
+    fn pause(&self, time: Duration) {
+        match &self.container {
+            Some(container) => container.relay_output(time),
+            None => thread::sleep(time),
+        }
     }
 
     /// Waits a moment. Returns how the node ends, if it does.
     fn poll(&mut self) -> io::Result<Option<Exited>> {
-        thread::sleep(POLL);
-        let mut any_runs = false;
-        for index in 0..self.running.len() {
-            let (task, child, due) = &mut self.running[index];
-            let Some(status) = child.try_wait()? else {
-                any_runs = true;
-                continue;
-            };
-            if IS_TERMINATING.load(Ordering::Relaxed) {
-                let was_stopped =
-                    status.signal().or(status.code().map(|code| code - 128)) == Some(libc::SIGTERM);
-                if status.success() || was_stopped || task.repeats {
+        self.pause(POLL);
+        let stop_signal = self
+            .container
+            .as_ref()
+            .map_or(libc::SIGTERM, Entered::stop_signal);
+        let must_forward =
+            self.container.is_some() && is_terminating() && !std::mem::replace(&mut self.has_forwarded, true);
+        for (index, mut child, mut due) in std::mem::take(&mut self.running) {
+            let task = &self.plan.processes[index];
+            match child.try_wait()? {
+                None if must_forward => {
+                    // SAFETY: the call takes only integers. The child has not been waited for, so the ID is its own.
+                    unsafe { libc::kill(child.id().cast_signed(), stop_signal) };
+                }
+                None => {}
+                Some(status) if is_terminating() => {
+                    let was_stopped =
+                        status.signal().or(status.code().map(|code| code - 128)) == Some(stop_signal);
+                    if status.success() || was_stopped || task.repeats {
+                        continue;
+                    }
+                    return Ok(Some(Some((task.name.clone(), status))));
+                }
+                Some(status) if status.success() && (task.oneshot || task.may_exit) => {
+                    fs::write(self.completion(index), "")?;
+                    if (0..self.plan.processes.len()).all(|index| self.completion(index).exists()) {
+                        fs::write(self.dir.join(COMPLETED), "")?;
+                    }
+                    if !task.oneshot {
+                        self.note(&format!(
+                            "`{}` exited with status 0, and was not started again",
+                            task.name
+                        ))?;
+                    }
                     continue;
                 }
-            } else if task.repeats && status.signal().is_none() {
-                any_runs = true;
-                if due.get_or_insert_with(Instant::now).elapsed() >= REPEAT_DELAY {
-                    eprintln!("splitbrain: restarting `{}` after {status}", task.name);
-                    let task: &'a Task = task;
-                    self.running[index] = (task, self.spawn(task)?, None);
+                Some(status) if task.repeats && status.signal().is_none() => {
+                    let waited = due.get_or_insert_with(Instant::now).elapsed();
+                    if waited >= REPEAT_DELAY {
+                        eprintln!("splitbrain: restarting `{}` after {status}", task.name);
+                        self.note(&format!("`{}` was restarted after {status}", task.name))?;
+                        (child, due) = (self.spawn(task)?, None);
+                    }
                 }
-                continue;
+                Some(status) => return Ok(Some(Some((task.name.clone(), status)))),
             }
-            return Ok(Some(Some((task.name.clone(), status))));
+            self.running.push((index, child, due));
         }
-        Ok((!any_runs).then_some(None))
+        Ok((self.running.is_empty() && is_terminating()).then_some(None))
     }
 }
 

@@ -16,6 +16,7 @@ pub mod registry;
 pub mod rerun;
 mod resolve;
 pub mod schedule_file;
+pub(crate) mod suite;
 pub mod test_file;
 pub mod time_scale;
 mod unused;

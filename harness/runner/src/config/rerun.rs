@@ -10,6 +10,16 @@ use crate::output::is_unprintable;
 use crate::units::Timing;
 use crate::workload::Mix;
 
+/// The flags that mean nothing to a run without a driver.
+const CLIENT_FLAGS: [&str; 7] = [
+    "read-mode",
+    "workload",
+    "concurrency",
+    "mix",
+    "keys",
+    "readers",
+    "key-distribution",
+];
 /// A flag that may stand alone.
 const STOP_ON_VIOLATION: &str = "stop-on-violation";
 
@@ -148,13 +158,21 @@ pub fn arguments(test: &Test, all_read_modes: bool) -> Vec<(&'static str, String
     if test.check_time_limit != CHECK_TIME_LIMIT_DEFAULT {
         add("check-time-limit", test.check_time_limit.to_string());
     }
-    if test.name != default_name(&test.system, &test.workload) {
+    let workload = if test.is_driverless() {
+        super::suite::SUITE
+    } else {
+        &test.workload
+    };
+    if test.name != default_name(&test.system, workload) {
         add("name", test.name.clone());
     }
     if test.store != Path::new(STORE_DEFAULT) {
         add("store", test.store.display().to_string());
     }
     add("seed", test.seed.to_string());
+    if test.is_driverless() {
+        arguments.retain(|(flag, _)| !CLIENT_FLAGS.contains(flag));
+    }
     arguments
 }
 

@@ -21,6 +21,7 @@ use super::defaults::{
 use super::levels::one_level;
 use super::options::RunOptions;
 use super::rerun;
+use super::suite::SUITE;
 use super::test_file::{JudgedMode, Resolved, ShownLogs, Test, node_names};
 use super::unused::hidden;
 use crate::failure::{Failure, Result, contradiction};
@@ -138,7 +139,15 @@ pub fn resolve(options: RunOptions) -> Result<Test> {
     every_mode_is_read(&placements, mix.weights, &read_modes)?;
     let mut test = Test {
         splitbrain: env!("CARGO_PKG_VERSION").to_owned(),
-        name: name(options.name, system.name(), workload.name)?,
+        name: name(
+            options.name,
+            system.name(),
+            if file.is_some_and(SystemFile::is_driverless) {
+                SUITE
+            } else {
+                workload.name
+            },
+        )?,
         started: Utc::now().readable(),
         command: String::new(),
         seed,
@@ -184,6 +193,10 @@ pub fn resolve(options: RunOptions) -> Result<Test> {
             workload: workload.into(),
         },
     };
+    if test.is_driverless() {
+        (test.read_modes, test.threads, test.concurrency, test.rate) = (Vec::new(), Vec::new(), 0, None);
+    }
+    super::suite::Settings::of(&test)?;
     super::faults::complete(&mut test, options.time_limit)?;
     super::upgrade::upgraded(&test)?;
     members_can_change(system, &test.schedule, voters, observers)?;

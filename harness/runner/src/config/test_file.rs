@@ -310,6 +310,9 @@ impl Test {
     /// The least ok operations of each kind in each phase. Maelstrom requires one, and its runs may have only a few dozen in all.
     #[must_use]
     pub fn ok_ops_min(&self) -> u64 {
+        if self.is_driverless() {
+            return 0;
+        }
         let rate = self.rate.filter(|_| self.maelstrom().is_some());
         let hundreds = rate.map(|rate| (rate * self.time_limit.0.as_secs_f64() / 100.0) as u64);
         hundreds.map_or(OK_OPS_MIN, |hundreds| hundreds.clamp(1, OK_OPS_MIN))
@@ -485,7 +488,18 @@ impl Test {
         ];
         let shrunk_from = self.shrunk_from.iter();
         let shrunk_from = shrunk_from.map(|run| ("shrunk from", run.display().to_string()));
-        let rows = shrunk_from.chain(rows);
+        let of_clients = [
+            "workload",
+            "mix",
+            "keys",
+            "client threads",
+            "clients",
+            "pace",
+            "op timeout",
+        ];
+        let rows = shrunk_from
+            .chain(rows)
+            .filter(|(name, _)| !self.is_driverless() || !of_clients.contains(name));
         rows.map(|(name, value)| (name.to_owned(), value)).collect()
     }
 }

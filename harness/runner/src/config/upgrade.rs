@@ -68,7 +68,12 @@ fn layout(system: &dyn System) -> impl PartialEq {
     match properties.file {
         Some(file) => (
             properties.driver.name(),
-            Some((file.protocol, file.processes.is_empty(), file.groups.clone())),
+            Some((
+                file.protocol,
+                file.processes.is_empty(),
+                file.has_containers(),
+                file.groups.clone(),
+            )),
         ),
         None => (system.name().split('@').next().unwrap_or_default(), None),
     }

@@ -53,17 +53,17 @@ impl Administrator {
     }
 
     fn execute(&self, task: Task) -> Receiver<Response> {
-        let dir = self.cluster.folder().to_owned();
+        let cluster = Arc::clone(&self.cluster);
         self.spawn(async move {
-            let mut command = task.command();
-            command.current_dir(&dir);
+            let dir = cluster.folder();
             let logged = Logged {
+                cluster: &cluster,
+                dir,
                 log: &dir.join(LOG),
                 limit: ACTION_TIMEOUT,
-                repeats: task.repeats,
             };
             let executed = logged
-                .execute(command)
+                .execute(&task)
                 .await
                 .map_err(|failure| failure.to_string())?;
             executed.map(|()| format!("`{}` exited with status 0", task.name))
@@ -85,10 +85,12 @@ impl Actions for Administrator {
             Some(Role::Leader) => Selector::Leader,
             Some(_) => Selector::Follower,
         };
-        (
-            selector,
-            self.cluster.with_clients().iter().map(node_of).collect(),
-        )
+        let nodes = match self.cluster.with_clients() {
+            // The system has no driver.
+            [] => self.cluster.addrs().split_at(self.cluster.voters().len()).0,
+            nodes => nodes,
+        };
+        (selector, nodes.iter().map(node_of).collect())
     }
 
     fn start(&self, name: &str, node: Node) -> Receiver<Response> {

@@ -5,3 +5,4 @@ pub(crate) mod clocks;
 pub(crate) mod failovers;
 mod holding;
 pub(crate) mod nemesis;
+pub(crate) mod quiet;

@@ -13,6 +13,7 @@ use splitbrain_nemesis::schedule::Schedule;
 use super::actions::Administrator;
 use super::failovers::Failovers;
 use super::holding::Holder;
+use super::quiet::Quiet;
 use crate::cluster::membership::Roster;
 use crate::cluster::nodes::Cluster;
 use crate::cluster::view::View;
@@ -32,6 +33,7 @@ pub(crate) struct Context {
     pub(crate) log: Arc<NemesisLog>,
     pub(crate) load: Arc<Load>,
     pub(crate) failovers: Arc<Failovers>,
+    pub(crate) quiet: Arc<Quiet>,
     /// When the load began, on the history's clock.
     pub(crate) origin_ns: u64,
 }
@@ -95,6 +97,12 @@ impl Context {
         let mut holder = Holder::new(self.test.clone(), self.scale, postponed);
         let mut held_before = Duration::ZERO;
         loop {
+            held_before += self.quiet.wait(
+                &mut schedule,
+                &|| clock.now_ns().saturating_sub(origin_ns) / 1_000_000,
+                stop,
+                log,
+            );
             let mut hold = |held: Held<'_>| {
                 let now_ns = clock.now_ns();
                 let succession = self.failovers.succession(held.nodes, held.start_ns);
@@ -117,7 +125,8 @@ impl Context {
             let conducted = conduct_holding(&schedule, arena, &now_ns, origin_ns, stop, &mut sink, &mut hold);
             let is_whole = conducted.as_ref().is_ok_and(|it| *it == Conducted::default());
             let started = log.state().faults.len();
-            match holder.next(started).filter(|_| is_whole) {
+            let remainder = self.quiet.remainder(&schedule, stop, log);
+            match holder.next(started).or(remainder).filter(|_| is_whole) {
                 Some(rest) => schedule = rest,
                 None => {
                     self.load.served.restart(clock.now_ns());

@@ -181,6 +181,10 @@ impl NemesisLog {
         active.chain(holding).chain(crashed).collect()
     }
 
+    pub(crate) fn has_active_fault(&self) -> bool {
+        self.state().active().next().is_some()
+    }
+
     /// The nodes that active faults affect.
     #[must_use]
     pub(crate) fn faulty_nodes(&self) -> Vec<Node> {

@@ -1,5 +1,6 @@
 //! What people see in the terminal: data on stdout, progress on stderr.
 
+mod assertions;
 mod escape;
 mod prose;
 mod style;

@@ -58,6 +58,7 @@ fn is_not(claim: &str) -> String {
 pub fn breaks(read_mode: &str, claim: &str) -> String {
     match claim {
         OWN_RULE => format!("{read_mode} violates the workload's invariant"),
+        splitbrain_reports::assertions::SATISFIED => format!("{read_mode} failed"),
         EVENTUAL => format!("{read_mode} does not converge to the acknowledged writes"),
         LEGAL => format!("{read_mode} returned results that no order of the writes can produce"),
         // Some read modes are called by what they claim.

@@ -27,8 +27,23 @@ pub fn summary(results: &Results, folder: &Path, width: usize) -> String {
             true => wrap(LEGEND, width) + "\n",
             false => String::new(),
         };
-        parts.push(claims(&results.claims, has_staleness).render(width) + &legend);
+        let of_history: Vec<Claim> = results.history_claims().cloned().collect();
+        parts.extend(
+            (!of_history.is_empty()).then(|| claims(&of_history, has_staleness).render(width) + &legend),
+        );
+        parts.extend(super::assertions::assertions(&results.assertions, width));
         parts.push(load(results, width));
+    } else {
+        // Which container a node is, and why it may have failed.
+        let notes = results
+            .notes
+            .iter()
+            .filter(|note| note.starts_with("image ") || note.starts_with("hint: "));
+        parts.extend(
+            notes
+                .map(|note| paragraph(note, 0, width))
+                .reduce(|all, note| all + &note),
+        );
     }
     parts.extend(
         results
@@ -154,6 +169,7 @@ fn load(results: &Results, width: usize) -> String {
         "{} ops: {} ok ({:.0}/s), {} fail, {} info; latency p50 {:.1} ms, p99 {:.1} ms, max {:.0} ms",
         ops.total, ops.ok, ops.ok_per_second, ops.fail, ops.info, latency.p50, latency.p99, latency.max
     )];
+    lines.retain(|_| !results.is_only_suite());
     lines.extend(
         results
             .first_ok_ms

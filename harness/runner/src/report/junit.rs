@@ -6,6 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
+use splitbrain_reports::assertions::Status;
 use splitbrain_reports::results::{Claim, ClaimVerdict, Results, RunVerdict};
 
 use crate::failure::{Failure, Result};
@@ -55,11 +56,27 @@ fn report(results: &Results) -> Report {
     };
     let mut suite = TestSuite::new(subject);
     suite.set_time(Duration::from_secs_f64(results.load_seconds.max(0.0)));
-    for claim in &results.claims {
+    for claim in results.history_claims() {
         suite.add_test_case(TestCase::new(
             format!("{} is {}", claim.read_mode, claim.claim),
             status(claim, results),
         ));
+    }
+    for assertion in &results.assertions {
+        let mut status = match (&assertion.violation, assertion.status) {
+            (Some(violation), _) => not_passed(NonSuccessKind::Failure, "violation", &violation.details),
+            (None, Status::Passed) => TestCaseStatus::success(),
+            (None, _) => TestCaseStatus::skipped(),
+        };
+        match assertion.violation {
+            Some(_) => status.set_description(printable(&format!(
+                "{}reproduce: {}",
+                assertion.explanation(),
+                results.command
+            ))),
+            None => status.set_message(assertion.outcome()),
+        };
+        suite.add_test_case(TestCase::new(printable(&assertion.title()), status));
     }
     let doubt = match results.verdict {
         RunVerdict::Pass => Some(TestCaseStatus::success()),

@@ -66,10 +66,19 @@ pub(super) fn write(
         history,
         load_ns: (after.load_start_ns.unwrap_or(load_end_ns), load_end_ns),
     });
-    let sights = Sights {
+    let mut sights = Sights {
         file_events: file_events.clone(),
         ..sights
     };
+    for (at_ns, title) in &after.suite.satisfied {
+        let fault = faults.iter().rfind(|fault| fault.felt_ns().start <= *at_ns);
+        let at_ms = at_ns.saturating_sub(after.load_start_ns.unwrap_or(u64::MAX)) / 1_000_000;
+        sights.add(
+            format!("{title} was satisfied"),
+            fault.map(|fault| fault.id),
+            at_ms,
+        );
+    }
     let json = serde_json::to_string(&sights).expect("sights are plain data");
     RunFolder::write(&folder.sights(), format!("{json}\n").as_bytes())
 }

@@ -28,6 +28,7 @@ use crate::report::write;
 use crate::store::RunFolder;
 use crate::verdict::decision::{self, Stakes};
 use crate::verdict::evidence::{self, FAILOVER, Observed};
+use crate::verdict::suite;
 
 /// Checks what was recorded and writes the files of the run. Errors in writing are returned beside the results: they keep a run
 /// from passing, but hide no violation. `dropped` describes the logs and data that exceeded their limits.
@@ -37,7 +38,9 @@ pub(super) fn conclude(
     recorded: &Recorded,
     dropped: Vec<String>,
 ) -> Result<(Results, Vec<String>)> {
-    output::note("checking the history");
+    if !test.is_driverless() {
+        output::note("checking the history");
+    }
     let Recorded { after, log, .. } = recorded;
     let system = test.system()?;
     let mut troubles = after.troubles.clone();
@@ -77,9 +80,21 @@ pub(super) fn conclude(
         let broken = |reason: &String| rule.broken(&test.system, reason.clone(), Vec::new());
         checked.claims.extend(found.map(broken));
     }
+    let assertions = suite::assertions(&after.suite, &faults);
+    checked.claims.extend(suite::claims(&test.system, &assertions));
+    troubles.extend(
+        after
+            .suite
+            .error
+            .clone()
+            .filter(|error| !troubles.contains(error)),
+    );
     let mut evidence = conditions(test, recorded, history, &faults)?;
+    evidence.extend(suite::conditions(test, &after.suite, &faults));
     // Without the history, nothing is known about the clients.
-    evidence.retain(|condition| examined.shortage.is_none() || !condition.name.starts_with("served"));
+    evidence.retain(|condition| {
+        examined.shortage.is_none() && !test.is_driverless() || !condition.name.starts_with("served")
+    });
     let unmet = evidence
         .iter()
         .filter(|condition| condition.required && !condition.met);
@@ -149,6 +164,7 @@ pub(super) fn conclude(
         availability: served.fraction(),
         messages: messages.as_ref().map(|messages| messages.stats),
         stable_latency_ms,
+        assertions,
         evidence,
         system_error: system_error.filter(|_| verdict == RunVerdict::HarnessError),
         counterexample: checked.counterexample,

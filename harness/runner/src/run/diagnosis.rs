@@ -8,14 +8,14 @@ use std::process::ExitCode;
 use serde_json::json;
 use splitbrain_checker::history::VersionScope;
 use splitbrain_drivers::transcript;
-use splitbrain_nemesis::sandbox::{self, Entered};
+use splitbrain_nemesis::sandbox::Entered;
 use tokio::runtime;
 use tokio::task::JoinSet;
 
 use super::live::Stage;
 use super::preflight::{Exchange, describe};
 use super::start_up::statuses;
-use super::{no_sandbox, preflight, record, used};
+use super::{enter_sandbox, no_sandbox, preflight, record, used};
 use crate::cluster::crashes::{self, Symptoms};
 use crate::cluster::view::View;
 use crate::config::options::RunOptions;
@@ -71,7 +71,7 @@ pub fn diagnose(options: &RunOptions, json: bool) -> Result<ExitCode> {
             .collect::<Result<_>>()?,
     };
     preflight(&tests[0])?;
-    match sandbox::enter(&used(&tests[0])?).map_err(|error| no_sandbox(&error))? {
+    match enter_sandbox(&tests[0], &used(&tests[0])?).map_err(|error| no_sandbox(&error))? {
         Entered::Finished(code) => Ok(code),
         Entered::Inside => inside(&tests, json).map(ExitCode::from),
     }
@@ -198,6 +198,7 @@ impl<'a> Stage<'a> {
                         .map(Symptoms::as_unready),
                 )
                 .next();
+            cluster.extend(super::notes::missing_ids(&self.test).map(|note| finding("users", Err(note))));
             cluster[0].transcript = node.map(|node| node.last_lines).unwrap_or_default();
             return Ok(vec![("Cluster".to_owned(), cluster)]);
         }
@@ -206,6 +207,11 @@ impl<'a> Stage<'a> {
             "version",
             Ok(version.unwrap_or_else(|| "not recorded; set `version-command`".to_owned())),
         ));
+        cluster.extend(
+            crate::cluster::container::describe(&self.test)
+                .into_iter()
+                .map(|line| finding("nodes", Ok(line))),
+        );
         for (id, status) in statuses(&self.cluster, view.has_leader).await {
             let role = status.map(|status| {
                 if view.has_leader {
@@ -218,7 +224,7 @@ impl<'a> Stage<'a> {
             cluster.push(finding(&id.to_string(), role.map_err(|error| error.to_string())));
         }
         let mut sections = vec![("Cluster".to_owned(), cluster)];
-        for (index, test) in tests.iter().enumerate() {
+        for (index, test) in tests.iter().enumerate().filter(|(_, test)| !test.is_driverless()) {
             self.test = Cow::Borrowed(test);
             let exchanges = match test.ops() {
                 None if test.own_system.is_some() => self.try_requests(&view).await.1,

@@ -29,11 +29,13 @@ use crate::faults::actions::{ACTION_TIMEOUT, Administrator};
 use crate::faults::clocks::ClockReader;
 use crate::faults::failovers::{Change, Failovers};
 use crate::faults::nemesis::{Context, Nemesis};
+use crate::faults::quiet::Quiet;
 use crate::history::NemesisLog;
 use crate::history::Pen;
 use crate::load::clients::Clients;
 use crate::load::final_reads::{self};
 use crate::load::{Client, Latencies, Load};
+use crate::suite::{Outcome, Step, Suite};
 use crate::verdict::early::{Broken, Early};
 use crate::workload::ops::EVENTUAL;
 use crate::workload::{Layout, Weights};
@@ -70,6 +72,9 @@ pub(super) struct Stage<'a> {
     pub(super) early: Early,
     /// What the nemesis does.
     pub(super) log: Arc<NemesisLog>,
+    /// The test commands and assertions, and the quiet periods that they request.
+    pub(super) suite: Option<Suite>,
+    pub(super) quiet: Arc<Quiet>,
     /// Turns to the exit code of the first signal.
     pub(super) interrupted: watch::Receiver<Option<Exit>>,
     /// Shown meanwhile.
@@ -120,6 +125,8 @@ pub(super) struct Aftermath {
     pub(super) interrupted: Option<Exit>,
     /// The violation that ended it early, if one did.
     pub(super) broken: Option<Broken>,
+    /// What the test suite observed.
+    pub(super) suite: Outcome,
 }
 
 impl Stage<'_> {
@@ -149,6 +156,7 @@ impl Stage<'_> {
             weights: self.test.weights(),
             interrupted: None,
             broken: None,
+            suite: Outcome::default(),
         };
         let has_leader = self.system.properties().has_leader;
         let view = View::new(&self.test.all_nodes(), has_leader);
@@ -161,6 +169,7 @@ impl Stage<'_> {
             Ok(false) => Ok(()),
             Err(failure) => Err(failure),
         };
+        after.suite = self.suite.take().map(Suite::end).unwrap_or_default();
         watchers.shutdown().await;
         after.symptoms = Symptoms::of(&self.cluster, &view);
         for still in view.take_all_still() {
@@ -199,7 +208,11 @@ impl Stage<'_> {
         watchers: &mut JoinSet<()>,
         after: &mut Aftermath,
     ) -> Result<()> {
+        if !self.run_first_commands().await? {
+            return Ok(());
+        }
         self.cluster.settle(self.system)?;
+        self.suite.iter().for_each(|suite| suite.order(Step::Load));
         let clock = self.pen.clock();
         // Before the clients: no request may come before the load has begun.
         let start_ns = clock.now_ns();
@@ -225,6 +238,7 @@ impl Stage<'_> {
             log: Arc::clone(&self.log),
             load: Arc::clone(&load),
             failovers: Arc::clone(&failovers),
+            quiet: Arc::clone(&self.quiet),
             origin_ns: start_ns,
         });
         let nemesis = nemesis.map_err(|error| crate::failure::host("starting the nemesis", &error))?;
@@ -251,8 +265,9 @@ impl Stage<'_> {
             Err(error) => after.troubles.push(format!("the nemesis failed: {error}")),
         }
         // A violation or an error needs no further evidence.
+        let is_ended_by_suite = self.is_ended_by_suite();
         let is_whole = |after: &Aftermath| {
-            let is_decided = after.broken.is_some() || load.malformed.get().is_some();
+            let is_decided = is_ended_by_suite || after.broken.is_some() || load.malformed.get().is_some();
             played.is_ok() && after.troubles.is_empty() && after.kept_down.is_empty() && !is_decided
         };
         if is_whole(after) {
@@ -260,7 +275,9 @@ impl Stage<'_> {
             after.recovery = self.await_recovery(view, &load, start_up).await;
         }
         after.load_end_ns = clock.now_ns();
-        self.progress.phase("waiting for the last responses");
+        if !self.test.is_driverless() {
+            self.progress.phase("waiting for the last responses");
+        }
         let (clients, drained) = clients.drain().await;
         after.never_asked = load.pace.never_asked(after.load_end_ns);
         after.latencies = load.latencies().clone();
@@ -268,10 +285,22 @@ impl Stage<'_> {
         after.in_doubt = view.longest_in_doubt();
         after.failovers = view.has_leader.then(|| failovers.all());
         let mut looked = Ok(());
-        if is_whole(after) && drained.is_ok() && after.recovery == Some(Recovery::default()) {
+        if is_whole(after)
+            && drained.is_ok()
+            && after.recovery == Some(Recovery::default())
+            && !self.test.is_driverless()
+        {
             let keys = load.generator().final_keys();
             looked = self.final_reads(view, clients, keys, after).await;
             after.unread = load.generator().unread();
+        }
+        // A cluster that has not recovered is what these commands are meant to find.
+        if is_whole(after) && after.recovery.is_some() {
+            looked = looked.and(
+                self.suite_step(Step::Last, "the last test commands")
+                    .await
+                    .map(drop),
+            );
         }
         for line in load.errors.lines() {
             tracing::warn!("{line}");
@@ -455,6 +484,7 @@ impl Stage<'_> {
                         elapsed,
                         left: time_limit.saturating_sub(elapsed),
                         ok_per_second: (tally.ok - ok_before) as f64 / seconds,
+                        is_driverless: self.test.is_driverless(),
                         ok: tally.ok,
                         info: tally.info,
                         leaders: view.has_leader.then(|| view.leaders()),
@@ -465,7 +495,7 @@ impl Stage<'_> {
                     if self.log.faults().is_empty() {
                         view.fell_silent.store(view.is_silent(), Ordering::Relaxed);
                     }
-                    if nemesis.has_failed() || clients.load().malformed.get().is_some() {
+                    if self.is_ended_by_suite() || nemesis.has_failed() || clients.load().malformed.get().is_some() {
                         // Told when the nemesis is joined, or with the last ops: a run without its faults shows nothing, and one
                         // whose answers nobody understands neither.
                         return Ok(());

@@ -23,6 +23,7 @@ mod record;
 mod set_up;
 mod shown_logs;
 mod start_up;
+mod testing;
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -30,11 +31,12 @@ use std::process::ExitCode;
 use serde::Serialize;
 use splitbrain_nemesis::facility::Facility;
 use splitbrain_nemesis::process::find_faketime;
-use splitbrain_nemesis::sandbox::{self, Entered, SandboxError};
+use splitbrain_nemesis::sandbox::{self, Entered, SandboxError, SubordinateIds};
 use splitbrain_reports::results::{Results, RunVerdict};
 use splitbrain_systems::{Clocks, Missing};
 use tokio::runtime;
 
+use crate::cluster::container;
 use crate::config::test_file::{Test, node_names};
 use crate::config::upgrade::upgraded;
 use crate::exit::Exit;
@@ -63,11 +65,21 @@ pub fn run(test: &Test, json: bool, junit: Option<&Path>) -> Result<ExitCode> {
     }
     output::note(&format!("seed {}", test.seed));
     let junit = junit.map(Junit::open).transpose()?;
-    match sandbox::enter(&paths) {
+    match enter_sandbox(test, &paths) {
         Ok(Entered::Finished(code)) => Ok(code),
         Ok(Entered::Inside) => Ok(inside(test, json, junit.as_ref())?.into()),
         Err(error) => Err(no_sandbox(&error)),
     }
+}
+
+/// Only containers get subordinate IDs: other nodes write to the store, whose files must belong to the user.
+fn enter_sandbox(test: &Test, used: &[PathBuf]) -> std::result::Result<Entered, SandboxError> {
+    let ids = test
+        .own_system
+        .as_ref()
+        .filter(|file| file.has_containers())
+        .and_then(|_| SubordinateIds::find().ok());
+    sandbox::enter_with_ids(used, ids.as_ref())
 }
 
 /// What the run uses of the host, wherever it lies: its store, and what options or the file of a user's own system name.
@@ -90,6 +102,7 @@ fn used(test: &Test) -> Result<Vec<PathBuf>> {
                 .map(PathBuf::from),
         );
         used.extend(fetch::packages::prefix(own));
+        used.extend(container::host_paths(test)?);
     }
     Ok(used)
 }
@@ -100,6 +113,7 @@ fn preflight(test: &Test) -> Result<()> {
     store::check_writable(&test.store)?;
     let system = test.system()?;
     fetch::provide(system)?;
+    container::provide(test)?;
     if let Some(Missing { problem, mend, or }) = system.properties().program.missing(test.program()) {
         let mend = match or {
             Some(or) => format!("{mend}\n  {or}"),

@@ -1,10 +1,12 @@
 //! What a run tells beside its verdict.
 
+use splitbrain_nemesis::facility::Facility;
 use splitbrain_nemesis::schedule::FaultKind;
 
 use super::capture;
 use super::examine::Examined;
 use super::record::Recorded;
+use crate::cluster::container;
 use crate::config::test_file::Test;
 use crate::faults::actions;
 use crate::report::scenario::scenario;
@@ -14,6 +16,16 @@ use crate::workload::ops::OWN_RULE;
 /// The advice for a history that the checker could not decide.
 pub(super) const UNDECIDED: &str =
     "hint: raise --check-time-limit, or lower --rate or --concurrency, so that there is less to check";
+
+/// A likely cause if a container fails, unless the sandbox has subordinate IDs.
+pub(super) fn missing_ids(test: &Test) -> Option<String> {
+    let lacks_ids = test.own_system.as_ref()?.has_containers() && !container::has_all_ids();
+    lacks_ids.then(|| {
+        "hint: without subordinate IDs, an entrypoint cannot chown files or switch users; set `user` to the user that it switches to, or \
+         see `splitbrain doctor`"
+            .to_owned()
+    })
+}
 
 /// What a reader should know besides.
 pub(super) fn notes(
@@ -30,7 +42,7 @@ pub(super) fn notes(
         ..
     } = recorded;
     let mut notes = Vec::new();
-    if examined.shortage.is_none() {
+    if examined.shortage.is_none() && !test.is_driverless() {
         notes.push(evidence::note(
             examined.counts.ok,
             examined.quiet_ops,
@@ -48,7 +60,17 @@ pub(super) fn notes(
         notes.push("--upgrade-to had no effect; add the fault upgrade".to_owned());
     }
     notes.extend(actions::rejections(&log.faults()));
-    notes.extend(after.notes.iter().cloned());
+    notes.extend(container::describe(test));
+    if test.schedule.needs(Facility::Disks) {
+        let names = container::without_volumes(test).0.join(", ");
+        notes.extend(
+            (!names.is_empty()).then(|| {
+                format!("disk faults do not affect containers without a volume of their own: {names}")
+            }),
+        );
+    }
+    notes.extend(missing_ids(test).filter(|_| !deaths.is_empty() || after.load_start_ns.is_none()));
+    notes.extend(after.notes.iter().chain(&after.suite.notes).cloned());
     let broken = after.broken.as_ref().zip(after.load_start_ns);
     notes.extend(broken.map(|(broken, start_ns)| broken.told(start_ns)));
     let scheduled = test.schedule.kinds();

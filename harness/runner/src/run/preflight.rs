@@ -93,8 +93,8 @@ impl Stage<'_> {
         else {
             return (Ok(()), Vec::new());
         };
-        if file.maelstrom.is_some() {
-            // Maelstrom sends nothing but the load.
+        if file.maelstrom.is_some() || file.is_driverless() {
+            // Maelstrom sends nothing but the load, and nothing can be sent without a driver.
             return (Ok(()), Vec::new());
         }
         let must_succeed = file.client.is_some();

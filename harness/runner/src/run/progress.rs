@@ -22,6 +22,8 @@ pub struct Snapshot {
     pub left: Duration,
     /// Ok ops per second since the snapshot before.
     pub ok_per_second: f64,
+    /// Whether the run has no clients, and so no counts.
+    pub is_driverless: bool,
     /// Ok ops so far.
     pub ok: u64,
     /// Ops of unknown outcome so far.
@@ -106,11 +108,17 @@ fn line(snapshot: &Snapshot, columns: usize) -> String {
     } else {
         snapshot.faults.join(" + ")
     };
-    let line = format!(
-        "{:>3} s, {:>3} s left | {:>6.0} ops/s{leaders} | {faults}",
+    let times = format!(
+        "{:>3} s, {:>3} s left",
         snapshot.elapsed.as_secs(),
-        snapshot.left.as_secs(),
-        snapshot.ok_per_second,
+        snapshot.left.as_secs()
+    );
+    if snapshot.is_driverless {
+        return format!("{times} | {faults}");
+    }
+    let line = format!(
+        "{times} | {:>6.0} ops/s{leaders} | {faults}",
+        snapshot.ok_per_second
     );
     let counts = format!(" | {} ok, {} info", snapshot.ok, snapshot.info);
     if line.chars().count() + counts.len() > columns {
@@ -129,6 +137,7 @@ mod tests {
             elapsed: Duration::from_secs(7),
             left: Duration::from_secs(23),
             ok_per_second: 1234.4,
+            is_driverless: false,
             ok: 8_000,
             info: 3,
             leaders: Some(vec![("n1".into(), 2), ("n4".into(), 3)]),

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use splitbrain_consensus::NodeId;
 use splitbrain_nemesis::events::FileEvent;
 use splitbrain_nemesis::network::ear::Heard;
 use splitbrain_nemesis::process::Death;
@@ -13,6 +14,7 @@ use super::live::{Aftermath, Stage};
 use super::progress::Progress;
 use super::{capture, interrupt};
 use crate::cluster::nodes::Cluster;
+use crate::cluster::supervisor;
 use crate::config::test_file::Test;
 use crate::config::time_scale::TimeScale;
 use crate::exit::Exit;
@@ -20,6 +22,7 @@ use crate::failure::{Failure, Result};
 use crate::fetch;
 use crate::history::{Clock, Encoding, NemesisLog, Recorder, Tally};
 use crate::store::RunFolder;
+use crate::suite::Suite;
 use crate::verdict::early::Early;
 
 /// What the live part leaves, beside the files.
@@ -52,11 +55,14 @@ pub(super) fn stage<'a>(test: &'a Test, folder: &RunFolder) -> Result<(Stage<'a>
     let recorder = recorder.map_err(|error| cannot_write(&folder.history(), error))?;
     let log =
         NemesisLog::create(&folder.nemesis()).map_err(|error| cannot_write(&folder.nemesis(), error))?;
+    let (cluster, quiet) = (Arc::new(Cluster::build(test, system, folder)?), Arc::default());
     let stage = Stage {
         test: Cow::Borrowed(test),
         system,
         scale: TimeScale::of(test)?,
-        cluster: Arc::new(Cluster::build(test, system, folder)?),
+        suite: Suite::start(test, &cluster, &log, &quiet, recorder.pen().clock())?,
+        quiet,
+        cluster,
         pen: recorder.pen(),
         early: Early::start(test, recorder.pen())?,
         log,
@@ -85,6 +91,12 @@ pub(super) async fn record(test: &Test, folder: &RunFolder) -> Result<Recorded> 
         .transpose()?;
     let mut after = stage.play().await;
     drop(watcher);
+    after.notes.extend(
+        cluster
+            .all_nodes()
+            .iter()
+            .flat_map(|node| supervisor::notes(NodeId(node.0))),
+    );
     let heard = ear.map(capture::end);
     let tally = recorder_tally(recorder, &mut after);
     let teardown = Instant::now();

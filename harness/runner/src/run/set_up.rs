@@ -1,11 +1,11 @@
 //! Forming a new cluster: its processes become ready, its set-up commands run, and its driver creates what clients expect.
 
 use std::collections::BTreeMap;
-use std::process::Command;
+use std::path::Path;
 use std::time::Duration;
 
 use splitbrain_drivers::StatusError;
-use splitbrain_systems::System;
+use splitbrain_systems::{System, Task};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -59,14 +59,17 @@ impl SetUp<'_> {
             file.and_then(|file| file.after_start_command(self.cluster.addrs(), test.seed, &options))
         {
             self.wait_until_listening().await?;
-            self.execute("`after-start`", command, false).await?;
+            let words = [command.get_program()].into_iter().chain(command.get_args());
+            let task = Task {
+                words: words.map(|word| word.to_string_lossy().into_owned()).collect(),
+                ..Task::default()
+            };
+            self.execute("`after-start`", &task, Path::new(".")).await?;
         }
         if let Some(tasks) = self.cluster.set_up() {
             self.wait_until_ready().await?;
             for task in tasks {
-                let mut command = task.command();
-                command.current_dir(self.cluster.folder());
-                self.execute("set-up", command, task.repeats).await?;
+                self.execute("set-up", task, self.cluster.folder()).await?;
             }
         }
         self.prepare().await
@@ -74,7 +77,14 @@ impl SetUp<'_> {
 
     async fn wait_until_ready(&self) -> Result<()> {
         let began = Instant::now();
-        while let Some((node, what)) = self.cluster.pending().first() {
+        // A node that waits for another is not the cause.
+        while let Some((node, what)) = self
+            .cluster
+            .pending()
+            .iter()
+            .min_by_key(|(_, what)| !what.starts_with("the "))
+        {
+            let node = self.cluster.label(*node);
             if began.elapsed() >= self.limit {
                 return Err(Failure::host(format!(
                     "after {} s, {node} still waits for {what}. Check its log, and `ready` in the system file. {}",
@@ -106,17 +116,16 @@ impl SetUp<'_> {
         Ok(())
     }
 
-    /// Runs a command on the clients' side until it succeeds, or only once.
-    async fn execute(&self, kind: &str, command: Command, repeats: bool) -> Result<()> {
+    /// Runs a command until it succeeds, or only once.
+    async fn execute(&self, kind: &str, task: &Task, dir: &Path) -> Result<()> {
         let log = &self.cluster.folder().join(LOG);
-        let executed = Logged {
+        let logged = Logged {
+            cluster: self.cluster,
+            dir,
             log,
             limit: self.limit,
-            repeats,
-        }
-        .execute(command)
-        .await?;
-        executed.map_err(|how| {
+        };
+        logged.execute(task).await?.map_err(|how| {
             Failure::host(format!(
                 "the {kind} command {how}. Correct the command; its output is in {}",
                 log.display()

@@ -19,6 +19,7 @@ use crate::cluster::nodes::Cluster;
 use crate::cluster::view::{View, ask, watch};
 use crate::failure::{Failure, Result};
 use crate::output;
+use crate::suite::Step;
 
 /// How long a node may take to respond to the status request that explains a failed start.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
@@ -64,7 +65,7 @@ impl Stage<'_> {
         watchers: &mut JoinSet<()>,
     ) -> Result<bool> {
         let system = self.system;
-        if !self.form(system).await? {
+        if !self.form(system).await? || !self.suite_step(Step::SetUp, "the setup signal").await? {
             return Ok(false);
         }
         for at in self.cluster.addrs() {

@@ -32,6 +32,7 @@ const REMOVED: &[&str] = &[
     "splitbrain.log",
     "plots",
     "nodes",
+    super::COMMANDS_LOG,
     "messages.json",
 ];
 /// The history of a run that was made smaller.

@@ -10,6 +10,8 @@ use crate::failure::{Failure, Result};
 
 /// The files in a node's directory that receive its output.
 pub(crate) const LOGS: [&str; 2] = ["stdout.log", "stderr.log"];
+/// The output of the test commands.
+pub(crate) const COMMANDS_LOG: &str = "commands.log";
 
 /// The folder of one run, `store/<name>/<time>-<seed>/`.
 #[derive(Clone, Debug)]

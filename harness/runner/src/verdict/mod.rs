@@ -3,3 +3,4 @@
 pub mod decision;
 pub(crate) mod early;
 pub mod evidence;
+pub(crate) mod suite;

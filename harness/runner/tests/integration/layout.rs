@@ -3,9 +3,9 @@
 use std::fs;
 use std::path::Path;
 
-const PHASES: [&str; 12] = [
-    "output", "fetch", "config", "store", "history", "cluster", "load", "faults", "check", "verdict",
-    "report", "run",
+const PHASES: [&str; 13] = [
+    "output", "fetch", "config", "store", "history", "cluster", "load", "faults", "suite", "check",
+    "verdict", "report", "run",
 ];
 
 fn assert_imports_none(dir: &Path, later: &[&str]) {

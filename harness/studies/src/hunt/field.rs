@@ -312,7 +312,7 @@ impl Field {
 /// Small clusters: most of what goes wrong needs three nodes. Every fourth has more.
 fn usual_sizes(system: &dyn System) -> Vec<u16> {
     match system.properties().default_size.voters {
-        5 => vec![3, 3, 3, 5],
+        5 if !system.properties().file.is_some_and(|file| file.fixed_size) => vec![3, 3, 3, 5],
         voters => vec![voters],
     }
 }

@@ -3,12 +3,14 @@
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
+use splitbrain_collections::SortedMap;
+use splitbrain_reports::assertions::Status;
 use splitbrain_reports::results::{Results, SystemError};
 
 use super::crash_points::{self, CrashPoint};
 use crate::campaign::roughly;
 use crate::output::{self, wrap};
-use crate::verdict::evidence::{AT_THE_END, FINAL_READS};
+use crate::verdict::evidence::{AT_THE_END, FINAL_READS, SUITE};
 
 const NO_FAILOVER: &str =
     "No failover happened. Raise --budget, or give the system's failover time with --failover-time.";
@@ -56,6 +58,9 @@ pub struct Record {
     /// Runs that failed by themselves, such as where a node ended that was not asked to; each kind once.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub failed: Vec<Failed>,
+    /// The assertions and test commands of all runs, each with whether it passed in any.
+    #[serde(default, skip_serializing_if = "SortedMap::is_empty")]
+    pub assertions: SortedMap<String, bool>,
     /// How much of the behaviour was seen, in this search and the earlier ones that it goes on from.
     pub seen: Seen,
     /// The crash points that were recorded, and which of them were covered.
@@ -120,12 +125,18 @@ impl Record {
                 ", {}",
                 output::plural(count, "failover")
             )),
-            output::plural(self.ops, "ok op"),
+            match (self.ops, self.assertions.len()) {
+                (0, count @ 1..) => output::plural(count as u64, "assertion"),
+                (ops, _) => output::plural(ops, "ok op"),
+            },
         )
     }
 
     /// Counts a run as complete or incomplete. Its faults need not all have taken effect: those of a hunt often hide each other.
     pub(super) fn weigh_evidence(&mut self, results: &Results) {
+        for assertion in &results.assertions {
+            *self.assertions.entry(assertion.title()).or_insert(false) |= assertion.status == Status::Passed;
+        }
         let at_end = || {
             results
                 .evidence
@@ -137,7 +148,10 @@ impl Record {
                 self.incomplete_runs += 1;
                 self.last_unmet = Some(unmet.detail.clone());
             }
-            None => self.complete_runs += u64::from(at_end().any(|it| it.name == FINAL_READS)),
+            None => {
+                self.complete_runs +=
+                    u64::from(at_end().any(|it| [FINAL_READS, SUITE].contains(&it.name.as_str())));
+            }
         }
     }
 
@@ -194,6 +208,10 @@ impl Record {
                 paragraphs.push(format!("✓ {}: no violation found", self.subject));
                 paragraphs.push(format!("{tried}. {}", self.seen.text()));
                 paragraphs.extend(self.incomplete());
+                let missed = self.assertions.iter().filter(|(_, has_passed)| !**has_passed);
+                paragraphs.extend(
+                    missed.map(|(title, _)| format!("? {title} was not reached or not true in any run")),
+                );
                 if self.failovers == Some(0) {
                     paragraphs.push(format!(
                         "{NO_FAILOVER} If the leader is fixed, set `failover = false` in the system file."

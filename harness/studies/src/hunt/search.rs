@@ -370,7 +370,7 @@ impl<'a> Search<'a> {
             }
         }
         // A system that fails before it has served a client is set up wrongly, which is no finding.
-        let is_finding = results.ops.ok > 0
+        let is_finding = (results.ops.ok > 0 || results.is_only_suite() && !results.faults.is_empty())
             && results
                 .error_of_system()
                 .is_some_and(|it| it != SystemError::NoStart);

@@ -217,7 +217,10 @@ impl Shrunk {
     pub fn text(&self, width: usize) -> String {
         let mut table = Table::new().text("").text("was").text("is");
         for ((name, was), (_, is)) in self.before.rows().into_iter().zip(self.after.rows()) {
-            table.row(vec![name.to_owned(), was, is]);
+            // A test suite without a driver has no clients.
+            if self.before.clients > 0 || ["faults", "load"].contains(&name) {
+                table.row(vec![name.to_owned(), was, is]);
+            }
         }
         let left = match self.is_smaller {
             Some(false) => format!(

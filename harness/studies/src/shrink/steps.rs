@@ -54,10 +54,15 @@ impl Trials {
             self.time()?;
             // So that something smaller stands early: the budget may end at any time.
             let first_stands = self.confirm()?;
-            self.keys()?;
-            self.rate()?;
+            let has_clients = !self.best.setup.test().is_driverless();
+            if has_clients {
+                self.keys()?;
+                self.rate()?;
+            }
             self.nodes()?;
-            self.clients()?;
+            if has_clients {
+                self.clients()?;
+            }
             self.durations()?;
             self.cut_off()?;
             let all_stands = self.confirm()? && first_stands && cut_stands;
@@ -214,7 +219,15 @@ impl Trials {
 
     /// Fewer nodes: no observers, and an odd number of voters.
     fn nodes(&mut self) -> Result<(), Stop> {
-        if self.keep_nodes {
+        if self.keep_nodes
+            || self
+                .best
+                .setup
+                .test()
+                .own_system
+                .as_ref()
+                .is_some_and(|file| file.fixed_size)
+        {
             return Ok(());
         }
         let setup = self.best.setup.clone();

@@ -7,11 +7,11 @@ use splitbrain_drivers::{Action, Driver};
 
 use super::check::{check_plain_name, require};
 use super::plan::NODE_FIELDS;
-use super::{SystemFile, Task};
+use super::{SystemFile, Task, is_default};
 
 /// An administrative action.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct FileAction {
     /// Its name, which is the variant of the fault `action`.
     pub name: String,
@@ -23,6 +23,9 @@ pub struct FileAction {
     /// The command that reverts it when the fault ends.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub undo: Vec<String>,
+    /// Whether the commands run on the node instead of the clients' side.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub on_node: bool,
 }
 
 impl FileAction {
@@ -90,7 +93,7 @@ impl SystemFile {
         let fields = NODE_FIELDS.into_iter().filter_map(field);
         host.variables
             .set("leader", &fields.collect::<serde_json::Map<_, _>>().into());
-        let renderer = self.renderer(&host, "action", index);
+        let renderer = self.renderer(&host, "action", index).placed(action.on_node);
         let mut tasks = vec![renderer.task("command", &action.command, false)?];
         if !action.undo.is_empty() {
             tasks.push(renderer.task("undo", &action.undo, true)?);

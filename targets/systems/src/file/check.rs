@@ -5,7 +5,7 @@ use splitbrain_drivers::settings::SettingError;
 use super::{FileReadMode, Process, SystemFile};
 
 /// The names that no file may take: those of the first systems. A file may share its name with a later one, because the file may be older.
-const TAKEN: [&str; 4] = ["raft", "zab", "etcd", "zookeeper"];
+pub(crate) const TAKEN: [&str; 4] = ["raft", "zab", "etcd", "zookeeper"];
 /// The limit on the number of read modes. A history identifies a read mode by one byte.
 pub(super) const READ_MODES_MAX: usize = 255;
 /// The length limit of a name, which becomes part of file names.
@@ -32,8 +32,15 @@ pub(super) fn check_plain_name(name: &str, path: &[&str]) -> Checked {
 }
 
 impl SystemFile {
+    /// Completes and checks a description that was just read.
+    pub(crate) fn validate(&mut self) -> Checked {
+        self.normalize().and_then(|()| self.check())
+    }
+
     /// Fills in what the file leaves no choice about.
-    pub(super) fn normalize(&mut self) -> Checked {
+    fn normalize(&mut self) -> Checked {
+        self.leader &= !self.is_driverless();
+        self.add_implied_processes();
         let Some(maelstrom) = self.as_maelstrom() else {
             let message =
                 "this table is for Maelstrom programs; remove it, or set `protocol = \"maelstrom\"`";
@@ -75,7 +82,7 @@ impl SystemFile {
         require(self.read_modes.len() == 1, &["read-mode", "1"], message)
     }
 
-    pub(super) fn check(&self) -> Checked {
+    fn check(&self) -> Checked {
         // A stored copy of `NAME@VERSION` keeps that name.
         let suffix = self
             .install
@@ -99,7 +106,7 @@ impl SystemFile {
         for (index, mode) in self.read_modes.iter().enumerate() {
             check_plain_name(&mode.name, &["read-mode", &index.to_string(), "name"])?;
         }
-        let has_modes = !self.read_modes.is_empty() || self.client.is_some();
+        let has_modes = !self.read_modes.is_empty() || self.client.is_some() || self.is_driverless();
         require(
             has_modes,
             &[],
@@ -135,6 +142,13 @@ impl SystemFile {
             &["rate"],
             "`rate` is 0; give the operations per second",
         )?;
+        for (key, is_set) in [
+            ("libfaketime", self.libfaketime),
+            ("unprivileged", self.unprivileged),
+        ] {
+            let message = format!("`{key}` does not apply to images; remove it");
+            require(!is_set || !self.has_containers(), &[key], &message)?;
+        }
         match self.processes.is_empty() {
             true => self.check_short_form(),
             false => self.check_processes(),
@@ -158,6 +172,7 @@ impl SystemFile {
             ("files", !self.files.is_empty()),
             ("setup", !self.setup.is_empty()),
             ("action", !self.actions.is_empty()),
+            ("command", self.is_driverless()),
         ] {
             require(
                 !is_set,
@@ -201,7 +216,13 @@ impl SystemFile {
         let processes = self.processes.iter().map(|process| &process.group).collect();
         let files = self.files.iter().map(|file| &file.group).collect();
         let setup: Vec<&Option<String>> = self.setup.iter().map(|setup| &setup.group).collect();
-        for (key, groups) in [("process", processes), ("files", files), ("setup", setup)] {
+        let containers = self.containers.iter().map(|container| &container.group).collect();
+        for (key, groups) in [
+            ("process", processes),
+            ("files", files),
+            ("setup", setup),
+            ("container", containers),
+        ] {
             for (index, name) in groups.into_iter().enumerate() {
                 let exists = name
                     .as_ref()

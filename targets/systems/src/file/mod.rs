@@ -5,10 +5,12 @@
 
 mod actions;
 mod check;
+mod containers;
 mod location;
 mod maelstrom;
 mod placeholders;
 mod plan;
+mod suite;
 mod system;
 mod tables;
 
@@ -21,12 +23,17 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 pub use actions::FileAction;
+pub(crate) use check::TAKEN;
+pub use containers::{CONDITIONS, Container, Volume};
+pub(crate) use containers::{dependency_cycle, is_name};
 pub use maelstrom::{LatencyDistribution, Maelstrom, Topology};
 pub use placeholders::PLACEHOLDERS;
 pub use plan::{NodePlan, Plan, Site, Task, state_dir};
+pub use suite::{Phase, TestCommand};
 pub use system::register;
 pub use tables::{
-    ConfigFile, FileClient, FileReadMode, Group, Install, Process, Protocol, Ready, Setup, Strings, When,
+    ConfigFile, FileClient, FileReadMode, Group, Install, NO_HEALTH_CHECK, Process, Protocol, Ready, Setup,
+    Strings, When,
 };
 
 use crate::input_file::{self, CONFIG_MIB_MAX};
@@ -103,6 +110,33 @@ pub struct SystemFile {
     /// Whether its processes must not see themselves as root.
     #[serde(default, skip_serializing_if = "is_default")]
     pub unprivileged: bool,
+    /// The image that the nodes run.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub image: String,
+    /// Whether `nodes` is the only possible number.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub fixed_size: bool,
+    /// Regular expressions that no line of a node's output may match.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub forbidden_logs: Vec<String>,
+    /// Whether its programs report assertions through an Antithesis SDK. Images and test commands imply it.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub assertions: bool,
+    /// Whether the cluster is ready only once a program has sent Antithesis's setup signal.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub setup_signal: bool,
+    /// The directory of Antithesis test templates: in the containers, if there are any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub test_templates: Option<String>,
+    /// How long a run waits for a test command.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub test_timeout: Option<String>,
+    /// How nodes run their images.
+    #[serde(rename = "container", default, skip_serializing_if = "Vec::is_empty")]
+    pub containers: Vec<Container>,
+    /// Commands that must succeed.
+    #[serde(rename = "test", default, skip_serializing_if = "Vec::is_empty")]
+    pub tests: Vec<TestCommand>,
     /// Additional nodes, which have no clients.
     #[serde(rename = "group", default, skip_serializing_if = "Vec::is_empty")]
     pub groups: Vec<Group>,
@@ -177,9 +211,18 @@ impl SystemFile {
             error.set_input(Some(text));
             error
         })?;
-        let checked = file.normalize().and_then(|()| file.check());
-        checked.map_err(|error| SystemFileError::Wrong(location::describe(text, &error)))?;
+        file.validate()
+            .map_err(|error| SystemFileError::Wrong(location::describe(text, &error)))?;
         Ok(file)
+    }
+
+    /// The description with these keys. It is not validated.
+    pub(crate) fn from_json(keys: &serde_json::Map<String, Value>) -> Result<Self, String> {
+        // Through TOML, so that the deserializer is compiled only once.
+        let text = toml::to_string(keys).map_err(|_| "a key has no value; give it one, or remove it")?;
+        let parsed =
+            location::parse(&text).and_then(|table| Self::deserialize(toml::Deserializer::from(table)));
+        parsed.map_err(|error| error.to_string().trim_end().replace('\n', " "))
     }
 
     /// The text of a file that says the same, wherever it is.
@@ -242,6 +285,7 @@ impl SystemFile {
             .iter()
             .flat_map(|action| [&action.command, &action.undo]);
         commands.extend(actions.map(|words| ("action", words.clone())));
+        commands.extend(self.tests.iter().map(|test| ("test", test.command.clone())));
         if let Some(FileClient(client)) = &self.client {
             let lists = [
                 client.get("command"),

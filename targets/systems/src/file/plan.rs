@@ -7,11 +7,12 @@ use std::path::{Component, Path, PathBuf};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use splitbrain_consensus::NodeId;
-use splitbrain_drivers::settings::{Host, Hosts, SettingError, Settings, Table};
+use splitbrain_drivers::settings::{ALIASES, Host, Hosts, SettingError, Settings, Table};
 use splitbrain_drivers::template::Variables;
 use splitbrain_drivers::{Configured, Driver};
 
-use super::{Install, Ready, Strings, SystemFile, When};
+use super::containers::resolve_dependencies;
+use super::{Container, Install, Phase, Ready, Strings, SystemFile, When};
 
 /// The variables that every template has. An option of such a name would be hidden.
 const VARIABLES: [&str; 16] = [
@@ -55,7 +56,8 @@ pub struct Site<'a> {
 
 impl<'a> Site<'a> {
     /// A cluster that never starts, with which a file is checked.
-    pub(super) fn sample(nodes: u16, options: &'a [(String, String)], prefix: Option<&'a Path>) -> Self {
+    #[must_use]
+    pub fn sample(nodes: u16, options: &'a [(String, String)], prefix: Option<&'a Path>) -> Self {
         Self {
             nodes,
             options,
@@ -74,6 +76,8 @@ pub struct Plan {
     pub nodes: Vec<NodePlan>,
     /// The set-up commands that run when all processes are ready.
     pub after_start: Vec<Task>,
+    /// The test commands.
+    pub tests: Vec<(Phase, Task)>,
     /// The command that prints the version.
     pub version: Option<Task>,
     /// The driver.
@@ -85,7 +89,7 @@ pub struct Plan {
 /// What the supervisor of one node does.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct NodePlan {
-    /// The host name.
+    /// The node's name.
     pub name: String,
     /// The address.
     pub ip: IpAddr,
@@ -101,10 +105,16 @@ pub struct NodePlan {
     pub before_start: Vec<Task>,
     /// The processes.
     pub processes: Vec<Task>,
+    /// The container in which all its commands run.
+    pub container: Option<Container>,
+    /// The directory of test templates in its container.
+    pub test_templates: Option<String>,
+    /// What its first start waits for: the index of another node, that node's name, and the condition.
+    pub awaits: Vec<(usize, String, String)>,
 }
 
 /// A rendered command.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Task {
     /// Its name in messages.
     pub name: String,
@@ -116,6 +126,12 @@ pub struct Task {
     pub ready: Ready,
     /// Whether a process is restarted when it exits, or a set-up command when it fails.
     pub repeats: bool,
+    /// As in [`Process`](super::Process).
+    pub oneshot: bool,
+    /// As in [`Process`](super::Process).
+    pub may_exit: bool,
+    /// The number of the node that runs an action, a set-up command or a test command, unless the clients' side does.
+    pub node: Option<u16>,
 }
 
 impl Task {
@@ -163,14 +179,18 @@ impl Install {
 
 /// Renders the values of one table for one node.
 pub(super) struct Renderer<'a> {
-    file: &'a SystemFile,
+    pub(super) file: &'a SystemFile,
     host: &'a Host,
+    /// Whether its commands run in a container, where programs are not looked up from the file's directory.
+    in_container: bool,
+    /// As in [`Task`].
+    node: Option<u16>,
     /// The path of the table.
     table: Vec<String>,
 }
 
 impl Renderer<'_> {
-    fn path<'a>(&'a self, keys: &[&'a str]) -> Vec<&'a str> {
+    pub(super) fn path<'a>(&'a self, keys: &[&'a str]) -> Vec<&'a str> {
         self.table
             .iter()
             .map(String::as_str)
@@ -178,7 +198,7 @@ impl Renderer<'_> {
             .collect()
     }
 
-    fn text(&self, keys: &[&str], template: &str) -> Result<String, SettingError> {
+    pub(super) fn text(&self, keys: &[&str], template: &str) -> Result<String, SettingError> {
         self.host
             .variables
             .render(template)
@@ -192,7 +212,7 @@ impl Renderer<'_> {
         self.host.env.iter().cloned().map(Ok).chain(own).collect()
     }
 
-    fn words(&self, keys: &[&str], command: &[String]) -> Result<Vec<String>, SettingError> {
+    pub(super) fn arguments(&self, keys: &[&str], command: &[String]) -> Result<Vec<String>, SettingError> {
         let mut words = Vec::new();
         for (index, word) in command.iter().enumerate() {
             let index = index.to_string();
@@ -211,7 +231,13 @@ impl Renderer<'_> {
             let arguments = self.host.variables.arguments(word);
             words.extend(arguments.map_err(|error| SettingError::in_template(&path, error))?);
         }
+        Ok(words)
+    }
+
+    fn words(&self, keys: &[&str], command: &[String]) -> Result<Vec<String>, SettingError> {
+        let mut words = self.arguments(keys, command)?;
         match words.first_mut() {
+            Some(_) if self.in_container => {}
             Some(program) => *program = self.file.program(program).display().to_string(),
             None => {
                 return Err(SettingError::at(
@@ -229,12 +255,22 @@ impl Renderer<'_> {
             name: words[0].rsplit('/').next().unwrap_or_default().to_owned(),
             words,
             env: self.host.env.clone(),
-            ready: Ready::default(),
             repeats,
+            node: self.node,
+            ..Task::default()
         })
     }
 
-    fn holds(&self, condition: Option<&String>) -> Result<bool, SettingError> {
+    /// The same for commands that run on the node, or on the clients' side.
+    pub(super) fn placed(self, on_node: bool) -> Self {
+        Self {
+            in_container: self.in_container && on_node,
+            node: on_node.then_some(self.host.id.0),
+            ..self
+        }
+    }
+
+    pub(super) fn holds(&self, condition: Option<&String>) -> Result<bool, SettingError> {
         let holds = |expression: &String| {
             self.host.variables.check_expression(expression)?;
             self.host.variables.holds(expression)
@@ -251,12 +287,23 @@ impl SystemFile {
     /// # Errors
     /// If one is invalid, or the driver rejects its settings.
     pub fn plan(&self, driver: &'static dyn Driver, site: &Site<'_>) -> Result<Plan, SettingError> {
-        let (hosts, groups) = self.hosts(site)?;
+        let (mut hosts, groups) = self.hosts(site)?;
         let (mut nodes, mut after_start, mut version) = (Vec::new(), Vec::new(), None);
         if !self.processes.is_empty() {
-            for (host, group) in hosts.0.iter().zip(&groups) {
-                nodes.push(self.node_plan(host, *group, (site.data)(host.id))?);
+            for (host, group) in hosts.0.iter_mut().zip(&groups) {
+                let container = self.container(host, *group)?;
+                if let Some(Container {
+                    hostname, aliases, ..
+                }) = &container
+                {
+                    host.variables.set(
+                        ALIASES,
+                        &json!([std::slice::from_ref(hostname), aliases].concat()),
+                    );
+                }
+                nodes.push(self.node_plan(host, *group, (site.data)(host.id), container)?);
             }
+            resolve_dependencies(&mut nodes)?;
             for (index, setup) in self
                 .setup
                 .iter()
@@ -271,7 +318,11 @@ impl SystemFile {
                 {
                     let renderer = self.renderer(host, "setup", index);
                     if renderer.holds(setup.condition.as_ref())? {
-                        after_start.push(renderer.task("command", &setup.command, setup.retry)?);
+                        after_start.push(renderer.placed(setup.on_node).task(
+                            "command",
+                            &setup.command,
+                            setup.retry,
+                        )?);
                         if !setup.each_node {
                             break;
                         }
@@ -279,7 +330,7 @@ impl SystemFile {
                 }
             }
             if !self.version_command.is_empty() {
-                version = Some(self.top_level(&hosts.0[0]).task(
+                version = Some(self.top_level(&hosts.0[0]).placed(false).task(
                     "version-command",
                     &self.version_command,
                     false,
@@ -311,16 +362,19 @@ impl SystemFile {
         Ok(Plan {
             nodes,
             after_start,
+            tests: self.test_tasks(&hosts, &groups)?,
             version,
             driver,
             hosts,
         })
     }
 
-    fn top_level<'a>(&'a self, host: &'a Host) -> Renderer<'a> {
+    pub(super) fn top_level<'a>(&'a self, host: &'a Host) -> Renderer<'a> {
         Renderer {
             file: self,
             host,
+            in_container: self.has_containers() && host.has_aliases(),
+            node: None,
             table: Vec::new(),
         }
     }
@@ -409,6 +463,7 @@ impl SystemFile {
         host: &Host,
         group: Option<&String>,
         data: PathBuf,
+        container: Option<Container>,
     ) -> Result<NodePlan, SettingError> {
         let (mut files, mut before_start, mut processes) = (Vec::new(), Vec::new(), Vec::new());
         for (index, file) in self.files.iter().enumerate() {
@@ -440,7 +495,12 @@ impl SystemFile {
             if process.group.as_ref() != group || !renderer.holds(process.condition.as_ref())? {
                 continue;
             }
-            let mut task = renderer.task("command", &process.command, process.restart)?;
+            let mut task = match container.is_some() && process.command.is_empty() {
+                true => Task::default(),
+                false => renderer.task("command", &process.command, false)?,
+            };
+            (task.repeats, task.oneshot, task.may_exit) =
+                (process.restart, process.oneshot, process.may_exit);
             let text = |key, text: &Option<String>| {
                 text.as_ref()
                     .map(|text| renderer.text(&["ready", key], text))
@@ -476,6 +536,9 @@ impl SystemFile {
             files,
             before_start,
             processes,
+            test_templates: self.test_templates.clone().filter(|_| container.is_some()),
+            container,
+            awaits: Vec::new(),
         })
     }
 }

@@ -23,6 +23,16 @@ const NODES_DEFAULT: u16 = 3;
 /// Their default rate. At their stock timeouts a run lasts minutes, and its history must fit into memory.
 const RATE_DEFAULT: u32 = 200;
 
+/// The placeholder read mode of a system without a driver, because every system needs one. No run has it.
+const NO_READS: ReadModeInfo = ReadModeInfo {
+    name: "none",
+    claim: CLAIM_DEFAULT,
+    promise: CLAIM_DEFAULT,
+    how: "the system has no driver",
+    asked: Asked::Voters,
+    trusts_clocks: false,
+};
+
 /// A system that a file describes, for as long as the program runs.
 struct Registered {
     /// The file as it was given, and with the defaults of its driver.
@@ -57,7 +67,9 @@ pub fn register(
         return Ok(*known);
     }
     let mut own = given.clone();
-    own.complete_read_modes(driver);
+    if !own.is_driverless() {
+        own.complete_read_modes(driver);
+    }
     let sample = own.plan(driver, &Site::sample(own.default_nodes(), &[], prefix))?;
     own.complete_workloads(&sample.driver)?;
     own.versions = own.versions.or(driver.versions().map(str::to_owned));
@@ -91,7 +103,9 @@ pub fn register(
 }
 
 impl SystemFile {
-    fn default_nodes(&self) -> u16 {
+    /// The default of `--nodes`.
+    #[must_use]
+    pub fn default_nodes(&self) -> u16 {
         self.nodes.unwrap_or(match self.processes.is_empty() {
             true => Properties::DEFAULT.default_size.voters,
             false => NODES_DEFAULT,
@@ -166,7 +180,11 @@ impl System for Registered {
     }
 
     fn read_modes(&self) -> &'static [ReadModeInfo] {
-        self.read_modes
+        if self.own.is_driverless() {
+            &[NO_READS]
+        } else {
+            self.read_modes
+        }
     }
 
     fn properties(&self) -> Properties<'_> {
@@ -201,6 +219,7 @@ impl System for Registered {
             actions: &self.actions,
             clocks: match self.own.libfaketime {
                 true => Clocks::Preload,
+                false if self.own.has_containers() => Clocks::Fixed("clock faults do not work in containers"),
                 false => Clocks::Fixed("its file does not set `libfaketime = true`"),
             },
             file: Some(self.own),
@@ -225,6 +244,13 @@ impl System for Registered {
     }
 
     fn check_cluster(&self, voters: u16, options: &BTreeMap<String, String>) -> Result<Vec<String>, String> {
+        if self.own.fixed_size && voters != self.own.default_nodes() {
+            return Err(format!(
+                "{} has exactly {} nodes; omit --nodes",
+                self.own.name,
+                self.own.default_nodes()
+            ));
+        }
         let options: Vec<_> = options.clone().into_iter().collect();
         let plan = self.own.plan(
             self.plain,
@@ -287,11 +313,10 @@ impl Program for Registered {
             // What a placeholder stands for is known only to a run.
             !is_there && !program.contains('{')
         };
-        let mut commands = self
-            .own
-            .commands()
-            .into_iter()
-            .filter(|(key, _)| *key != "version-command");
+        let mut commands =
+            self.own.commands().into_iter().filter(|(key, _)| {
+                *key == "client" || *key != "version-command" && !self.own.has_containers()
+            });
         let (key, program) =
             commands.find_map(|(key, words)| Some((key, words.into_iter().next().filter(is_missing)?)))?;
         Some(Missing {

@@ -107,13 +107,14 @@ pub struct Group {
 }
 
 /// A process that runs for as long as its node.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Process {
     /// Its name in messages; by default, that of its program.
     #[serde(default, skip_serializing_if = "is_default")]
     pub name: String,
-    /// The program and its arguments.
+    /// The program and its arguments. In a container, the arguments of the entrypoint.
+    #[serde(default)]
     pub command: Vec<String>,
     /// The group whose nodes run it; by default, the nodes with clients.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -130,7 +131,16 @@ pub struct Process {
     /// Whether it exits on purpose and expects to be restarted.
     #[serde(default, skip_serializing_if = "is_default")]
     pub restart: bool,
+    /// Whether it is ready only when it has exited with status 0.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub oneshot: bool,
+    /// Whether exiting with status 0 completes it, and is no crash.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub may_exit: bool,
 }
+
+/// The readiness command that disables the health check of an image.
+pub const NO_HEALTH_CHECK: &str = "NONE";
 
 /// When a process is ready: all checks that are set must succeed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -187,6 +197,9 @@ pub struct Setup {
     /// Whether an `after-start` command runs for each node instead of the first.
     #[serde(default, skip_serializing_if = "is_default")]
     pub each_node: bool,
+    /// Whether an `after-start` command runs on the node instead of the clients' side.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub on_node: bool,
     /// Whether it is repeated until it succeeds.
     #[serde(default, skip_serializing_if = "is_default")]
     pub retry: bool,

@@ -67,6 +67,20 @@ pub struct Sight {
 }
 
 impl Sights {
+    /// Adds something that a program reported.
+    pub(crate) fn add(&mut self, text: String, fault: Option<u32>, at_ms: u64) {
+        let index = self.sights.partition_point(|sight| sight.at_ms <= at_ms);
+        self.sights.insert(
+            index,
+            Sight {
+                id: id(&text),
+                text,
+                fault,
+                at_ms,
+            },
+        );
+    }
+
     /// The sights of a run.
     #[must_use]
     pub fn of(scene: Scene<'_>) -> Self {

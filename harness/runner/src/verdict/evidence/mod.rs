@@ -14,8 +14,8 @@ use splitbrain_reports::results::{Condition, Fault};
 use crate::config::time_scale::{FAILOVER_WAIT, Failover};
 use crate::output::summary::rejection;
 use crate::units::Span;
-pub(crate) use observed::Observed;
-use observed::{SEE_LOGS, condition};
+use observed::SEE_LOGS;
+pub(crate) use observed::{Observed, condition};
 pub use service::{note, quiet_ops};
 
 /// The name of the condition that a fault at the leader caused a failover.
@@ -23,10 +23,12 @@ pub const FAILOVER: &str = "failover";
 
 /// The name of the condition that the final reads succeeded.
 pub const FINAL_READS: &str = "final-reads";
+/// The name of the condition that the test suite ran to its end.
+pub const SUITE: &str = "suite-completed";
 const RECOVERED: &str = "recovered";
 const READ_BACK: &str = "writes-read-back";
 /// The conditions about the state of the cluster after the load.
-pub const AT_THE_END: [&str; 3] = [RECOVERED, FINAL_READS, READ_BACK];
+pub const AT_THE_END: [&str; 4] = [RECOVERED, FINAL_READS, READ_BACK, SUITE];
 
 /// The conditions that apply to the run.
 pub(crate) fn conditions(run: &Observed<'_>) -> Vec<Condition> {

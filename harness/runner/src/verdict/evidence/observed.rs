@@ -35,7 +35,7 @@ pub(crate) struct Observed<'a> {
 }
 
 /// A required condition that is met if there are no `problems`.
-pub(super) fn condition(
+pub(crate) fn condition(
     name: &str,
     met: &str,
     problems: &[String],

@@ -1,0 +1,347 @@
+//! How a supervisor enters the container of its node.
+
+use std::ffi::CString;
+use std::fs::{self, File, Permissions};
+use std::io::{self, PipeReader, PipeWriter, Read as _, Write as _};
+use std::os::fd::AsFd as _;
+use std::os::unix::ffi::OsStrExt as _;
+use std::os::unix::fs::{PermissionsExt as _, lchown, symlink};
+use std::os::unix::process::CommandExt as _;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use nix::errno::Errno;
+use nix::libc;
+use nix::mount::{MntFlags, MsFlags, mount, umount2};
+use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
+use nix::sched::{CloneFlags, unshare};
+use nix::sys::signal::{SigHandler, Signal, signal};
+use nix::sys::stat::{Mode, fchmod, umask};
+use nix::unistd::{ForkResult, chdir, dup2_stderr, dup2_stdout, fork, pause, pivot_root};
+use splitbrain_systems::NodePlan;
+
+use super::user::User;
+use super::{Runtime, runtime_file, volumes};
+use crate::cluster::sdk;
+use crate::fetch::image::paths::resolve;
+
+const VOIDSTAR: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/libvoidstar.so"));
+/// Where a container has its SDK directory. `voidstar.c` names it too.
+const SDK_DIR: &str = "/run/splitbrain";
+const DEVICES: [&str; 6] = ["null", "zero", "full", "random", "urandom", "tty"];
+/// Docker's default capabilities (capabilities(7)), without `CAP_MKNOD`. With others, root could undo the read-only mounts and the
+/// network faults, or change the host's clock.
+const CAPABILITIES: [libc::c_ulong; 13] = [0, 1, 3, 4, 5, 6, 7, 8, 10, 13, 18, 29, 31];
+const NONE: Option<&str> = None;
+
+/// The container that this process is in.
+pub(in crate::cluster) struct Entered {
+    runtime: Runtime,
+    user: User,
+    /// The pipes for standard output and standard error. A program that reopens `/dev/stdout` would truncate a file.
+    pipes: [(PipeReader, PipeWriter); 2],
+}
+
+/// Moves this process into the container. It must have one thread and its own mount namespace. `state` stays where it is.
+pub(in crate::cluster) fn enter(
+    plan: &NodePlan,
+    state: &Path,
+    is_first: bool,
+    is_upgraded: bool,
+) -> io::Result<Entered> {
+    let runtime: Runtime = serde_json::from_slice(&fs::read(state.join(runtime_file(is_upgraded)))?)?;
+    let (root, pipes) = (Root(&runtime.root), [io::pipe()?, io::pipe()?]);
+    for (_, writer) in &pipes {
+        fchmod(writer, Mode::from_bits_truncate(0o666))?;
+    }
+    umask(Mode::from_bits_truncate(0o022));
+    // Servers that do not run as root listen on low ports under Docker too.
+    let _ = fs::write("/proc/sys/net/ipv4/ip_unprivileged_port_start", "0");
+    let user = User::find(&runtime.user, root.0)?;
+    root.mount_devices()?;
+    root.bind(Path::new("/sys"), "/sys", true)?;
+    root.write_network_files(plan.hostname())?;
+    root.mount_volumes(&runtime, &user, is_first)?;
+    give_files(plan, &user, is_first)?;
+    root.bind(&plan.data, &plan.data, false)?;
+    root.bind(state, state, false)?;
+    root.bind(&sdk::dir(state), SDK_DIR, false)?;
+    fs::write(state.join("libvoidstar.so"), VOIDSTAR)?;
+    // Below a read-only mount it cannot be added, and the SDKs write to their own files.
+    let _ = root.bind(&state.join("libvoidstar.so"), "/usr/lib/libvoidstar.so", true);
+    root.mount_point(&runtime.workdir, true)?;
+    start_init(&root.mount_point(Path::new("/proc"), true)?, &pipes)?;
+    for path in ["/proc/sys", "/proc/sysrq-trigger", "/proc/irq", "/proc/bus"] {
+        let inside = root.0.join(&path[1..]);
+        if inside.exists() {
+            root.bind(&inside, path, true)?;
+        }
+    }
+    chdir(root.0)?;
+    pivot_root(".", ".")?;
+    umount2(".", MntFlags::MNT_DETACH)?;
+    chdir("/")?;
+    for capability in (0..64).filter(|number| !CAPABILITIES.contains(number)) {
+        // SAFETY: the call takes only integers.
+        match Errno::result(unsafe { libc::prctl(libc::PR_CAPBSET_DROP, capability, 0, 0, 0) }) {
+            Ok(_) | Err(Errno::EINVAL) => {}
+            Err(errno) => return Err(errno.into()),
+        }
+    }
+    Ok(Entered { runtime, user, pipes })
+}
+
+/// Lets the user have the data directory, and the files that the supervisor has just written.
+fn give_files(plan: &NodePlan, user: &User, is_first: bool) -> io::Result<()> {
+    let (uid, gid) = user.owner();
+    let written = plan.files.iter().filter(|(.., once)| is_first || !once);
+    let files = written.flat_map(|(path, ..)| {
+        path.ancestors()
+            .take_while(move |it| it.starts_with(&plan.data) && (is_first || it == path))
+    });
+    for path in files.chain(is_first.then_some(&*plan.data)) {
+        lchown(path, Some(uid), Some(gid))?;
+        // An entrypoint may switch to another user.
+        let mode = fs::metadata(path)?.permissions().mode();
+        fs::set_permissions(
+            path,
+            Permissions::from_mode(mode | if mode & 0o100 == 0 { 0o044 } else { 0o055 }),
+        )?;
+    }
+    Ok(())
+}
+
+/// Creates the PID namespace of this process's children, and its first process, which mounts `proc` and then only reaps orphans.
+fn start_init(proc: &Path, pipes: &[(PipeReader, PipeWriter); 2]) -> io::Result<()> {
+    unshare(CloneFlags::CLONE_NEWPID)?;
+    let (mut result, mut report) = io::pipe()?;
+    // SAFETY: this process has one thread, so the child may do anything.
+    if let ForkResult::Parent { .. } = unsafe { fork() }? {
+        drop(report);
+        let mut error = String::new();
+        result.read_to_string(&mut error)?;
+        return if error.is_empty() {
+            Ok(())
+        } else {
+            Err(io::Error::other(format!("mounting /proc: {error}")))
+        };
+    }
+    let set_up = || {
+        mount(
+            Some("proc"),
+            proc,
+            Some("proc"),
+            MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_NOEXEC,
+            NONE,
+        )?;
+        // Scripts write to `/proc/1/fd/1`, which they may open only if this process has no more capabilities than they do.
+        dup2_stdout(&pipes[0].1)?;
+        dup2_stderr(&pipes[1].1)?;
+        let (version_3, nothing) = ([0x2008_0522_u32, 0], [0_u32; 6]);
+        // SAFETY: the arrays have the layouts of the header and of the two data structures of capset(2).
+        Errno::result(unsafe { libc::syscall(libc::SYS_capset, version_3.as_ptr(), nothing.as_ptr()) })?;
+        nix::sys::prctl::set_pdeathsig(Signal::SIGKILL)?;
+        // SAFETY: ignoring a signal runs no code of this process.
+        unsafe { signal(Signal::SIGCHLD, SigHandler::SigIgn) }
+    };
+    if let Err(errno) = set_up() {
+        let _ = report.write_all(errno.desc().as_bytes());
+    }
+    drop(report);
+    loop {
+        pause();
+    }
+}
+
+/// The root of a container, before this process has entered it.
+struct Root<'a>(&'a Path);
+
+impl Root<'_> {
+    /// Where a path of the container is now. A missing directory or file is created.
+    fn mount_point(&self, target: &Path, is_dir: bool) -> io::Result<PathBuf> {
+        let path = self.0.join(resolve(self.0, target)?);
+        let created = match (path.exists(), is_dir) {
+            (true, _) => Ok(()),
+            (false, true) => fs::create_dir_all(&path),
+            (false, false) => fs::create_dir_all(path.parent().unwrap_or(&path))
+                .and_then(|()| File::create(&path).map(drop)),
+        };
+        created
+            .map(|()| path)
+            .map_err(|error| io::Error::other(format!("creating {}: {error}", target.display())))
+    }
+
+    fn bind(&self, source: &Path, target: impl AsRef<Path>, is_read_only: bool) -> io::Result<()> {
+        let target = target.as_ref();
+        let point = self.mount_point(target, source.is_dir())?;
+        let bound = mount(
+            Some(source),
+            &point,
+            NONE,
+            MsFlags::MS_BIND | MsFlags::MS_REC,
+            NONE,
+        )
+        .map_err(io::Error::from);
+        let bound = bound.and_then(|()| {
+            if is_read_only {
+                make_read_only(&point)
+            } else {
+                Ok(())
+            }
+        });
+        bound.map_err(|error| {
+            io::Error::other(format!(
+                "mounting {} at {}: {error}",
+                source.display(),
+                target.display()
+            ))
+        })
+    }
+
+    fn tmpfs(&self, target: &Path, options: &str) -> io::Result<PathBuf> {
+        let point = self.mount_point(target, true)?;
+        mount(
+            Some("tmpfs"),
+            &point,
+            Some("tmpfs"),
+            MsFlags::MS_NOSUID,
+            Some(options),
+        )?;
+        Ok(point)
+    }
+
+    fn mount_devices(&self) -> io::Result<()> {
+        let dev = self.tmpfs(Path::new("/dev"), "mode=755")?;
+        for device in DEVICES
+            .map(|name| Path::new("/dev").join(name))
+            .iter()
+            .filter(|path| path.exists())
+        {
+            self.bind(device, device, false)?;
+        }
+        for (name, target) in [("fd", ""), ("stdin", "/0"), ("stdout", "/1"), ("stderr", "/2")] {
+            symlink(format!("/proc/self/fd{target}"), dev.join(name))?;
+        }
+        // Few servers need terminals.
+        let terminals = self.mount_point(Path::new("/dev/pts"), true)?;
+        if mount(
+            Some("devpts"),
+            &terminals,
+            Some("devpts"),
+            MsFlags::MS_NOSUID,
+            Some("newinstance,ptmxmode=0666"),
+        )
+        .is_ok()
+        {
+            symlink("pts/ptmx", dev.join("ptmx"))?;
+        }
+        self.tmpfs(Path::new("/dev/shm"), "mode=1777").map(drop)
+    }
+
+    fn write_network_files(&self, hostname: &str) -> io::Result<()> {
+        let hosts =
+            fs::read_to_string(crate::cluster::host_names::NODES)? + "127.0.0.1 localhost\n::1 localhost\n";
+        // No name server listens there, so other names fail at once.
+        for (name, text) in [
+            ("hosts", &*hosts),
+            ("hostname", &format!("{hostname}\n")),
+            ("resolv.conf", "nameserver 127.0.0.1\n"),
+        ] {
+            let path = self.mount_point(Path::new("/etc"), true)?.join(name);
+            let _ = fs::remove_file(&path);
+            fs::write(&path, text)?;
+            fs::set_permissions(path, Permissions::from_mode(0o644))?;
+        }
+        Ok(())
+    }
+
+    fn mount_volumes(&self, runtime: &Runtime, user: &User, is_first: bool) -> io::Result<()> {
+        // Before any mount hides what the image has.
+        let is_new =
+            |mount: &&super::Mount| is_first || mount.source.as_ref().is_some_and(|volume| !volume.exists());
+        for mount in runtime
+            .mounts
+            .iter()
+            .filter(|mount| mount.is_volume)
+            .filter(is_new)
+        {
+            let in_image = self.0.join(resolve(self.0, &mount.target)?);
+            mount
+                .source
+                .iter()
+                .try_for_each(|volume| volumes::create(mount, volume, &in_image, user.owner()))?;
+        }
+        for mount in &runtime.mounts {
+            match &mount.source {
+                Some(source) => self.bind(source, &mount.target, mount.is_read_only)?,
+                None => drop(self.tmpfs(&mount.target, "mode=1777")?),
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Makes a mount and all mounts below it read-only, including their devices.
+fn make_read_only(point: &Path) -> io::Result<()> {
+    let path = CString::new(point.as_os_str().as_bytes())?;
+    let attributes = [libc::MOUNT_ATTR_RDONLY | libc::MOUNT_ATTR_NODEV, 0, 0, 0];
+    let (at, flags, size) = (libc::AT_FDCWD, libc::AT_RECURSIVE, size_of_val(&attributes));
+    // SAFETY: the array has the layout of `struct mount_attr`, and both pointers outlive the call.
+    Errno::result(unsafe {
+        libc::syscall(
+            libc::SYS_mount_setattr,
+            at,
+            path.as_ptr(),
+            flags,
+            attributes.as_ptr(),
+            size,
+        )
+    })?;
+    Ok(())
+}
+
+impl Entered {
+    pub(in crate::cluster) fn stop_signal(&self) -> i32 {
+        self.runtime.stop_signal
+    }
+
+    /// Gives a command the container's user, directory, output and environment.
+    pub(in crate::cluster) fn configure(&self, command: &mut Command) -> io::Result<()> {
+        command
+            .env_clear()
+            .env("HOME", &self.user.home)
+            .envs(self.runtime.env.iter().cloned());
+        command.current_dir(&self.runtime.workdir);
+        command
+            .stdout(self.pipes[0].1.try_clone()?)
+            .stderr(self.pipes[1].1.try_clone()?);
+        let user = self.user.clone();
+        // SAFETY: the supervisor has one thread, so its child may do anything before exec.
+        unsafe { command.pre_exec(move || user.assume()) };
+        Ok(())
+    }
+
+    /// Copies the container's output to the node's logs for some time, and at least until the pipes were read once.
+    pub(in crate::cluster) fn relay_output(&self, time: Duration) {
+        // A read of the size of a pipe empties it.
+        let (deadline, mut buffer) = (Instant::now() + time, [0; 1 << 16]);
+        loop {
+            let left = deadline.saturating_duration_since(Instant::now());
+            let mut fds = self
+                .pipes
+                .each_ref()
+                .map(|(reader, _)| PollFd::new(reader.as_fd(), PollFlags::POLLIN));
+            let _ = poll(&mut fds, PollTimeout::try_from(left).unwrap_or(PollTimeout::ZERO));
+            let logs: [&mut dyn io::Write; 2] = [&mut io::stdout(), &mut io::stderr()];
+            for ((fd, (reader, _)), log) in fds.iter().zip(&self.pipes).zip(logs) {
+                if let Some(Ok(length)) = (fd.any() == Some(true)).then(|| (&*reader).read(&mut buffer)) {
+                    let _ = log.write_all(&buffer[..length]).and_then(|()| log.flush());
+                }
+            }
+            if left.as_millis() == 0 {
+                return;
+            }
+        }
+    }
+}

@@ -1,0 +1,55 @@
+//! Nodes that run a container image.
+//!
+//! The harness mounts each node's overlay once, and decides where its volumes are (`prepare.rs`). At each start, the node's
+//! supervisor creates a PID namespace, mounts the rest and changes its root (`enter.rs`), so every command that it starts is in the
+//! container. Everything writable is in the sandbox's memory or on a fault-injecting disk, so files that belong to subordinate IDs
+//! never reach the host.
+
+mod enter;
+mod prepare;
+mod user;
+mod volumes;
+
+use std::path::PathBuf;
+
+use serde::{Deserialize, Serialize};
+
+pub(super) use enter::{Entered, enter};
+pub(super) use prepare::{DATA, prepare};
+pub(crate) use prepare::{describe, host_paths, provide, without_volumes};
+pub(crate) use user::has_all_ids;
+pub(super) use volumes::save;
+
+/// The file in a node's state directory that holds its [`Runtime`].
+fn runtime_file(is_upgraded: bool) -> &'static str {
+    if is_upgraded {
+        "upgraded-container.json"
+    } else {
+        "container.json"
+    }
+}
+
+/// A container with the settings of its image filled in.
+#[derive(Debug, Serialize, Deserialize)]
+struct Runtime {
+    /// Where its overlay is mounted.
+    root: PathBuf,
+    user: String,
+    workdir: PathBuf,
+    env: Vec<(String, String)>,
+    stop_signal: i32,
+    /// Outer mount points come first.
+    mounts: Vec<Mount>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+struct Mount {
+    target: PathBuf,
+    /// What is mounted. A tmpfs has none.
+    source: Option<PathBuf>,
+    /// The user's files of which `source` is a copy.
+    original: Option<PathBuf>,
+    /// Whether it is created if it is missing, as opposed to being a path of the host.
+    is_volume: bool,
+    is_read_only: bool,
+}

@@ -1,0 +1,72 @@
+//! The settings of a system file's test suite.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use regex_lite::Regex;
+use splitbrain_systems::SystemFile;
+
+use super::catalog;
+use super::test_file::Test;
+use super::time_scale::TimeScale;
+use crate::failure::Result;
+use crate::units::Span;
+
+/// What stands for the workload in the name of a run without a driver.
+pub(super) const SUITE: &str = "suite";
+const TEST_TIMEOUT: Duration = Duration::from_secs(300);
+
+/// What a suite needs to know of its test.
+pub(crate) struct Settings {
+    pub(crate) seed: u64,
+    pub(crate) forbidden_logs: Vec<Regex>,
+    pub(crate) awaits_signal: bool,
+    /// The directory of the test templates, and whether it is in the containers.
+    pub(crate) templates: Option<(PathBuf, bool)>,
+    pub(crate) start_timeout: Duration,
+    pub(crate) test_timeout: Duration,
+}
+
+impl Settings {
+    /// The settings, if the test has a suite.
+    pub(crate) fn of(test: &Test) -> Result<Option<Self>> {
+        let Some(file) = test.own_system.as_ref().filter(|file| file.has_suite()) else {
+            return Ok(None);
+        };
+        let timeout = file.test_timeout.as_ref().map(|text| text.parse::<Span>());
+        let timeout = timeout
+            .transpose()
+            .map_err(|error| catalog::invalid(file, &["test-timeout"], &error))?;
+        Ok(Some(Self {
+            seed: test.seed,
+            forbidden_logs: patterns(file)?,
+            awaits_signal: file.setup_signal,
+            templates: file
+                .test_templates
+                .as_ref()
+                .map(|dir| (file.folder.join(dir), file.has_containers())),
+            start_timeout: TimeScale::of(test)?.start_timeout(),
+            test_timeout: timeout.map_or(TEST_TIMEOUT, |span| span.0),
+        }))
+    }
+}
+
+fn patterns(file: &SystemFile) -> Result<Vec<Regex>> {
+    let compile = |(index, pattern): (usize, &String)| {
+        Regex::new(pattern).map_err(|error| {
+            let problem = format!(
+                "`{pattern}` is not a regular expression: {error}; escape special characters with \\"
+            );
+            catalog::invalid(file, &["forbidden-logs", &index.to_string()], &problem)
+        })
+    };
+    file.forbidden_logs.iter().enumerate().map(compile).collect()
+}
+
+impl Test {
+    /// Whether it has no clients and no history, only a suite.
+    #[must_use]
+    pub fn is_driverless(&self) -> bool {
+        self.own_system.as_ref().is_some_and(SystemFile::is_driverless)
+    }
+}

@@ -1,0 +1,253 @@
+//! What a suite has observed.
+
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+use splitbrain_reports::assertions::{Assertion, Status, Violation};
+
+pub(super) const COMMAND: &str = "command";
+pub(super) const FORBIDDEN_LOG: &str = "forbidden-log";
+const UNREACHABLE: &str = "unreachable";
+const SOMETIMES: &str = "sometimes";
+const REACHABLE: &str = "reachable";
+/// The limits on what programs can make a run keep.
+const ASSERTIONS_MAX: usize = 20_000;
+const DOUBTS_MAX: usize = 5;
+const NAME_CHARS_MAX: usize = 500;
+pub(super) const DETAILS_CHARS_MAX: usize = 4_000;
+
+/// The results of a suite.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Outcome {
+    pub(crate) assertions: Vec<Assertion>,
+    /// When each `sometimes` or `reachable` assertion first held, and its title.
+    pub(crate) satisfied: Vec<(u64, String)>,
+    /// Why the suite may have missed a violation, a sentence each.
+    pub(crate) doubts: Vec<String>,
+    pub(crate) notes: Vec<String>,
+    /// Why it could not be executed.
+    pub(crate) error: Option<String>,
+    /// Whether all its steps were taken.
+    pub(crate) is_complete: bool,
+    /// Whether a command was running while a fault was active; `None` if no command is meant to.
+    pub(crate) overlapped_faults: Option<bool>,
+}
+
+#[derive(Default)]
+pub(super) struct Ledger {
+    /// The index of each assertion, by its kind and its ID.
+    indexes: BTreeMap<String, usize>,
+    pub(super) outcome: Outcome,
+    pub(super) has_setup_signal: bool,
+    pub(super) has_violation: bool,
+}
+
+impl Ledger {
+    pub(super) fn doubt(&mut self, doubt: String) {
+        if self.outcome.doubts.len() < DOUBTS_MAX && !self.outcome.doubts.contains(&doubt) {
+            self.outcome.doubts.push(doubt);
+        }
+    }
+
+    /// The assertion with this ID, which is declared if it is new.
+    pub(super) fn entry(&mut self, kind: &str, id: &str) -> &mut Assertion {
+        let assertions = &mut self.outcome.assertions;
+        let index = *self
+            .indexes
+            .entry(format!("{kind} {id}"))
+            .or_insert(assertions.len());
+        if index == assertions.len() {
+            // These hold unless something happens.
+            let holds = [FORBIDDEN_LOG, UNREACHABLE].contains(&kind);
+            assertions.push(Assertion {
+                kind: kind.to_owned(),
+                name: format!("{id:.NAME_CHARS_MAX$}"),
+                status: if holds { Status::Passed } else { Status::Unreached },
+                ..Assertion::default()
+            });
+        }
+        &mut assertions[index]
+    }
+
+    pub(super) fn pass(&mut self, kind: &str, id: &str) {
+        let assertion = self.entry(kind, id);
+        assertion.passes += 1;
+        if assertion.status != Status::Failed {
+            assertion.status = Status::Passed;
+        }
+    }
+
+    pub(super) fn fail(&mut self, kind: &str, id: &str, violation: &dyn Fn() -> Violation) {
+        let assertion = self.entry(kind, id);
+        (assertion.status, assertion.failures) = (Status::Failed, assertion.failures + 1);
+        assertion.violation.get_or_insert_with(violation);
+        self.has_violation = true;
+    }
+
+    /// Takes a line of SDK output into account. `violation` describes the circumstances, given the details.
+    pub(super) fn take_message(&mut self, line: &str, now_ns: u64, violation: &dyn Fn(String) -> Violation) {
+        let taken = match serde_json::from_str::<Value>(line) {
+            Ok(message) => {
+                self.has_setup_signal |= message["antithesis_setup"]["status"] == "complete";
+                message
+                    .get("antithesis_assert")
+                    .map_or(Some(()), |body| self.take_assertion(body, now_ns, violation))
+            }
+            Err(_) => line.trim().is_empty().then_some(()),
+        };
+        if taken.is_none() {
+            self.doubt(format!(
+                "a line of SDK output is not a valid message: {line:.120}"
+            ));
+        }
+    }
+
+    fn take_assertion(
+        &mut self,
+        body: &Value,
+        now_ns: u64,
+        violation: &dyn Fn(String) -> Violation,
+    ) -> Option<()> {
+        let id = body["id"]
+            .as_str()
+            .filter(|id| !id.is_empty())
+            .or(body["message"].as_str())?;
+        let is_optional = body["must_hit"] == false || body["display_type"] == "Unreachable";
+        let kind = match (body["assert_type"].as_str()?, is_optional) {
+            ("always", false) => "always",
+            ("always", true) => "always-or-unreachable",
+            ("sometimes", _) => SOMETIMES,
+            ("reachability", false) => REACHABLE,
+            ("reachability", true) => UNREACHABLE,
+            _ => return None,
+        };
+        // A message that is no hit only declares the assertion.
+        let holds = match kind {
+            _ if body["hit"] == false => None,
+            REACHABLE | UNREACHABLE => Some(kind == REACHABLE),
+            _ => Some(body["condition"].as_bool()?),
+        };
+        let is_violation = holds == Some(false) && kind != SOMETIMES;
+        if self.indexes.len() >= ASSERTIONS_MAX && (!is_violation || self.has_violation) {
+            self.doubt(format!(
+                "there are more than {ASSERTIONS_MAX} assertions; give them constant messages"
+            ));
+            return Some(());
+        }
+        let assertion = self.entry(kind, id);
+        if let Some(message) = body["message"].as_str().filter(|message| !message.is_empty()) {
+            assertion.name = format!("{message:.NAME_CHARS_MAX$}");
+        }
+        if let Some(file) = body["location"]["file"].as_str().filter(|file| !file.is_empty()) {
+            assertion.location = format!(
+                "{file:.NAME_CHARS_MAX$}:{}",
+                body["location"]["begin_line"].as_u64().unwrap_or(0)
+            );
+        }
+        match holds {
+            Some(true) => {
+                if assertion.passes == 0 && [SOMETIMES, REACHABLE].contains(&kind) {
+                    let title = assertion.title();
+                    self.outcome.satisfied.push((now_ns, title));
+                }
+                self.pass(kind, id);
+            }
+            Some(false) if is_violation => {
+                let has_details = !body["details"].is_null() && body["details"] != serde_json::json!({});
+                let details = if has_details {
+                    body["details"].to_string()
+                } else {
+                    "no details".to_owned()
+                };
+                self.fail(kind, id, &|| violation(format!("{details:.DETAILS_CHARS_MAX$}")));
+            }
+            Some(false) => {
+                assertion.failures += 1;
+                assertion.status = if assertion.passes == 0 {
+                    Status::Unsatisfied
+                } else {
+                    Status::Passed
+                };
+            }
+            None => {}
+        }
+        Some(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    /// The ledger after these hits of one assertion, which was declared first.
+    fn after(assert_type: &str, must_hit: bool, conditions: &[bool]) -> Ledger {
+        let mut ledger = Ledger::default();
+        for (hit, condition) in [(false, false)]
+            .into_iter()
+            .chain(conditions.iter().map(|it| (true, *it)))
+        {
+            let body = json!({"id": "a", "assert_type": assert_type, "must_hit": must_hit, "hit": hit, "condition": condition, "details": {"n": 1}});
+            ledger.take_message(&json!({"antithesis_assert": body}).to_string(), 7, &|details| {
+                Violation {
+                    details,
+                    ..Violation::default()
+                }
+            });
+        }
+        ledger
+    }
+
+    #[test]
+    fn each_kind_of_assertion_has_its_own_rule() {
+        for (assert_type, must_hit, conditions, status) in [
+            ("always", true, &[][..], Status::Unreached),
+            ("always", true, &[true], Status::Passed),
+            ("always", true, &[true, false, true], Status::Failed),
+            ("always", false, &[false], Status::Failed),
+            ("sometimes", true, &[], Status::Unreached),
+            ("sometimes", true, &[false], Status::Unsatisfied),
+            ("sometimes", true, &[false, true, false], Status::Passed),
+            ("reachability", true, &[], Status::Unreached),
+            ("reachability", true, &[true], Status::Passed),
+            ("reachability", false, &[], Status::Passed),
+            ("reachability", false, &[false], Status::Failed),
+        ] {
+            let ledger = after(assert_type, must_hit, conditions);
+            assert_eq!(
+                ledger.outcome.assertions[0].status, status,
+                "{assert_type} {must_hit} {conditions:?}"
+            );
+            assert_eq!(ledger.has_violation, status == Status::Failed);
+        }
+        assert_eq!(
+            after("sometimes", true, &[true, true]).outcome.satisfied,
+            [(7, "sometimes `a`".to_owned())]
+        );
+        assert_eq!(
+            after("always", true, &[false]).outcome.assertions[0]
+                .violation
+                .as_ref()
+                .unwrap()
+                .details,
+            r#"{"n":1}"#
+        );
+    }
+
+    #[test]
+    fn a_damaged_message_is_a_doubt_and_no_violation() {
+        for line in [
+            r#"{"antithesis_assert": {"id": "a", "assert_type": "always"}}"#,
+            r#"{"antithesis_assert": {"id"#,
+        ] {
+            let mut ledger = Ledger::default();
+            ledger.take_message(line, 0, &|_| Violation::default());
+            assert_eq!(
+                (ledger.outcome.doubts.len(), ledger.has_violation),
+                (1, false),
+                "{line}"
+            );
+        }
+    }
+}

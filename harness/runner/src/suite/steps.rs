@@ -1,0 +1,332 @@
+//! When each test command runs. The rules for templates are those of Antithesis's Test Composer.
+
+use std::io;
+use std::sync::atomic::Ordering;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use splitbrain_consensus::NodeId;
+use splitbrain_reports::assertions::Status;
+use splitbrain_systems::Phase;
+
+use super::commands::Executor;
+use super::ledger::{COMMAND, FORBIDDEN_LOG};
+use super::selection::{Role, TestCommand, pick, select};
+use super::{Context, Outcome, Step};
+use crate::cluster::sdk;
+use crate::cluster::supervisor::{self, REPEAT_DELAY};
+use crate::output::plural;
+use crate::workload::Random;
+
+const TICK: Duration = Duration::from_millis(20);
+/// The least time between two starts of the checks that run during the faults.
+const CHECK_INTERVAL: Duration = Duration::from_millis(200);
+const PARALLEL_DRIVERS_MAX: usize = 3;
+
+/// Why a suite stops before its last step.
+enum Stop {
+    Ordered,
+    Error(String),
+}
+
+impl From<io::Error> for Stop {
+    fn from(error: io::Error) -> Self {
+        Self::Error(error.to_string())
+    }
+}
+
+type Result<T = ()> = std::result::Result<T, Stop>;
+
+struct Steps<'a> {
+    context: &'a Context,
+    executor: Executor<'a>,
+    /// The commands of this run.
+    commands: Vec<TestCommand>,
+    random: Random,
+}
+
+/// Takes the steps as they are ordered.
+pub(super) fn run(context: &Context) -> Outcome {
+    let declared = context.cluster.tests().iter();
+    let mut steps = Steps {
+        context,
+        executor: Executor::new(context),
+        commands: declared
+            .map(|(phase, task)| TestCommand {
+                role: Role::Declared(*phase),
+                task: task.clone(),
+            })
+            .collect(),
+        random: Random::new(context.settings.seed, "suite"),
+    };
+    let taken = steps.take_all();
+    let mut executor = steps.executor;
+    let ended = executor.cancel(|_| true).and_then(|()| executor.poll(true));
+    if let Err(Stop::Error(error)) = taken.and(ended.map_err(Stop::from)) {
+        executor.ledger.outcome.error = Some(context.signals.error.get_or_init(|| error).clone());
+    }
+    // After an error, the nemesis may still be at work.
+    while context.signals.ordered.load(Ordering::SeqCst) < Step::End as u8 {
+        thread::sleep(TICK);
+    }
+    executor.resolve_suspects();
+    let mut outcome = executor.ledger.outcome;
+    for (count, noun, what) in [
+        (
+            executor.interrupted,
+            "test command",
+            "did not count, because a fault hit the node",
+        ),
+        (
+            executor.watcher.quiet_periods,
+            "quiet period",
+            "suspended the faults",
+        ),
+    ] {
+        outcome
+            .notes
+            .extend((count > 0).then(|| format!("{} {what}", plural(count, noun))));
+    }
+    outcome
+}
+
+impl Steps<'_> {
+    fn take_all(&mut self) -> Result {
+        for pattern in &self.context.settings.forbidden_logs {
+            self.executor.ledger.entry(FORBIDDEN_LOG, pattern.as_str());
+        }
+        let steps = [
+            (Step::SetUp, Self::set_up as fn(&mut Self) -> Result),
+            (Step::First, Self::first),
+            (Step::Load, Self::load),
+            (Step::Last, Self::last),
+        ];
+        for (step, take) in steps {
+            while !self.is_ordered(step) {
+                self.tick()?;
+            }
+            // The run may have ended since the last tick.
+            self.tick()?;
+            take(self)?;
+            self.context
+                .signals
+                .has_violation
+                .store(self.executor.ledger.has_violation, Ordering::SeqCst);
+            self.context.signals.completed.store(step as u8, Ordering::SeqCst);
+        }
+        self.executor.ledger.outcome.is_complete = true;
+        loop {
+            self.tick()?;
+        }
+    }
+
+    fn is_ordered(&self, step: Step) -> bool {
+        self.context.signals.ordered.load(Ordering::SeqCst) >= step as u8
+    }
+
+    fn tick(&mut self) -> Result {
+        thread::sleep(TICK);
+        self.executor.poll(false)?;
+        self.context
+            .signals
+            .has_violation
+            .store(self.executor.ledger.has_violation, Ordering::SeqCst);
+        if self.is_ordered(Step::End) {
+            Err(Stop::Ordered)
+        } else {
+            Ok(())
+        }
+    }
+
+    fn with_role(&self, is: impl Fn(Role) -> bool) -> Vec<TestCommand> {
+        self.commands
+            .iter()
+            .filter(|command| is(command.role))
+            .cloned()
+            .collect()
+    }
+
+    fn count_running(&self, is: &dyn Fn(&TestCommand) -> bool) -> usize {
+        self.executor
+            .running
+            .iter()
+            .filter(|running| is(&running.command))
+            .count()
+    }
+
+    fn set_up(&mut self) -> Result {
+        let (settings, began) = (&self.context.settings, Instant::now());
+        while settings.awaits_signal && !self.executor.ledger.has_setup_signal {
+            if began.elapsed() >= settings.start_timeout {
+                return Err(Stop::Error(format!(
+                    "no program sent the setup signal of Antithesis within {} s. Raise `start-timeout`, or turn `setup-signal` off; if this is no \
+                     Antithesis suite, name a driver in `client`",
+                    settings.start_timeout.as_secs()
+                )));
+            }
+            self.tick()?;
+        }
+        let mut found = Vec::new();
+        match &settings.templates {
+            Some((_, true)) => {
+                for node in self.context.cluster.all_nodes() {
+                    let files = supervisor::template_files(NodeId(node.0));
+                    found.extend(
+                        files
+                            .iter()
+                            .filter_map(|file| TestCommand::of_file(Some(node.0), file)),
+                    );
+                }
+            }
+            Some((dir, false)) => found.extend(
+                sdk::template_files(dir)
+                    .iter()
+                    .filter_map(|file| TestCommand::of_file(None, file)),
+            ),
+            None => {}
+        }
+        if let Some((dir, _)) = settings.templates.as_ref().filter(|_| found.is_empty()) {
+            return Err(Stop::Error(format!(
+                "{} has no test command; add one such as main/parallel_driver_write, or correct `test-templates`",
+                dir.display()
+            )));
+        }
+        for command in self.commands.iter().chain(&found) {
+            self.executor.ledger.entry(COMMAND, &command.task.name);
+        }
+        self.commands.extend(select(found, &mut self.random));
+        Ok(())
+    }
+
+    fn first(&mut self) -> Result {
+        for command in self.with_role(|role| matches!(role, Role::First | Role::Declared(Phase::Before))) {
+            self.run_alone(&command)?;
+        }
+        Ok(())
+    }
+
+    /// Runs a command to its end. One with `retry` is repeated until it succeeds, or until the start timeout.
+    fn run_alone(&mut self, command: &TestCommand) -> Result {
+        let (name, began) = (&command.task.name, Instant::now());
+        let before = (
+            self.executor.ledger.entry(COMMAND, name).passes,
+            self.executor.interrupted,
+        );
+        loop {
+            let may_fail = command.task.repeats && began.elapsed() < self.context.settings.start_timeout;
+            if !self.executor.start(command, may_fail)? {
+                self.executor.interrupted += 1;
+            }
+            let has_ended = self.drain()?;
+            if self.executor.interrupted > before.1 {
+                self.executor
+                    .ledger
+                    .doubt(format!("the node of `{name}` was down"));
+            } else if has_ended && may_fail && self.executor.ledger.entry(COMMAND, name).passes == before.0 {
+                thread::sleep(REPEAT_DELAY);
+                continue;
+            }
+            return Ok(());
+        }
+    }
+
+    /// Waits for the running commands. Returns `false` if one had to be killed after the timeout.
+    fn drain(&mut self) -> Result<bool> {
+        let (timeout, began) = (self.context.settings.test_timeout, Instant::now());
+        while !self.executor.running.is_empty() && began.elapsed() < timeout {
+            self.tick()?;
+        }
+        let late = self
+            .executor
+            .running
+            .first()
+            .map(|running| running.command.task.name.clone());
+        if let Some(name) = &late {
+            self.executor.ledger.doubt(format!(
+                "`{name}` did not finish within the `test-timeout` of {} s",
+                timeout.as_secs_f64()
+            ));
+            self.executor.cancel(|_| true)?;
+            self.executor.running.clear();
+        }
+        self.executor.resolve_suspects();
+        Ok(late.is_none())
+    }
+
+    fn load(&mut self) -> Result {
+        let mut drivers = self.with_role(Role::is_driver);
+        let (anytime, checks) = (
+            self.with_role(|role| role == Role::Anytime),
+            self.with_role(|role| role == Role::Declared(Phase::During)),
+        );
+        let (mut next, mut checked, mut has_overlapped) = (None, None::<Instant>, false);
+        while !self.is_ordered(Step::Last) {
+            // A serial driver stays the next one until the others have ended, or it would hardly ever run.
+            next = next.or_else(|| pick(&drivers, &mut self.random).cloned());
+            let running = self.count_running(&|other| other.role.is_driver());
+            let all_parallel = running == self.count_running(&|other| other.role == Role::ParallelDriver);
+            let may_join = all_parallel && running < PARALLEL_DRIVERS_MAX;
+            if let Some(driver) =
+                next.take_if(|driver| running == 0 || driver.role == Role::ParallelDriver && may_join)
+                && self.executor.start(&driver, false)?
+                && driver.role == Role::SingletonDriver
+            {
+                drivers.clear();
+            }
+            if checked.is_none_or(|at| at.elapsed() >= CHECK_INTERVAL) {
+                checked = Some(Instant::now());
+                for check in checks.iter().chain(pick(&anytime, &mut self.random)) {
+                    if self.count_running(&|other| {
+                        (&other.task.name, other.task.node) == (&check.task.name, check.task.node)
+                    }) == 0
+                    {
+                        self.executor.start(check, false)?;
+                    }
+                }
+            }
+            has_overlapped |= !self.executor.running.is_empty() && self.context.log.has_active_fault();
+            self.tick()?;
+        }
+        let has_load = self.commands.iter().any(|command| command.role.is_load());
+        self.executor.ledger.outcome.overlapped_faults = has_load.then_some(has_overlapped);
+        Ok(())
+    }
+
+    /// Only one `eventually_` or `finally_` command runs, because it may be destructive.
+    fn last(&mut self) -> Result {
+        let endings = self.with_role(|role| matches!(role, Role::Eventually | Role::Finally));
+        let mut ending = pick(&endings, &mut self.random).cloned();
+        if ending
+            .as_ref()
+            .is_some_and(|ending| ending.role == Role::Eventually)
+        {
+            self.executor
+                .cancel(|command| !matches!(command.role, Role::Declared(_)))?;
+        }
+        let all_completed = self.drain()? && self.executor.interrupted == 0;
+        if let Some(finally) = ending.take_if(|ending| ending.role == Role::Finally && !all_completed) {
+            ending = pick(&self.with_role(|role| role == Role::Eventually), &mut self.random).cloned();
+            if ending.is_none() {
+                self.executor.ledger.doubt(format!(
+                    "`{}` was skipped, because not all earlier commands completed",
+                    finally.task.name
+                ));
+            }
+        }
+        for command in self
+            .with_role(|role| role == Role::Declared(Phase::After))
+            .iter()
+            .chain(&ending)
+        {
+            self.run_alone(command)?;
+        }
+        for command in self.with_role(|role| matches!(role, Role::Declared(_))) {
+            if self.executor.ledger.entry(COMMAND, &command.task.name).status == Status::Unreached {
+                self.executor
+                    .ledger
+                    .doubt(format!("`{}` never completed", command.task.name));
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,166 @@
+//! Reading what the programs of a run write: their SDK output, their logs, and their requests for quiet periods.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use splitbrain_nemesis::node::Node;
+use splitbrain_nemesis::process::last_lines;
+use splitbrain_reports::assertions::Violation;
+
+use super::Context;
+use super::ledger::{DETAILS_CHARS_MAX, FORBIDDEN_LOG, Ledger};
+use super::tail::Tail;
+use crate::cluster::{exec, sdk};
+use crate::store::LOGS;
+
+const LOG_LINES: usize = 20;
+/// No program writes a line of this length with NUL bytes in it, but the gap in an oversized log reads like one.
+const GAP_MIN: usize = 4_096;
+
+/// A node, or the clients' side.
+struct Place {
+    node: Option<u16>,
+    outputs: Vec<Tail>,
+    logs: Vec<Tail>,
+}
+
+pub(super) struct Watcher<'a> {
+    context: &'a Context,
+    places: Vec<Place>,
+    /// How many quiet periods were granted.
+    pub(super) quiet_periods: u64,
+}
+
+impl Context {
+    /// A violation that is seen now.
+    pub(super) fn violation(&self, node: Option<u16>, details: String, logs: &[PathBuf]) -> Violation {
+        let place = node.map_or_else(
+            || "on the clients' side".to_owned(),
+            |node| format!("on {}", self.cluster.label(Node(node))),
+        );
+        let log = logs
+            .iter()
+            .flat_map(|log| last_lines(log, 0, LOG_LINES / logs.len().min(4)))
+            .collect();
+        Violation {
+            at_ns: self.clock.now_ns(),
+            place,
+            details,
+            log,
+            faults: Vec::new(),
+        }
+    }
+}
+
+impl<'a> Watcher<'a> {
+    pub(super) fn new(context: &'a Context) -> Self {
+        let place = |node: Option<u16>| {
+            let dir = node.map(|node| {
+                context
+                    .cluster
+                    .folder()
+                    .join("nodes")
+                    .join(Node(node).to_string())
+            });
+            let logs = dir
+                .iter()
+                .flat_map(|dir| LOGS.map(|log| Tail::new(dir.join(log))));
+            Place {
+                node,
+                outputs: Vec::new(),
+                logs: logs.collect(),
+            }
+        };
+        let nodes = context.cluster.all_nodes().into_iter().map(|node| Some(node.0));
+        Self {
+            context,
+            places: nodes.chain([None]).map(place).collect(),
+            quiet_periods: 0,
+        }
+    }
+
+    /// Reads what is new. `commands` are the node and the log of each running command. The SDK output files in `closed` are complete,
+    /// and are removed; with `is_last`, all files are complete.
+    pub(super) fn read(
+        &mut self,
+        ledger: &mut Ledger,
+        commands: &[(Option<u16>, PathBuf)],
+        closed: &[PathBuf],
+        is_last: bool,
+    ) {
+        let context = self.context;
+        for Place { node, outputs, logs } in &mut self.places {
+            let files = fs::read_dir(sdk::dir(&exec::state_of(*node)))
+                .into_iter()
+                .flatten()
+                .flatten();
+            for path in files.map(|entry| entry.path()) {
+                if sdk::is_output(&path) && !outputs.iter().any(|tail| tail.path == path) {
+                    outputs.push(Tail::new(path));
+                } else if path.extension().is_some_and(|extension| extension == sdk::QUIET) {
+                    self.quiet_periods += u64::from(grant_quiet(context, ledger, &path));
+                }
+            }
+            let node_logs: Vec<PathBuf> = logs.iter().map(|tail| tail.path.clone()).collect();
+            let of_commands = commands
+                .iter()
+                .filter(|(at, _)| at == node)
+                .map(|(_, log)| log.clone());
+            let all_logs: Vec<PathBuf> = node_logs.iter().cloned().chain(of_commands).collect();
+            for tail in outputs.iter_mut() {
+                tail.read(is_last || closed.contains(&tail.path), &mut |line| {
+                    ledger.take_message(line, context.clock.now_ns(), &|details| {
+                        context.violation(*node, details, &all_logs)
+                    });
+                });
+            }
+            outputs.retain(|tail| !closed.contains(&tail.path) || fs::remove_file(&tail.path).is_err());
+            for tail in logs
+                .iter_mut()
+                .filter(|_| !context.settings.forbidden_logs.is_empty())
+            {
+                tail.read(is_last, &mut |line| {
+                    if line.len() >= GAP_MIN && line.contains('\0') {
+                        ledger.doubt(
+                            "a log was shortened before it could be searched; raise SPLITBRAIN_MAX_LOG_MIB"
+                                .to_owned(),
+                        );
+                    }
+                    for pattern in context
+                        .settings
+                        .forbidden_logs
+                        .iter()
+                        .filter(|pattern| pattern.is_match(line))
+                    {
+                        let violation =
+                            || context.violation(*node, format!("{line:.DETAILS_CHARS_MAX$}"), &node_logs);
+                        ledger.fail(FORBIDDEN_LOG, pattern.as_str(), &violation);
+                    }
+                });
+            }
+        }
+    }
+}
+
+/// Returns whether the quiet period has begun, which lets the program that requested it go on.
+fn grant_quiet(context: &Context, ledger: &mut Ledger, request: &Path) -> bool {
+    let Some(text) = fs::read_to_string(request)
+        .ok()
+        .filter(|text| text.ends_with('\n'))
+    else {
+        return false;
+    };
+    let duration = text
+        .trim()
+        .parse()
+        .ok()
+        .and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
+    if duration.is_none() {
+        ledger.doubt(format!(
+            "ANTITHESIS_STOP_FAULTS was called with `{:.40}` instead of a number of seconds",
+            text.trim()
+        ));
+    }
+    context.quiet.request(duration.unwrap_or_default()) && fs::remove_file(request).is_ok()
+}

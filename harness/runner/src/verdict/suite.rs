@@ -1,0 +1,134 @@
+//! What a test suite contributes to the verdict.
+
+use splitbrain_nemesis::facility::Facility;
+use splitbrain_reports::assertions::{Assertion, SATISFIED, Status};
+use splitbrain_reports::results::{Claim, ClaimVerdict, Condition, Fault, LatencyMs, StalenessFigures};
+
+use super::evidence::{SUITE, condition};
+use crate::cluster::container;
+use crate::config::test_file::Test;
+use crate::suite::Outcome;
+
+/// How many of the faults before a violation are listed with it.
+const FAULTS_LISTED: usize = 8;
+
+/// The assertions, with the failed ones first and the faults that preceded each of these.
+pub(crate) fn assertions(suite: &Outcome, faults: &[Fault]) -> Vec<Assertion> {
+    let (mut failed, others): (Vec<_>, Vec<_>) = suite
+        .assertions
+        .iter()
+        .cloned()
+        .partition(|it| it.violation.is_some());
+    failed.sort_by_key(|assertion| assertion.violation.as_ref().map(|violation| violation.at_ns));
+    for violation in failed
+        .iter_mut()
+        .filter_map(|assertion| assertion.violation.as_mut())
+    {
+        let earlier: Vec<&Fault> = faults
+            .iter()
+            .filter(|fault| fault.felt_ns().start <= violation.at_ns)
+            .collect();
+        for fault in &earlier[earlier.len().saturating_sub(FAULTS_LISTED)..] {
+            let end = fault.stop_ns.filter(|end_ns| *end_ns <= violation.at_ns);
+            let end = end.map_or_else(
+                || "still active".to_owned(),
+                |end_ns| format!("healed at {:.1} s", end_ns as f64 / 1e9),
+            );
+            let (start, nodes) = (fault.start_ns as f64 / 1e9, fault.nodes.join(", "));
+            violation.faults.push(format!(
+                "{start:.1} s: {} {} ({nodes}), {end}",
+                fault.kind, fault.variant
+            ));
+        }
+    }
+    [failed, others].concat()
+}
+
+/// A violated claim for each failed assertion, or else one claim for all that passed. Campaigns and `shrink` go by claims.
+pub(crate) fn claims(system: &str, assertions: &[Assertion]) -> Vec<Claim> {
+    let claim = |subject: String, verdict, reason, anomaly| Claim {
+        system: system.to_owned(),
+        read_mode: subject,
+        claim: SATISFIED.to_owned(),
+        claim_overridden: false,
+        promise: "no assertion or test command fails".to_owned(),
+        verdict,
+        reason,
+        anomaly,
+        shape: None,
+        shown_by: Vec::new(),
+        strongest_model: None,
+        staleness: StalenessFigures::default(),
+        read_latency_ms: LatencyMs::default(),
+    };
+    let violated = assertions.iter().filter_map(|assertion| {
+        let violation = assertion.violation.as_ref()?;
+        let reason = format!("{}: {:.300}", violation.place, violation.details);
+        Some(claim(
+            assertion.title(),
+            ClaimVerdict::Invalid,
+            reason,
+            Some("failed-assertion".to_owned()),
+        ))
+    });
+    let mut claims: Vec<Claim> = violated.collect();
+    if claims.is_empty() && assertions.iter().any(could_have_failed) {
+        claims.push(claim(
+            "the test suite".to_owned(),
+            ClaimVerdict::Valid,
+            "no assertion or test command failed".to_owned(),
+            None,
+        ));
+    }
+    claims
+}
+
+fn could_have_failed(assertion: &Assertion) -> bool {
+    matches!(assertion.status, Status::Passed | Status::Failed)
+        && !["sometimes", "reachable"].contains(&assertion.kind.as_str())
+}
+
+/// The conditions for a pass.
+pub(crate) fn conditions(test: &Test, suite: &Outcome, faults: &[Fault]) -> Vec<Condition> {
+    let mut problems = suite.doubts.clone();
+    // An `unreachable` assertion passes even if its program does nothing.
+    let was_evaluated =
+        |assertion: &Assertion| could_have_failed(assertion) && assertion.kind != "unreachable";
+    if test.is_driverless() && !suite.assertions.iter().any(was_evaluated) {
+        problems.push("no test command completed, and no `always` assertion was evaluated".to_owned());
+    }
+    let mut conditions = Vec::new();
+    if !problems.is_empty() || suite.is_complete && !suite.assertions.is_empty() {
+        let advice = || {
+            "see commands.log and the logs of the nodes; exempt the nodes that run test commands from faults"
+                .to_owned()
+        };
+        conditions.push(condition(
+            SUITE,
+            "the test suite ran to its end",
+            &problems,
+            advice,
+        ));
+    }
+    if let Some(overlapped) = suite
+        .overlapped_faults
+        .filter(|_| test.is_driverless() && !faults.is_empty())
+    {
+        let problem = (!overlapped).then(|| "no test command ran during a fault".to_owned());
+        let advice =
+            || "make the commands run longer, or start the faults earlier with --schedule".to_owned();
+        conditions.push(condition(
+            "commands-during-faults",
+            "test commands ran during the faults",
+            problem.as_slice(),
+            advice,
+        ));
+    }
+    if test.schedule.needs(Facility::Disks) && container::without_volumes(test).1 {
+        let problem =
+            ["no container has a volume of its own, so disk faults cannot affect its data".to_owned()];
+        let advice = || "give each service a volume for its data directory".to_owned();
+        conditions.push(condition("data-on-disk", "", &problem, advice));
+    }
+    conditions
+}
