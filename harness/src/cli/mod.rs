@@ -6,6 +6,7 @@ mod check_claim;
 mod check_modes;
 mod check_report;
 mod complete;
+mod compose;
 mod doctor;
 mod export;
 mod export_keys;
@@ -71,6 +72,7 @@ Examples:
   splitbrain run raft --nemesis partition,kill
   splitbrain run zab --nodes 3 --nemesis partition:isolated-leader --time-limit 20s
   splitbrain run my-system.toml --nemesis kill
+  splitbrain run compose.yaml --nemesis partition,kill
 
 {all-args}{after-help}";
 
@@ -149,6 +151,10 @@ enum Command {
     /// Write a system file to start from
     #[command(after_help = init::EXAMPLES)]
     Init(init::InitArgs),
+    /// Print the system file that a compose file stands for
+    ///
+    /// It need not be saved: every command accepts the compose file itself.
+    Compose(compose::ComposeArgs),
     /// Check which faults this machine supports, or whether a system file works
     ///
     /// With a system, starts its cluster, tries each operation once, and shows the requests and responses.
@@ -283,6 +289,7 @@ fn dispatch(command: Command, files: &[Bundled]) -> Result<ExitCode> {
         Command::KnownBugs(options) => known_bugs::known_bugs(&options).map(ExitCode::from),
         Command::Mutants(options) => mutants::mutants(&options).map(ExitCode::from),
         Command::Init(args) => init::init(&args).map(ExitCode::from),
+        Command::Compose(args) => compose::show(&args).map(ExitCode::from),
         Command::Doctor(args) => doctor::doctor(args),
         Command::Supervise { dir } => Ok(splitbrain_runner::supervise(&dir)),
         Command::List(args) => {

@@ -11,14 +11,22 @@ const REGENERATE: &str = "UPDATE_CLI_REFERENCE=1 cargo test -p splitbrain --lib 
 const COLUMNS: usize = 120;
 
 /// The environment variables that belong to no option.
-const ENVIRONMENT: [(&str, &str); 5] = [
+const ENVIRONMENT: [(&str, &str); 7] = [
     (
         splitbrain_runner::fetch::CACHE,
-        "Directory for downloaded releases [default: ~/.cache/splitbrain]",
+        "Directory for downloaded releases and unpacked images [default: ~/.cache/splitbrain]",
     ),
     (
         splitbrain_runner::fetch::ALLOW_UNPINNED,
         "Set to 1 to run third-party builds that have no pinned SHA-256",
+    ),
+    (
+        splitbrain_runner::fetch::image::IMAGES,
+        "Archives and OCI layouts in which image names are looked up first, separated by `:`",
+    ),
+    (
+        splitbrain_runner::fetch::image::MAX_LAYER,
+        "Size limit of an unpacked image layer, in MiB [default: 8192]",
     ),
     (
         splitbrain_runner::store::limits::MAX_LOG,

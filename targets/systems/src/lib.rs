@@ -5,6 +5,7 @@
 
 mod bundled;
 mod catalog;
+pub mod compose;
 mod external;
 mod file;
 pub mod input_file;

@@ -8,6 +8,7 @@ use splitbrain_checker::history::VersionScope;
 use splitbrain_drivers::Driver;
 use splitbrain_drivers::settings::SettingError;
 use splitbrain_nemesis::schedule::{FaultKind, FaultVariant};
+use splitbrain_systems::compose::is_compose_file;
 use splitbrain_systems::{
     Install, MutantInfo, Properties, REGISTER, ReadModeInfo, System, SystemFile, catalog_file, register,
     released,
@@ -86,7 +87,9 @@ pub fn duplicate_name(name: &str, first: &str, second: &str) -> Failure {
 pub fn names_a_file(system: &str) -> bool {
     let extension = Path::new(system).extension();
     // A symbolic link may have led to a file without the extension, and stored commands name that file.
-    extension.is_some_and(|extension| extension == "toml") || system.starts_with('/')
+    extension.is_some_and(|extension| extension == "toml")
+        || is_compose_file(Path::new(system))
+        || system.starts_with('/')
 }
 
 /// What `raft`, `raft/commit-older-term` or a file names: a system, and perhaps a bug to plant into it.
@@ -115,7 +118,10 @@ fn own_system(file: &Path) -> Result<&'static dyn System> {
             file.display()
         )));
     }
-    let own = SystemFile::read(file).map_err(|error| fail(&error))?;
+    let own = match is_compose_file(file) {
+        true => super::compose::system(file)?,
+        false => SystemFile::read(file).map_err(|error| fail(&error))?,
+    };
     let system = of_file(&own)?;
     let invalid = |path: &[&str], error: &dyn std::fmt::Display| invalid(&own, path, error);
     let driver = system.properties().driver;

@@ -6,6 +6,7 @@ mod byzantine;
 pub mod catalog;
 pub mod claims;
 pub mod completion;
+pub mod compose;
 pub mod defaults;
 mod disks;
 pub mod fault_weights;

@@ -21,7 +21,7 @@ mod table;
 pub use options::CompareOptions;
 
 use splitbrain_reports::comparison::{Comparison, Run, Setting, comparison_page};
-use splitbrain_reports::results::{Results, RunVerdict};
+use splitbrain_reports::results::{ClaimVerdict, Results, RunVerdict};
 
 use self::contestants::Entrant;
 use self::plan::{Plan, PlannedRun, Shape};
@@ -204,7 +204,12 @@ impl<'a> Field<'a> {
         }
         // What is broken beside the read modes, or by several of them together, has no row of its own.
         let modes = planned.test.read_modes.len();
-        for claim in results.claims.iter().skip(modes) {
+        for claim in results
+            .claims
+            .iter()
+            .skip(modes)
+            .filter(|claim| claim.verdict != ClaimVerdict::Valid)
+        {
             self.notes.push(format!(
                 "{}: {}: {}",
                 self.describe(planned),

@@ -37,12 +37,11 @@ pub struct CompareOptions {
     /// Read modes to test; SYSTEM/MODE applies to one system [default: all]
     #[arg(long = "read-mode", visible_alias = "read-modes", value_name = "MODE,…", value_delimiter = ',', help_heading = "Systems", add = completion::read_mode())]
     pub read_modes: Vec<String>,
-    /// Cluster sizes
+    /// Cluster sizes [default: 3,5, or the size of a compose file]
     #[arg(
         long,
         value_name = "N,…",
         value_delimiter = ',',
-        default_value = "3,5",
         value_parser = count_of_nodes,
         allow_negative_numbers = true,
         help_heading = "Systems"

@@ -16,6 +16,8 @@ use crate::test_file::Test;
 use crate::units::Concurrency;
 use crate::workload::{Weights, Workload};
 
+const NODES_DEFAULT: [u16; 2] = [3, 5];
+
 /// Threads per node and read mode, as in a single run.
 const THREADS_PER_MODE: usize = 2;
 /// Beyond so many groups of threads, systems with unlike numbers of read modes get no number that divides evenly
@@ -96,6 +98,25 @@ impl CompareOptions {
             )));
         }
         let mut entrants = contestants(&self.system_names())?;
+        let mut files = entrants
+            .iter()
+            .filter_map(|entrant| entrant.system.properties().file);
+        if let Some(file) = files.clone().find(|file| file.is_driverless()) {
+            return Err(Failure::Usage(format!(
+                "{} has no driver, so there are no histories to compare; name one in `client`, or use a campaign",
+                file.name
+            )));
+        }
+        if self.nodes.is_empty() {
+            let fixed = files
+                .find(|file| file.fixed_size)
+                .map(|file| vec![file.default_nodes()]);
+            return Self {
+                nodes: fixed.unwrap_or(NODES_DEFAULT.to_vec()),
+                ..self.clone()
+            }
+            .plan();
+        }
         let workload = catalog::workload(&self.workload)?;
         assign_modes(&mut entrants, &self.read_modes, workload)?;
         for entrant in &mut entrants {

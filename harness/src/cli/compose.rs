@@ -1,0 +1,34 @@
+//! `compose`: shows how a compose file is read.
+
+use std::path::PathBuf;
+
+use clap::Args;
+
+use crate::config::compose;
+use crate::exit::Exit;
+use crate::failure::Result;
+use crate::output;
+
+/// The arguments of `compose`.
+#[derive(Args, Debug)]
+pub(super) struct ComposeArgs {
+    /// The compose file
+    #[arg(value_name = "FILE", default_value = "compose.yaml")]
+    file: PathBuf,
+    /// Print the services as one line of JSON instead, like `docker compose config`. It needs no images
+    #[arg(long)]
+    json: bool,
+}
+
+/// Prints the system file that a compose file stands for.
+pub(super) fn show(args: &ComposeArgs) -> Result<Exit> {
+    output::print(&match args.json {
+        true => format!("{}\n", compose::project(&args.file)?.model),
+        false => splitbrain_systems::SystemFile {
+            file: PathBuf::new(),
+            ..compose::system(&args.file)?
+        }
+        .to_toml(),
+    });
+    Ok(Exit::Pass)
+}

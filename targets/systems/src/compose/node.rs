@@ -1,0 +1,298 @@
+//! From one replica of a service to the container and the process of a node.
+
+use serde_json::Value;
+
+use super::{Object, Project, fields, is_true, list, text, texts};
+use crate::file::{ConfigFile, Container, NO_HEALTH_CHECK, Process, Setup, SystemFile, Volume, When};
+
+const REPLICAS_MAX: usize = 100;
+
+/// One replica of a service.
+pub(super) struct Node<'a> {
+    pub(super) service: &'a str,
+    pub(super) spec: &'a Value,
+    /// Its number among the replicas, from 1.
+    pub(super) replica: usize,
+    pub(super) group: Option<String>,
+    /// Its position in its group.
+    pub(super) index: usize,
+}
+
+impl Node<'_> {
+    fn condition(&self) -> Option<String> {
+        Some(format!("index == {}", self.index))
+    }
+
+    /// The template expression for its address.
+    fn ip(&self) -> String {
+        let nodes = self
+            .group
+            .as_ref()
+            .map_or("nodes".to_owned(), |group| format!("groups['{group}']"));
+        format!("{nodes}[{}].ip", self.index)
+    }
+}
+
+impl Project {
+    pub(super) fn image(&self, name: &str, service: &Value) -> String {
+        match &service["image"] {
+            Value::Null => format!("{}-{name}", self.name()),
+            image => text(image),
+        }
+    }
+
+    pub(super) fn build(&self, name: &str, service: &Value) -> String {
+        let image = &service["image"];
+        // Several services often share the image that one of them builds.
+        let builds = |(other, spec): &(&String, &Value)| {
+            !spec["build"].is_null() && (*other == name || !image.is_null() && spec["image"] == *image)
+        };
+        let path = self.path.display().to_string().replace('\'', r"'\''");
+        let builder = fields(&self.model["services"]).iter().find(builds);
+        builder.map_or_else(String::new, |(name, _)| {
+            format!("docker compose -f '{path}' build {name}")
+        })
+    }
+
+    /// The volumes and the tmpfs directories of a service.
+    pub(super) fn mounts(&self, service: &Value) -> Result<[Vec<String>; 2], String> {
+        let without_options = |path: &String| path.split(':').next().unwrap_or_default().to_owned();
+        let (mut volumes, mut tmpfs) = (
+            Vec::new(),
+            texts(&service["tmpfs"])
+                .iter()
+                .map(without_options)
+                .collect::<Vec<_>>(),
+        );
+        for volume in list(&service["volumes"]) {
+            let (source, target) = (text(&volume["source"]), text(&volume["target"]));
+            let mode = if is_true(&volume["read_only"]) { "ro" } else { "rw" };
+            let mount = format!("{source}:{target}:{mode}");
+            if let Some(problem) = Volume::parse(&mount).problem() {
+                return Err(problem);
+            }
+            match text(&volume["type"]).as_str() {
+                "tmpfs" => tmpfs.push(target),
+                "volume" if !source.is_empty() && !fields(&self.model["volumes"]).contains_key(&source) => {
+                    return Err(format!(
+                        "the volume {source} is undefined; add it to the top-level `volumes`"
+                    ));
+                }
+                _ => volumes.push(mount),
+            }
+        }
+        Ok([volumes, tmpfs])
+    }
+
+    /// Mounts the configs and the secrets of a node. Inline ones become files in its data directory.
+    fn add_configs(
+        &self,
+        file: &mut SystemFile,
+        node: &Node<'_>,
+        volumes: &mut Vec<String>,
+    ) -> Result<(), String> {
+        for (section, dir) in [("configs", ""), ("secrets", "/run/secrets")] {
+            for used in list(&node.spec[section]) {
+                let name = text(&used["source"]);
+                let target = used["target"].as_str().unwrap_or(&name);
+                let target = if target.starts_with('/') {
+                    target.to_owned()
+                } else {
+                    format!("{dir}/{target}")
+                };
+                let config = &self.model[section][&name];
+                if let Some(path) = config["file"].as_str() {
+                    volumes.push(literal(&format!("{path}:{target}:ro"), &[]));
+                    continue;
+                }
+                let content = config["content"].as_str().or(self
+                    .variables
+                    .get(&text(&config["environment"]))
+                    .map(String::as_str));
+                let missing = || {
+                    format!(
+                        "`{section}.{name}` is external, undefined or unset, which is unsupported; give it a `file`"
+                    )
+                };
+                let (path, template) = (
+                    format!("{section}/{}", volumes.len()),
+                    literal(content.ok_or_else(missing)?, &[]),
+                );
+                volumes.push(format!("{{{{ data }}}}/{path}:{}:ro", literal(&target, &[])));
+                file.files.push(ConfigFile {
+                    path,
+                    group: node.group.clone(),
+                    condition: node.condition(),
+                    once: true,
+                    template,
+                });
+            }
+        }
+        Ok(())
+    }
+
+    fn aliases(&self, node: &Node<'_>) -> Vec<String> {
+        let (name, spec, project) = (node.service, node.spec, self.name());
+        let mut aliases = vec![name.to_owned(), format!("{project}-{name}-{}", node.replica)];
+        aliases.extend(texts(&spec["container_name"]));
+        aliases.extend(
+            fields(&spec["networks"])
+                .values()
+                .flat_map(|network| texts(&network["aliases"])),
+        );
+        let links = fields(&self.model["services"])
+            .values()
+            .flat_map(|other| texts(&other["links"]));
+        aliases.extend(links.filter_map(|link| Some(link.strip_prefix(name)?.strip_prefix(':')?.to_owned())));
+        aliases.extend(
+            texts(&spec["domainname"])
+                .iter()
+                .map(|domain| format!("{}.{domain}", hostname(node))),
+        );
+        aliases
+    }
+
+    pub(super) fn add_node(
+        &mut self,
+        file: &mut SystemFile,
+        node: &Node<'_>,
+        nodes: &[Node<'_>],
+        has_driver: bool,
+    ) -> Result<(), String> {
+        let mut addresses = Vec::new();
+        for other in nodes {
+            let fixed = fields(&other.spec["networks"])
+                .values()
+                .filter_map(|network| network["ipv4_address"].as_str());
+            addresses.extend(fixed.map(|address| (address, other.ip())));
+        }
+        if !addresses.is_empty() {
+            self.warn("nodes have their own addresses; each `ipv4_address` is replaced in commands and variables, but not in files".to_owned());
+        }
+        let spec = node.spec;
+        let plain = |value: &Value| literal(&text(value), &addresses);
+        let words = |value: &[Value]| value.iter().map(plain).collect::<Vec<_>>();
+        let [mut volumes, tmpfs] = self
+            .mounts(spec)?
+            .map(|paths| paths.iter().map(|path| literal(path, &[])).collect());
+        self.add_configs(file, node, &mut volumes)?;
+        let mut container = Container {
+            group: node.group.clone(),
+            condition: node.condition(),
+            image: literal(&self.image(node.service, spec), &[]),
+            build: self.build(node.service, spec),
+            hostname: literal(&hostname(node), &[]),
+            aliases: self
+                .aliases(node)
+                .iter()
+                .map(|alias| literal(alias, &[]))
+                .collect(),
+            entrypoint: spec.get("entrypoint").map(|entrypoint| words(list(entrypoint))),
+            user: plain(&spec["user"]),
+            workdir: plain(&spec["working_dir"]),
+            volumes,
+            tmpfs,
+            stop_signal: text(&spec["stop_signal"]),
+            ..Container::default()
+        };
+        for (name, how) in fields(&spec["depends_on"]) {
+            let condition = match text(&how["condition"]).as_str() {
+                "service_started" => "started",
+                "service_healthy" => "healthy",
+                COMPLETED => "completed",
+                other => {
+                    return Err(format!(
+                        "unknown condition `{other}`; use service_started, service_healthy or {COMPLETED}"
+                    ));
+                }
+            };
+            if nodes.iter().any(|other| other.service == name) {
+                container.depends_on.0.insert(name.clone(), condition.to_owned());
+            }
+        }
+        let (restart, oneshot) = (
+            text(&spec["restart"]),
+            is_job(node.service, fields(&self.model["services"])),
+        );
+        let always_restarts = matches!(restart.as_str(), "always" | "unless-stopped");
+        let mut process = Process {
+            name: node.service.to_owned(),
+            command: words(list(&spec["command"])),
+            group: node.group.clone(),
+            condition: node.condition(),
+            restart: always_restarts || restart.starts_with("on-failure"),
+            oneshot,
+            may_exit: !oneshot && !always_restarts && (node.group.is_some() || !has_driver),
+            ..Process::default()
+        };
+        process.env.0 = fields(&spec["environment"])
+            .iter()
+            .map(|(name, value)| (name.clone(), plain(value)))
+            .collect();
+        process.ready.command = match list(&spec["healthcheck"]["test"]) {
+            _ if is_true(&spec["healthcheck"]["disable"]) => vec![NO_HEALTH_CHECK.to_owned()],
+            [kind, rest @ ..] if kind == "CMD" => words(rest),
+            [kind, rest @ ..] if kind == "CMD-SHELL" => {
+                words(&[&["/bin/sh".into(), "-c".into()], rest].concat())
+            }
+            [kind, ..] if kind == NO_HEALTH_CHECK => vec![NO_HEALTH_CHECK.to_owned()],
+            [] => Vec::new(),
+            _ => {
+                return Err("`healthcheck.test` is invalid; begin it with CMD, CMD-SHELL or NONE".to_owned());
+            }
+        };
+        file.setup
+            .extend(list(&spec["post_start"]).iter().map(|hook| Setup {
+                command: words(list(&hook["command"])),
+                when: When::AfterStart,
+                group: node.group.clone(),
+                condition: node.condition(),
+                each_node: false,
+                on_node: true,
+                retry: false,
+            }));
+        file.containers.push(container);
+        file.processes.push(process);
+        Ok(())
+    }
+}
+
+const COMPLETED: &str = "service_completed_successfully";
+
+/// Whether another service waits for this one to complete.
+pub(super) fn is_job(name: &str, services: &Object) -> bool {
+    services
+        .values()
+        .any(|other| other["depends_on"][name]["condition"] == COMPLETED)
+}
+
+pub(super) fn replicas(service: &Value) -> usize {
+    let stated = [&service["scale"], &service["deploy"]["replicas"]]
+        .into_iter()
+        .find_map(|it| text(it).parse().ok());
+    // One more than a cluster can have, so that the check of its size fails.
+    stated.unwrap_or(1).min(REPLICAS_MAX + 1)
+}
+
+fn hostname(node: &Node<'_>) -> String {
+    match node.spec["hostname"].as_str() {
+        Some(stated) if !stated.is_empty() => stated.to_owned(),
+        _ if replicas(node.spec) > 1 => format!("{}-{}", node.service, node.replica),
+        _ => node.service.to_owned(),
+    }
+}
+
+/// A template that renders as `text`, with each of the fixed addresses replaced by its expression.
+fn literal(text: &str, addresses: &[(&str, String)]) -> String {
+    let is_address = |c: char| c.is_ascii_digit() || c == '.';
+    let mut template = String::new();
+    for part in text.split_inclusive(|c| !is_address(c)) {
+        let (run, end) = part.split_at(part.trim_end_matches(|c| !is_address(c)).len());
+        match addresses.iter().find(|(address, _)| *address == run) {
+            Some((_, expression)) => template += &format!("{{{{ {expression} }}}}"),
+            None => template += run,
+        }
+        template += if end == "{" { "{{ '{' }}" } else { end };
+    }
+    template
+}

@@ -1,0 +1,311 @@
+//! From the services of a project to a system description. Each replica of a service is a node with one container.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Value, json};
+
+use super::node::{Node, is_job, replicas};
+use super::{Object, Project, dir_of, fields, list, text, texts};
+use crate::file::{Group, SystemFile, TAKEN};
+
+/// The extension that holds the settings of a test.
+const EXTENSION: &str = "x-splitbrain";
+/// Where Antithesis looks for test templates.
+const TEMPLATES: &str = "/opt/antithesis/test/v1";
+/// The keys of a system file that the services determine.
+const DERIVED: [&str; 8] = [
+    "image",
+    "container",
+    "process",
+    "group",
+    "command",
+    "file",
+    "files",
+    "install",
+];
+
+/// Returns whether an image has this directory, or `None` if the image is unavailable. Its arguments are the image, the command that builds it, and the directory.
+type HasDirectory<'a> = &'a dyn Fn(&str, &str, &str) -> Option<bool>;
+
+impl Project {
+    /// The system that the project describes.
+    ///
+    /// # Errors
+    /// The cause and the fix, if it uses an unsupported feature or its `x-splitbrain` is invalid.
+    pub fn system(&mut self, has_directory: HasDirectory<'_>) -> Result<SystemFile, String> {
+        self.check_features()?;
+        let model = self.model.clone();
+        let mut services = fields(&model["services"]).clone();
+        services.retain(|_, service| replicas(service) > 0);
+        let mut settings = self.settings()?;
+        let mut named = |key: &str| {
+            settings
+                .remove(key)
+                .map(|names| service_names(key, &names, &services))
+                .transpose()
+        };
+        let (with_clients, exempt) = (named("nodes")?, named("exempt")?);
+
+        let has_driver = settings.contains_key("client") || settings.contains_key("read-mode");
+        let testers = self.find_suite(&mut settings, &services, has_driver, has_directory)?;
+        let is_job = |name: &String| is_job(name, &services);
+        let has_server = services
+            .keys()
+            .any(|name| !is_job(name) && !testers.contains(name));
+        let mut exempt = exempt.unwrap_or(if has_server { testers } else { Vec::new() });
+        exempt.extend(services.keys().filter(|name| is_job(name)).cloned());
+        let with_clients = with_clients.unwrap_or_else(|| {
+            let names = default_nodes(&services, &exempt, has_driver);
+            if services
+                .keys()
+                .any(|name| !names.contains(name) && !exempt.contains(name))
+            {
+                self.warn(format!(
+                    "clients connect to {}; set `{EXTENSION}.nodes` to confirm or change that",
+                    names.join(", ")
+                ));
+            }
+            names
+        });
+        if with_clients.is_empty() {
+            return Err(format!(
+                "no service is subject to faults; add one to `services`, or shorten `{EXTENSION}.exempt`"
+            ));
+        }
+        if let Some(name) = with_clients.iter().find(|name| exempt.contains(name)) {
+            return Err(format!(
+                "{name} is in `{EXTENSION}.nodes`, but it is exempt from faults; remove it from one list"
+            ));
+        }
+        let nodes = nodes(&services, &with_clients);
+        place_commands(&mut settings, &nodes)?;
+        let mut file = SystemFile::from_json(&settings).map_err(|error| format!("{EXTENSION}: {error}"))?;
+        file.nodes = u16::try_from(nodes.iter().filter(|node| node.group.is_none()).count()).ok();
+        (file.fixed_size, file.folder, file.file) = (true, dir_of(&self.path).to_owned(), self.path.clone());
+        for node in &nodes {
+            if let (Some(name), 1) = (node.group.clone(), node.replica) {
+                let faults = !exempt.iter().any(|name| name == node.service);
+                file.groups.push(Group {
+                    name,
+                    count: replicas(node.spec) as u16,
+                    faults,
+                });
+            }
+            let added = self.add_node(&mut file, node, &nodes, has_driver);
+            added.map_err(|error| format!("service {}: {error}", node.service))?;
+        }
+        file.validate().map_err(|error| error.message)?;
+        Ok(file)
+    }
+
+    /// Completes the settings of an Antithesis suite. Returns the services that have test templates.
+    fn find_suite(
+        &mut self,
+        settings: &mut Object,
+        services: &Object,
+        has_driver: bool,
+        has_directory: HasDirectory<'_>,
+    ) -> Result<Vec<String>, String> {
+        let mut testers = Vec::new();
+        let templates = settings
+            .get("test-templates")
+            .map(text)
+            .or((!has_driver).then(|| TEMPLATES.to_owned()));
+        for (name, service) in services {
+            // Its errors come before those of a missing image.
+            self.mounts(service)?;
+            if let Some(dir) = &templates
+                && (mounts_within(service, dir)
+                    || has_directory(&self.image(name, service), &self.build(name, service), dir)
+                        .ok_or("an image is unavailable")?)
+            {
+                testers.push(name.clone());
+            }
+        }
+        if !testers.is_empty() {
+            settings.insert("test-templates".to_owned(), templates.into());
+        }
+        if !has_driver
+            && (!testers.is_empty()
+                || !["test", "forbidden-logs"]
+                    .iter()
+                    .any(|key| settings.contains_key(*key)))
+        {
+            settings.insert("assertions".to_owned(), true.into());
+            if settings.entry("setup-signal").or_insert(true.into()) == true && testers.is_empty() {
+                self.warn(format!(
+                    "there is no `{EXTENSION}.client` and no test template, so only Antithesis assertions are checked, after the setup signal; see docs/guides/compose.md"
+                ));
+            }
+        }
+        Ok(testers)
+    }
+
+    /// The content of `x-splitbrain`, with a name.
+    fn settings(&self) -> Result<Object, String> {
+        let written = &self.model[EXTENSION];
+        if !written.is_null() && !written.is_object() {
+            return Err(format!(
+                "`{EXTENSION}` is not a mapping; see docs/guides/compose.md"
+            ));
+        }
+        if fields(&self.model["services"])
+            .values()
+            .any(|service| !service[EXTENSION].is_null())
+        {
+            return Err(format!(
+                "`{EXTENSION}` is inside a service; move it to the top level"
+            ));
+        }
+        let mut settings = fields(written).clone();
+        if let Some(key) = DERIVED.iter().find(|key| settings.contains_key(**key)) {
+            return Err(format!(
+                "the services determine `{key}`; remove it from `{EXTENSION}`"
+            ));
+        }
+        let stem = self.path.file_stem().unwrap_or_default().to_string_lossy();
+        let is_usual = ["compose", "docker-compose"].contains(&&*stem) || !self.model["name"].is_null();
+        let name = if is_usual { self.name() } else { &stem };
+        let name = name
+            .to_lowercase()
+            .replace(|c: char| !c.is_ascii_alphanumeric(), "-");
+        let name = match name.as_str() {
+            "" => "compose".to_owned(),
+            taken if TAKEN.contains(&taken) => format!("{name}-compose"),
+            _ => name,
+        };
+        settings.entry("name").or_insert(name.into());
+        Ok(settings)
+    }
+
+    pub(super) fn name(&self) -> &str {
+        self.variables
+            .get("COMPOSE_PROJECT_NAME")
+            .map_or("", String::as_str)
+    }
+}
+
+/// Whether a service mounts something at, in or above a directory.
+fn mounts_within(service: &Value, dir: &str) -> bool {
+    let dir = std::path::Path::new(dir);
+    list(&service["volumes"])
+        .iter()
+        .filter(|volume| volume["type"] == "bind")
+        .any(|volume| {
+            let (source, target) = (
+                text(&volume["source"]),
+                std::path::PathBuf::from(text(&volume["target"])),
+            );
+            target.starts_with(dir)
+                || dir
+                    .strip_prefix(&target)
+                    .is_ok_and(|rest| std::path::Path::new(&source).join(rest).is_dir())
+        })
+}
+
+fn service_names(key: &str, names: &Value, services: &Object) -> Result<Vec<String>, String> {
+    let names = texts(names);
+    for (index, name) in names.iter().enumerate() {
+        if !services.contains_key(name) || names[..index].contains(name) {
+            let known = services.keys().cloned().collect::<Vec<_>>().join(", ");
+            return Err(format!(
+                "`{EXTENSION}.{key}` has the unknown or repeated service `{name}`; list some of {known}"
+            ));
+        }
+    }
+    Ok(names)
+}
+
+/// The services that a driver talks to: those with the most common image. Without a driver, all that are subject to faults.
+fn default_nodes(services: &Object, exempt: &[String], has_driver: bool) -> Vec<String> {
+    let mut by_image: BTreeMap<String, (usize, Vec<String>)> = BTreeMap::new();
+    // A service that forms the cluster, or monitors it, often has the servers' image.
+    let is_tool = |service: &Value| {
+        let needed = fields(&service["depends_on"])
+            .keys()
+            .filter_map(|name| services.get(name));
+        let is_server = ["ports", "expose", "healthcheck"]
+            .iter()
+            .any(|key| !service[*key].is_null());
+        has_driver && !is_server && needed.filter(|other| other["image"] == service["image"]).count() > 1
+    };
+    for (name, service) in services
+        .iter()
+        .filter(|(name, service)| !exempt.contains(name) && !is_tool(service))
+    {
+        let image = if has_driver {
+            text(service.get("image").unwrap_or(&service["build"]))
+        } else {
+            String::new()
+        };
+        let (count, names) = by_image.entry(image).or_default();
+        *count += replicas(service);
+        names.push(name.clone());
+    }
+    by_image
+        .into_values()
+        .rev()
+        .max_by_key(|(count, _)| *count)
+        .unwrap_or_default()
+        .1
+}
+
+/// All nodes. Each service without clients is a group.
+fn nodes<'a>(services: &'a Object, with_clients: &'a [String]) -> Vec<Node<'a>> {
+    let mut nodes = Vec::new();
+    for name in with_clients
+        .iter()
+        .chain(services.keys().filter(|name| !with_clients.contains(name)))
+    {
+        let (spec, group) = (
+            &services[name],
+            (!with_clients.contains(name)).then(|| name.replace('.', "_")),
+        );
+        for replica in 1..=replicas(spec) {
+            let index = if group.is_some() { replica - 1 } else { nodes.len() };
+            nodes.push(Node {
+                service: name,
+                spec,
+                replica,
+                group: group.clone(),
+                index,
+            });
+        }
+    }
+    nodes
+}
+
+/// Replaces the `service` of a test or set-up command with the keys that select its node.
+fn place_commands(settings: &mut Object, nodes: &[Node<'_>]) -> Result<(), String> {
+    let lists = settings
+        .iter_mut()
+        .filter(|(key, _)| *key == "test" || *key == "setup");
+    for command in lists
+        .filter_map(|(_, commands)| commands.as_array_mut())
+        .flatten()
+    {
+        let Some(name) = command
+            .as_object_mut()
+            .and_then(|command| command.remove("service"))
+        else {
+            continue;
+        };
+        let unknown =
+            || format!("a command in `{EXTENSION}` names the unknown service {name}; correct its `service`");
+        let node = nodes
+            .iter()
+            .find(|node| name == node.service)
+            .ok_or_else(unknown)?;
+        command["if"] = format!(
+            "index >= {} and index < {}",
+            node.index,
+            node.index + replicas(node.spec)
+        )
+        .into();
+        command["on-node"] = true.into();
+        if let Some(group) = &node.group {
+            command["group"] = json!(group);
+        }
+    }
+    Ok(())
+}
