@@ -330,6 +330,16 @@ fn the_system_file_reference_and_the_schema_list_exactly_the_accepted_keys() {
             json!({"action": [{"unknown": 0}]}),
         ),
         (
+            "Test commands",
+            "/properties/test/items",
+            json!({"test": [{"unknown": 0}]}),
+        ),
+        (
+            "Containers",
+            "/properties/container/items",
+            json!({"container": [{"unknown": 0}]}),
+        ),
+        (
             "Groups",
             "/properties/group/items",
             json!({"group": [{"unknown": 0}]}),

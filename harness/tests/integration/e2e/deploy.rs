@@ -6,7 +6,7 @@ use std::process::Command;
 use crate::support::{Workspace, assert_contains, repository, said};
 
 /// Runs a shell script in the workspace, with `$REPOSITORY` and `$BINARY` set. It must succeed.
-fn shell(workspace: &Workspace, script: &str) -> String {
+pub(super) fn shell(workspace: &Workspace, script: &str) -> String {
     let output = Command::new("sh")
         .args(["-ec", script])
         .env("REPOSITORY", repository(""))
@@ -41,10 +41,10 @@ fn packages_contain_the_binary_and_its_documentation() {
 
 #[test]
 #[ignore = "needs actionlint; run make test-systems"]
-fn the_github_workflow_is_valid() {
+fn the_github_workflows_are_valid() {
     shell(
         &Workspace::new(),
-        r#"actionlint "$REPOSITORY/deploy/github/nightly.yml""#,
+        r#"actionlint "$REPOSITORY"/deploy/github/*.yml"#,
     );
 }
 

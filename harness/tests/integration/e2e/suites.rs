@@ -1,0 +1,237 @@
+//! Test commands, assertions and forbidden log patterns.
+
+use splitbrain_reports::assertions::Status;
+
+use super::containers::{build, expect, write_script};
+use crate::support::{Workspace, assert_contains};
+
+const RUN: &str = "--schedule faults.toml --time-limit 4s --junit junit.xml";
+/// A shell function that reports an assertion, given its type, its message, its condition, and whether it is a hit.
+const ASSERT: &str = r#"report() {
+    printf '{"antithesis_assert": {"assert_type": "%s", "message": "%s", "condition": %s, "hit": %s, "details": {"n": 7}}}\n' "$@" \
+        >>"$ANTITHESIS_OUTPUT_DIR/sdk.jsonl"
+}"#;
+
+/// An Antithesis suite with these commands. Its server `db` appends a line to `/shared/starts` at each start.
+fn suite(faults: &[&str], commands: &[(&str, &str)]) -> Workspace {
+    let workspace = Workspace::with_faults(faults);
+    for (name, script) in commands {
+        write_script(
+            &workspace,
+            &format!("main/{name}"),
+            &format!("{ASSERT}\n{script}"),
+        );
+    }
+    let setup = r#"sleep 0.3; : >/tmp/set-up
+        echo '{"antithesis_setup": {"status": "complete"}}' >>"$ANTITHESIS_OUTPUT_DIR/sdk.jsonl"
+        exec sleep 1000"#;
+    write_script(&workspace, "setup", setup);
+    build(
+        &workspace,
+        "db",
+        r#"{"Cmd": ["sh", "-c", "echo >>/shared/starts; exec sleep 1000"]}"#,
+        "",
+    );
+    build(
+        &workspace,
+        "client",
+        r#"{"Cmd": ["/setup"]}"#,
+        "mkdir rmdir setup=/setup main=/opt/antithesis/test/v1/main",
+    );
+    let file = "
+services:
+  db: { image: db, volumes: ['shared:/shared'], healthcheck: { test: test -s /shared/starts } }
+  client: { image: client, volumes: ['shared:/shared'], depends_on: { db: { condition: service_healthy } } }
+volumes: { shared: }";
+    workspace.write("compose.yaml", file);
+    workspace
+}
+
+fn statuses(workspace: &Workspace) -> Vec<(String, Status)> {
+    let mut all: Vec<_> = workspace
+        .results()
+        .assertions
+        .into_iter()
+        .map(|it| (it.name, it.status))
+        .collect();
+    all.sort_by(|a, b| a.0.cmp(&b.0));
+    all
+}
+
+#[test]
+fn the_commands_of_a_template_run_by_their_prefixes() {
+    let workspace = suite(
+        &["pause one 300ms 2500ms"],
+        &[
+            ("first_prepare", "test -e /tmp/set-up; mkdir /tmp/drivers"),
+            (
+                "parallel_driver_a",
+                "mkdir /tmp/drivers/$$; test ! -e /tmp/drivers/serial; rmdir /tmp/drivers/$$",
+            ),
+            (
+                "serial_driver_b",
+                "mkdir /tmp/drivers/serial; sleep 0.05; test $(echo /tmp/drivers/*) = /tmp/drivers/serial; rmdir /tmp/drivers/*",
+            ),
+            ("anytime_c", "test -e /tmp/drivers"),
+            ("finally_d", "rmdir /tmp/drivers"),
+            ("helper_e", "false"),
+        ],
+    );
+    expect(&workspace, &format!("run compose.yaml {RUN} --seed 1"), 0);
+    let names = [
+        "anytime_c",
+        "finally_d",
+        "first_prepare",
+        "parallel_driver_a",
+        "serial_driver_b",
+    ];
+    assert_eq!(
+        statuses(&workspace),
+        names.map(|name| (format!("main/{name}"), Status::Passed))
+    );
+}
+
+#[test]
+fn a_failed_assertion_is_reported_with_its_circumstances() {
+    let driver = "
+        report reachability '<never>' false false
+        report sometimes rare false true
+        until [ $(grep -c '' /shared/starts) = 2 ]; do sleep 0.05; done
+        echo the server restarted
+        report sometimes restarted true true
+        report always 'starts <once>' false true
+        : >/tmp/reported
+        exec sleep 1000";
+    let workspace = suite(
+        &["kill one 300ms 1s"],
+        &[
+            ("singleton_driver_watch", driver),
+            ("eventually_fail", "echo too late; exit 3"),
+        ],
+    );
+    let output = expect(&workspace, &format!("run compose.yaml {RUN} --coverage"), 1);
+    let circumstances = [
+        "on n2 (client)",
+        "Preceding faults",
+        "kill one (n1)",
+        "the server restarted",
+        "exited with status 3",
+        "too late",
+    ];
+    assert_contains(&output, &circumstances);
+    assert_contains(
+        &output,
+        &[
+            r#"{"n":7}"#,
+            "reachable `<never>`: never reached",
+            "sometimes `rare`: never true",
+        ],
+    );
+    for file in ["junit.xml", "store/latest/report.html"] {
+        let text = workspace.read(file);
+        assert_contains(&text, &circumstances);
+        assert!(!text.contains("<once>"), "{file}");
+    }
+    assert_contains(
+        &workspace.read("store/latest/sights.json"),
+        &["sometimes `restarted` was satisfied"],
+    );
+}
+
+#[test]
+fn hunt_finds_a_failed_assertion() {
+    let driver = "until [ $(grep -c '' /shared/starts) -gt 1 ]; do sleep 0.05; done; report always 'starts once' false true";
+    let workspace = suite(&[], &[("singleton_driver_watch", driver)]);
+    assert_contains(
+        &expect(
+            &workspace,
+            "hunt compose.yaml --nemesis kill --jobs 1 --no-shrink --seed 1",
+            1,
+        ),
+        &["always `starts once` failed"],
+    );
+    assert_contains(
+        &expect(&workspace, "compare compose.yaml compose.yaml", 2),
+        &["has no driver"],
+    );
+}
+
+#[test]
+fn a_quiet_period_heals_and_postpones_the_faults() {
+    let workspace = Workspace::with_faults(&["kill one 100ms 3400ms", "pause one 3500ms 3900ms"]);
+    let driver = "until grep -q kill nemesis.jsonl; do sleep 0.02; done\n\"$ANTITHESIS_STOP_FAULTS\" 3";
+    write_script(&workspace, "templates/main/singleton_driver_quiet", driver);
+    assert_contains(
+        &system(&workspace, "test-templates = 'templates'", 0),
+        &["1 quiet period suspended the faults"],
+    );
+    let [kill, pause] = &workspace.results().faults[..] else {
+        panic!("both faults must be injected")
+    };
+    assert!(
+        pause.start_ns - kill.stop_ns.unwrap() >= 3_000_000_000,
+        "{kill:?} {pause:?}"
+    );
+}
+
+fn system(workspace: &Workspace, keys: &str, code: i32) -> String {
+    let process = r#"process = [{ command = ["sh", "-c", "[ -e started ] && echo 'panic: again'; : >started; echo up; exec sleep 1000"], ready.log = "up" }]"#;
+    workspace.write(
+        "system.toml",
+        &format!("name = 'plain'\nnodes = 1\n{process}\n{keys}"),
+    );
+    workspace
+        .expect(&format!("run system.toml {RUN}"), code)
+        .split_whitespace()
+        .collect::<Vec<_>>()
+        .join(" ")
+}
+
+#[test]
+fn a_forbidden_log_line_is_a_violation() {
+    let workspace = Workspace::with_faults(&["kill one 300ms 1s"]);
+    let output = system(
+        &workspace,
+        "forbidden-logs = ['^panic: ', '^again']\ntest = [{ on-node = true, command = ['true'] }]",
+        1,
+    );
+    assert_contains(&output, &["✗ forbidden-log `^panic: `", "on n1: panic: again"]);
+    assert_eq!(statuses(&workspace)[0], ("^again".to_owned(), Status::Passed));
+    assert_contains(
+        &system(&workspace, "forbidden-logs = ['(']", 2),
+        &["is not a regular expression"],
+    );
+}
+
+#[test]
+fn declared_commands_run_before_during_and_after_the_faults() {
+    let workspace = Workspace::with_faults(&["kill one 300ms 2s"]);
+    let tests = r#"test = [
+        { name = "before", when = "before", command = ["sh", "-c", "! grep kill nemesis.jsonl"] },
+        { name = "during", when = "during", command = ["sh", "-c", "sleep 0.3; ! grep kill nemesis.jsonl"] },
+        { name = "killed", when = "during", on-node = true, command = ["sleep", "0.5"] },
+        { name = "retried", retry = true, command = ["sh", "-c", "test -e tried || ! touch tried"] },
+    ]"#;
+    system(&workspace, tests, 1);
+    let expected = [
+        ("before", Status::Passed),
+        ("during", Status::Failed),
+        ("killed", Status::Passed),
+        ("retried", Status::Passed),
+    ];
+    assert_eq!(
+        statuses(&workspace),
+        expected.map(|(name, status)| (name.to_owned(), status))
+    );
+}
+
+#[test]
+fn a_suite_that_checks_nothing_or_hangs_does_not_pass() {
+    let workspace = Workspace::with_faults(&["kill one 300ms 1s"]);
+    assert_contains(
+        &system(&workspace, "assertions = true", 3),
+        &["no test command completed"],
+    );
+    let hanging = "test-timeout = '200ms'\ntest = [{ command = ['sleep', '1000'] }]\nforbidden-logs = ['x']";
+    assert_contains(&system(&workspace, hanging, 3), &["did not finish within"]);
+}
