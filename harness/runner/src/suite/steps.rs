@@ -277,7 +277,7 @@ impl Steps<'_> {
                 checked = Some(Instant::now());
                 for check in checks.iter().chain(pick(&anytime, &mut self.random)) {
                     if self.count_running(&|other| {
-                        (&other.task.name, other.task.node) == (&check.task.name, check.task.node)
+                        (&other.task.words, other.task.node) == (&check.task.words, check.task.node)
                     }) == 0
                     {
                         self.executor.start(check, false)?;

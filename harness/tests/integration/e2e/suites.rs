@@ -235,3 +235,15 @@ fn a_suite_that_checks_nothing_or_hangs_does_not_pass() {
     let hanging = "test-timeout = '200ms'\ntest = [{ command = ['sleep', '1000'] }]\nforbidden-logs = ['x']";
     assert_contains(&system(&workspace, hanging, 3), &["did not finish within"]);
 }
+
+#[test]
+fn a_command_during_the_faults_runs_for_each_node() {
+    let workspace = Workspace::with_faults(&["pause one 300ms 3s"]);
+    let file = r#"
+        name = "plain"
+        nodes = 2
+        process = [{ command = ["sleep", "1000"] }]
+        test = [{ when = "during", each-node = true, command = ["test", "{{ node }}", "=", "n1"] }]"#;
+    workspace.write("system.toml", file);
+    workspace.expect(&format!("run system.toml {RUN}"), 1);
+}
