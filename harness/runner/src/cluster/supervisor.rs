@@ -61,6 +61,11 @@ pub(crate) fn pending(node: NodeId) -> Option<String> {
     Some(pending.unwrap_or_else(|_| "its start".to_owned())).filter(|pending| !pending.is_empty())
 }
 
+/// Whether all processes of a node have exited for good.
+pub(crate) fn has_completed(node: NodeId) -> bool {
+    state_dir(node).join(COMPLETED).exists()
+}
+
 /// The files of the test templates in the container of a node that is ready.
 pub(crate) fn template_files(node: NodeId) -> Vec<PathBuf> {
     let text = fs::read_to_string(state_dir(node).join(TEMPLATES)).unwrap_or_default();

@@ -29,6 +29,8 @@ pub(crate) struct Outcome {
     pub(crate) error: Option<String>,
     /// Whether all its steps were taken.
     pub(crate) is_complete: bool,
+    /// Whether it has commands, and all of them run before the faults.
+    pub(crate) only_precedes_faults: bool,
     /// Whether a command was running while a fault was active; `None` if no command is meant to.
     pub(crate) overlapped_faults: Option<bool>,
 }

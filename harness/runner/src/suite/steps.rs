@@ -1,11 +1,13 @@
 //! When each test command runs. The rules for templates are those of Antithesis's Test Composer.
 
 use std::io;
+use std::path::PathBuf;
 use std::sync::atomic::Ordering;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use splitbrain_consensus::NodeId;
+use splitbrain_nemesis::node::Node;
 use splitbrain_reports::assertions::Status;
 use splitbrain_systems::Phase;
 
@@ -166,24 +168,39 @@ impl Steps<'_> {
             }
             self.tick()?;
         }
-        let mut found = Vec::new();
-        match &settings.templates {
+        let files: Vec<(Option<u16>, PathBuf)> = match &settings.templates {
             Some((_, true)) => {
-                for node in self.context.cluster.all_nodes() {
-                    let files = supervisor::template_files(NodeId(node.0));
-                    found.extend(
-                        files
-                            .iter()
-                            .filter_map(|file| TestCommand::of_file(Some(node.0), file)),
-                    );
-                }
+                let of_node = |node: Node| {
+                    supervisor::template_files(NodeId(node.0))
+                        .into_iter()
+                        .map(move |file| (Some(node.0), file))
+                };
+                self.context
+                    .cluster
+                    .all_nodes()
+                    .into_iter()
+                    .flat_map(of_node)
+                    .collect()
             }
-            Some((dir, false)) => found.extend(
-                sdk::template_files(dir)
-                    .iter()
-                    .filter_map(|file| TestCommand::of_file(None, file)),
-            ),
-            None => {}
+            Some((dir, false)) => sdk::template_files(dir)
+                .into_iter()
+                .map(|file| (None, file))
+                .collect(),
+            None => Vec::new(),
+        };
+        let (mut found, mut ignored) = (Vec::new(), Vec::new());
+        for (node, file) in files {
+            match TestCommand::of_file(node, &file) {
+                Some(command) => found.push(command),
+                None => ignored.push(file.file_name().unwrap_or_default().display().to_string()),
+            }
+        }
+        if !ignored.is_empty() {
+            let note = format!(
+                "these files of the test templates have no command prefix, and did not run: {:.300}",
+                ignored.join(", ")
+            );
+            self.executor.ledger.outcome.notes.push(note);
         }
         if let Some((dir, _)) = settings.templates.as_ref().filter(|_| found.is_empty()) {
             return Err(Stop::Error(format!(
@@ -195,6 +212,10 @@ impl Steps<'_> {
             self.executor.ledger.entry(COMMAND, &command.task.name);
         }
         self.commands.extend(select(found, &mut self.random));
+        let precedes =
+            |command: &TestCommand| matches!(command.role, Role::First | Role::Declared(Phase::Before));
+        self.executor.ledger.outcome.only_precedes_faults =
+            !self.commands.is_empty() && self.commands.iter().all(precedes);
         Ok(())
     }
 
@@ -292,6 +313,23 @@ impl Steps<'_> {
         Ok(())
     }
 
+    fn check_that_it_tested(&mut self) {
+        let (drivers, cluster) = (self.with_role(Role::is_driver), &self.context.cluster);
+        let ledger = &mut self.executor.ledger;
+        let is_unreached =
+            |driver: &TestCommand| ledger.entry(COMMAND, &driver.task.name).status == Status::Unreached;
+        if self.executor.interrupted > 0 && !drivers.is_empty() && drivers.iter().all(is_unreached) {
+            ledger.doubt("no driver completed, because faults hit its node".to_owned());
+        }
+        let mut targets = cluster
+            .all_nodes()
+            .into_iter()
+            .filter(|node| cluster.has_faults(*node));
+        if targets.all(|node| supervisor::has_completed(NodeId(node.0))) {
+            ledger.doubt("every service that is subject to faults has exited".to_owned());
+        }
+    }
+
     /// Only one `eventually_` or `finally_` command runs, because it may be destructive.
     fn last(&mut self) -> Result {
         let endings = self.with_role(|role| matches!(role, Role::Eventually | Role::Finally));
@@ -304,6 +342,7 @@ impl Steps<'_> {
                 .cancel(|command| !matches!(command.role, Role::Declared(_)))?;
         }
         let all_completed = self.drain()? && self.executor.interrupted == 0;
+        self.check_that_it_tested();
         if let Some(finally) = ending.take_if(|ending| ending.role == Role::Finally && !all_completed) {
             ending = pick(&self.with_role(|role| role == Role::Eventually), &mut self.random).cloned();
             if ending.is_none() {

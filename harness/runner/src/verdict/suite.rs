@@ -92,10 +92,16 @@ fn could_have_failed(assertion: &Assertion) -> bool {
 pub(crate) fn conditions(test: &Test, suite: &Outcome, faults: &[Fault]) -> Vec<Condition> {
     let mut problems = suite.doubts.clone();
     // An `unreachable` assertion passes even if its program does nothing.
-    let was_evaluated =
-        |assertion: &Assertion| could_have_failed(assertion) && assertion.kind != "unreachable";
+    let was_evaluated = |assertion: &Assertion| {
+        could_have_failed(assertion)
+            && assertion.kind != "unreachable"
+            && (!suite.only_precedes_faults || assertion.kind.starts_with("always"))
+    };
     if test.is_driverless() && !suite.assertions.iter().any(was_evaluated) {
-        problems.push("no test command completed, and no `always` assertion was evaluated".to_owned());
+        problems.push(
+            "no test command completed during or after the load, and no `always` assertion was evaluated"
+                .to_owned(),
+        );
     }
     let mut conditions = Vec::new();
     if !problems.is_empty() || suite.is_complete && !suite.assertions.is_empty() {

@@ -232,6 +232,12 @@ fn a_suite_that_checks_nothing_or_hangs_does_not_pass() {
         &system(&workspace, "assertions = true", 3),
         &["no test command completed"],
     );
+    write_script(&workspace, "templates/main/first_a", "true");
+    write_script(&workspace, "templates/main/paralel_driver_b", "true");
+    assert_contains(
+        &system(&workspace, "test-templates = 'templates'", 3),
+        &["no test command completed", "did not run: paralel_driver_b"],
+    );
     let hanging = "test-timeout = '200ms'\ntest = [{ command = ['sleep', '1000'] }]\nforbidden-logs = ['x']";
     assert_contains(&system(&workspace, hanging, 3), &["did not finish within"]);
 }
@@ -246,4 +252,21 @@ fn a_command_during_the_faults_runs_for_each_node() {
         test = [{ when = "during", each-node = true, command = ["test", "{{ node }}", "=", "n1"] }]"#;
     workspace.write("system.toml", file);
     workspace.expect(&format!("run system.toml {RUN}"), 1);
+}
+
+#[test]
+fn a_suite_whose_servers_exit_or_whose_driver_is_killed_does_not_pass() {
+    let workspace = suite(
+        &["kill one 1s 2s n2"],
+        &[("first_a", "true"), ("singleton_driver_b", "exec sleep 1000")],
+    );
+    let run = format!("run compose.yaml {RUN}");
+    workspace.write(
+        "compose.yaml",
+        &(workspace.read("compose.yaml").replace("client:", "tests:") + "\nx-splitbrain: { exempt: [] }"),
+    );
+    assert_contains(&expect(&workspace, &run, 3), &["no driver completed"]);
+    let file = "services: { db: { image: db, command: [sleep, '0'], scale: 2 } }\nx-splitbrain: { forbidden-logs: [panic] }";
+    workspace.write("compose.yaml", file);
+    assert_contains(&expect(&workspace, &run, 3), &["subject to faults has exited"]);
 }
