@@ -109,6 +109,9 @@ impl<'a> Watcher<'a> {
                 .map(|(_, log)| log.clone());
             let all_logs: Vec<PathBuf> = node_logs.iter().cloned().chain(of_commands).collect();
             for tail in outputs.iter_mut() {
+                if tail.rewind_if_rewritten() {
+                    ledger.doubt("a program overwrote SDK output, so assertions may be lost; let each command run one program with an SDK".to_owned());
+                }
                 tail.read(is_last || closed.contains(&tail.path), &mut |line| {
                     ledger.take_message(line, context.clock.now_ns(), &|details| {
                         context.violation(*node, details, &all_logs)
