@@ -241,6 +241,9 @@ impl Supervisor<'_> {
         isolation::isolate(plan, self.dir).map_err(failed("create the namespaces of the node"))?;
         fs::create_dir_all(&plan.data).map_err(failed("create the data directory"))?;
         for (path, content, _) in plan.files.iter().filter(|(_, _, once)| is_first || !once) {
+            if plan.container.is_some() {
+                remove_links(path, &plan.data).map_err(failed(&format!("replace {}", path.display())))?;
+            }
             write_file(path, content).map_err(failed(&format!("write {}", path.display())))?;
         }
         if plan.container.is_some() {
@@ -356,6 +359,19 @@ impl Supervisor<'_> {
         }
         Ok((self.running.is_empty() && is_terminating()).then_some(None))
     }
+}
+
+/// Removes the symbolic links on the way from `dir` to `path`. Outside the container that made them, they lead to the host's files.
+fn remove_links(path: &Path, dir: &Path) -> io::Result<()> {
+    let below: Vec<&Path> = path
+        .ancestors()
+        .take_while(|it| it.starts_with(dir) && *it != dir)
+        .collect();
+    below
+        .into_iter()
+        .rev()
+        .filter(|it| it.is_symlink())
+        .try_for_each(fs::remove_file)
 }
 
 fn write_file(path: &Path, content: &str) -> io::Result<()> {

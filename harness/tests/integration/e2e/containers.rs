@@ -104,7 +104,7 @@ fn services_start_in_order_and_cannot_change_the_files_of_the_user() {
     build(&workspace, "box", IDLE, "");
     shell(&workspace, "mkdir in out; echo original | tee in/file >out/file");
     let file = r#"
-x-box: &box { image: box, volumes: ["shared:/shared", "./in:/in:ro", "./out:/out", "./absent:/absent"] }
+x-box: &box { image: box, volumes: ["shared:/shared", "./in:/in:ro", "./out:/out", "./absent:/absent", "/dev/null:/etc/masked:ro"] }
 services:
   init:
     <<: *box
@@ -125,14 +125,36 @@ x-splitbrain:
   test:
     - { service: db, command: [sh, -c, 'test "$$(echo $$(cat /shared/order /out/file /in/file))" = "init db app changed original"'] }
     - { service: app, command: [sh, -c, '! (echo changed >/in/file) && grep -w db /etc/hosts'] }
+    - { service: app, command: [sh, -c, 'cat /etc/masked && ! test -e /proc/1/cwd/compose.yaml'] }
 "#;
     workspace.write("compose.yaml", file);
     assert_contains(
         &expect(&workspace, "run compose.yaml --time-limit 1s", 0),
-        &["ignored keys: ports (db)", "2 passed"],
+        &["ignored keys: ports (db)", "3 passed"],
     );
     assert_eq!(shell(&workspace, "cat in/* out/*"), "original\noriginal\n");
     assert!(!workspace.path("absent").exists());
+}
+
+#[test]
+fn a_link_of_a_container_does_not_lead_to_the_host_at_a_restart() {
+    let workspace = Workspace::with_faults(&["kill one 200ms 500ms"]);
+    build(&workspace, "box", IDLE, "ln");
+    workspace.write("own", "original");
+    let file = r#"
+        name = "boxes"
+        image = "box.tar"
+        nodes = 1
+        file = [{ path = "conf", once = false, template = "changed" }]
+        process = [{ command = ["sh", "-c", "ln -sf {{ dir }}/own {{ data }}/conf; echo ready; exec sleep 1000"], ready.log = "ready" }]
+        forbidden-logs = ["panic"]"#;
+    workspace.write("system.toml", file);
+    expect(
+        &workspace,
+        "run system.toml --schedule faults.toml --time-limit 2s",
+        0,
+    );
+    assert_eq!(workspace.read("own"), "original");
 }
 
 #[test]

@@ -56,6 +56,9 @@ pub struct Container {
 /// The states of a node that another can wait for.
 pub const CONDITIONS: [&str; 3] = ["started", "healthy", "completed"];
 
+/// The names of the sockets through which container engines are controlled.
+pub const ENGINE_SOCKETS: [&str; 3] = ["docker.sock", "podman.sock", "containerd.sock"];
+
 /// The parts of `[SOURCE:]TARGET[:ro]`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Volume<'a> {
@@ -93,10 +96,7 @@ impl<'a> Volume<'a> {
     pub(crate) fn problem(&self) -> Option<String> {
         let Self { source, target, .. } = self;
         let parts = || Path::new(target).components();
-        if ["docker.sock", "podman.sock", "containerd.sock"]
-            .iter()
-            .any(|name| source.ends_with(name))
-        {
+        if ENGINE_SOCKETS.iter().any(|name| source.ends_with(name)) {
             Some(format!(
                 "{source} is the socket of a container engine, which would give the node control of the host; remove the mount"
             ))

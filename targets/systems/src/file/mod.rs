@@ -24,7 +24,7 @@ use serde_json::Value;
 
 pub use actions::FileAction;
 pub(crate) use check::TAKEN;
-pub use containers::{CONDITIONS, Container, Volume};
+pub use containers::{CONDITIONS, Container, ENGINE_SOCKETS, Volume};
 pub(crate) use containers::{dependency_cycle, is_name};
 pub use maelstrom::{LatencyDistribution, Maelstrom, Topology};
 pub use placeholders::PLACEHOLDERS;

@@ -35,6 +35,11 @@ const DEVICES: [&str; 6] = ["null", "zero", "full", "random", "urandom", "tty"];
 const CAPABILITIES: [libc::c_ulong; 13] = [0, 1, 3, 4, 5, 6, 7, 8, 10, 13, 18, 29, 31];
 const NONE: Option<&str> = None;
 
+/// Whether it is one of the devices that every container has.
+pub(super) fn is_common_device(path: &Path) -> bool {
+    DEVICES.iter().any(|name| path == Path::new("/dev").join(name))
+}
+
 /// The container that this process is in.
 pub(in crate::cluster) struct Entered {
     runtime: Runtime,
@@ -67,10 +72,13 @@ pub(in crate::cluster) fn enter(
     root.bind(&plan.data, &plan.data, false)?;
     root.bind(state, state, false)?;
     root.bind(&sdk::dir(state), SDK_DIR, false)?;
+    let _ = fs::remove_file(state.join("libvoidstar.so"));
     fs::write(state.join("libvoidstar.so"), VOIDSTAR)?;
     // Below a read-only mount it cannot be added, and the SDKs write to their own files.
     let _ = root.bind(&state.join("libvoidstar.so"), "/usr/lib/libvoidstar.so", true);
     root.mount_point(&runtime.workdir, true)?;
+    // `/proc/1/cwd` must not lead to the user's directory.
+    chdir(root.0)?;
     start_init(&root.mount_point(Path::new("/proc"), true)?, &pipes)?;
     for path in ["/proc/sys", "/proc/sysrq-trigger", "/proc/irq", "/proc/bus"] {
         let inside = root.0.join(&path[1..]);
@@ -78,7 +86,6 @@ pub(in crate::cluster) fn enter(
             root.bind(&inside, path, true)?;
         }
     }
-    chdir(root.0)?;
     pivot_root(".", ".")?;
     umount2(".", MntFlags::MNT_DETACH)?;
     chdir("/")?;
@@ -274,7 +281,11 @@ impl Root<'_> {
         }
         for mount in &runtime.mounts {
             match &mount.source {
-                Some(source) => self.bind(source, &mount.target, mount.is_read_only)?,
+                Some(source) => self.bind(
+                    source,
+                    &mount.target,
+                    mount.is_read_only && !is_common_device(source),
+                )?,
                 None => drop(self.tmpfs(&mount.target, "mode=1777")?),
             }
         }

@@ -5,11 +5,12 @@
 
 use std::fs::{self, File, Permissions};
 use std::io;
-use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _, PermissionsExt as _, lchown, symlink};
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, lchown, symlink};
 use std::path::{Path, PathBuf};
 
-use splitbrain_systems::{Container, NodePlan, Volume};
+use splitbrain_systems::{Container, ENGINE_SOCKETS, NodePlan, Volume};
 
+use super::enter::is_common_device;
 use super::{DATA, Mount};
 use crate::workload::mix_seed;
 
@@ -31,11 +32,13 @@ pub(super) fn check(node: &NodePlan, container: &Container) -> Result<(), String
         .iter()
         .filter_map(|text| host_path(node, &Volume::parse(text)))
     {
-        let is_special = fs::metadata(&path)
-            .is_ok_and(|about| !about.is_dir() && !about.is_file() && !about.file_type().is_char_device());
-        if is_special || path == Path::new("/") || path == Path::new("/run") {
+        let is_special = fs::metadata(&path).is_ok_and(|about| !about.is_dir() && !about.is_file())
+            && !is_common_device(&path);
+        let has_sockets = path.starts_with("/run") && path.is_dir() && !path.starts_with(&node.data)
+            || ENGINE_SOCKETS.iter().any(|name| path.join(name).exists());
+        if is_special || has_sockets || path == Path::new("/") {
             return Err(format!(
-                "mounting {} would give the node access to the host's services; remove the mount",
+                "mounting {} would give the node access to the host's services or devices; remove the mount",
                 path.display()
             ));
         }
