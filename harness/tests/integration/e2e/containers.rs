@@ -203,7 +203,7 @@ x-splitbrain:
     expect(&workspace, run, 0);
     workspace.write(
         "compose.yaml",
-        "services: { db: { image: box } }\nx-splitbrain: { forbidden-logs: [panic] }",
+        "services: { db: { image: box, volumes: ['./faults.toml:/etc/db.conf'] } }\nx-splitbrain: { forbidden-logs: [panic] }",
     );
     assert_contains(&expect(&workspace, run, 3), &["no container has a volume"]);
 }

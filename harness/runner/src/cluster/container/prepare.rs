@@ -79,14 +79,15 @@ pub(crate) fn host_paths(test: &Test) -> Result<Vec<PathBuf>> {
     Ok(paths)
 }
 
-/// Which node is which container, a sentence per image.
+/// Which node is which container, a sentence per image, and which of their mounts are not shared.
 pub(crate) fn describe(test: &Test) -> Vec<String> {
     let mut images: Vec<(String, Vec<String>)> = Vec::new();
-    for node in sample(test).unwrap_or_default() {
+    let nodes = sample(test).unwrap_or_default();
+    for node in &nodes {
         let Some(container) = &node.container else {
             continue;
         };
-        let id = image_of(&node, container).map_or("", |image| &image.id);
+        let id = image_of(node, container).map_or("", |image| &image.id);
         let image = format!("image {} ({id:.12})", container.image);
         let name = match container.hostname == node.name {
             true => node.name.clone(),
@@ -100,6 +101,7 @@ pub(crate) fn describe(test: &Test) -> Vec<String> {
     images
         .iter()
         .map(|(image, names)| format!("{image}: {}", names.join(", ")))
+        .chain(volumes::nested_binds(&nodes))
         .collect()
 }
 
@@ -121,7 +123,10 @@ pub(crate) fn without_volumes(test: &Test) -> (Vec<String>, bool) {
     let (mut names, mut is_used) = (Vec::new(), nodes.is_empty());
     for (index, node) in nodes.iter().enumerate().take(with_faults) {
         let is_on_disk = |mount: &Mount| {
-            !mount.is_read_only && mount.source.as_ref().is_some_and(|it| it.starts_with(&node.data))
+            // A single file is configuration.
+            !mount.is_read_only
+                && !mount.original.as_ref().is_some_and(|it| it.is_file())
+                && mount.source.as_ref().is_some_and(|it| it.starts_with(&node.data))
         };
         let of_processes = node
             .processes

@@ -1,7 +1,7 @@
 //! Where volumes are, and what they contain at first.
 //!
-//! A volume is on the disk of the only node with faults that mounts it. If several do, no disk fault can apply to it. A writable bind
-//! mount is a volume that begins as a copy of the user's files.
+//! A volume is on the disk of the only node with faults that mounts it. If several do, or an exempt service does, no disk fault
+//! can apply to it. A writable bind mount is a volume that begins as a copy of the user's files.
 
 use std::fs::{self, File, Permissions};
 use std::io;
@@ -44,6 +44,28 @@ pub(super) fn check(node: &NodePlan, container: &Container) -> Result<(), String
         }
     }
     Ok(())
+}
+
+/// A sentence for each bind mount within one that another node writes to. Each has its own copy of the files.
+pub(super) fn nested_binds(nodes: &[NodePlan]) -> Vec<String> {
+    let mut binds = Vec::new();
+    for node in nodes {
+        binds.extend(
+            volumes(node).filter_map(|it| Some((node.hostname(), host_path(node, &it)?, it.is_read_only))),
+        );
+    }
+    let sentence = |(name, path, _): &(&str, PathBuf, bool)| {
+        let mut writers = binds
+            .iter()
+            .filter(|(other, _, is_read_only)| other != name && !is_read_only);
+        let (writer, outer, _) = writers.find(|(_, outer, _)| path != outer && path.starts_with(outer))?;
+        Some(format!(
+            "{name} does not see what {writer} writes to {}; to share it, mount {} in both",
+            path.display(),
+            outer.display()
+        ))
+    };
+    binds.iter().filter_map(sentence).collect()
 }
 
 /// A file name for a path.
@@ -100,10 +122,14 @@ pub(super) fn place(nodes: &[NodePlan], index: usize, with_faults: usize, declar
             path.starts_with(&node.data) || path.starts_with("/dev") || !is_written && path.exists()
         });
         let mut users = nodes[..with_faults].iter().filter(|other| uses(other, false));
+        let is_job = |other: &NodePlan| other.processes.iter().all(|task| task.oneshot);
+        let is_exempt = nodes[with_faults..]
+            .iter()
+            .any(|other| uses(&other, false) && !is_job(other));
         let source = match (&name, users.next(), users.next()) {
             _ if is_direct => path.clone().unwrap_or_default(),
             (None, ..) => node.data.join("volumes").join(name_of(&target)),
-            (Some(name), Some(owner), None) => owner.data.join("volumes").join(name),
+            (Some(name), Some(owner), None) if !is_exempt => owner.data.join("volumes").join(name),
             (Some(name), ..) => Path::new(SHARED).join(name),
         };
         mounts.push(Mount {
