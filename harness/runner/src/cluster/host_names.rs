@@ -19,7 +19,7 @@ pub(super) fn publish(nodes: &[Node], plans: &[NodePlan]) -> io::Result<()> {
     let names = |node: &Node| {
         plans
             .get(node.index())
-            .map_or_else(|| node.to_string(), |plan| plan.names().join(" "))
+            .map_or_else(|| node.to_string(), |plan| plan.names(plans).join(" "))
     };
     let entries: String = nodes
         .iter()

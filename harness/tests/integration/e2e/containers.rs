@@ -158,6 +158,17 @@ fn a_link_of_a_container_does_not_lead_to_the_host_at_a_restart() {
 }
 
 #[test]
+fn a_service_keeps_a_name_that_a_node_has_too() {
+    let workspace = Workspace::new();
+    build(&workspace, "box", IDLE, "");
+    let file = r#"
+services: { n0: { image: box, depends_on: [n1] }, n1: { image: box } }
+x-splitbrain: { test: [{ service: n0, command: [sh, -c, '! grep -w n0 /etc/hosts | grep -w n1'] }] }"#;
+    workspace.write("compose.yaml", file);
+    expect(&workspace, "run compose.yaml --time-limit 1s", 0);
+}
+
+#[test]
 fn an_upgrade_replaces_the_image_and_keeps_the_volumes() {
     let workspace = Workspace::with_faults(&["upgrade forward 200ms 1500ms", "action mark 2s 3s"]);
     for name in ["old", "new"] {

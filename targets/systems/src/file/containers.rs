@@ -157,16 +157,14 @@ impl NodePlan {
             .map_or(&self.name, |container| &container.hostname)
     }
 
-    /// All names that resolve to the node, the host name first.
+    /// All names that resolve to the node, the host name first. A service of `all` that is called `n1` takes that name from node 1.
     #[must_use]
-    pub fn names(&self) -> Vec<&str> {
+    pub fn names(&self, all: &[Self]) -> Vec<&str> {
+        let containers = || all.iter().filter_map(|node| node.container.as_ref());
+        let is_taken = containers().any(|it| it.hostname == self.name || it.aliases.contains(&self.name));
+        let aliases = self.container.iter().flat_map(|it| &it.aliases);
         let mut names = vec![self.hostname()];
-        for name in self
-            .container
-            .iter()
-            .flat_map(|it| &it.aliases)
-            .chain([&self.name])
-        {
+        for name in aliases.chain((!is_taken).then_some(&self.name)) {
             if !names.contains(&name.as_str()) {
                 names.push(name);
             }
@@ -181,7 +179,7 @@ pub(super) fn resolve_dependencies(nodes: &mut [NodePlan]) -> Result<(), Setting
     for index in 0..nodes.len() {
         let wanted = nodes[index].container.as_ref().map(|it| it.depends_on.clone());
         for (name, condition) in wanted.unwrap_or_default().0 {
-            let named = (0..nodes.len()).filter(|other| nodes[*other].names().contains(&name.as_str()));
+            let named = (0..nodes.len()).filter(|other| nodes[*other].names(nodes).contains(&name.as_str()));
             let named: Vec<usize> = named.collect();
             if named.is_empty() {
                 return Err(invalid(format!("no node is called {name}; correct `depends-on`")));
