@@ -19,7 +19,7 @@ use nix::sys::prctl;
 use nix::sys::resource::{Resource, setrlimit};
 use nix::sys::signal::{SigHandler, Signal, raise, signal};
 use splitbrain_consensus::NodeId;
-use splitbrain_systems::{NodePlan, Task, state_dir};
+use splitbrain_systems::{Container, NodePlan, Task, state_dir};
 
 use super::container::{self, Entered};
 use super::readiness::{Output, Probe, cannot_start, failing_check};
@@ -108,6 +108,7 @@ pub fn supervise(dir: &Path) -> ExitCode {
         Ok(Some((name, status))) => exit_like(&name, status),
         Err(error) => {
             eprintln!("{error}");
+            let _ = prctl::set_name(c"supervisor");
             ExitCode::FAILURE
         }
     }
@@ -297,7 +298,13 @@ impl Supervisor<'_> {
         );
         command
             .spawn()
-            .map_err(|error| cannot_start(&task.words[0], &error))
+            .map_err(|error| match &self.plan.container {
+                Some(Container { image, hostname, .. }) => io::Error::other(format!(
+                    "{hostname} cannot start `{}`: {error}; add it to the image {image}, or correct `command` or `entrypoint`",
+                    task.words[0]
+                )),
+                None => cannot_start(&task.words[0], &error),
+            })
     }
 
     fn pause(&self, time: Duration) {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::{Project, SECTIONS, fields, is_true, list, text};
+use super::{Project, SECTIONS, fields, is_true, list, text, texts};
 use crate::file::is_name;
 
 /// The keys of a service that are honored. Those of mappings are listed as `KEY.SUBKEY`.
@@ -69,6 +69,15 @@ fn rejection(service: &Value) -> Option<String> {
             ));
         }
     }
+    let counts = [&service["scale"], &service["deploy"]["replicas"]];
+    if let Some(count) = counts
+        .into_iter()
+        .find(|it| !it.is_null() && text(it).parse::<usize>().is_err())
+    {
+        return Some(format!(
+            "{count} is not a number of replicas; write one such as 3"
+        ));
+    }
     let is_unusable = |volume: &&Value| {
         !["bind", "volume", "tmpfs"].contains(&text(&volume["type"]).as_str())
             || !volume["volume"]["subpath"].is_null()
@@ -120,6 +129,24 @@ impl Project {
                     .iter()
                     .for_each(|it| within(&format!("{key}."), it, honored));
             }
+            let details = [
+                ("restart.max-retries", text(&service["restart"]).contains(':')),
+                (
+                    "tmpfs.options",
+                    texts(&service["tmpfs"]).iter().any(|path| path.contains(':')),
+                ),
+                (
+                    "empty command",
+                    service["command"].as_array().is_some_and(Vec::is_empty)
+                        && service["entrypoint"].is_null(),
+                ),
+            ];
+            keys.extend(
+                details
+                    .into_iter()
+                    .filter(|(_, is_set)| *is_set)
+                    .map(|(key, _)| key.to_owned()),
+            );
             for key in keys
                 .into_iter()
                 .filter(|key| !HONORED.contains(&key.as_str()) && !key.starts_with("x-"))

@@ -135,6 +135,13 @@ impl Project {
                 }),
                 _ => json!({ "type": "volume", "target": short }),
             };
+            if short
+                .splitn(3, ':')
+                .nth(2)
+                .is_some_and(|options| options.contains("nocopy"))
+            {
+                volume["volume"] = json!({ "nocopy": true });
+            }
         }
         if volume["type"] == "bind" {
             volume["source"] = self.host_path(dir, &text(&volume["source"])).into();

@@ -52,6 +52,19 @@ impl Project {
         let has_server = services
             .keys()
             .any(|name| !is_job(name) && !testers.contains(name));
+        if exempt.is_none()
+            && has_server
+            && testers
+                .iter()
+                .map(|name| replicas(&services[name]))
+                .sum::<usize>()
+                > 1
+        {
+            self.warn(format!(
+                "no fault affects {}, because they have test templates; set `{EXTENSION}.exempt` to confirm or change that",
+                testers.join(", ")
+            ));
+        }
         let mut exempt = exempt.unwrap_or(if has_server { testers } else { Vec::new() });
         exempt.extend(services.keys().filter(|name| is_job(name)).cloned());
         let with_clients = with_clients.unwrap_or_else(|| {
