@@ -113,7 +113,7 @@ impl Fault for Action {
             [_, Ok(_)] => evidence.add(true, "it was reverted".to_owned()),
             [_, Err(reason)] => evidence.add(false, format!("reverting it failed: {reason}")),
             _ if self.pending.is_some() => {
-                evidence.add(false, "it had not finished when the run ended".to_owned())
+                evidence.add(false, "it had not finished when the run ended".to_owned());
             }
             _ => {}
         }

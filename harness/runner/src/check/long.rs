@@ -1,5 +1,5 @@
-//! The history of a long run, which is checked and sampled without being loaded: [in parts](super::partition) if it is one of
-//! registers, and otherwise [as a stream](super::streamed).
+//! The history of a long run, which is checked and sampled without being loaded: in parts if it is one of
+//! registers, and otherwise as a stream.
 
 use std::io::BufRead as _;
 use std::path::Path;

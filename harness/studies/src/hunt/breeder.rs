@@ -295,7 +295,7 @@ impl Breeder {
                     None => {
                         *when = Moment::ALL
                             .get(random.below(Moment::ALL.len() as u64 + 1) as usize)
-                            .copied()
+                            .copied();
                     }
                 }
             }
