@@ -9,6 +9,7 @@ use std::time::Duration;
 use splitbrain_nemesis::conductor::{ConductError, Conducted, Held, Hold, StopRequest, conduct_holding};
 use splitbrain_nemesis::faults::Arena;
 use splitbrain_nemesis::schedule::Schedule;
+use splitbrain_systems::SystemFile;
 
 use super::actions::Administrator;
 use super::failovers::Failovers;
@@ -85,7 +86,13 @@ impl Context {
         };
         let events = arena.network.events();
         self.load.events.get_or_init(|| events.clone());
-        if self.test.sights {
+        if self.test.sights
+            || self
+                .test
+                .own_system
+                .as_ref()
+                .is_some_and(SystemFile::has_containers)
+        {
             events.record_files();
         }
         let mut schedule = self.test.schedule.clone();

@@ -90,7 +90,12 @@ pub(super) fn conclude(
             .filter(|error| !troubles.contains(error)),
     );
     let mut evidence = conditions(test, recorded, history, &faults)?;
-    evidence.extend(suite::conditions(test, &after.suite, &faults));
+    evidence.extend(suite::conditions(
+        test,
+        &after.suite,
+        &faults,
+        &recorded.file_events,
+    ));
     // Without the history, nothing is known about the clients.
     evidence.retain(|condition| {
         examined.shortage.is_none() && !test.is_driverless() || !condition.name.starts_with("served")

@@ -211,6 +211,14 @@ x-splitbrain:
 "#;
     workspace.write("compose.yaml", file);
     let run = "run compose.yaml --schedule faults.toml --time-limit 2s";
+    assert_contains(
+        &expect(&workspace, run, 3),
+        &["no container wrote to its volumes"],
+    );
+    workspace.write(
+        "compose.yaml",
+        &file.replace("grep kept", "echo >/data/other; grep kept"),
+    );
     expect(&workspace, run, 0);
     workspace.write(
         "compose.yaml",
