@@ -321,12 +321,21 @@ impl Steps<'_> {
         if self.executor.interrupted > 0 && !drivers.is_empty() && drivers.iter().all(is_unreached) {
             ledger.doubt("no driver completed, because faults hit its node".to_owned());
         }
-        let mut targets = cluster
+        let targets = cluster
             .all_nodes()
             .into_iter()
             .filter(|node| cluster.has_faults(*node));
-        if targets.all(|node| supervisor::has_completed(NodeId(node.0))) {
+        let (exited, running): (Vec<_>, Vec<_>) =
+            targets.partition(|node| supervisor::has_completed(NodeId(node.0)));
+        if running.is_empty() {
             ledger.doubt("every service that is subject to faults has exited".to_owned());
+        }
+        for node in exited {
+            let note = format!(
+                "faults on {} had no effect after it exited; exempt it from faults",
+                cluster.label(node)
+            );
+            ledger.outcome.notes.push(note);
         }
     }
 

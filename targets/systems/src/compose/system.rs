@@ -65,13 +65,22 @@ impl Project {
                 testers.join(", ")
             ));
         }
-        let mut exempt = exempt.unwrap_or(if has_server { testers } else { Vec::new() });
+        let mut exempt = exempt.unwrap_or_else(|| {
+            let tools = services
+                .iter()
+                .filter(|(_, service)| is_follow_up(service) && service["restart"] == "no");
+            let tools = tools
+                .map(|(name, _)| name.clone())
+                .filter(|name| !with_clients.iter().flatten().any(|it| it == name));
+            tools.chain(testers.into_iter().filter(|_| has_server)).collect()
+        });
         exempt.extend(services.keys().filter(|name| is_job(name)).cloned());
         let with_clients = with_clients.unwrap_or_else(|| {
             let names = default_nodes(&services, &exempt, has_driver);
             if services
                 .keys()
                 .any(|name| !names.contains(name) && !exempt.contains(name))
+                || has_driver && names.iter().any(|name| is_follow_up(&services[name]))
             {
                 self.warn(format!(
                     "clients connect to {}; set `{EXTENSION}.nodes` to confirm or change that",
@@ -170,6 +179,12 @@ impl Project {
                 "`{EXTENSION}` is inside a service; move it to the top level"
             ));
         }
+        if let Some(key) = fields(&self.model)
+            .keys()
+            .find(|key| *key != EXTENSION && written.is_null() && key.to_lowercase().starts_with("x-split"))
+        {
+            return Err(format!("`{key}` is unknown; write `{EXTENSION}`"));
+        }
         let mut settings = fields(written).clone();
         if let Some(key) = DERIVED.iter().find(|key| settings.contains_key(**key)) {
             return Err(format!(
@@ -229,6 +244,14 @@ fn service_names(key: &str, names: &Value, services: &Object) -> Result<Vec<Stri
     Ok(names)
 }
 
+/// Whether a service waits for others, and shows no sign of being a server.
+fn is_follow_up(service: &Value) -> bool {
+    !fields(&service["depends_on"]).is_empty()
+        && ["ports", "expose", "healthcheck"]
+            .iter()
+            .all(|key| service[*key].is_null())
+}
+
 /// The services that a driver talks to: those with the most common image. Without a driver, all that are subject to faults.
 fn default_nodes(services: &Object, exempt: &[String], has_driver: bool) -> Vec<String> {
     let mut by_image: BTreeMap<String, (usize, Vec<String>)> = BTreeMap::new();
@@ -237,10 +260,9 @@ fn default_nodes(services: &Object, exempt: &[String], has_driver: bool) -> Vec<
         let needed = fields(&service["depends_on"])
             .keys()
             .filter_map(|name| services.get(name));
-        let is_server = ["ports", "expose", "healthcheck"]
-            .iter()
-            .any(|key| !service[*key].is_null());
-        has_driver && !is_server && needed.filter(|other| other["image"] == service["image"]).count() > 1
+        has_driver
+            && is_follow_up(service)
+            && needed.filter(|other| other["image"] == service["image"]).count() > 1
     };
     for (name, service) in services
         .iter()

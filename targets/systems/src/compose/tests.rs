@@ -161,6 +161,21 @@ x-splitbrain: { client: { driver: etcd }, exempt: [metrics] }",
 }
 
 #[test]
+fn a_service_that_runs_once_after_a_server_is_exempt() {
+    let file = |keys: &str| {
+        let services =
+            format!("{{ db: {{ image: db }}, migrate: {{ image: db, depends_on: [db], {keys} }} }}");
+        system(&format!(
+            "services: {services}\nx-splitbrain: {{ client: {{ driver: etcd }} }}"
+        ))
+        .unwrap()
+    };
+    let (once, _) = file("restart: 'no'");
+    assert_eq!((once.nodes, once.groups[0].faults), (Some(1), false));
+    assert!(file("").1[0].starts_with("clients connect to db, migrate;"));
+}
+
+#[test]
 fn a_service_that_forms_the_cluster_has_no_clients() {
     let services =
         "{ a: { image: db }, b: { image: db, depends_on: [a] }, form: { image: db, depends_on: [a, b] } }";
