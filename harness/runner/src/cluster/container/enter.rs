@@ -110,7 +110,8 @@ fn give_files(plan: &NodePlan, user: &User, is_first: bool) -> io::Result<()> {
     for path in files.chain(is_first.then_some(&*plan.data)) {
         lchown(path, Some(uid), Some(gid))?;
         // An entrypoint may switch to another user.
-        let mode = fs::metadata(path)?.permissions().mode();
+        let mode =
+            fs::metadata(path)?.permissions().mode() | if path == plan.data && uid == 0 { 0o777 } else { 0 };
         fs::set_permissions(
             path,
             Permissions::from_mode(mode | if mode & 0o100 == 0 { 0o044 } else { 0o055 }),

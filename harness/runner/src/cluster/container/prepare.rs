@@ -194,7 +194,7 @@ fn configure(node: &mut NodePlan, container: &Container) -> Result<Runtime> {
             ))
         };
         let program = task.words.first().ok_or_else(no_command)?;
-        if task.name.is_empty() {
+        if task.name.is_empty() || task.name.starts_with('-') {
             program
                 .rsplit('/')
                 .next()
