@@ -155,9 +155,9 @@ impl Tree<'_> {
         // Sparse files are larger than their entries.
         let mut left = limited.left;
         let mut hashed = Hashed::new(&mut limited);
-        for entry in tar::Archive::new(&mut BufReader::with_capacity(BUFFER, &mut hashed) as &mut dyn Read)
-            .entries()?
-        {
+        // umoci omits the padding of the last file. The digest still detects a truncated layer.
+        let mut padded = BufReader::with_capacity(BUFFER, &mut hashed).chain(&[0; 1024][..]);
+        for entry in tar::Archive::new(&mut padded as &mut dyn Read).entries()? {
             let mut entry = entry?;
             spend(&mut left, entry.size())?;
             let path = entry.path()?.into_owned();
