@@ -26,13 +26,14 @@ pub mod program;
 pub mod repro;
 pub mod serve;
 pub mod shrink;
-pub mod simulate;
+
+pub use splitbrain_simulator as simulate;
 
 use splitbrain_runner::check::shared_versions;
 use splitbrain_runner::config::{catalog, claims, options, rerun, schedule_file, test_file, time_scale};
 use splitbrain_runner::store::system_files;
 use splitbrain_runner::{
-    check, config, exit, failure, fetch, history, load, names, output, report, run, store, utc, verdict,
+    check, config, exit, failure, fetch, load, names, output, report, run, store, utc, verdict,
 };
 use splitbrain_workloads as workload;
 use splitbrain_workloads::units;

@@ -12,7 +12,6 @@
 //! and kept, and never taken for them. The faults are first those of the schedule, each with its variant and
 //! seed; where the run does not fail again by them, those of its `schedule.toml`, with the very nodes that were struck.
 
-pub mod ddmin;
 pub mod least;
 pub mod record;
 pub mod rule;
@@ -30,6 +29,7 @@ mod stored;
 mod timeline;
 mod trial;
 
+pub use splitbrain_simulator::ddmin;
 use std::fs;
 use std::path::{Path, PathBuf};
 

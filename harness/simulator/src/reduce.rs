@@ -13,7 +13,7 @@ use splitbrain_consensus::sim::{Blow, Struck};
 use super::report::anomaly;
 use super::scene::{Calm, Scene, Stage};
 use super::seeds::{Played, SeedFailure};
-use crate::shrink::ddmin::ddmin;
+use crate::ddmin::ddmin;
 
 /// How much virtual time is played of one smaller run, microseconds, with all its delays.
 const TRIED_US: u64 = 60_000_000;

@@ -3,6 +3,7 @@
 
 mod clients;
 mod crew;
+pub mod ddmin;
 mod guided;
 mod minimise;
 mod options;
@@ -21,11 +22,13 @@ pub use options::{SimulateOptions, families};
 pub use protocols::{SimulatedSystem, named, simulated_systems};
 pub use report::anomaly;
 pub use seeds::{Campaign, Caught, Finding, SeedFailure, Watcher, hunt};
-pub(crate) use workbench::RATE_DEFAULT;
+pub use workbench::RATE_DEFAULT;
 
-use crate::exit::Exit;
-use crate::failure::{Failure, Result};
-use crate::output;
+use splitbrain_runner::config::{catalog, claims, rerun, test_file};
+use splitbrain_runner::exit::{self, Exit};
+use splitbrain_runner::failure::{self, Failure, Result};
+use splitbrain_runner::{check, config, history, load, names, output, store};
+use splitbrain_workloads::{self as workload, units};
 
 /// Runs the seeds that the options name, and tells what they found.
 ///

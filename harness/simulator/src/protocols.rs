@@ -30,7 +30,7 @@ pub struct SimulatedSystem {
     /// The system as the harness knows it.
     pub system: &'static dyn System,
     /// Whether other workloads than registers are simulated.
-    pub(crate) has_objects: bool,
+    pub has_objects: bool,
     pub(super) run: RunSeed,
     pub(super) play: PlayScene,
     /// Draws settings of the system that make a run of some seconds, with so many ops in each, meet what real ones meet

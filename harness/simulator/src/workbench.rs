@@ -39,7 +39,7 @@ const WEIGHTS: [Weights; 3] = [
 ];
 
 /// The ops in a second of virtual time where nobody asks for another rate.
-pub(crate) const RATE_DEFAULT: u32 = 300;
+pub const RATE_DEFAULT: u32 = 300;
 
 /// The choices of how many observers there are, of a system that has them.
 const OBSERVERS: [u16; 3] = [0, 1, 2];
