@@ -32,7 +32,8 @@ pub fn read(path: &Path, mib_max: u64) -> io::Result<String> {
             LINE_MAX / 1024
         )));
     }
-    String::from_utf8(bytes).map_err(|_| invalid("the file is not UTF-8 text; check the path".to_owned()))
+    String::from_utf8(bytes)
+        .map_err(|_| invalid("the file is not UTF-8 text; check the path, or save it as UTF-8".to_owned()))
 }
 
 #[cfg(test)]
