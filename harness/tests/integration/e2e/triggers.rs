@@ -195,6 +195,17 @@ fn a_run_whose_actions_were_all_rejected_is_unknown() {
 }
 
 #[test]
+fn an_action_may_fail_during_another_fault() {
+    let workspace = workspace(&[("kill one 1s 2s", ""), ("action fail 1200ms 1400ms", "")]);
+    workspace.write(
+        "wrapped.toml",
+        &raft_file("[[action]]\nname = 'fail'\ncommand = ['false']\n"),
+    );
+    let (_, output) = play(&workspace, "wrapped.toml", 0);
+    assert_contains(&output, &["fail was rejected"]);
+}
+
+#[test]
 fn a_round_trip_restarts_a_node_with_each_version() {
     let workspace = workspace(&[
         ("upgrade round-trip 1s 1400ms", "nodes = ['n2']"),

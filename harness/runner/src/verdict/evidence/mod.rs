@@ -79,11 +79,20 @@ impl Observed<'_> {
                 (_, None) => format!("{name} was not verified"),
             });
         }
-        let actions = self
-            .faults
-            .iter()
-            .filter(|fault| fault.kind == FaultKind::Action.name());
-        let rejections: Option<Vec<&str>> = actions.map(rejection).collect();
+        let is_action = |fault: &&Fault| fault.kind == FaultKind::Action.name();
+        let overlaps =
+            |a: &Fault, b: &Fault| a.felt_ns().start < b.felt_ns().end && b.felt_ns().start < a.felt_ns().end;
+        // An action may fail because another fault interrupts it, which is a test too.
+        let is_alone = |action| {
+            !self
+                .faults
+                .iter()
+                .any(|other| !is_action(&other) && overlaps(action, other))
+        };
+        let actions = self.faults.iter().filter(is_action);
+        let rejections: Option<Vec<&str>> = actions
+            .map(|action| rejection(action).filter(|_| is_alone(action)))
+            .collect();
         let last_rejection = rejections.and_then(|mut reasons| reasons.pop());
         problems.extend(last_rejection.map(|reason| format!("every action was rejected{reason}")));
         if !self.kept_down.is_empty() {
@@ -95,8 +104,9 @@ impl Observed<'_> {
         let advice = || {
             let mut unverified = self.faults.iter().filter(|fault| !fault.proven);
             let overlaps = |fault: &Fault| {
-                let (own, mut others) = (fault.felt_ns(), self.faults.iter().filter(|it| it.id != fault.id));
-                others.any(|other| other.felt_ns().start < own.end && own.start < other.felt_ns().end)
+                self.faults
+                    .iter()
+                    .any(|other| other.id != fault.id && overlaps(fault, other))
             };
             if last_rejection.is_some()
                 || unverified
