@@ -5,6 +5,7 @@ use std::ops::Range;
 
 use splitbrain_checker::history::{Action, History, Outcome, read_native_file};
 use splitbrain_reports::results::Results;
+use splitbrain_runner::config::defaults::OK_OPS_MIN;
 
 use crate::support::{self, Workspace, said, schedule};
 
@@ -27,32 +28,56 @@ fn ok_ops(history: &History, node: u16, within: &Range<u64>, reads: bool) -> usi
     ops.count()
 }
 
+/// Each trigger waits for acknowledgements by one node, and the run passes only if all of them fire.
+const VOTER_LEAVES: &str = r#"
+wait-for-load = true
+
+[[fault]]
+kind = "membership"
+variant = "leave"
+start = "1s"
+stop = "2s"
+nodes = ["n3"]
+until = { event = "ack", on = "n1", count = 10 }
+
+[[fault]]
+kind = "membership"
+variant = "replace"
+start = "2500ms"
+stop = "4500ms"
+nodes = ["n3", "n4"]
+at = { event = "ack", on = "n3", count = 10 }
+
+# Only n1 and n4 are left, so n1 can serve only if n4 has a vote.
+[[fault]]
+kind = "pause"
+variant = "named"
+start = "3500ms"
+stop = "4s"
+nodes = ["n2"]
+until = { event = "ack", on = "n1", count = 10 }
+
+[[fault]]
+kind = "pause"
+variant = "named"
+start = "5s"
+stop = "5100ms"
+nodes = ["n2"]
+at = { event = "ack", on = "n3", count = 10 }
+"#;
+
 #[test]
 fn a_voter_that_leaves_serves_nobody_and_one_that_joins_votes() {
-    let faults = schedule(&[
-        "membership leave 1s 3s n3",
-        "membership replace 5s 8500ms n3 n4",
-        "pause named 6s 8s n2",
-    ]);
-    let (results, history) = play(&faults, "--time-limit 11s --read-mode log");
-    assert_eq!(results.spares, 1);
-    let [left, replaced, paused] = &results.faults[..] else {
-        panic!("{:?}", results.faults);
-    };
-    for fault in [left, replaced] {
-        // An answer may still be on its way when the change is made.
+    let (results, history) = play(VOTER_LEAVES, "--time-limit 7s --read-mode log");
+    assert_eq!((results.spares, results.faults.len()), (1, 4));
+    for fault in &results.faults[..2] {
+        // A response may still be on its way when the change is made.
         let away = fault.in_force_ns();
         assert_eq!(
             ok_ops(&history, 3, &(away.start + 500_000_000..away.end), false),
             0
         );
-        assert!(ok_ops(&history, 1, &away, false) > 10);
     }
-    let back = left.felt_ns().end..replaced.felt_ns().start;
-    assert!(ok_ops(&history, 3, &back, false) > 10, "it is a member again");
-    assert!(ok_ops(&history, 3, &(replaced.felt_ns().end..u64::MAX), false) > 10);
-    // Of n1, n2 and n4 only two are left: n1 can serve only because n4 has a vote.
-    assert!(ok_ops(&history, 1, &paused.in_force_ns(), false) > 10);
 }
 
 #[test]
@@ -60,12 +85,11 @@ fn an_observer_that_leaves_serves_nobody_until_it_is_back() {
     let faults = schedule(&["membership leave 1s 3s n4"]);
     let (results, history) = play(&faults, "zab --observers 1 --time-limit 6s");
     let (felt, away) = (results.faults[0].felt_ns(), results.faults[0].in_force_ns());
-    assert!(ok_ops(&history, 4, &(0..felt.start), true) > 10);
-    assert_eq!(
-        ok_ops(&history, 4, &(away.start + 500_000_000..away.end), true),
-        0
-    );
-    assert!(ok_ops(&history, 4, &(felt.end..u64::MAX), true) > 10);
+    let reads = |within| ok_ops(&history, 4, &within, true) as u64;
+    // The run waits for this many reads of each mode, and only n4 serves `observer-local`.
+    assert!(reads(0..felt.start) >= OK_OPS_MIN);
+    assert_eq!(reads(away.start + 500_000_000..away.end), 0);
+    assert!(reads(felt.end..u64::MAX) >= OK_OPS_MIN);
 }
 
 #[test]
