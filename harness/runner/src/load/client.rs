@@ -47,13 +47,14 @@ impl Load {
     /// The load of `concurrency` clients on these nodes, with so many read modes.
     #[must_use]
     pub fn new(
-        generator: Box<dyn OpGenerator>,
+        mut generator: Box<dyn OpGenerator>,
         pen: Pen,
         pace: Pace,
         nodes: Vec<String>,
         read_modes: usize,
         concurrency: usize,
     ) -> Self {
+        generator.divide_history();
         Self {
             generator: Mutex::new(generator),
             latencies: Mutex::new(Latencies::new(read_modes)),

@@ -227,6 +227,9 @@ pub trait OpGenerator: Send {
         None
     }
 
+    /// Asks it to replace all of its keys at once from time to time, so that a long history consists of independent parts.
+    fn divide_history(&mut self) {}
+
     /// Describes acknowledged writes that no response has shown, at the end of a run. A workload needs this if its checker accepts a
     /// store that keeps nothing.
     fn unread(&self) -> Option<String> {

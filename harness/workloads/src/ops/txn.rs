@@ -10,6 +10,9 @@ use crate::{Mix, Model, Random, Thread};
 
 /// How many steps a transaction has at most.
 const STEPS_MAX: u64 = 4;
+/// An independent part of a history has at least this many transactions, and lasts for about ten generations of keys.
+const PART_TXNS_MIN: u64 = 4096;
+const PART_TXNS_PER_WRITE: u64 = 8;
 
 /// Transactions that append to lists, and read them.
 pub const LIST_APPEND: Operations = Operations {
@@ -52,6 +55,9 @@ pub(super) struct Transactions {
     live: Vec<(u64, u64)>,
     next_key: u64,
     next_value: i64,
+    generated: u64,
+    /// All keys are replaced after each so many transactions.
+    part_txns: u64,
     /// Whether a transaction has read what another one wrote.
     has_read_back: bool,
 }
@@ -66,6 +72,8 @@ impl Transactions {
             live: (0..mix.keys as u64).map(|key| (key, 0)).collect(),
             next_key: mix.keys as u64,
             next_value: 0,
+            generated: 0,
+            part_txns: u64::MAX,
             has_read_back: false,
             mix: mix.clone(),
         }
@@ -103,6 +111,13 @@ impl Transactions {
 
 impl OpGenerator for Transactions {
     fn next(&mut self, _thread: Thread, reader: bool) -> Op {
+        self.generated += 1;
+        if self.generated.is_multiple_of(self.part_txns) {
+            for live in &mut self.live {
+                *live = (self.next_key, 0);
+                self.next_key += 1;
+            }
+        }
         let count = 1 + self.random.below(self.steps_max);
         let steps: Vec<Value> = (0..count).map(|_| self.step(reader)).collect();
         let effect = match steps.iter().all(|step| step[0] == "r") {
@@ -154,6 +169,13 @@ impl OpGenerator for Transactions {
         Ok(steps)
     }
 
+    fn divide_history(&mut self) {
+        if !self.is_maelstrom {
+            let writes = self.mix.ops_per_key.saturating_mul(self.live.len() as u64);
+            self.part_txns = writes.saturating_mul(PART_TXNS_PER_WRITE).max(PART_TXNS_MIN);
+        }
+    }
+
     fn unread(&self) -> Option<String> {
         let is_missing = self.next_value > 0 && !self.has_read_back;
         is_missing.then(|| "no transaction read a value that another one wrote".to_owned())
@@ -189,5 +211,17 @@ mod tests {
         };
         assert_eq!(read(Transactions::for_maelstrom(&mix, 1, "w", 4)), Value::Null);
         assert_eq!(read(Transactions::new(&mix, 1, "w")), 0);
+    }
+
+    #[test]
+    fn a_divided_history_replaces_all_keys_at_once() {
+        let mut txns = Transactions::new(&crate::ops::mix(), 1, "append");
+        txns.divide_history();
+        let mut keys = |count: u64| -> Vec<u64> {
+            let ops = (0..count).map(|_| txns.next(Thread(0), false));
+            let steps = ops.flat_map(|op| op.value.as_array().unwrap().clone());
+            steps.map(|step| step[1].as_u64().unwrap()).collect()
+        };
+        assert!(keys(PART_TXNS_MIN - 1).iter().max() < keys(PART_TXNS_MIN).iter().min());
     }
 }
