@@ -19,6 +19,9 @@ use crate::config::catalog;
 use crate::failure::{Failure, Result};
 use crate::{names, output};
 
+/// Introduces an anomaly that a level allows, in the reason of a valid claim.
+pub(super) const DESPITE: &str = ", despite the anomaly";
+
 /// The consistency model that a name stands for. That of an isolation level stands for linearizability, the strongest of them.
 pub fn wanted(name: &str) -> Result<Consistency> {
     if name.parse::<Level>().is_ok() {
@@ -50,8 +53,13 @@ pub(crate) fn strongest_held(calls: &Calls, model: BuiltIn, options: &JudgeOptio
         return None;
     }
     let report = check_levels(calls, &limits(options)).ok()?;
-    let held: Vec<&str> = report.strongest_held().into_iter().map(Level::name).collect();
-    (!held.is_empty()).then(|| held.join(", "))
+    strongest(&report.strongest_held())
+}
+
+/// The names of those of these levels that no other implies.
+pub(super) fn strongest(held: &[Level]) -> Option<String> {
+    let names: Vec<&str> = Level::strongest(held).into_iter().map(Level::name).collect();
+    (!names.is_empty()).then(|| names.join(", "))
 }
 
 /// What a check of levels may cost.
@@ -180,7 +188,7 @@ pub(super) fn judged_by(
         .iter()
         .filter(|_| verdict == ClaimVerdict::Valid)
     {
-        reason.push_str(&format!(", despite the anomaly `{found}`"));
+        reason.push_str(&format!("{DESPITE} `{found}`"));
         warnings.push(format!(
             "{level} allows this anomaly, but it usually indicates a bug: {}",
             in_words(found)

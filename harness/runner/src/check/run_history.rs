@@ -5,7 +5,7 @@ use std::fs::File;
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 
-use splitbrain_checker::call::{Call, Datum};
+use splitbrain_checker::call::{Call, Calls, Datum};
 use splitbrain_checker::codec::{Content, Format, Imported};
 use splitbrain_checker::history::{
     Header, History, Key, NodeName, Op, Problem, ProcessId, ReadError, ReadModeId, read_native,
@@ -109,6 +109,14 @@ impl<'a> RunHistory<'a> {
         };
         let text = |call| shortened(call, &[]).unwrap_or_else(|| call.to_string());
         calls(imported).iter().map(text).collect()
+    }
+
+    /// Its operations, if they have JSON values.
+    pub(super) fn calls(&self) -> Option<&Calls> {
+        match &self.imported.as_ref()?.0.content {
+            Content::Calls(calls) => Some(calls),
+            Content::Native(_) => None,
+        }
     }
 
     /// The stable latencies, if it is a history of a set that has all its reads.

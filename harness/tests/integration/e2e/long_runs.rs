@@ -39,7 +39,7 @@ fn a_long_run_is_checked_and_reported_without_loading_its_history() {
 #[test]
 fn a_run_without_enough_memory_is_unknown_and_keeps_its_history() {
     let workspace = Workspace::new();
-    // Long lists make a long history, and transactions are checked as a whole.
+    // Long lists make a long history, and one that ends before its keys are replaced is checked as a whole.
     let mut run = workspace.run_command("--workload list-append --keys 1 --ops-per-key 5000 --nodes 1 --read-mode log --rate 200 --time-limit 5s");
     finish(run.env("SPLITBRAIN_MAX_MEMORY_MIB", "1").spawn().unwrap(), 3);
     let results = workspace.results();

@@ -18,6 +18,7 @@ pub(super) struct Line {
     /// `None` for an invocation.
     pub(super) outcome: Option<Outcome>,
     pub(super) process: u64,
+    pub(super) key: Option<i64>,
     pub(super) is_final: bool,
     pub(super) text: String,
     f: Range<usize>,
@@ -46,6 +47,7 @@ impl Line {
         };
         let process = text[field("\"process\":")?].parse().ok()?;
         let f = field("\"f\":\"")?;
+        let key = field("\"key\":").map(|key| text[key].parse()).transpose().ok()?;
         let rest = rest.strip_prefix("\"value\":")?;
         // The last two fields are names, which have no commas.
         let mut parts = rest.rsplitn(3, ',');
@@ -61,6 +63,7 @@ impl Line {
             time_ns,
             outcome,
             process,
+            key,
             is_final: value.len() < marked.len(),
             f: f.start..f.start + text[f].strip_suffix('"')?.len(),
             value: start..start + value.len(),
@@ -123,7 +126,7 @@ impl Entry {
         Call {
             process: Datum::Int(self.start.process as i64),
             f: self.start.f().into(),
-            key: None,
+            key: self.start.key.map(Datum::Int),
             argument: Datum::Nil,
             answer: None,
             outcome: self.outcome(),
@@ -134,12 +137,19 @@ impl Entry {
         }
     }
 
-    /// The call, for display.
-    pub(super) fn call(&self) -> Call {
+    /// The call without its result.
+    pub(super) fn request(&self) -> Call {
         Call {
             argument: self.start.json().map_or(Datum::Nil, |value| datum(&value)),
-            answer: self.ok().and_then(Line::json).map(|value| datum(&value)),
             ..self.outline()
+        }
+    }
+
+    /// The call without its error.
+    pub(super) fn call(&self) -> Call {
+        Call {
+            answer: self.ok().and_then(Line::json).map(|value| datum(&value)),
+            ..self.request()
         }
     }
 }

@@ -254,7 +254,7 @@ impl Screen for Logs {
         }
     }
 
-    fn finish(&mut self, suspects: &mut Suspects) {
+    fn finish(&mut self, suspects: &mut Suspects) -> Option<()> {
         let mut logs: Vec<Vec<u64>> = Vec::new();
         for (value, message) in (0..).zip(&self.messages).filter(|(_, it)| it.offset != UNPLACED) {
             let log = usize::from(self.log_of(message.key));
@@ -268,6 +268,7 @@ impl Screen for Logs {
             log.sort_unstable_by_key(|value| self.messages[*value as usize].offset);
             self.compare_neighbors(&log, suspects);
         }
+        Some(())
     }
 
     fn excerpt(&self, entry: &Entry, suspects: &Suspects) -> Kept {

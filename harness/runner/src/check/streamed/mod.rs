@@ -1,31 +1,38 @@
 //! Checks a long history of operations with JSON values without loading it.
 //!
 //! A [`Screen`] reads the file once. If it finds no suspects, the claim holds. Otherwise a second pass projects the history onto the
-//! suspects, and the ordinary checker examines that excerpt. Only the checker reports a violation.
+//! suspects, and the ordinary checker examines that excerpt. Transactions are checked in independent parts instead. Only the checker reports a violation.
 
+mod eventual;
 mod lines;
+mod lock;
 mod log;
 mod screen;
 mod set;
 #[cfg(test)]
 mod tests;
+mod transactions;
+mod windows;
 
 use std::borrow::Cow;
 use std::collections::HashMap;
-use std::io::BufRead;
+use std::io::{BufRead, Read};
 use std::path::{Path, PathBuf};
 
 use splitbrain_checker::call::Call;
 use splitbrain_checker::codec::Format;
-use splitbrain_checker::history::{History, Op, OpIndex};
+use splitbrain_checker::history::{History, Op, OpIndex, ReadError};
+use splitbrain_checker::model::BuiltIn;
 use splitbrain_collections::SortedMap;
 use splitbrain_reports::results::{Claim, ClaimVerdict, CounterexampleOp};
 
 use self::lines::{Entry, Line, Stage};
+use self::lock::Locks;
 use self::log::Logs;
 use self::screen::{Kept, Screen, Stateless, Suspects, UniqueIds};
 use self::set::Set;
-use super::claim_checker::{ClaimChecker, Finding};
+use self::windows::Windows;
+use super::claim_checker::{ClaimChecker, Context, Finding};
 use super::claims::context;
 use super::memory::{self, WithinRoom};
 use super::partition::{empty, sample::Sample};
@@ -33,9 +40,9 @@ use super::{JudgeOptions, RunHistory, run_history};
 use crate::config::test_file::Test;
 use crate::failure::{Failure, Result};
 use crate::output;
-use crate::workload::Operations;
 use crate::workload::abbreviate::shortened;
 use crate::workload::ops::{EVENTUAL, Effect};
+use crate::workload::{Operations, WORKLOADS};
 
 /// Callers see the ops in batches of this size.
 const BATCH_OPS: usize = 4096;
@@ -44,49 +51,72 @@ const NEAR_OPS: u64 = 200;
 /// The report shows only the size of a list whose text is longer than this, and only this much of any other text.
 const TEXT_BYTES_MAX: usize = 200;
 
+/// If a screen gives up on a file of this size, the lines up to there are checked before all are loaded.
+const PREFIX_FROM_BYTES: u64 = if cfg!(test) { 0 } else { 32 << 20 };
+
 /// The history of a run, on disk.
 pub(super) struct Streamed<'a> {
     test: &'a Test,
     ops: &'static Operations,
     file: PathBuf,
-}
-
-fn screen(test: &Test, claim: &str) -> Option<Box<dyn Screen>> {
-    Some(match test.workload.as_str() {
-        "set" | "broadcast" => Box::new(Set::new(claim != EVENTUAL)),
-        "log" => Box::new(Logs::new(false)),
-        "watch" => Box::new(Logs::new(true)),
-        "bank" => Box::new(Stateless::BANK),
-        "echo" => Box::new(Stateless::ECHO),
-        "unique-ids" => Box::<UniqueIds>::default(),
-        _ => return None,
-    })
+    /// Where a history of transactions is divided.
+    cuts: Vec<u32>,
 }
 
 impl<'a> Streamed<'a> {
-    /// `None` if the workload has no screen, or the file is not as the recorder writes it.
+    /// `None` if the workload needs its whole history, or the file is not as the recorder writes it.
     pub(super) fn of(test: &'a Test, file: &Path) -> Option<Self> {
-        // Maelstrom programs have other generators, and their stable latencies depend on every read.
-        screen(test, EVENTUAL).filter(|_| test.maelstrom().is_none())?;
+        // Screens rely on the built-in generators. The stable latencies of a Maelstrom program depend on every read.
+        let is_built_in = WORKLOADS.iter().any(|workload| workload.name == test.workload);
         Line::parse(0, run_history::open(file).ok()?.0.lines().next()?.ok()?)?;
-        Some(Self {
+        let mut streamed = Self {
             test,
-            ops: test.ops()?,
+            ops: test.ops().filter(|_| is_built_in && test.maelstrom().is_none())?,
             file: file.to_owned(),
+            cuts: Vec::new(),
+        };
+        if streamed.ops.model.has_transactions() {
+            streamed.cuts = streamed.find_cuts().ok().filter(|cuts| !cuts.is_empty())?;
+        }
+        Some(streamed)
+    }
+
+    fn screen(&self, claim: &str, limits: &JudgeOptions) -> Option<Box<dyn Screen>> {
+        Some(match (self.ops.model.built_in()?, claim == EVENTUAL) {
+            (BuiltIn::Set | BuiltIn::Broadcast, is_eventual) => Box::new(Set::new(!is_eventual)),
+            (BuiltIn::Kafka, _) => Box::new(Logs::new(false)),
+            (BuiltIn::Watch, _) => Box::new(Logs::new(true)),
+            (BuiltIn::OverdraftBank, _) => Box::new(Stateless::BANK),
+            (BuiltIn::Echo, _) => Box::new(Stateless::ECHO),
+            (BuiltIn::UniqueIds, _) => Box::<UniqueIds>::default(),
+            (BuiltIn::LeasedLock, _) => Box::new(Locks::new(!context(self.test).ok()?.has_clock_faults)),
+            (BuiltIn::Counter, true) => Box::<eventual::Counter>::default(),
+            (BuiltIn::Queue, true) => Box::<eventual::Queue>::default(),
+            (model @ (BuiltIn::Counter | BuiltIn::Queue | BuiltIn::FifoQueue), false) => {
+                Box::new(Windows::new(model, limits))
+            }
+            _ => return None,
         })
+    }
+
+    /// As much of a call as shows its effect.
+    fn outline(&self, entry: &Entry) -> Call {
+        match self.ops.model.has_transactions() {
+            true => entry.request(),
+            false => entry.outline(),
+        }
     }
 
     /// Returns whether the last line is truncated.
     fn visit(&self, each: &mut dyn FnMut(&Entry, Stage)) -> Result<bool> {
-        let (mut input, name) =
-            run_history::open(&self.file).map_err(|error| Failure::Input(error.to_string()))?;
+        let (mut input, name) = self.open()?;
         lines::visit(&mut input, each).map_err(|(line, why)| Failure::Input(format!("{name}:{line}: {why}")))
     }
 
     /// Visits all updates, and the reads of these modes.
     fn visit_modes(&self, modes: &[usize], each: &mut dyn FnMut(&Entry, Stage)) -> Result<bool> {
         self.visit(&mut |entry, stage| {
-            let call = entry.outline();
+            let call = self.outline(entry);
             if (self.ops.effect)(&call) != Effect::Reads
                 || run_history::place(&call, self.test)
                     .0
@@ -98,7 +128,7 @@ impl<'a> Streamed<'a> {
     }
 
     fn op(&self, entry: &Entry) -> Op {
-        let call = entry.outline();
+        let call = self.outline(entry);
         run_history::as_op(&call, run_history::place(&call, self.test), self.ops)
     }
 
@@ -160,18 +190,24 @@ impl<'a> Streamed<'a> {
         modes: &[usize],
         limits: &JudgeOptions,
     ) -> Result<Option<Finding>> {
-        let (mut screened, mut suspects, mut ops) = (screen(self.test, claim), Suspects::default(), 0);
+        let (mut screened, mut suspects) = (self.screen(claim, limits), Suspects::default());
+        let (mut ops, mut lines) = (0, 0);
         self.visit_modes(modes, &mut |entry, stage| {
             ops += u64::from(stage == Stage::Invoked);
-            screened.take_if(|screen| match stage {
-                Stage::Invoked => screen.invoke(entry).is_none(),
-                Stage::Ended => screen.end(entry, &mut suspects).is_none(),
+            screened.take_if(|screen| {
+                lines = lines.max(1 + entry.end.as_ref().unwrap_or(&entry.start).number);
+                match stage {
+                    Stage::Invoked => screen.invoke(entry).is_none(),
+                    Stage::Ended => screen.end(entry, &mut suspects).is_none(),
+                }
             });
         })?;
         let Some(mut screen) = screened else {
-            return Ok(None);
+            return self.check_prefix(lines, claim, modes, limits);
         };
-        screen.finish(&mut suspects);
+        if screen.finish(&mut suspects).is_none() {
+            return Ok(None);
+        }
         if suspects.is_empty() {
             return Ok(Some(match suspects.doubt {
                 Some(doubt) => plain(ClaimVerdict::Unknown, doubt.to_owned()),
@@ -183,7 +219,7 @@ impl<'a> Streamed<'a> {
         }
         let (lines, indices) = self.excerpt(modes, &*screen, &suspects)?;
         drop(screen);
-        let mut finding = self.check_loaded(Some(&lines), claim, modes, limits)?;
+        let mut finding = self.check_lines(&mut lines.as_bytes(), claim, modes, &limits.renewed(), true)?;
         if finding.verdict == ClaimVerdict::Valid {
             // Other suspects may have been left out.
             return Ok(None);
@@ -239,29 +275,66 @@ impl<'a> Streamed<'a> {
         Ok((lines.values().map(|(_, line)| line.as_str()).collect(), indices))
     }
 
-    /// Checks these lines, or the whole file, with the ordinary checker.
-    fn check_loaded(
+    /// A violation that so many lines at the start of a large file prove.
+    fn check_prefix(
         &self,
-        lines: Option<&str>,
+        lines: u64,
         claim: &str,
         modes: &[usize],
         limits: &JudgeOptions,
+    ) -> Result<Option<Finding>> {
+        let is_small = self
+            .file
+            .metadata()
+            .is_ok_and(|file| (0..PREFIX_FROM_BYTES).contains(&file.len()));
+        if is_small || lines == 0 || claim == EVENTUAL || !self.ops.model.is_rule_prefix_closed() {
+            return Ok(None);
+        }
+        let (mut input, _) = self.open()?;
+        let bytes: u64 = (0..lines)
+            .map_while(|_| input.skip_until(b'\n').ok())
+            .map(|length| length as u64)
+            .sum();
+        let found = self.check_lines(
+            &mut self.open()?.0.take(bytes),
+            claim,
+            modes,
+            &limits.renewed(),
+            false,
+        )?;
+        Ok(Some(found).filter(|found| found.verdict == ClaimVerdict::Invalid))
+    }
+
+    fn open(&self) -> Result<(Box<dyn BufRead>, String)> {
+        run_history::open(&self.file).map_err(|error| Failure::Input(error.to_string()))
+    }
+
+    fn read_lines(&self, lines: &mut dyn Read) -> std::result::Result<RunHistory<'static>, ReadError> {
+        let name = self.file.display().to_string();
+        let read = (self.ops.model).read(&mut WithinRoom::new(lines), Some(Format::ElleJson), &name)?;
+        Ok(RunHistory::of_run(
+            Cow::Owned(read),
+            self.test,
+            self.ops,
+            &self.file,
+        ))
+    }
+
+    /// Checks some or all lines of the file with the ordinary checker.
+    fn check_lines(
+        &self,
+        lines: &mut dyn Read,
+        claim: &str,
+        modes: &[usize],
+        limits: &JudgeOptions,
+        is_complete: bool,
     ) -> Result<Finding> {
-        let run = match lines {
-            None => RunHistory::read(self.test, &self.file),
-            Some(lines) => {
-                let read = self.ops.model.read(
-                    &mut WithinRoom::new(lines.as_bytes()),
-                    Some(Format::ElleJson),
-                    "the excerpt",
-                );
-                read.map(|read| RunHistory::of_run(Cow::Owned(read), self.test, self.ops, &self.file))
-            }
+        let context = Context {
+            is_complete,
+            ..context(self.test)?
         };
-        match run {
-            Ok(run) => run
-                .checker(context(self.test)?)
-                .check(claim, modes, &limits.renewed()),
+        match self.read_lines(lines) {
+            Ok(run) => run.checker(context).check(claim, modes, limits),
             Err(error) if memory::is_shortage(&error) => {
                 Ok(plain(ClaimVerdict::Unknown, memory::SHORTAGE.to_owned()))
             }
@@ -323,8 +396,12 @@ fn plain(verdict: ClaimVerdict, reason: String) -> Finding {
 
 impl ClaimChecker for Streamed<'_> {
     fn check(&self, claim: &str, modes: &[usize], limits: &JudgeOptions) -> Result<Finding> {
+        if self.ops.model.has_transactions() {
+            return self.check_transactions(claim, modes, limits);
+        }
         let found = self.check_by_screen(claim, modes, limits)?;
-        found.map_or_else(|| self.check_loaded(None, claim, modes, limits), Ok)
+        let whole = || self.check_lines(&mut self.open()?.0, claim, modes, &limits.renewed(), true);
+        found.map_or_else(whole, Ok)
     }
 
     fn is_joint(&self, _claim: &str) -> bool {
@@ -335,7 +412,13 @@ impl ClaimChecker for Streamed<'_> {
         format!("too few informative ops to check: {reads}")
     }
 
-    fn describe(&self, claim: &mut Claim, _: &[usize], _: bool, _: &JudgeOptions) {
-        claim.strongest_model = (claim.verdict == ClaimVerdict::Valid).then(|| claim.claim.clone());
+    fn describe(&self, claim: &mut Claim, modes: &[usize], _: bool, limits: &JudgeOptions) {
+        claim.strongest_model = match claim.verdict {
+            ClaimVerdict::Valid => Some(claim.claim.clone()),
+            ClaimVerdict::Invalid if self.ops.model.has_transactions() => {
+                self.strongest_held(modes, &limits.renewed())
+            }
+            _ => None,
+        };
     }
 }

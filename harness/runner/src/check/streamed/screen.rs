@@ -6,6 +6,8 @@ use splitbrain_collections::SortedSet;
 
 use super::lines::Entry;
 
+pub(super) const NO_FINAL_READ: &str = "no read marked as final completed, so the final state is unknown";
+
 /// A screen reports this many violations of each kind.
 const VIOLATIONS_MAX: usize = 32;
 
@@ -58,8 +60,8 @@ impl Kept {
     }
 }
 
-/// Checks a history in one pass, with a few bytes for each element. It must find suspects in every history that is not valid.
-/// Its methods return `None` for a value that the workload does not generate.
+/// Checks a history in one pass, with at most a few bytes for each element. In every history that is not valid, it must find suspects
+/// or return `None`, which leaves the history to the ordinary checker.
 pub(super) trait Screen {
     fn invoke(&mut self, _entry: &Entry) -> Option<()> {
         Some(())
@@ -67,10 +69,14 @@ pub(super) trait Screen {
 
     fn end(&mut self, entry: &Entry, suspects: &mut Suspects) -> Option<()>;
 
-    fn finish(&mut self, _suspects: &mut Suspects) {}
+    fn finish(&mut self, _suspects: &mut Suspects) -> Option<()> {
+        Some(())
+    }
 
     /// The part of an operation that concerns the suspects. These parts of a valid history must form a valid history.
-    fn excerpt(&self, entry: &Entry, suspects: &Suspects) -> Kept;
+    fn excerpt(&self, _entry: &Entry, _suspects: &Suspects) -> Kept {
+        Kept::Nothing
+    }
 }
 
 /// Checks each successful operation by itself.
@@ -124,11 +130,12 @@ impl Screen for UniqueIds {
         Some(())
     }
 
-    fn finish(&mut self, suspects: &mut Suspects) {
+    fn finish(&mut self, suspects: &mut Suspects) -> Option<()> {
         self.0.sort_unstable();
         for pair in self.0.windows(2).filter(|pair| pair[0] == pair[1]) {
             suspects.add("duplicated", &[pair[0] as i64]);
         }
+        Some(())
     }
 
     fn excerpt(&self, entry: &Entry, suspects: &Suspects) -> Kept {

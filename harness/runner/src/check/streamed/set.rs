@@ -7,7 +7,7 @@ use serde_json::Value;
 use splitbrain_checker::history::Outcome;
 
 use super::lines::{Entry, Line};
-use super::screen::{Kept, Screen, Suspects, slot};
+use super::screen::{Kept, NO_FINAL_READ, Screen, Suspects, slot};
 
 /// The stage of an element that no read has returned.
 const UNREAD: u32 = u32::MAX;
@@ -138,10 +138,11 @@ impl Screen for Set {
         Some(())
     }
 
-    fn finish(&mut self, suspects: &mut Suspects) {
+    fn finish(&mut self, suspects: &mut Suspects) -> Option<()> {
         if !self.is_linearizable && !self.has_final_read {
-            suspects.doubt = Some("no read marked as final completed, so the final state is unknown");
+            suspects.doubt = Some(NO_FINAL_READ);
         }
+        Some(())
     }
 
     fn excerpt(&self, entry: &Entry, suspects: &Suspects) -> Kept {

@@ -5,6 +5,7 @@ use splitbrain_reports::results::ClaimVerdict;
 use super::Streamed;
 use crate::check::claim_checker::ClaimChecker;
 use crate::check::claims::context;
+use crate::check::isolation::strongest_held;
 use crate::check::{JudgeOptions, RunHistory};
 use crate::config::options::RunOptions;
 use crate::config::test_file::Test;
@@ -20,6 +21,10 @@ struct Server {
     odds: u64,
     /// The updates that took effect: a key and a value. The position of each is its offset, or its revision minus 1.
     updates: Vec<(Value, Value)>,
+    has_lists: bool,
+    queue: Vec<Value>,
+    /// The token of the holder of the only lock.
+    holder: Option<Value>,
 }
 
 impl Server {
@@ -68,6 +73,26 @@ impl Server {
         at
     }
 
+    fn transact(&mut self, steps: &Value) -> Value {
+        let mut steps = steps.clone();
+        for step in steps.as_array_mut().unwrap() {
+            if step[0] != "r" {
+                self.update(&step[1], &step[2]);
+                continue;
+            }
+            let own = self.updates.iter().filter(|(key, _)| *key == step[1]);
+            let mut values: Vec<Value> = own.map(|(_, value)| value.clone()).collect();
+            if self.errs() {
+                values.pop();
+            }
+            step[2] = match self.has_lists {
+                true => values.into(),
+                false => values.pop().into(),
+            };
+        }
+        steps
+    }
+
     fn respond(&mut self, op: &Op) -> Value {
         let request = Value::from(op.request.clone().unwrap());
         let updates = self.updates.clone();
@@ -79,6 +104,26 @@ impl Server {
             "read" if request["workload"] == "bank" => {
                 json!({"value": {"0": 3, "1": i64::from(self.errs()) - 3}})
             }
+            "read" if request["workload"] == "counter" => {
+                let deltas = self.garble(updates.map(|(_, (_, value))| value.clone()).collect());
+                json!({"value": deltas.iter().filter_map(Value::as_i64).sum::<i64>()})
+            }
+            "enqueue" => {
+                self.queue.push(op.value.clone());
+                self.queue = self.garble(self.queue.clone());
+                json!({})
+            }
+            "dequeue" if self.queue.is_empty() || self.errs() => json!({"value": null}),
+            "dequeue" => json!({"value": self.queue.remove(0)}),
+            "acquire" => {
+                self.holder = Some(self.update(&Value::Null, &Value::Null).into());
+                json!({"token": self.holder})
+            }
+            "release" => {
+                self.holder.take_if(|token| *token == op.value);
+                json!({})
+            }
+            "txn" => json!({"txn": self.transact(&op.value)}),
             "read" => json!({"value": self.garble(updates.map(|(_, (_, value))| value.clone()).collect())}),
             "poll" => {
                 let mut logs = request["offsets"].clone();
@@ -114,6 +159,9 @@ fn history(test: &Test, seed: u64) -> Vec<u8> {
         random: Random::new(seed, "server"),
         odds,
         updates: Vec::new(),
+        has_lists: test.workload == "list-append",
+        queue: Vec::new(),
+        holder: None,
     };
     let (mut random, mut buffer, threads) = (
         Random::new(seed, "schedule"),
@@ -156,11 +204,14 @@ fn history(test: &Test, seed: u64) -> Vec<u8> {
                     [Outcome::Info, Outcome::Fail, Outcome::Ok][random.below(16).min(2) as usize];
                 let mut value = Err("error, \"quoted\"".to_owned());
                 if op.is_local() {
-                    (outcome, value) = (Outcome::Ok, Ok(op.value.clone()));
+                    value = generator.act(Thread(thread), &op);
+                    outcome = if value.is_ok() { Outcome::Ok } else { Outcome::Fail };
+                } else if op.f == "acquire" && server.holder.is_some() && !server.errs() {
+                    outcome = Outcome::Fail;
                 } else if outcome == Outcome::Ok {
                     value = generator.complete(Thread(thread), &op, server.respond(&op).as_object().unwrap());
                     assert!(value.is_ok(), "{value:?}");
-                } else if op.effect == Effect::Writes
+                } else if op.effect != Effect::Reads
                     && (server.errs() || outcome == Outcome::Info && random.below(2) == 0)
                 {
                     server.respond(&op);
@@ -188,10 +239,11 @@ fn history(test: &Test, seed: u64) -> Vec<u8> {
 }
 
 fn test_of(workload: &str) -> Test {
-    let keys = if matches!(workload, "log" | "watch" | "bank") {
-        "--keys 2"
-    } else {
-        ""
+    let keys = match workload {
+        "log" | "watch" | "bank" => "--keys 2",
+        "lock" | "unfenced-lock" => "--keys 1",
+        "list-append" | "rw-register" => "--keys 1 --ops-per-key 3",
+        _ => "",
     };
     let line = format!(
         "splitbrain run --workload {workload} {keys} --read-mode log,read-index --concurrency 4 --nodes 1"
@@ -258,13 +310,108 @@ fn screens_of_logs_agree_with_the_checker() {
 #[test]
 fn screens_of_independent_ops_agree_with_the_checker() {
     for workload in ["bank", "echo", "unique-ids"] {
-        agrees(workload, &["own-rule"], 20);
+        agrees(workload, &["own-rule"], 60);
+    }
+}
+
+/// Compares the verdicts with those of the whole history. Most valid histories must be decided without loading them.
+fn decides(workload: &str, claims: &[&str]) {
+    let (test, file) = (test_of(workload), tempfile::NamedTempFile::new().unwrap());
+    let factor = std::env::var("SPLITBRAIN_TEST_FACTOR").map_or(1, |factor| factor.parse().unwrap());
+    let (mut invalid, mut valid, mut loaded) = (0, 0, 0);
+    for seed in 0..100 * factor {
+        let limits = JudgeOptions::of_run(test.check_time_limit);
+        std::fs::write(&file, history(&test, seed)).unwrap();
+        let whole = RunHistory::read(&test, file.path()).unwrap();
+        let checker = whole.checker(context(&test).unwrap());
+        let Some(streamed) = Streamed::of(&test, file.path()) else {
+            loaded += 1;
+            continue;
+        };
+        for claim in claims {
+            let case = format!("{workload}, seed {seed}, {claim}");
+            let expected = checker.check(claim, &[0, 1], &limits).unwrap();
+            let found = streamed.check(claim, &[0, 1], &limits).unwrap();
+            if !found.reason.starts_with("no read marked as final")
+                || expected.verdict == ClaimVerdict::Invalid
+            {
+                assert_eq!(found.verdict, expected.verdict, "{case}: {found:?} {expected:?}");
+            }
+            for shown in found.counterexample.iter().flat_map(|found| &found.ops) {
+                assert_eq!(
+                    shown.start_ns, whole.history.ops[shown.index as usize].invoked_ns,
+                    "{case}"
+                );
+            }
+            invalid += u64::from(found.verdict == ClaimVerdict::Invalid);
+            if found.verdict == ClaimVerdict::Valid {
+                valid += 1;
+                let screened = streamed.check_by_screen(claim, &[0, 1], &limits).unwrap();
+                loaded += u64::from(streamed.cuts.is_empty() && screened.is_none());
+            } else if !streamed.cuts.is_empty() {
+                let model = streamed.ops.model.built_in().unwrap();
+                assert_eq!(
+                    streamed.strongest_held(&[0, 1], &limits),
+                    strongest_held(whole.calls().unwrap(), model, &limits),
+                    "{case}"
+                );
+            }
+        }
+    }
+    assert!(
+        invalid * 12 > valid && valid * 12 > invalid && loaded * 3 < valid,
+        "{workload}: {invalid} invalid, {valid} valid, {loaded} loaded"
+    );
+}
+
+#[test]
+fn counters_agree_with_the_checker() {
+    for workload in ["counter", "pn-counter"] {
+        decides(workload, &["linearizable", "eventual"]);
+    }
+}
+
+#[test]
+fn queues_agree_with_the_checker() {
+    decides("queue", &["linearizable", "eventual"]);
+    decides("fifo-queue", &["linearizable"]);
+}
+
+#[test]
+fn locks_agree_with_the_checker() {
+    for workload in ["lock", "unfenced-lock"] {
+        decides(workload, &["own-rule"]);
+    }
+}
+
+#[test]
+fn parts_of_transactions_agree_with_the_whole() {
+    for workload in ["list-append", "rw-register"] {
+        decides(
+            workload,
+            &[
+                "linearizable",
+                "strong-session-snapshot-isolation",
+                "read-committed",
+            ],
+        );
     }
 }
 
 #[test]
 fn a_sample_has_the_ops_and_descriptions_of_the_loaded_history() {
-    for workload in ["set", "log", "watch", "bank", "echo", "unique-ids"] {
+    for workload in [
+        "set",
+        "log",
+        "watch",
+        "bank",
+        "echo",
+        "unique-ids",
+        "counter",
+        "queue",
+        "lock",
+        "list-append",
+    ] {
         let (test, file) = (test_of(workload), tempfile::NamedTempFile::new().unwrap());
         std::fs::write(&file, history(&test, 3)).unwrap();
         let (whole, streamed) = (

@@ -1,0 +1,180 @@
+//! Screens counters and queues that promise only to lose nothing.
+
+use splitbrain_checker::history::Outcome;
+use splitbrain_collections::SortedMap;
+
+use super::lines::Entry;
+use super::screen::{Kept, NO_FINAL_READ, Screen, Suspects, slot};
+
+/// A counter. Only the first two increments of unknown outcome, by value, can explain its total.
+#[derive(Default)]
+pub(super) struct Counter {
+    /// Increments by their first line and reads by their last. A read is checked once it is known which earlier increments failed.
+    events: SortedMap<u64, Event>,
+    /// The sums of the negative and of the positive increments that were handled and did not fail.
+    bounds: (i64, i64),
+    acknowledged: i64,
+    /// How often each increment had an unknown outcome.
+    unknown: SortedMap<i64, i64>,
+    last_add_ns: u64,
+    /// The start and the result of each final read.
+    finals: Vec<(u64, i64)>,
+}
+
+enum Event {
+    InFlight,
+    Added(i64),
+    Read(i64),
+}
+
+impl Counter {
+    fn is_total(&self, total: i64) -> Option<bool> {
+        let rest = total.checked_sub(self.acknowledged)?;
+        let mut unknown = self.unknown.iter().map(|(delta, count)| (*delta, *count));
+        let [(first, firsts), (second, seconds)] = [(); 2].map(|()| unknown.next().unwrap_or((1, 0)));
+        let is_multiple =
+            |rest: i64| rest.checked_rem(second) == Some(0) && (0..=seconds).contains(&(rest / second));
+        Some((0..=firsts).any(|times| rest.checked_sub(times * first).is_some_and(is_multiple)))
+    }
+}
+
+impl Screen for Counter {
+    fn invoke(&mut self, entry: &Entry) -> Option<()> {
+        if entry.start.f() != "read" {
+            self.events.insert(entry.start.number, Event::InFlight);
+        }
+        Some(())
+    }
+
+    fn end(&mut self, entry: &Entry, _: &mut Suspects) -> Option<()> {
+        if entry.start.f() != "read" {
+            let delta = i64::from(entry.start.value().parse::<i16>().ok()?);
+            match entry.outcome() {
+                Outcome::Ok => self.acknowledged += delta,
+                Outcome::Info => *self.unknown.entry(delta).or_default() += 1,
+                Outcome::Fail => {}
+            }
+            let added = if entry.outcome() == Outcome::Fail {
+                0
+            } else {
+                delta
+            };
+            self.events.insert(entry.start.number, Event::Added(added));
+            let last_ns = entry.ok().unwrap_or(&entry.start).time_ns;
+            self.last_add_ns = self.last_add_ns.max(last_ns);
+        } else if let Some(end) = entry.ok() {
+            let value = end.value().parse().ok()?;
+            self.events.insert(end.number, Event::Read(value));
+            self.finals
+                .extend(entry.start.is_final.then_some((entry.start.time_ns, value)));
+        }
+        while let Some((&line, event)) = self.events.iter().next() {
+            let (low, high) = self.bounds;
+            match *event {
+                Event::InFlight => break,
+                Event::Added(delta) => self.bounds = (low + delta.min(0), high + delta.max(0)),
+                Event::Read(value) => (low..=high).contains(&value).then_some(())?,
+            }
+            self.events.remove(&line);
+        }
+        Some(())
+    }
+
+    fn finish(&mut self, suspects: &mut Suspects) -> Option<()> {
+        if self.finals.is_empty() {
+            suspects.doubt = Some(NO_FINAL_READ);
+        }
+        let is_right = |(start_ns, total): &(u64, i64)| {
+            *start_ns > self.last_add_ns && self.is_total(*total) == Some(true)
+        };
+        self.finals.iter().all(is_right).then_some(())
+    }
+}
+
+#[derive(Clone, Copy, Default)]
+struct Element {
+    /// Of its insertion. `None` if there is none.
+    outcome: Option<Outcome>,
+    is_removed: bool,
+}
+
+/// A queue of distinct integers, each of which must come out at least once.
+#[derive(Default)]
+pub(super) struct Queue {
+    elements: Vec<Element>,
+    last_insertion_ns: u64,
+    /// The index and the start of the last operation that found it empty.
+    empty: Option<(u32, u64)>,
+    has_unknown_removal: bool,
+}
+
+impl Screen for Queue {
+    fn invoke(&mut self, entry: &Entry) -> Option<()> {
+        if entry.start.f() == "dequeue" {
+            return Some(());
+        }
+        let element = slot(&mut self.elements, entry.start.value().parse().ok()?)?;
+        element.outcome.replace(Outcome::Info).is_none().then_some(())
+    }
+
+    fn end(&mut self, entry: &Entry, _: &mut Suspects) -> Option<()> {
+        let is_removal = entry.start.f() == "dequeue";
+        let value = match entry.ok() {
+            _ if !is_removal => entry.start.value(),
+            Some(end) if end.value() != "null" => end.value(),
+            Some(_) => {
+                self.empty = self.empty.max(Some((entry.index, entry.start.time_ns)));
+                return Some(());
+            }
+            None => {
+                self.has_unknown_removal |= entry.outcome() == Outcome::Info;
+                return Some(());
+            }
+        };
+        let element = slot(&mut self.elements, value.parse().ok()?)?;
+        if is_removal {
+            element.is_removed = true;
+        } else {
+            element.outcome = Some(entry.outcome());
+            if entry.outcome() != Outcome::Fail {
+                let last_ns = entry.ok().unwrap_or(&entry.start).time_ns;
+                self.last_insertion_ns = self.last_insertion_ns.max(last_ns);
+            }
+        }
+        (!element.is_removed || matches!(element.outcome, Some(Outcome::Ok | Outcome::Info))).then_some(())
+    }
+
+    fn finish(&mut self, suspects: &mut Suspects) -> Option<()> {
+        let is_drained = self
+            .empty
+            .is_some_and(|(_, start_ns)| start_ns > self.last_insertion_ns);
+        for (value, element) in (0..).zip(&self.elements) {
+            if element.outcome != Some(Outcome::Ok) || element.is_removed {
+                continue;
+            }
+            match (is_drained, self.has_unknown_removal) {
+                (true, false) => suspects.add("lost", &[value]),
+                (true, true) => {
+                    suspects.doubt = Some(
+                        "an acknowledged element was never dequeued, but an indeterminate dequeue may have removed it",
+                    );
+                }
+                (false, _) => {
+                    suspects.doubt = Some(
+                        "an acknowledged element was never dequeued, but no op found the queue empty after the last enqueue",
+                    );
+                }
+            }
+        }
+        Some(())
+    }
+
+    fn excerpt(&self, entry: &Entry, suspects: &Suspects) -> Kept {
+        let is_lost = entry
+            .start
+            .value()
+            .parse()
+            .is_ok_and(|value| suspects.contains(value));
+        Kept::whole_if(is_lost || self.empty.is_some_and(|(index, _)| index == entry.index))
+    }
+}
