@@ -99,7 +99,9 @@ steps. Ctrl-C keeps the smallest configuration confirmed so far.
 Exit codes: 1 the failure reproduced (whether or not the run became smaller), 2 the run has no violation, 3 the failure \
 did not reproduce, 4 harness or host failure, 130 and 143 interrupted while measuring the reproduction rate.";
 
+// Defining the options of all commands would take longer than checking a small history.
 #[derive(Debug, Subcommand)]
+#[command(defer = true)]
 enum Command {
     /// Run a cluster under load and faults, and check its history
     #[command(help_template = RUN_HELP, after_help = VARIABLES)]
