@@ -18,7 +18,7 @@ use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::fetch::image::{IMAGES, MAX_LAYER};
 use crate::fetch::{ALLOW_UNPINNED, CACHE};
-use crate::store::limits::{MAX_DATA, MAX_LOG};
+use crate::store::limits::{MAX_DATA, MAX_LOG, MAX_MEMORY};
 
 /// How many lines of what a failed child said are passed on.
 const LINES_TOLD: usize = 5;
@@ -26,7 +26,15 @@ const LINES_TOLD: usize = 5;
 /// The variables of the options of a run begin so.
 const VARIABLES: &str = "SPLITBRAIN_";
 /// The variables that configure the machine rather than a run, and that children therefore inherit.
-const INHERITED: &[&str] = &[CACHE, ALLOW_UNPINNED, MAX_LOG, MAX_DATA, IMAGES, MAX_LAYER];
+const INHERITED: &[&str] = &[
+    CACHE,
+    ALLOW_UNPINNED,
+    MAX_LOG,
+    MAX_DATA,
+    MAX_MEMORY,
+    IMAGES,
+    MAX_LAYER,
+];
 
 /// A command of this program, to be given its arguments. Its output is kept. What the user has set by variables for
 /// runs of their own does not reach it. It ends with this process, however that ends: nobody would ever read what it
