@@ -1,4 +1,4 @@
-//! Waiting for triggers. The schedule stands still meanwhile, so later times count from the event.
+//! Waiting for triggers. The schedule is paused meanwhile, so later times count from the event.
 
 use std::time::Duration;
 

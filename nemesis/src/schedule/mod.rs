@@ -59,10 +59,10 @@ pub struct ScheduledFault {
     /// it strikes all the same.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub when: Option<Moment>,
-    /// The event at which it is injected. The schedule stands still from `start_ms` until then.
+    /// The event at which it is injected. The schedule is paused from `start_ms` until then.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub at: Option<Box<Trigger>>,
-    /// The event at which it is healed. The schedule stands still from `stop_ms` until then.
+    /// The event at which it is healed. The schedule is paused from `stop_ms` until then.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until: Option<Box<Trigger>>,
     /// Whether no other fault strikes the nodes that it cuts off, for as long as it does: what they say then is what a client

@@ -71,7 +71,7 @@ impl Target {
             .filter(|drawn| (&drawn.read_mode, &drawn.model) == (&self.read_mode, &self.model))?;
         let ends = drawn.ops.iter().map(|op| op.end_ns.unwrap_or(op.start_ns));
         let end_ns = ends.max()?;
-        // A schedule stands still while it waits for triggers, so only the last fault relates its time to the clock.
+        // A schedule is paused while it waits for triggers, so only the last fault relates its time to the clock.
         let earlier = results.faults.iter().filter(|fault| fault.start_ns <= end_ns);
         let last = earlier
             .max_by_key(|fault| fault.start_ns)
