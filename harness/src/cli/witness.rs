@@ -449,7 +449,7 @@ fn sha256(path: &Path) -> Result<String> {
                 read => hash.update(&buffer[..read]),
             }
         }
-        Ok(hash.finalize().iter().map(|byte| format!("{byte:02x}")).collect())
+        Ok(output::hex(&hash.finalize()))
     };
     hash().map_err(|error| Failure::Input(format!("cannot read {}: {error}", path.display())))
 }

@@ -10,6 +10,7 @@ use std::path::Path;
 use sha2::{Digest as _, Sha256};
 
 use crate::failure::{Failure, Result};
+use crate::output::hex;
 
 /// The environment variable that allows unpinned third-party packages when it is `1`.
 pub const ALLOW_UNPINNED: &str = "SPLITBRAIN_ALLOW_UNPINNED";
@@ -74,11 +75,7 @@ fn sha256(file: &Path) -> io::Result<String> {
         hasher.update(reader.buffer());
         reader.consume(length);
     }
-    Ok(hasher
-        .finalize()
-        .iter()
-        .map(|byte| format!("{byte:02x}"))
-        .collect())
+    Ok(hex(&hasher.finalize()))
 }
 
 #[cfg(test)]

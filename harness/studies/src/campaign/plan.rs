@@ -17,6 +17,7 @@ use super::search;
 use crate::catalog;
 use crate::failure::{Failure, Result};
 use crate::output;
+use crate::output::hex;
 use crate::rerun::quoted;
 use crate::units::{Span, Timing};
 
@@ -325,10 +326,6 @@ impl Plan {
 /// The SHA-256 in hexadecimal digits.
 pub(super) fn sha256(bytes: &[u8]) -> String {
     hex(&Sha256::digest(bytes))
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 fn line(value: &impl Serialize) -> String {

@@ -27,6 +27,7 @@ pub(crate) use layers::Owner;
 
 use crate::failure::{Failure, Result};
 use crate::output;
+use crate::output::hex;
 use source::Source;
 
 /// The environment variable that lists archives and layouts in which names are looked up first.
@@ -170,10 +171,6 @@ fn known_path(key: &str) -> PathBuf {
 /// The image that was imported under this key, if it is still cached.
 fn known(key: &str) -> Option<Image> {
     Image::open(&fs::read_to_string(known_path(key)).ok()?)
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 fn unwritable(error: &io::Error) -> Failure {
