@@ -109,7 +109,7 @@ impl CompareOptions {
         }
         if self.nodes.is_empty() {
             let fixed = files
-                .find(|file| file.fixed_size)
+                .find(|file| file.fixed_size || file.nodes.is_some())
                 .map(|file| vec![file.default_nodes()]);
             return Self {
                 nodes: fixed.unwrap_or(NODES_DEFAULT.to_vec()),
