@@ -18,7 +18,7 @@ use crate::lower::{Effect, KeyOp, KeyOps, NEVER};
 const MEMORY_BYTES: usize = 256 << 20;
 
 /// From this length on, the cas of a history with few values tie all of them together, so no value can be left out by itself.
-const FOCUSED_OPS_MIN: usize = 256;
+const FOCUSED_OPS_MIN: usize = 24;
 
 /// A part of a key that is not linearizable.
 pub(super) struct Shrunk {

@@ -5,15 +5,21 @@
 //! 2017), and pure ops as soon as they fit. Where it fails it goes back to the last choice, as Wing and Gong do, for so many
 //! steps as it is allowed. So it finds a linearization, or nothing: that there is none is for the frontier to say.
 
-use rustc_hash::{FxHashMap, FxHashSet};
+use rustc_hash::{FxBuildHasher, FxHashMap, FxHashSet};
+use smallvec::SmallVec;
 
 use super::{Model, TimedOp};
 use crate::budget::{Budget, Spent};
 use crate::lower::NEVER;
 use crate::sort::SortByInts;
 
+/// Room for this many configurations is reserved at most.
+const RESERVED_MAX: usize = 256;
+
 /// A state to go on in, and the op that leads to it.
 type Choice = (u32, u32);
+/// Most steps have at most one.
+type Choices = SmallVec<[Choice; 2]>;
 
 /// A configuration on the way, and what is left to try from it.
 struct Frame {
@@ -22,7 +28,7 @@ struct Frame {
     taken: usize,
     settled: usize,
     /// The last one first.
-    choices: Vec<Choice>,
+    choices: Choices,
     /// Whether all choices were thought of, not only the op that returns next.
     is_wide: bool,
 }
@@ -78,9 +84,9 @@ pub(crate) fn dive<M: Model>(
         is_taken: vec![false; ops.len()],
         after,
         before,
-        order: Vec::new(),
+        order: Vec::with_capacity(ops.len()),
         taken_hash: 0,
-        seen: FxHashSet::default(),
+        seen: FxHashSet::with_capacity_and_hasher(ops.len().min(RESERVED_MAX), FxBuildHasher),
     };
     let mut way = vec![dive.frame(model.initial(), 0)];
     for _ in 0..steps {
@@ -151,14 +157,16 @@ impl<M: Model> Dive<'_, M> {
             }
         };
         settle(&mut settled, &self.is_taken);
-        for op in self.under_way(settled) {
-            let action = self.ops[op as usize].op;
-            if self.model.is_pure(action) && self.model.fits(state, action) {
+        // An op that is taken keeps its link to the next one.
+        let (mut op, end) = (self.after[self.ops.len()], self.next_end(settled));
+        while let Some(next) = self.ops.get(op as usize).filter(|next| next.start <= end) {
+            if self.model.is_pure(next.op) && self.model.fits(state, next.op) {
                 self.take(op);
             }
+            op = self.after[op as usize];
         }
         settle(&mut settled, &self.is_taken);
-        let mut choices = Vec::new();
+        let mut choices = Choices::new();
         if let Some(op) = self.returns.get(settled) {
             self.add_steps(state, *op, &mut choices);
         }
@@ -171,32 +179,33 @@ impl<M: Model> Dive<'_, M> {
         }
     }
 
-    /// The ops that returned, were not taken, and had begun when the next of them returns.
-    fn under_way(&self, settled: usize) -> Vec<u32> {
-        let end = self
-            .returns
-            .get(settled)
-            .map_or(0, |next| self.ops[*next as usize].end);
-        let next = |at: &u32| Some(self.after[*at as usize]);
-        let ring = std::iter::successors(next(&(self.ops.len() as u32)), next);
-        ring.take_while(|at| self.ops.get(*at as usize).is_some_and(|op| op.start <= end))
-            .collect()
+    fn next_end(&self, settled: usize) -> u64 {
+        let next = self.returns.get(settled);
+        next.map_or(0, |next| self.ops[*next as usize].end)
     }
 
-    fn add_steps(&self, state: u32, op: u32, choices: &mut Vec<Choice>) {
+    /// The ops that returned, were not taken, and had begun when the next of them returns.
+    fn under_way(&self, settled: usize) -> impl Iterator<Item = u32> {
+        let end = self.next_end(settled);
+        let next = |at: &u32| Some(self.after[*at as usize]);
+        let ring = std::iter::successors(next(&(self.ops.len() as u32)), next);
+        ring.take_while(move |at| self.ops.get(*at as usize).is_some_and(|op| op.start <= end))
+    }
+
+    fn add_steps(&self, state: u32, op: u32, choices: &mut Choices) {
         self.model
             .each_step(state, self.ops[op as usize].op, |after| choices.push((after, op)));
     }
 
     /// All ops that may come before the one that returns next, those last that let it follow at once, and of these the ones
     /// that returned.
-    fn others(&self, state: u32, settled: usize) -> Vec<Choice> {
+    fn others(&self, state: u32, settled: usize) -> Choices {
         let wanted = self.returns[settled];
         let TimedOp { op: action, end, .. } = self.ops[wanted as usize];
         let has_begun = |at: &u32| self.ops[*at as usize].start <= end;
-        let mut steps = Vec::new();
-        for at in self.under_way(settled).iter().filter(|at| **at != wanted) {
-            self.add_steps(state, *at, &mut steps);
+        let mut steps = Choices::new();
+        for at in self.under_way(settled).filter(|at| *at != wanted) {
+            self.add_steps(state, at, &mut steps);
         }
         let required = steps.len();
         for alike in self.optional.iter().take_while(|alike| has_begun(&alike[0])) {

@@ -16,7 +16,7 @@ use super::counterexample::{bad_call, counterexample};
 use super::explanation::Explanation;
 use super::registers::judge_registers;
 use super::{
-    Certified, JudgeOptions, Judged, JudgedCalls, Left, isolation, observations, rules, unversioned,
+    Certified, JudgeOptions, Judged, JudgedCalls, Left, flat, isolation, observations, rules, unversioned,
 };
 use crate::config::rerun::quoted;
 use crate::failure::{Failure, Result};
@@ -153,7 +153,8 @@ fn by_built_in(
                 found.key_name = Some(String::new());
             }
         }
-        if consistency == Consistency::Linearizable {
+        let suggests_initial = || judged.verdict == ClaimVerdict::Invalid && flat::sees_unwritten(&history);
+        if consistency == Consistency::Linearizable && (calls.initial.is_some() || suggests_initial()) {
             tell_beginning(&mut judged, calls, model, options);
         }
         return Ok(judged);

@@ -15,6 +15,9 @@ pub(crate) fn is_unprintable(c: char) -> bool {
 /// JSON document keeps its meaning.
 #[must_use]
 pub fn printable(text: &str) -> String {
+    if text.bytes().all(|byte| matches!(byte, b' '..=b'~' | b'\n')) {
+        return text.to_owned();
+    }
     let mut escaped = String::with_capacity(text.len());
     for c in text.chars() {
         if is_unprintable(c) && !matches!(c, '\n' | '\t') {
