@@ -5,7 +5,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
-/// The first avoids 86,000 relocations at each start. The second merges identical functions, which GNU ld cannot do.
+/// The first avoids 86,000 relocations at each start, and gives up the address randomization of the executable. The second merges identical functions, which GNU ld cannot do.
 const LINKER_OPTIONS: [&str; 2] = ["-no-pie", "-Wl,--icf=all"];
 
 fn main() {

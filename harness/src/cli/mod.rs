@@ -28,7 +28,7 @@ mod witness_levels;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use clap::{Args, CommandFactory, Parser, Subcommand};
+use clap::{Args, CommandFactory, FromArgMatches as _, Parser, Subcommand};
 use clap_complete::Shell;
 use splitbrain_node::NodeArgs;
 
@@ -99,9 +99,7 @@ steps. Ctrl-C keeps the smallest configuration confirmed so far.
 Exit codes: 1 the failure reproduced (whether or not the run became smaller), 2 the run has no violation, 3 the failure \
 did not reproduce, 4 harness or host failure, 130 and 143 interrupted while measuring the reproduction rate.";
 
-// Defining the options of all commands would take longer than checking a small history.
 #[derive(Debug, Subcommand)]
-#[command(defer = true)]
 enum Command {
     /// Run a cluster under load and faults, and check its history
     #[command(help_template = RUN_HELP, after_help = VARIABLES)]
@@ -249,7 +247,7 @@ struct RunArgs {
 #[must_use]
 pub fn main(manual: &[Bundled]) -> ExitCode {
     complete::answer();
-    let cli = match Cli::try_parse() {
+    let cli = match parse_check().map_or_else(Cli::try_parse, Ok) {
         Ok(cli) => cli,
         Err(mut error) => {
             if error.use_stderr() {
@@ -272,6 +270,15 @@ pub fn main(manual: &[Bundled]) -> ExitCode {
             failure.exit().into()
         }
     }
+}
+
+/// A valid `check` command line. Defining the options of all other commands would take longer than checking a small history.
+fn parse_check() -> Option<Cli> {
+    std::env::args_os().nth(1).filter(|name| name == "check")?;
+    let matches = CheckArgs::augment_args(clap::Command::new("check"))
+        .try_get_matches_from(std::env::args_os().skip(1));
+    let command = Command::Check(CheckArgs::from_arg_matches(&matches.ok()?).ok()?);
+    Some(Cli { command })
 }
 
 fn dispatch(command: Command, files: &[Bundled]) -> Result<ExitCode> {
