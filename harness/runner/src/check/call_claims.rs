@@ -18,6 +18,19 @@ use crate::workload::Operations;
 use crate::workload::abbreviate::shortened;
 use crate::workload::ops::{EVENTUAL, Effect};
 
+pub(super) const LOWER_RATE: &str = "; lower --rate so that there is less to check";
+
+/// The reason why so few `reads` decide nothing. `errors` has the count of each pair of operation and error.
+pub(super) fn too_few_informative(reads: u64, errors: SortedMap<(String, String), u64>) -> String {
+    let most_common = errors.into_iter().max_by_key(|(_, count)| *count);
+    let cause = most_common
+        .map(|((f, error), count)| format!("; {} of `{f}` ended with {error}", output::plural(count, "op")));
+    format!(
+        "too few informative ops to check: {reads}{}",
+        cause.unwrap_or_default()
+    )
+}
+
 pub(super) struct CallClaims<'a> {
     pub(super) imported: &'a Imported,
     pub(super) calls: &'a [Call],
@@ -105,20 +118,13 @@ impl ClaimChecker for CallClaims<'_> {
     }
 
     fn too_few_reads(&self, reads: u64) -> String {
-        let mut errors: SortedMap<(&str, &Datum), u64> = SortedMap::new();
+        let mut errors = SortedMap::new();
         for call in self.calls {
             if let Some(error) = &call.error {
-                *errors.entry((&call.f, error)).or_default() += 1;
+                *errors.entry((call.f.to_string(), error.to_string())).or_default() += 1;
             }
         }
-        let most_common = errors.into_iter().max_by_key(|(_, count)| *count);
-        let cause = most_common.map(|((f, error), count)| {
-            format!("; {} of `{f}` ended with {error}", output::plural(count, "op"))
-        });
-        format!(
-            "too few informative ops to check: {reads}{}",
-            cause.unwrap_or_default()
-        )
+        too_few_informative(reads, errors)
     }
 
     fn describe(&self, claim: &mut Claim, modes: &[usize], has_enough_reads: bool, limits: &JudgeOptions) {
@@ -129,7 +135,7 @@ impl ClaimChecker for CallClaims<'_> {
                 claim.strongest_model = self.ops.model.built_in().and_then(strongest);
             }
             ClaimVerdict::Unknown if has_enough_reads => {
-                claim.reason += "; lower --rate so that there is less to check";
+                claim.reason += LOWER_RATE;
             }
             ClaimVerdict::Unknown => {}
         }

@@ -69,6 +69,12 @@ impl<'a> Long<'a> {
         })
     }
 
+    /// The number of its ops, or an estimate.
+    #[must_use]
+    pub fn ops(&self) -> u64 {
+        self.ops
+    }
+
     /// Checks the claims. `each` sees every op once, a part at a time; a part of registers has all ops of its keys. The final reads
     /// began at `load_end_ns`.
     ///

@@ -17,6 +17,7 @@ pub(super) struct Counter {
     /// How often each increment had an unknown outcome.
     unknown: SortedMap<i64, i64>,
     last_add_ns: u64,
+    has_final_attempt: bool,
     /// The start and the result of each final read.
     finals: Vec<(u64, i64)>,
 }
@@ -40,6 +41,7 @@ impl Counter {
 
 impl Screen for Counter {
     fn invoke(&mut self, entry: &Entry) -> Option<()> {
+        self.has_final_attempt |= entry.start.is_final;
         if entry.start.f() != "read" {
             self.events.insert(entry.start.number, Event::InFlight);
         }
@@ -82,6 +84,8 @@ impl Screen for Counter {
 
     fn finish(&mut self, suspects: &mut Suspects) -> Option<()> {
         if self.finals.is_empty() {
+            // If none was even attempted, the checker uses the last read of each process.
+            self.has_final_attempt.then_some(())?;
             suspects.doubt = Some(NO_FINAL_READ);
         }
         let is_right = |(start_ns, total): &(u64, i64)| {

@@ -84,6 +84,12 @@ impl Line {
         &self.text[self.value.clone()]
     }
 
+    /// The text of its error.
+    pub(super) fn error(&self) -> Option<&str> {
+        let failure = Some(self.value()).filter(|_| !self.is_ok())?;
+        Some(failure.split_once(",\"error\":")?.1)
+    }
+
     pub(super) fn json(&self) -> Option<Value> {
         serde_json::from_str(self.value()).ok()
     }

@@ -21,7 +21,7 @@ use std::path::{Path, PathBuf};
 
 use splitbrain_checker::call::Call;
 use splitbrain_checker::codec::Format;
-use splitbrain_checker::history::{History, Op, OpIndex, ReadError};
+use splitbrain_checker::history::{History, Op, OpIndex, Problem, ReadError};
 use splitbrain_checker::model::BuiltIn;
 use splitbrain_collections::SortedMap;
 use splitbrain_reports::results::{Claim, ClaimVerdict, CounterexampleOp};
@@ -32,6 +32,7 @@ use self::log::Logs;
 use self::screen::{Kept, Screen, Stateless, Suspects, UniqueIds};
 use self::set::Set;
 use self::windows::Windows;
+use super::call_claims::{LOWER_RATE, too_few_informative};
 use super::claim_checker::{ClaimChecker, Context, Finding};
 use super::claims::context;
 use super::memory::{self, WithinRoom};
@@ -51,8 +52,13 @@ const NEAR_OPS: u64 = 200;
 /// The report shows only the size of a list whose text is longer than this, and only this much of any other text.
 const TEXT_BYTES_MAX: usize = 200;
 
+/// Only this many different errors are counted.
+const ERRORS_MAX: usize = 1000;
 /// If a screen gives up on a file of this size, the lines up to there are checked before all are loaded.
 const PREFIX_FROM_BYTES: u64 = if cfg!(test) { 0 } else { 32 << 20 };
+
+const TOO_LONG: &str =
+    "only the whole history can decide this claim, but it is larger than 2 GiB; lower --time-limit";
 
 /// The history of a run, on disk.
 pub(super) struct Streamed<'a> {
@@ -290,6 +296,16 @@ impl<'a> Streamed<'a> {
         if is_small || lines == 0 || claim == EVENTUAL || !self.ops.model.is_rule_prefix_closed() {
             return Ok(None);
         }
+        // A check of the whole history prefers a permanent loss, and the name of an anomaly must not depend on the size of the file.
+        if self.ops.model.is_eventual() {
+            let lost = self.check_by_screen(EVENTUAL, modes, limits)?;
+            if lost
+                .as_ref()
+                .is_none_or(|lost| lost.verdict == ClaimVerdict::Invalid)
+            {
+                return Ok(lost);
+            }
+        }
         let (mut input, _) = self.open()?;
         let bytes: u64 = (0..lines)
             .map_while(|_| input.skip_until(b'\n').ok())
@@ -299,7 +315,7 @@ impl<'a> Streamed<'a> {
             &mut self.open()?.0.take(bytes),
             claim,
             modes,
-            &limits.renewed(),
+            &limits.renewed().for_part(4),
             false,
         )?;
         Ok(Some(found).filter(|found| found.verdict == ClaimVerdict::Invalid))
@@ -337,6 +353,9 @@ impl<'a> Streamed<'a> {
             Ok(run) => run.checker(context).check(claim, modes, limits),
             Err(error) if memory::is_shortage(&error) => {
                 Ok(plain(ClaimVerdict::Unknown, memory::SHORTAGE.to_owned()))
+            }
+            Err(error) if matches!(error.problem, Problem::FileTooLong) => {
+                Ok(plain(ClaimVerdict::Unknown, TOO_LONG.to_owned()))
             }
             Err(error) => Err(Failure::Input(error.to_string())),
         }
@@ -409,10 +428,24 @@ impl ClaimChecker for Streamed<'_> {
     }
 
     fn too_few_reads(&self, reads: u64) -> String {
-        format!("too few informative ops to check: {reads}")
+        let mut errors = SortedMap::new();
+        // The counts only add a hint, so a file that can no longer be read is no error.
+        let _ = self.visit(&mut |entry, _| {
+            if let Some((end, error)) = entry.end.as_ref().and_then(|end| Some((end, end.error()?))) {
+                let is_full = errors.len() == ERRORS_MAX;
+                let key = (end.f().to_owned(), error.to_owned());
+                if !is_full || errors.contains_key(&key) {
+                    *errors.entry(key).or_default() += 1;
+                }
+            }
+        });
+        too_few_informative(reads, errors)
     }
 
-    fn describe(&self, claim: &mut Claim, modes: &[usize], _: bool, limits: &JudgeOptions) {
+    fn describe(&self, claim: &mut Claim, modes: &[usize], has_enough_reads: bool, limits: &JudgeOptions) {
+        if claim.verdict == ClaimVerdict::Unknown && has_enough_reads && claim.reason != memory::SHORTAGE {
+            claim.reason += LOWER_RATE;
+        }
         claim.strongest_model = match claim.verdict {
             ClaimVerdict::Valid => Some(claim.claim.clone()),
             ClaimVerdict::Invalid if self.ops.model.has_transactions() => {

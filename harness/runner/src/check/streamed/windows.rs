@@ -4,8 +4,6 @@
 //! then applied to the state and forgotten. These prefixes together are a linearization of the history, so a pass is always right. A
 //! window without one proves nothing, because an earlier prefix may have been a bad choice.
 
-use std::collections::VecDeque;
-
 use splitbrain_checker::call::{Call, Calls, Datum};
 use splitbrain_checker::history::Outcome;
 use splitbrain_checker::model::{BuiltIn, CallVerdict, check_calls};
@@ -26,7 +24,9 @@ pub(super) struct Windows {
     window: SortedMap<u32, Call>,
     check_at: usize,
     count: i64,
-    elements: VecDeque<Datum>,
+    /// The content of a queue. Each element has its position among all insertions, or 0 if the order does not matter.
+    elements: SortedMap<(u64, Datum), ()>,
+    inserted: u64,
 }
 
 impl Windows {
@@ -37,7 +37,8 @@ impl Windows {
             window: SortedMap::new(),
             check_at: WINDOW_OPS,
             count: 0,
-            elements: VecDeque::new(),
+            elements: SortedMap::new(),
+            inserted: 0,
         }
     }
 
@@ -55,7 +56,9 @@ impl Windows {
             error: None,
             events: (2 * at, Some(2 * at + 1)),
         };
-        let steps = [None].into_iter().chain(self.elements.iter().map(Some));
+        let steps = [None]
+            .into_iter()
+            .chain(self.elements.keys().map(|(_, element)| Some(element)));
         let steps = steps.filter(|_| self.model != BuiltIn::Counter);
         (0..).zip(steps).map(call).collect()
     }
@@ -117,16 +120,17 @@ impl Windows {
             match (&*call.f, &call.answer) {
                 ("read", _) => {}
                 ("add", _) => self.count = self.count.checked_add(call.argument.as_int()?)?,
-                ("enqueue", _) => self.elements.push_back(call.argument),
+                ("enqueue", _) => {
+                    self.inserted += u64::from(self.model == BuiltIn::FifoQueue);
+                    let is_new = self.elements.insert((self.inserted, call.argument), ()).is_none();
+                    is_new.then_some(())?;
+                }
                 ("dequeue", Some(Datum::Nil)) => {
                     self.elements.clear();
                     blind.clear();
                 }
-                ("dequeue", Some(element)) => {
-                    let at = self.elements.iter().position(|other| other == element)?;
-                    self.elements.remove(at);
-                }
-                ("dequeue", None) if self.model == BuiltIn::FifoQueue => _ = self.elements.pop_front()?,
+                ("dequeue", _) if self.model == BuiltIn::FifoQueue => _ = self.elements.pop_first()?,
+                ("dequeue", Some(element)) => self.elements.remove(&(0, element.clone()))?,
                 ("dequeue", None) => blind.push((*index, call)),
                 _ => return None,
             }
