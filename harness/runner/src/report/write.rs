@@ -28,14 +28,6 @@ pub fn count_ops(counts: &mut OpCounts, history: &History, load_seconds: f64, lo
     }
 }
 
-/// The counts of a whole history.
-#[must_use]
-pub fn op_counts(history: &History, load_seconds: f64, load_end_ns: u64) -> OpCounts {
-    let mut counts = OpCounts::default();
-    count_ops(&mut counts, history, load_seconds, load_end_ns);
-    counts
-}
-
 fn count_ok(counts: &mut OpCounts, op: &Op) {
     counts.ok += 1;
     match op.action {

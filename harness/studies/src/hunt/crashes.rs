@@ -29,18 +29,12 @@ pub(super) fn draw(
     let (mut events, mut at_ms) = (Vec::new(), 2 * BACK_MIN_MS);
     while at_ms < load_ms {
         let stop_ms = at_ms + 20 + random.below(back_ms / 3);
-        events.push(ScheduledFault {
-            id: 0,
+        events.push(ScheduledFault::new(
             variant,
-            start_ms: at_ms,
+            at_ms,
             stop_ms,
-            when: None,
-            at: None,
-            until: None,
-            alone: false,
-            nodes: Vec::new(),
-            seed: random.below(u64::MAX),
-        });
+            random.below(u64::MAX),
+        ));
         at_ms = stop_ms + back_ms / 2 + random.below(back_ms);
     }
     Schedule::fitted(events, load_ms, nodes)
