@@ -51,7 +51,7 @@ pub(crate) struct Enforced {
 }
 
 /// The size that an environment variable sets, in bytes.
-pub(crate) fn bytes(name: &str, default_mib: u64) -> Result<u64> {
+fn bytes(name: &str, default_mib: u64) -> Result<u64> {
     let Some(value) = std::env::var_os(name).filter(|value| !value.is_empty()) else {
         return Ok(default_mib.saturating_mul(MIB));
     };

@@ -16,8 +16,6 @@ use tar::{Entry, EntryType};
 use super::paths::{climbs_out, remove, resolve};
 use super::source::{GZIP, Hashed, Source, invalid};
 
-use crate::store::limits;
-
 /// The environment variable with the size limit of an unpacked layer, in MiB.
 pub const MAX_LAYER: &str = "SPLITBRAIN_MAX_LAYER_MIB";
 const LAYER_MIB_DEFAULT: u64 = 8 << 10;
@@ -36,8 +34,15 @@ pub(super) struct Limited<'a> {
     left: u64,
 }
 
-fn limit_bytes() -> io::Result<u64> {
-    limits::bytes(MAX_LAYER, LAYER_MIB_DEFAULT).map_err(|failure| invalid(failure.to_string()))
+fn limit_mib() -> io::Result<u64> {
+    match std::env::var(MAX_LAYER).ok().filter(|value| !value.is_empty()) {
+        Some(value) => value.parse().map_err(|_| {
+            invalid(format!(
+                "{MAX_LAYER} is `{value}`; set it to a whole number of MiB"
+            ))
+        }),
+        None => Ok(LAYER_MIB_DEFAULT),
+    }
 }
 
 fn spend(left: &mut u64, bytes: u64) -> io::Result<()> {
@@ -46,7 +51,7 @@ fn spend(left: &mut u64, bytes: u64) -> io::Result<()> {
         None => {
             return Err(invalid(format!(
                 "it unpacks to more than {} MiB; raise {MAX_LAYER} to allow that",
-                limit_bytes()? >> 20
+                limit_mib()?
             )));
         }
     }
@@ -57,7 +62,7 @@ impl<'a> Limited<'a> {
     pub(super) fn new(inner: &'a mut dyn Read) -> io::Result<Self> {
         Ok(Self {
             inner,
-            left: limit_bytes()?,
+            left: limit_mib()?.saturating_mul(1 << 20),
         })
     }
 }
