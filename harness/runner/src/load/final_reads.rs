@@ -21,6 +21,15 @@ use crate::workload::ops::Op;
 /// How long a client pauses before it repeats an operation that failed.
 pub(super) const PAUSE: Duration = Duration::from_millis(50);
 
+/// How the last operations of a client ended, from worst to best.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Ending {
+    Stalled,
+    /// They still succeeded when the time was up.
+    Unfinished,
+    Complete,
+}
+
 /// One attempt to read a key at a node.
 struct Attempt {
     node: usize,
@@ -62,16 +71,25 @@ pub(crate) async fn run(
     let mut tasks = JoinSet::new();
     for client in clients {
         match large.clone() {
-            Some(large) => tasks.spawn(async move { Ok((Vec::new(), Some(large.run(client).await?))) }),
+            Some(large) => tasks.spawn(async move {
+                let (node, is_complete) = large.run(client).await?;
+                let ending = if is_complete {
+                    Ending::Complete
+                } else {
+                    Ending::Stalled
+                };
+                Ok((Vec::new(), Some((node, ending))))
+            }),
             None => tasks.spawn(finish(client, Arc::clone(&keys), limits.stall, deadline)),
         };
     }
-    let (mut attempts, mut completed) = (Vec::new(), BTreeMap::<usize, bool>::new());
+    let (mut attempts, mut endings) = (Vec::new(), BTreeMap::<usize, Ending>::new());
     while let Some(ended) = tasks.join_next().await {
         let (of_client, last_ops) = ended.map_err(io::Error::other)??;
         attempts.extend(of_client);
-        if let Some((node, is_complete)) = last_ops {
-            *completed.entry(node).or_default() |= is_complete;
+        if let Some((node, ending)) = last_ops {
+            let best = endings.entry(node).or_insert(ending);
+            *best = ending.max(*best);
         }
     }
     let read = |attempt: &Attempt| {
@@ -90,22 +108,30 @@ pub(crate) async fn run(
     } else {
         missing(&attempts, nodes)
     };
-    let incomplete = completed.into_iter().filter(|(_, is_complete)| !is_complete);
-    problems.extend(incomplete.map(|(node, _)| format!("{} did not complete the final reads", nodes[node])));
+    for (node, ending) in endings {
+        let cause = match ending {
+            Ending::Complete => continue,
+            Ending::Stalled => "",
+            Ending::Unfinished => {
+                ": it was still serving them when their time was up, so lower --rate or --concurrency"
+            }
+        };
+        problems.push(format!("{} did not complete the final reads{cause}", nodes[node]));
+    }
     Ok((reads, problems))
 }
 
 /// Reads the client's share of the keys, and then invokes the workload's last operations. What fails is repeated until the deadline.
-/// Returns the reads of keys and, if the workload has last operations, the client's node and whether all of them succeeded.
+/// Returns the reads of keys and, if the workload has last operations, the client's node and how they ended.
 async fn finish(
     mut client: Client,
     keys: Arc<Keys>,
     limit: Duration,
     deadline: Instant,
-) -> io::Result<(Vec<Attempt>, Option<(usize, bool)>)> {
+) -> io::Result<(Vec<Attempt>, Option<(usize, Ending)>)> {
     let (mut attempts, mut failed) = (Vec::new(), None);
     let (mut previous, mut has_last_ops) = (None, false);
-    let mut progressed = Instant::now();
+    let (mut progressed, mut ending) = (Instant::now(), Ending::Stalled);
     while Instant::now() < deadline.min(progressed + limit) {
         let node = client.node();
         let key = failed.or_else(|| keys.0.get(keys.1[node].fetch_add(1, Ordering::Relaxed)).copied());
@@ -117,7 +143,7 @@ async fn finish(
             None => client.load.generator().last(client.thread, previous.as_ref()),
         };
         let Some(op) = op else {
-            return Ok((attempts, has_last_ops.then_some((node, true))));
+            return Ok((attempts, has_last_ops.then_some((node, Ending::Complete))));
         };
         let response = client.invoke(&op, None).await?.response;
         let (outcome, answer) = (response.outcome, response.answer);
@@ -131,8 +157,9 @@ async fn finish(
             None => has_last_ops = true,
         }
         failed = key.filter(|_| outcome != Outcome::Ok);
+        ending = Ending::Stalled;
         if outcome == Outcome::Ok {
-            progressed = Instant::now();
+            (progressed, ending) = (Instant::now(), Ending::Unfinished);
         }
         match outcome {
             Outcome::Ok if key.is_none() => previous = response.value.ok(),
@@ -141,7 +168,7 @@ async fn finish(
         }
     }
     let is_incomplete = has_last_ops || keys.0.is_empty();
-    Ok((attempts, is_incomplete.then(|| (client.node(), false))))
+    Ok((attempts, is_incomplete.then(|| (client.node(), ending))))
 }
 
 /// What the final reads failed to read. A node may reject them, as followers of many systems do, but some node must serve each key.

@@ -188,7 +188,7 @@ impl Observed<'_> {
         let advice = || {
             let timeout = self.test.op_timeout;
             format!(
-                "the system stopped serving: {SEE_LOGS}. If it is only slow, raise --op-timeout (now {timeout})"
+                "if the system stopped serving, {SEE_LOGS}. If it is only slow, raise --op-timeout (now {timeout})"
             )
         };
         Some(condition(
