@@ -91,7 +91,10 @@ impl Config {
         match link.ask(auth).await? {
             Frame::Error(text) => Err((
                 UNAUTHORIZED,
-                format!("{text}; correct `user` and `password` in [client]"),
+                format!(
+                    "{}; correct `user` and `password` in [client]",
+                    text.trim_end_matches('.')
+                ),
             )),
             _ => Ok(link),
         }

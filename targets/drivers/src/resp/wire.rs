@@ -121,6 +121,10 @@ impl Link {
         while frames.len() < commands.len() {
             let frame = self.receive().await?;
             transcript::received(|| frame.to_string());
+            // In protected mode, this is the only response before the server closes the connection.
+            if frames.is_empty() && matches!(&frame, Frame::Error(text) if text.starts_with("DENIED ")) {
+                return super::accepted(frame).map(|frame| vec![frame]);
+            }
             frames.push(frame);
         }
         Ok(frames)
