@@ -75,6 +75,12 @@ pub enum StatusError {
 }
 
 impl StatusError {
+    pub(crate) fn login_timed_out() -> Self {
+        Self::NoAnswer(
+            "the login timed out; the server may be unreachable or speak another protocol".to_owned(),
+        )
+    }
+
     /// The error for a failed login, in which `PermissionDenied` means that the server rejects the account.
     pub(crate) fn of_login(error: io::Error) -> Self {
         match error.kind() {

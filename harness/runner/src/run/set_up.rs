@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use splitbrain_drivers::StatusError;
@@ -9,7 +10,7 @@ use splitbrain_systems::{System, Task};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::live::{Stage, ticks};
+use super::live::{Stage, UNTOLD, ticks};
 use super::start_up::{REJECTION_LIMIT, check_driver, more_time};
 use crate::cluster::command::Logged;
 use crate::cluster::nodes::Cluster;
@@ -20,6 +21,8 @@ const POLL: Duration = Duration::from_millis(20);
 /// The time limit of one attempt to prepare the cluster. The servers of a system file may have to create much more.
 const PREPARE_TIMEOUT: Duration = Duration::from_secs(2);
 const PREPARE_INTERVAL: Duration = Duration::from_millis(50);
+/// How often a slow start reports what it waits for.
+const REPORT_INTERVAL: Duration = Duration::from_secs(15);
 /// The output of the set-up commands, in the run's directory.
 const LOG: &str = "after-start.log";
 
@@ -31,7 +34,9 @@ impl Stage<'_> {
             cluster: &self.cluster,
             system,
             limit: self.scale.start_timeout(),
+            obstacle: Mutex::new(None),
         };
+        let mut report_at = Instant::now() + UNTOLD;
         let formed = set_up.run(&self.test);
         tokio::pin!(formed);
         loop {
@@ -39,6 +44,11 @@ impl Stage<'_> {
                 formed = &mut formed => return formed.map(|()| true),
                 _ = interrupted.wait_for(Option::is_some) => return Ok(false),
                 _ = looks.tick() => if !self.cluster.deaths()?.is_empty() { return Ok(false) },
+            }
+            if let Some(obstacle) = set_up.obstacle().take_if(|_| Instant::now() >= report_at) {
+                report_at = Instant::now() + REPORT_INTERVAL;
+                self.progress
+                    .phase(&format!("waiting up to {} s: {obstacle}", set_up.limit.as_secs()));
             }
         }
     }
@@ -49,9 +59,15 @@ struct SetUp<'a> {
     system: &'a dyn System,
     /// The time limit of each step.
     limit: Duration,
+    /// Why the latest attempt failed. A mistake in the system file looks like a slow start, so this is shown early.
+    obstacle: Mutex<Option<String>>,
 }
 
 impl SetUp<'_> {
+    fn obstacle(&self) -> MutexGuard<'_, Option<String>> {
+        self.obstacle.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     async fn run(&self, test: &Test) -> Result<()> {
         let options: Vec<_> = test.options.clone().into_iter().collect();
         let file = self.system.properties().file;
@@ -92,8 +108,10 @@ impl SetUp<'_> {
                     more_time(self.system)
                 )));
             }
+            *self.obstacle() = Some(format!("{node} waits for {what}"));
             sleep(POLL).await;
         }
+        *self.obstacle() = None;
         Ok(())
     }
 
@@ -159,14 +177,15 @@ impl SetUp<'_> {
             }
             if began.elapsed() >= self.limit {
                 return Err(Failure::host(format!(
-                    "the driver could not set up {} within {} s; {} responded: {error}. {}{}",
+                    "the driver could not set up {} within {} s; the last request, for {}, failed: {error}{}. {}",
                     self.system.name(),
                     self.limit.as_secs(),
                     node.id,
-                    more_time(self.system),
-                    check_driver(self.system)
+                    check_driver(self.system),
+                    more_time(self.system)
                 )));
             }
+            *self.obstacle() = Some(format!("the last request, for {}, failed: {error}", node.id));
             sleep(PREPARE_INTERVAL).await;
         }
         Ok(())

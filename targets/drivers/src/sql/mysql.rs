@@ -355,7 +355,7 @@ async fn query(
 ) -> Result<Vec<Row>, StatusError> {
     let opened = timeout(at.timeout, open(account, uses_database, at.addr))
         .await
-        .map_err(io::Error::from)?;
+        .map_err(|_| StatusError::login_timed_out())?;
     let (mut client, mut rows) = (opened.map_err(StatusError::of_login)?, Vec::new());
     for sql in statements {
         let response = timeout(at.timeout, client.query(sql)).await;

@@ -277,7 +277,7 @@ impl Session for PostgreSqlConn {
 async fn query(account: &Account, at: Endpoint, sql: &str) -> Result<Vec<SimpleQueryMessage>, StatusError> {
     let opened = timeout(at.timeout, open(account, at.addr))
         .await
-        .map_err(io::Error::from)?;
+        .map_err(|_| StatusError::login_timed_out())?;
     let (client, _carrier) = opened.map_err(StatusError::of_login)?;
     let response = timeout(at.timeout, client.simple_query(sql)).await;
     let response = response.map_err(|_| StatusError::NoAnswer("the request timed out".to_owned()))?;
