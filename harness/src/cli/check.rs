@@ -26,7 +26,7 @@ use crate::workload::Model;
 
 /// What `check --help` ends with.
 pub(super) const MORE: &str = "\
-Exit codes: 0 valid, 1 violation, 2 invalid file or option, 3 unknown. With several files, the worst result applies.";
+Exit codes: 0 valid, 1 violation, 2 invalid file or option, 3 unknown. With several files, the first of 1, 2 and 3 applies.";
 
 /// The default for formats that record sessions but no times.
 const WITHOUT_TIMES: &str = "strong-session-serializable";
