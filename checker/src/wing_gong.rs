@@ -5,6 +5,7 @@
 //! but the lowered ops, and is written to be checked by eye rather than to be fast.
 
 use rustc_hash::FxHashSet;
+use smallvec::SmallVec;
 
 use crate::budget::{Budget, Spent};
 use crate::lower::{Effect, KeyOp, KeyOps, NIL};
@@ -13,7 +14,7 @@ use crate::lower::{Effect, KeyOp, KeyOps, NIL};
 pub(crate) fn is_linearizable(key: &KeyOps, budget: &Budget) -> Result<bool, Spent> {
     let words = key.ops.len().div_ceil(64);
     let mut done = vec![0_u64; words];
-    let mut visited: FxHashSet<(u32, Box<[u64]>)> = FxHashSet::default();
+    let mut visited: FxHashSet<(u32, SmallVec<[u64; 1]>)> = FxHashSet::default();
     let mut path = vec![Frame {
         value: NIL,
         chosen: None,
@@ -22,14 +23,14 @@ pub(crate) fn is_linearizable(key: &KeyOps, budget: &Budget) -> Result<bool, Spe
     }];
     while let Some(frame) = path.last_mut() {
         // Each step goes through all ops.
-        budget.spend_steps(1 + key.ops.len() / 16, visited.len() * (words * 8 + 24))?;
+        budget.spend_steps(1 + key.ops.len() / 16, visited.len() * (words * 8 + 32))?;
         if frame.limit.is_none() {
             return Ok(true);
         }
         match frame.advance(key, &done) {
             Some((op, value)) => {
                 done[op / 64] |= 1 << (op % 64);
-                if visited.insert((value, done.clone().into_boxed_slice())) {
+                if visited.insert((value, SmallVec::from_slice(&done))) {
                     path.push(Frame {
                         value,
                         chosen: Some(op),

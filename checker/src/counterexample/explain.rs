@@ -187,7 +187,9 @@ fn proof(history: &History, key: &KeyOps, part: &KeyOps) -> Option<Proof> {
 
 /// The ops of `part` as they count.
 fn evidence(history: &History, key: &KeyOps, part: &KeyOps) -> Vec<EvidenceOp> {
-    let recorded: FxHashMap<u32, &KeyOp> = key.ops.iter().map(|op| (op.op, op)).collect();
+    let shown: FxHashSet<u32> = part.ops.iter().map(|op| op.op).collect();
+    let recorded = key.ops.iter().filter(|op| shown.contains(&op.op));
+    let recorded: FxHashMap<u32, &KeyOp> = recorded.map(|op| (op.op, op)).collect();
     let ops = part.ops.iter().map(|counted| {
         let position = counted.op as usize;
         let mut op = history.ops[position].clone();

@@ -1,6 +1,7 @@
 //! Counterexamples: the few ops that show that a history breaks its model, and why, in prose.
 
 mod anomaly;
+pub(crate) mod candidate;
 mod classify;
 mod explain;
 mod prose;

@@ -9,9 +9,9 @@
 
 use rustc_hash::FxHashMap;
 
+use super::candidate::is_evidence;
 use super::shrink::Shrunk;
 use crate::budget::{Budget, Spent};
-use crate::linearizable::{Decision, decide};
 use crate::lower::{Effect, KeyOp, KeyOps, NEVER};
 
 /// Memory for one look at a candidate.
@@ -90,11 +90,7 @@ impl Pruner<'_> {
         if !Rules::of(&rest).allow(self.key, &rest) {
             return Ok(false);
         }
-        let is_evidence = match decide(&self.part(&rest).compact(), &self.limits).1 {
-            Decision::Witnesses(_) | Decision::Culprit(_) => true,
-            Decision::Linearizable => false,
-            Decision::GaveUp(spent) => return Err(spent),
-        };
+        let is_evidence = is_evidence(&self.part(&rest).compact(), &self.limits)?;
         if is_evidence {
             self.kept = rest;
         }

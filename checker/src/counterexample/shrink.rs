@@ -10,8 +10,8 @@
 //! - whatever starts after a moment, if ops that have not returned by then count as of unknown outcome:
 //!   linearizability is closed under prefixes (Herlihy and Wing 1990, section 3).
 
+use super::candidate::is_evidence;
 use crate::budget::{Budget, Spent};
-use crate::linearizable::{Decision, decide};
 use crate::lower::{Effect, KeyOp, KeyOps, NEVER};
 
 /// Memory for one check of a candidate. Candidates are parts of what was checked already, mostly tiny ones.
@@ -141,17 +141,12 @@ impl Shrinker {
             self.spent = Some(spent);
             return false;
         }
-        match decide(&candidate, &self.limits).1 {
-            Decision::Witnesses(_) | Decision::Culprit(_) => {
-                self.ops = candidate;
-                true
-            }
-            Decision::Linearizable => false,
-            Decision::GaveUp(spent) => {
-                self.spent = Some(spent);
-                false
-            }
+        let is_evidence =
+            is_evidence(&candidate, &self.limits).inspect_err(|spent| self.spent = Some(*spent));
+        if is_evidence == Ok(true) {
+            self.ops = candidate;
         }
+        is_evidence == Ok(true)
     }
 }
 

@@ -60,6 +60,13 @@ fn all_algorithms_agree_on_random_small_histories() {
         );
         let frontier = matches!(by_frontier(&key, &budget()), Decision::Linearizable);
         assert_eq!(frontier, expected, "frontier, seed {seed}: {}", show(&history));
+        let by_bit_sets = crate::counterexample::candidate::is_linearizable(&key.ops);
+        assert_eq!(
+            by_bit_sets,
+            Some(expected),
+            "bit sets, seed {seed}: {}",
+            show(&history)
+        );
         let decided = matches!(decide(&key, &budget()).1, Decision::Linearizable);
         assert_eq!(decided, expected, "together, seed {seed}: {}", show(&history));
         match zones::check(&key) {

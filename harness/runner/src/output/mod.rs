@@ -84,7 +84,7 @@ fn fitted(text: &str, width: usize) -> String {
     let fit = |line: &str| {
         let words = line.trim_start();
         let indent = line.len() - words.len();
-        match visible_width(line) <= width || words.starts_with(MEND) {
+        match line.len() <= width || visible_width(line) <= width || words.starts_with(MEND) {
             true => line.to_owned(),
             false => paragraph(line, indent, width).trim_end().to_owned(),
         }
