@@ -86,7 +86,7 @@ impl Span {
 /// The report of a run of `ops` ops that were not all in memory at once has those whose index is a multiple of this, and some others.
 #[must_use]
 pub fn sample_step(ops: u64) -> u32 {
-    const SAMPLE_OPS: u64 = 80_000;
+    const SAMPLE_OPS: u64 = 32_000;
     u32::try_from(ops.div_ceil(SAMPLE_OPS).max(1)).unwrap_or(u32::MAX)
 }
 
