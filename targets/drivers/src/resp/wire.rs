@@ -181,6 +181,21 @@ mod tests {
         assert_eq!(parse(&mut &bytes[..], 0), Ok(Frame::Array(expected)));
     }
 
+    #[tokio::test]
+    async fn protected_mode_is_reported_although_the_server_responds_only_once() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let mut link = Link::open(listener.local_addr().unwrap()).await.unwrap();
+        let (mut server, _) = listener.accept().await.unwrap();
+        server
+            .write_all(b"-DENIED Redis is running in protected mode\r\n")
+            .await
+            .unwrap();
+        server.shutdown().await.unwrap();
+        let commands = [command(&[&"PING"]), command(&[&"ROLE"])];
+        let (_, text) = link.exchange(&commands).await.unwrap_err();
+        assert!(text.contains("protected-mode no"), "{text}");
+    }
+
     #[test]
     fn other_protocols_and_oversized_frames_are_invalid() {
         for text in ["HTTP/1.1 400", "$99999999999\r\n", ":x\r\n", &"*1\r\n".repeat(20)] {
