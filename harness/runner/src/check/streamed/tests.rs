@@ -200,8 +200,10 @@ fn history(test: &Test, seed: u64) -> Vec<u8> {
             .inspect(|op| record(op, None))
             .map(|op| (op, None)),
             Some((op, None)) => {
+                // Refuting a queue with many indeterminate removals takes a long search.
+                let odds = if op.f == "dequeue" { 48 } else { 16 };
                 let mut outcome =
-                    [Outcome::Info, Outcome::Fail, Outcome::Ok][random.below(16).min(2) as usize];
+                    [Outcome::Info, Outcome::Fail, Outcome::Ok][random.below(odds).min(2) as usize];
                 let mut value = Err("error, \"quoted\"".to_owned());
                 if op.is_local() {
                     value = generator.act(Thread(thread), &op);
