@@ -64,7 +64,7 @@ const ONE_NODE: &str = "--nodes 1 --rate 200 --keys 5 --time-limit 3s";
 #[test]
 #[ignore = "needs Python; run make test-systems"]
 fn a_system_that_stops_serving_does_not_pass() {
-    let results = System::new("hangs", "", "").run(ONE_NODE, 3, &["hint: the system stopped serving"]);
+    let results = System::new("hangs", "", "").run(ONE_NODE, 3, &["hint: if the system stopped serving"]);
     assert_eq!(unmet(&results), ["final-reads"]);
 }
 
