@@ -7,7 +7,7 @@ use std::path::Path;
 use splitbrain_checker::history::History;
 use splitbrain_reports::results::CounterexampleOp;
 
-use super::claims::{Checked, check_claims, check_claims_with};
+use super::claims::{Checked, check_claims_with};
 use super::partition::{self, Parts};
 use super::streamed::Streamed;
 use super::{JudgeOptions, RunHistory, run_history};
@@ -87,22 +87,11 @@ impl<'a> Long<'a> {
         each: &mut dyn FnMut(&History),
     ) -> Result<Outcome> {
         let Some(streamed) = &self.streamed else {
-            let parts = Parts {
+            return Parts {
                 load_end_ns,
                 ..Parts::new(self.test, self.file, self.ops)
-            };
-            let outcome = parts.check(Some(limits), &[], each)?;
-            let may_load = outcome.needs_whole() && self.ops <= partition::ops_that_fit();
-            // If the history cannot be loaded after all, the claim remains unknown.
-            let Some(Ok(run)) = may_load.then(|| RunHistory::read(self.test, self.file)) else {
-                return Ok(outcome);
-            };
-            let checked = check_claims(self.test, &run, &limits.renewed())?;
-            return Ok(Outcome {
-                run,
-                checked,
-                gap: None,
-            });
+            }
+            .check(Some(limits), &[], each);
         };
         let mut run = streamed.sample(self.ops, each)?;
         let checked = check_claims_with(self.test, &run.history, streamed, limits)?;

@@ -34,10 +34,10 @@ use crate::failure::{Failure, Result};
 use crate::output;
 
 /// A history of at most this many ops is checked as a whole, if there is enough memory.
-const WHOLE_OPS_MAX: u64 = 50_000;
+const WHOLE_OPS_MAX: u64 = 400_000;
 
 /// The size of a part, on average.
-const PART_OPS: u64 = 25_000;
+const PART_OPS: u64 = 100_000;
 /// When memory is short, parts are smaller, down to this size.
 const PART_OPS_MIN: u64 = 5_000;
 
@@ -48,7 +48,7 @@ const BYTES_PER_OP: u64 = 600;
 pub(super) const KEYS_UNCHECKED: &str = "it held on each key, but the history is too long to check its keys together; run `splitbrain check` on the run directory, on a machine with more memory";
 
 /// How many ops fit into the available memory.
-pub(super) fn ops_that_fit() -> u64 {
+fn ops_that_fit() -> u64 {
     memory::at_most(usize::MAX) as u64 / BYTES_PER_OP
 }
 
