@@ -92,6 +92,7 @@ pub(super) struct Link {
     pub(super) addr: SocketAddr,
     stream: TcpStream,
     received: Vec<u8>,
+    has_responded: bool,
 }
 
 impl Link {
@@ -100,6 +101,7 @@ impl Link {
             addr,
             stream: dial(addr).await?,
             received: Vec::new(),
+            has_responded: false,
         })
     }
 
@@ -122,7 +124,8 @@ impl Link {
             let frame = self.receive().await?;
             transcript::received(|| frame.to_string());
             // In protected mode, this is the only response before the server closes the connection.
-            if frames.is_empty() && matches!(&frame, Frame::Error(text) if text.starts_with("DENIED ")) {
+            let is_first = !std::mem::replace(&mut self.has_responded, true);
+            if is_first && matches!(&frame, Frame::Error(text) if text.starts_with("DENIED ")) {
                 return super::accepted(frame).map(|frame| vec![frame]);
             }
             frames.push(frame);
