@@ -299,11 +299,9 @@ impl<'a> Streamed<'a> {
         // A check of the whole history prefers a permanent loss, and the name of an anomaly must not depend on the size of the file.
         if self.ops.model.is_eventual() {
             let lost = self.check_by_screen(EVENTUAL, modes, limits)?;
-            if lost
-                .as_ref()
-                .is_none_or(|lost| lost.verdict == ClaimVerdict::Invalid)
-            {
-                return Ok(lost);
+            let lost = lost.map_or_else(|| self.check_whole(EVENTUAL, modes, limits), Ok)?;
+            if lost.verdict == ClaimVerdict::Invalid {
+                return Ok(Some(lost));
             }
         }
         let (mut input, _) = self.open()?;
@@ -319,6 +317,10 @@ impl<'a> Streamed<'a> {
             false,
         )?;
         Ok(Some(found).filter(|found| found.verdict == ClaimVerdict::Invalid))
+    }
+
+    fn check_whole(&self, claim: &str, modes: &[usize], limits: &JudgeOptions) -> Result<Finding> {
+        self.check_lines(&mut self.open()?.0, claim, modes, &limits.renewed(), true)
     }
 
     fn open(&self) -> Result<(Box<dyn BufRead>, String)> {
@@ -419,8 +421,7 @@ impl ClaimChecker for Streamed<'_> {
             return self.check_transactions(claim, modes, limits);
         }
         let found = self.check_by_screen(claim, modes, limits)?;
-        let whole = || self.check_lines(&mut self.open()?.0, claim, modes, &limits.renewed(), true);
-        found.map_or_else(whole, Ok)
+        found.map_or_else(|| self.check_whole(claim, modes, limits), Ok)
     }
 
     fn is_joint(&self, _claim: &str) -> bool {
