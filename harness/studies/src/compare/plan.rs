@@ -108,9 +108,12 @@ impl CompareOptions {
             )));
         }
         if self.nodes.is_empty() {
+            let sizes = files.clone().filter_map(|file| file.nodes);
+            let needed = sizes.max().filter(|nodes| *nodes > NODES_DEFAULT[0]);
             let fixed = files
-                .find(|file| file.fixed_size || file.nodes.is_some())
-                .map(|file| vec![file.default_nodes()]);
+                .find(|file| file.fixed_size)
+                .map(|file| file.default_nodes());
+            let fixed = fixed.or(needed).map(|nodes| vec![nodes]);
             return Self {
                 nodes: fixed.unwrap_or(NODES_DEFAULT.to_vec()),
                 ..self.clone()
