@@ -74,7 +74,7 @@ impl Progress {
     pub fn phase(&mut self, phase: &str) {
         match &self.bar {
             Some(bar) => {
-                bar.set_message(phase.to_owned());
+                bar.set_message(output::printable(phase));
                 bar.tick();
             }
             None => output::note(phase),
