@@ -100,6 +100,15 @@ impl RunReport<'_> {
         }
     }
 
+    /// How precise the times are that are computed from `history`.
+    pub(crate) fn precision(&self) -> &'static str {
+        if self.history.origin.is_empty() {
+            "exact"
+        } else {
+            "approximate"
+        }
+    }
+
     /// How many ops of the run the op at this position stands for.
     pub(crate) fn weight(&self, position: usize) -> u32 {
         let step = sample_step(self.results.ops.total);

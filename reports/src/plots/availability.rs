@@ -57,7 +57,11 @@ pub(super) fn plot(scene: &Scene<'_>) -> Plot {
     let legend = [
         Entry::new(Shape::Area, theme::OK, "share of ops that were ok"),
         Entry::new(Shape::Square, theme::FAIL, "none ok"),
-        Entry::new(Shape::Line, theme::ALARM, "no ok op (exact)"),
+        Entry::new(
+            Shape::Line,
+            theme::ALARM,
+            format!("no ok op ({})", scene.report.precision()),
+        ),
     ];
     let gaps: Vec<Vec<Outage>> = nodes
         .iter()
@@ -87,8 +91,9 @@ pub(super) fn plot(scene: &Scene<'_>) -> Plot {
     });
     let caption = format!(
         "Each box covers {}: fully shaded if every op was ok, blank if no op completed. The line below a \
-         strip marks the exact intervals without an ok op. Longest outage: {}.",
+         strip marks the {} intervals without an ok op. Longest outage: {}.",
         format::duration_ms(windows.length_ms()),
+        scene.report.precision(),
         longest.collect::<Vec<_>>().join(", ")
     );
     Plot::drawn(name, title, caption, svg)

@@ -52,12 +52,16 @@ pub(super) fn plot(scene: &Scene<'_>) -> Plot {
         .flat_map(|series| (0..windows.count).map(move |at| rate(series, at)))
         .fold(1.0, f64::max);
     let axis = Axis::linear(highest, "/s");
-    let gaps = outages(scene, ops.iter());
+    let (gaps, precision) = (outages(scene, ops.iter()), scene.report.precision());
     let mut legend: Vec<Entry> = SERIES
         .iter()
         .map(|(text, colour, _)| Entry::new(Shape::Line, *colour, *text))
         .collect();
-    legend.push(Entry::new(Shape::Area, theme::ALARM, "no ok op at all (exact)"));
+    legend.push(Entry::new(
+        Shape::Area,
+        theme::ALARM,
+        format!("no ok op at all ({precision})"),
+    ));
     let svg = frame::draw(scene, HEIGHT, &axis, &legend, |chart| {
         for (series, (_, colour, width)) in counts.iter().zip(SERIES).rev() {
             if series.iter().all(|&n| n == 0) {
@@ -75,7 +79,7 @@ pub(super) fn plot(scene: &Scene<'_>) -> Plot {
         draw_gaps(chart, &gaps, axis.high)
     });
     let caption = format!(
-        "Ops per second by completion time, in intervals of {}. The marks at the bottom show the exact \
+        "Ops per second by completion time, in intervals of {}. The marks at the bottom show the {precision} \
          intervals in which no client had an ok op: {}.",
         format::duration_ms(windows.length_ms()),
         summary(&gaps)

@@ -99,8 +99,13 @@ fn draw(
     } else {
         ""
     };
+    let sampled = if scene.report.history.origin.is_empty() {
+        ""
+    } else {
+        "A sample: "
+    };
     let caption = format!(
-        "{} of {} checked, by invocation time. Each was at least as stale as shown.{merged}",
+        "{sampled}{} of {} checked, by invocation time. Each was at least as stale as shown.{merged}",
         format::plural(points.len() as u64, "stale read", "stale reads"),
         format::count(
             scene
