@@ -351,7 +351,7 @@ impl<'a> ClaimRow<'a> {
 /// How much of the history the timeline carries, in words.
 struct Shown {
     total: String,
-    /// Empty when every op is there.
+    /// Empty when every op is there, or the run is sampled.
     thinned: Vec<String>,
     kept: String,
 }

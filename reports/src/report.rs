@@ -91,22 +91,23 @@ pub fn sample_step(ops: u64) -> u32 {
 }
 
 impl RunReport<'_> {
-    /// How many ops the run had: `history` may be a [sample](sample_step).
+    /// Whether `history` is a [sample](sample_step) of the run.
+    pub(crate) fn is_sampled(&self) -> bool {
+        !self.history.origin.is_empty()
+    }
+
+    /// How many ops the run had.
     pub(crate) fn ops(&self) -> usize {
-        if self.history.origin.is_empty() {
-            self.history.ops.len()
-        } else {
+        if self.is_sampled() {
             self.results.ops.total as usize
+        } else {
+            self.history.ops.len()
         }
     }
 
     /// How precise the times are that are computed from `history`.
     pub(crate) fn precision(&self) -> &'static str {
-        if self.history.origin.is_empty() {
-            "exact"
-        } else {
-            "approximate"
-        }
+        if self.is_sampled() { "approximate" } else { "exact" }
     }
 
     /// How many ops of the run the op at this position stands for.

@@ -48,7 +48,13 @@ pub(super) fn scatter(scene: &Scene<'_>) -> Plot {
         }))?;
         Ok(())
     });
-    let thinned = if shown.len() < all.len() {
+    let thinned = if scene.report.is_sampled() {
+        format!(
+            " The plot shows a sample: {} of {} ops.",
+            format::count(shown.len() as u64),
+            format::count(scene.report.ops() as u64)
+        )
+    } else if shown.len() < all.len() {
         format!(
             " The plot shows {0} of {1}: the slowest, all indeterminate ops, all rejected ops, and {2} \
              others.",

@@ -99,10 +99,10 @@ fn draw(
     } else {
         ""
     };
-    let sampled = if scene.report.history.origin.is_empty() {
-        ""
-    } else {
+    let sampled = if scene.report.is_sampled() {
         "A sample: "
+    } else {
+        ""
     };
     let caption = format!(
         "{sampled}{} of {} checked, by invocation time. Each was at least as stale as shown.{merged}",

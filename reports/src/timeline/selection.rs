@@ -17,7 +17,8 @@ const OUTLIER_ONE_IN: usize = 1_000;
 pub(crate) struct Selection {
     /// Positions in the history, ascending.
     pub(crate) rows: Vec<usize>,
-    /// The classes of ops with how many were kept of how many. Empty when nothing was left out.
+    /// The classes of ops with how many were kept of how many. Empty when nothing was omitted, and for a sampled run,
+    /// whose totals by class are unknown.
     pub(crate) kept: Vec<Kept>,
 }
 
@@ -34,7 +35,7 @@ pub(crate) struct Kept {
 /// shows the ordinary course of the run.
 pub(crate) fn select(report: &RunReport<'_>, limit: usize) -> Selection {
     let history = report.history;
-    if history.ops.len() <= limit && history.origin.is_empty() {
+    if history.ops.len() <= limit {
         return Selection {
             rows: (0..history.ops.len()).collect(),
             kept: Vec::new(),
@@ -74,6 +75,9 @@ pub(crate) fn select(report: &RunReport<'_>, limit: usize) -> Selection {
         of: rest.len(),
     });
     chosen.extend(taken);
+    if report.is_sampled() {
+        kept.clear();
+    }
     Selection {
         rows: chosen.into_iter().collect(),
         kept,

@@ -1,7 +1,7 @@
 //! What holds for every run page, whatever the run left behind.
 
 use splitbrain_checker::history::{
-    Action, Key, NodeName, Op, Outcome, ProcessId, ReadModeId, Value, Version,
+    Action, Key, NodeName, Op, OpIndex, Outcome, ProcessId, ReadModeId, Value, Version,
 };
 use splitbrain_reports::results::{Answered, EndedNode, RunVerdict};
 use splitbrain_reports::{plots, run_page};
@@ -47,6 +47,16 @@ fn hostile_strings_never_become_markup() {
             plot.name
         );
     }
+}
+
+#[test]
+fn captions_of_a_sampled_run_count_the_whole_run() {
+    let mut run = sample_run::run(3, 300);
+    run.history.origin = (0..run.history.ops.len() as u32).map(OpIndex).collect();
+    run.results.ops.total = 987;
+    let page = run_page(&run.report());
+    assert!(page.contains("of 987, and") && page.contains("of 987 ops."));
+    assert!(!page.contains("sample of the rest") && !page.contains("all indeterminate ops"));
 }
 
 #[test]
