@@ -109,6 +109,7 @@ impl ClaimChecker for CallClaims<'_> {
             anomaly: (judged.verdict == ClaimVerdict::Invalid).then(anomaly),
             shape: None,
             reason: judged.reason,
+            allowed: judged.allowed,
             counterexample: judged.counterexample,
         })
     }

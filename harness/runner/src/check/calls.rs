@@ -342,6 +342,7 @@ pub fn judge_calls(
     Ok(JudgedCalls {
         verdict: judged.verdict,
         reason: judged.reason,
+        allowed: judged.allowed,
         kind: judged.explanation.as_ref().and_then(Explanation::class),
         counterexample: judged.counterexample,
     })

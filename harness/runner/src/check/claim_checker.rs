@@ -29,6 +29,8 @@ pub struct Finding {
     pub verdict: ClaimVerdict,
     /// Why, in a sentence.
     pub reason: String,
+    /// The anomalies that occurred although the isolation level held.
+    pub allowed: Vec<String>,
     /// The name of the anomaly.
     pub anomaly: Option<String>,
     /// The shape of the counterexample, for failure signatures.

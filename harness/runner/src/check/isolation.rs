@@ -19,8 +19,13 @@ use crate::config::catalog;
 use crate::failure::{Failure, Result};
 use crate::{names, output};
 
-/// Introduces an anomaly that a level allows, in the reason of a valid claim.
-pub(super) const DESPITE: &str = ", despite the anomaly";
+/// The reason of a level that held over so many transactions, with the anomalies that it `allowed`.
+pub(super) fn held_despite(txns: usize, allowed: &[String]) -> String {
+    let held = format!("held over {}", output::plural(txns as u64, "transaction"));
+    allowed.iter().fold(held, |reason, name| {
+        format!("{reason}, despite the anomaly `{name}`")
+    })
+}
 
 /// The consistency model that a name stands for. That of an isolation level stands for linearizability, the strongest of them.
 pub fn wanted(name: &str) -> Result<Consistency> {
@@ -171,10 +176,12 @@ pub(super) fn judged_by(
     level: Level,
     show: impl Fn(&Anomaly, &str) -> Counterexample,
 ) -> Judged {
-    let count = output::plural(txns as u64, "transaction");
+    let is_held = report.standing(level) == Some(Standing::Held);
+    let suspicious = report.suspicious.iter().filter(|_| is_held);
+    let allowed: Vec<String> = suspicious.clone().map(ToString::to_string).collect();
     let anomaly = report.anomalies.first();
-    let (verdict, mut reason) = match report.standing(level) {
-        Some(Standing::Held) => (ClaimVerdict::Valid, format!("held over {count}")),
+    let (verdict, reason) = match report.standing(level) {
+        Some(Standing::Held) => (ClaimVerdict::Valid, held_despite(txns, &allowed)),
         Some(Standing::Broken) => (ClaimVerdict::Invalid, anomaly.map_or_else(String::new, in_words)),
         _ => {
             let whys = [&report.limit, &report.unclear].into_iter().flatten();
@@ -183,12 +190,7 @@ pub(super) fn judged_by(
         }
     };
     let mut warnings: Vec<String> = report.unused.iter().cloned().collect();
-    for found in report
-        .suspicious
-        .iter()
-        .filter(|_| verdict == ClaimVerdict::Valid)
-    {
-        reason.push_str(&format!("{DESPITE} `{found}`"));
+    for found in suspicious {
         warnings.push(format!(
             "{level} allows this anomaly, but it usually indicates a bug: {}",
             in_words(found)
@@ -205,6 +207,7 @@ pub(super) fn judged_by(
     Judged {
         counterexample,
         warnings,
+        allowed,
         ..judged(txns, verdict, reason)
     }
 }
@@ -254,15 +257,8 @@ pub(super) fn held(txns: usize, groups: usize, warning: Option<&str>) -> Judged 
 
 fn judged(ops: usize, verdict: ClaimVerdict, reason: String) -> Judged {
     Judged {
-        ops,
-        read_mode: None,
-        verdict,
         reason,
-        undecided: None,
-        counterexample: None,
-        explanation: None,
-        certificate: None,
-        warnings: Vec::new(),
+        ..Judged::empty(ops, verdict)
     }
 }
 

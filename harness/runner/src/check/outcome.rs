@@ -29,6 +29,8 @@ pub struct Judged {
     pub certificate: Option<Certified>,
     /// Why the verdict says less than it seems to, a sentence each.
     pub warnings: Vec<String>,
+    /// The anomalies that occurred although the isolation level held.
+    pub allowed: Vec<String>,
 }
 
 /// What shows a verdict, or why nothing does.
@@ -54,6 +56,7 @@ impl Judged {
             explanation: None,
             certificate: None,
             warnings: Vec::new(),
+            allowed: Vec::new(),
         }
     }
 }
@@ -93,6 +96,8 @@ pub struct JudgedCalls {
     pub verdict: ClaimVerdict,
     /// Why, in a sentence.
     pub reason: String,
+    /// The anomalies that occurred although the isolation level held.
+    pub allowed: Vec<String>,
     /// What kind of violation it is, where that has a name.
     pub kind: Option<&'static str>,
     /// The calls that show it, by their places in those that were judged.

@@ -59,6 +59,7 @@ impl ClaimChecker for RegisterClaims<'_> {
             reason: self
                 .ordered
                 .explained(model, verdict, results::reason(&checked, &part)),
+            allowed: Vec::new(),
             anomaly: found.map(|found| found.class.name().to_owned()),
             shape: found.map(|found| found.shape()),
             counterexample: found.map(|found| results::counterexample(found, "", model)),

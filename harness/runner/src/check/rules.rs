@@ -189,9 +189,6 @@ pub(super) fn judged(calls: &Calls, report: RuleReport, rule: &str, model: Model
         .map(|(name, count)| format!("{name} {count}"))
         .collect();
     let mut judged = Judged {
-        ops,
-        read_mode: None,
-        verdict: ClaimVerdict::Valid,
         reason: format!(
             "held over {} on {}: {}",
             output::plural(ops as u64, "op"),
@@ -201,11 +198,7 @@ pub(super) fn judged(calls: &Calls, report: RuleReport, rule: &str, model: Model
                 false => figures.join(", "),
             }
         ),
-        undecided: None,
-        counterexample: None,
-        explanation: None,
-        certificate: None,
-        warnings: Vec::new(),
+        ..Judged::empty(ops, ClaimVerdict::Valid)
     };
     let mut kind = None;
     match verdict {

@@ -409,6 +409,7 @@ fn plain(verdict: ClaimVerdict, reason: String) -> Finding {
     Finding {
         verdict,
         reason,
+        allowed: Vec::new(),
         anomaly: None,
         shape: None,
         counterexample: None,

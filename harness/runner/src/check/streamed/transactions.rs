@@ -14,7 +14,6 @@ use super::{Streamed, plain};
 use crate::check::claim_checker::Finding;
 use crate::check::{JudgeOptions, isolation};
 use crate::failure::Result;
-use crate::output;
 
 /// Shorter parts are checked together.
 const PART_OPS_MIN: u32 = if cfg!(test) { 8 } else { 2048 };
@@ -98,9 +97,9 @@ impl Streamed<'_> {
         modes: &[usize],
         limits: &JudgeOptions,
     ) -> Result<Finding> {
-        let (mut worst, mut remark, mut total) = (None::<Result<Finding>>, None, 0);
+        let (mut worst, mut allowed, mut total) = (None::<Result<Finding>>, Vec::new(), 0);
         self.visit_parts(modes, &mut |lines, indices| {
-            total += indices.len() as u64;
+            total += indices.len();
             // Each part has the whole time limit, until one has used it up in vain.
             let limits = if worst.is_some() {
                 limits.clone()
@@ -110,11 +109,8 @@ impl Streamed<'_> {
             let mut found = self.check_lines(&mut lines.as_bytes(), claim, modes, &limits, true);
             match &mut found {
                 Ok(found) if found.verdict == ClaimVerdict::Valid => {
-                    let own = found
-                        .reason
-                        .find(isolation::DESPITE)
-                        .map(|at| found.reason.split_off(at));
-                    remark = remark.take().or(own);
+                    found.allowed.retain(|name| !allowed.contains(name));
+                    allowed.append(&mut found.allowed);
                     return true;
                 }
                 Ok(unknown) if unknown.verdict == ClaimVerdict::Unknown => {
@@ -131,12 +127,8 @@ impl Streamed<'_> {
             worst = Some(found);
             false
         })?;
-        let reason = format!(
-            "held over {}{}",
-            output::plural(total, "transaction"),
-            remark.unwrap_or_default()
-        );
-        worst.unwrap_or(Ok(plain(ClaimVerdict::Valid, reason)))
+        let held = plain(ClaimVerdict::Valid, isolation::held_despite(total, &allowed));
+        worst.unwrap_or(Ok(Finding { allowed, ..held }))
     }
 
     /// The strongest isolation levels that held in every part.
