@@ -43,9 +43,6 @@ pub(super) fn judge_run(
     Ok(Some((ops.model, OWN_CLAIMS, judged)))
 }
 
-/// Up to this number, the transactions of a run are loaded.
-const WHOLE_TXNS_MAX: u64 = 200_000;
-
 /// Checks the claims of the run in the directory `file` without loading its history. `None` unless it is a long run and nothing else
 /// is asked for.
 ///
@@ -55,10 +52,7 @@ pub(super) fn judge_long_run(file: &Path, by: &JudgeOptions) -> Result<Option<(M
     let (Some(test), history) = (test_of(file, by)?, file.join("history.jsonl")) else {
         return Ok(None);
     };
-    // Only a check of all transactions together reports every isolation level and anomaly.
-    let has_levels = test.ops().is_some_and(|ops| ops.model.has_transactions());
-    let long = Long::of(&test, &history, None);
-    let Some(long) = long.filter(|long| !has_levels || long.ops() > WHOLE_TXNS_MAX) else {
+    let Some(long) = Long::for_check(&test, &history) else {
         return Ok(None);
     };
     let mut ops = 0;

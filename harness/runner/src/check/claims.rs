@@ -67,14 +67,21 @@ pub fn groups<'a>(
 /// # Errors
 /// If a claim is unknown, or an operation is not one of the workload.
 pub fn check_claims(test: &Test, run: &RunHistory<'_>, limits: &JudgeOptions) -> Result<Checked> {
-    check_claims_with(test, &run.history, &*run.checker(context(test)?), limits)
+    check_claims_with(
+        test,
+        &run.history,
+        &*run.checker(context(test)?),
+        test.ok_ops_min(),
+        limits,
+    )
 }
 
-/// The same with this `checker`. `history` may be a sample that has enough reads of each mode.
+/// The same with this `checker`. A claim holds only if `history`, which may be a sample, has `reads_min` reads of its mode.
 pub(super) fn check_claims_with(
     test: &Test,
     history: &History,
     checker: &dyn ClaimChecker,
+    reads_min: u64,
     limits: &JudgeOptions,
 ) -> Result<Checked> {
     let report = |modes: &[usize], finding, limits: &JudgeOptions| {
@@ -83,7 +90,14 @@ pub(super) fn check_claims_with(
             op.outcome == Outcome::Ok && op.action == Action::Read && is_selected
         };
         let reads = history.ops.iter().filter(is_read).count() as u64;
-        report(test, checker, modes, (finding, reads), limits)
+        report(
+            test,
+            checker,
+            modes,
+            finding,
+            (reads < reads_min).then_some(reads),
+            limits,
+        )
     };
     let groups = groups(checker, test.read_modes.iter().map(|mode| mode.claim.as_str()));
     let (mut by_mode, mut joint) = (SortedMap::new(), Vec::new());
@@ -129,12 +143,13 @@ pub(super) fn check_claims_with(
     Ok(checked)
 }
 
-/// The claim of these read modes as the results show it. With too few `reads`, it had no chance to be violated and does not hold.
+/// The claim of these read modes as the results show it. With `too_few_reads`, it had no chance to be violated and does not hold.
 fn report(
     test: &Test,
     checker: &dyn ClaimChecker,
     modes: &[usize],
-    (finding, reads): (Finding, u64),
+    finding: Finding,
+    too_few_reads: Option<u64>,
     limits: &JudgeOptions,
 ) -> (Claim, Option<Counterexample>) {
     let selected = || modes.iter().map(|mode| &test.read_modes[*mode]);
@@ -159,10 +174,12 @@ fn report(
             "these read modes expose the same objects, so one order must explain all their reads".to_owned();
         claim.reason.insert_str(0, "together: ");
     }
-    if claim.verdict == ClaimVerdict::Valid && reads < test.ok_ops_min() {
+    if claim.verdict == ClaimVerdict::Valid
+        && let Some(reads) = too_few_reads
+    {
         (claim.verdict, claim.reason) = (ClaimVerdict::Unknown, checker.too_few_reads(reads));
     }
-    checker.describe(&mut claim, modes, reads >= test.ok_ops_min(), limits);
+    checker.describe(&mut claim, modes, too_few_reads.is_none(), limits);
     let counterexample = finding.counterexample.map(|found| Counterexample {
         read_mode: claim.read_mode.clone(),
         model: claim.claim.clone(),

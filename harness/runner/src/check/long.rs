@@ -5,9 +5,9 @@ use std::io::BufRead as _;
 use std::path::Path;
 
 use splitbrain_checker::history::History;
-use splitbrain_reports::results::CounterexampleOp;
+use splitbrain_reports::results::{Claim, ClaimVerdict, CounterexampleOp};
 
-use super::claims::{Checked, check_claims_with};
+use super::claims::{Checked, check_claims, check_claims_with};
 use super::partition::{self, Parts};
 use super::streamed::Streamed;
 use super::{JudgeOptions, RunHistory, run_history};
@@ -16,6 +16,12 @@ use crate::failure::{Failure, Result};
 
 /// A smaller file is loaded.
 const BYTES_MIN: u64 = 2 << 20;
+/// Up to this many register ops may be loaded, which gives a violation its full context.
+const WHOLE_OPS_MAX: u64 = 400_000;
+/// A run that has more register ops checks them in parts first, so that a pass needs little memory.
+const RUN_WHOLE_OPS_MAX: u64 = 50_000;
+/// `check` loads up to this many transactions, because only that reports every isolation level and anomaly.
+const WHOLE_TXNS_MAX: u64 = 200_000;
 
 /// A history that is too long to load.
 pub struct Long<'a> {
@@ -48,6 +54,21 @@ impl<'a> Long<'a> {
     /// `None` if the history in `file` is short, or can only be checked as a whole. `ops` is their number, if that is known.
     #[must_use]
     pub fn of(test: &'a Test, file: &'a Path, ops: Option<u64>) -> Option<Self> {
+        Self::above(test, file, ops, WHOLE_OPS_MAX, 0)
+    }
+
+    /// The same for a run that has just ended.
+    pub(crate) fn for_run(test: &'a Test, file: &'a Path, ops: u64) -> Option<Self> {
+        Self::above(test, file, Some(ops), RUN_WHOLE_OPS_MAX, 0)
+    }
+
+    /// The same for the `check` command.
+    #[must_use]
+    pub fn for_check(test: &'a Test, file: &'a Path) -> Option<Self> {
+        Self::above(test, file, None, WHOLE_OPS_MAX, WHOLE_TXNS_MAX)
+    }
+
+    fn above(test: &'a Test, file: &'a Path, ops: Option<u64>, register_ops: u64, txns: u64) -> Option<Self> {
         let ops = match (file.metadata().map(|metadata| metadata.len()), ops) {
             (Ok(..BYTES_MIN), _) => return None,
             (Ok(_), Some(ops)) => ops,
@@ -60,19 +81,17 @@ impl<'a> Long<'a> {
                 (bytes >= BYTES_MIN).then_some(ops.unwrap_or(lines / 2))?
             }
         };
+        if ops <= txns && test.ops().is_some_and(|ops| ops.model.has_transactions()) {
+            return None;
+        }
+        let has_parts = partition::is_possible(test) && ops > register_ops.min(partition::ops_that_fit());
         let streamed = Streamed::of(test, file);
-        (streamed.is_some() || partition::is_needed(test, ops)).then_some(Self {
+        (streamed.is_some() || has_parts).then_some(Self {
             test,
             file,
             ops,
             streamed,
         })
-    }
-
-    /// The number of its ops, or an estimate.
-    #[must_use]
-    pub fn ops(&self) -> u64 {
-        self.ops
     }
 
     /// Checks the claims. `each` sees every op once, a part at a time; a part of registers has all ops of its keys. The final reads
@@ -87,14 +106,14 @@ impl<'a> Long<'a> {
         each: &mut dyn FnMut(&History),
     ) -> Result<Outcome> {
         let Some(streamed) = &self.streamed else {
-            return Parts {
+            let parts = Parts {
                 load_end_ns,
                 ..Parts::new(self.test, self.file, self.ops)
-            }
-            .check(Some(limits), &[], each);
+            };
+            return self.complete(parts.check(Some(limits), &[], each)?, limits);
         };
         let mut run = streamed.sample(self.ops, each)?;
-        let checked = check_claims_with(self.test, &run.history, streamed, limits)?;
+        let checked = check_claims_with(self.test, &run.history, streamed, self.test.ok_ops_min(), limits)?;
         let shown = checked
             .counterexample
             .as_ref()
@@ -109,6 +128,27 @@ impl<'a> Long<'a> {
             checked,
             gap: None,
         })
+    }
+
+    /// Checks registers again as a whole, if their parts left something to explain and the history is small enough.
+    fn complete(&self, mut outcome: Outcome, limits: &JudgeOptions) -> Result<Outcome> {
+        let is_settled =
+            |claim: &Claim| claim.verdict == ClaimVerdict::Valid && claim.strongest_model.is_some();
+        if !outcome.checked.claims.iter().all(is_settled)
+            && outcome.gap.is_none()
+            && self.ops <= WHOLE_OPS_MAX.min(partition::ops_that_fit())
+            && let Ok(run) = RunHistory::read(self.test, self.file)
+        {
+            outcome.run = run;
+            outcome.checked = check_claims(self.test, &outcome.run, &limits.renewed())?;
+            return Ok(outcome);
+        }
+        for claim in &mut outcome.checked.claims {
+            if claim.verdict == ClaimVerdict::Valid {
+                claim.strongest_model.get_or_insert_with(|| claim.claim.clone());
+            }
+        }
+        Ok(outcome)
     }
 
     /// A sample for a report, which includes the ops that are `shown`. `each` is as for [`check`](Self::check).

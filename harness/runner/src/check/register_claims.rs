@@ -14,8 +14,10 @@ use super::{JudgeOptions, results};
 use crate::config::catalog;
 use crate::failure::Result;
 
-/// How the reason of a claim begins that had no chance to be violated.
-pub(super) const TOO_FEW_READS: &str = "too few reads to check";
+/// The reason of a claim that had no chance to be violated.
+pub(super) fn too_few_reads(reads: u64) -> String {
+    format!("too few reads to check: {reads}")
+}
 
 pub(super) struct RegisterClaims<'a> {
     recorded: &'a History,
@@ -78,7 +80,7 @@ impl ClaimChecker for RegisterClaims<'_> {
     }
 
     fn too_few_reads(&self, reads: u64) -> String {
-        format!("{TOO_FEW_READS}: {reads}")
+        too_few_reads(reads)
     }
 
     fn describe(&self, claim: &mut Claim, modes: &[usize], has_enough_reads: bool, limits: &JudgeOptions) {

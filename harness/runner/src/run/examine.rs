@@ -71,7 +71,7 @@ pub(super) fn examine(
     };
     let (mut lost, mut shortage, mut started) = (None, None, Instant::now());
     let limits = || JudgeOptions::of_run(test.check_time_limit);
-    let (run, checked) = if let Some(long) = Long::of(test, &file, Some(tally.invoked)) {
+    let (run, checked) = if let Some(long) = Long::for_run(test, &file, tally.invoked) {
         let outcome = long.check(&limits(), after.load_end_ns, &mut |part| {
             count(part);
             if test.ops().is_none() {

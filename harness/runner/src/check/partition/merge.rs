@@ -1,15 +1,15 @@
 //! Combines the claims that were checked on disjoint sets of keys.
 
 use splitbrain_checker::consistency::Consistency;
+use splitbrain_collections::SortedMap;
+use splitbrain_reports::ReadStaleness;
 use splitbrain_reports::results::{Claim, ClaimVerdict, StalenessFigures};
 
 use super::super::claims::Checked;
-use super::super::register_claims::TOO_FEW_READS;
 
-/// The verdict that ranks highest stands for all parts. A part with too few reads has no violation, and proves nothing.
+/// The verdict that ranks highest stands for all parts.
 fn rank(claim: &Claim) -> u8 {
     match claim.verdict {
-        ClaimVerdict::Unknown if claim.reason.starts_with(TOO_FEW_READS) => 0,
         ClaimVerdict::Valid => 1,
         ClaimVerdict::Unknown => 2,
         ClaimVerdict::Invalid => 3,
@@ -29,15 +29,11 @@ pub(super) fn merge(all: &mut Checked, part: Checked) {
         };
         let staleness = figures(&known.staleness, &claim.staleness);
         let model = |claim: &Claim| claim.strongest_model.as_ref()?.parse::<Consistency>().ok();
-        let strongest = match (rank(known), rank(&claim)) {
-            (_, 0) => model(known),
-            (0, _) => model(&claim),
-            _ => model(known).zip(model(&claim)).and_then(|(a, b)| {
-                Consistency::ALL
-                    .into_iter()
-                    .find(|model| a.implies(*model) && b.implies(*model))
-            }),
-        };
+        let strongest = model(known).zip(model(&claim)).and_then(|(a, b)| {
+            Consistency::ALL
+                .into_iter()
+                .find(|model| a.implies(*model) && b.implies(*model))
+        });
         if rank(&claim) > rank(known) {
             *known = claim;
         }
@@ -47,7 +43,39 @@ pub(super) fn merge(all: &mut Checked, part: Checked) {
     all.counterexample = all.counterexample.take().or(part.counterexample);
 }
 
-/// Counts and maxima are exact. A percentile is the greatest of the parts, which is an upper bound.
+/// Histograms of how many versions and milliseconds the stale reads of one mode were behind.
+#[derive(Clone, Default)]
+pub(super) struct Lags([SortedMap<u64, u64>; 2]);
+
+/// Without these bits of its mantissa, an `f64` is at most 0.1% lower. The remaining bits sort like the number.
+const DROPPED_BITS: u32 = 42;
+
+impl Lags {
+    pub(super) fn push(&mut self, read: &ReadStaleness) {
+        for (counts, lag) in self
+            .0
+            .iter_mut()
+            .zip([read.versions_behind as f64, read.ms_behind])
+        {
+            *counts.entry(lag.to_bits() >> DROPPED_BITS).or_default() += 1;
+        }
+    }
+
+    /// Sets the 99th percentiles over all reads, by nearest rank.
+    pub(super) fn set_percentiles(&self, figures: &mut StalenessFigures) {
+        let [versions, ms] = self.0.each_ref().map(|counts| {
+            let mut reads = 0;
+            let bucket = counts.iter().rev().find(|(_, count)| {
+                reads += **count;
+                reads > figures.reads / 100
+            });
+            bucket.map_or(0.0, |(bits, _)| f64::from_bits(bits << DROPPED_BITS))
+        });
+        (figures.versions_behind_p99, figures.ms_behind_p99) = (versions as u64, ms);
+    }
+}
+
+/// Counts and maxima are exact. A percentile is the greatest of the parts, until [`Lags`] replaces it.
 fn figures(a: &StalenessFigures, b: &StalenessFigures) -> StalenessFigures {
     let (reads, stale_reads) = (a.reads + b.reads, a.stale_reads + b.stale_reads);
     StalenessFigures {

@@ -14,18 +14,20 @@ use std::collections::HashMap;
 use std::io;
 use std::path::Path;
 
-use splitbrain_checker::consistency::{Consistency, Floor, Floors};
+use splitbrain_checker::consistency::{Consistency, Floor, Floors, Models};
 use splitbrain_checker::history::{
     Action, History, Key, Op, OpIndex, Outcome, Version, VersionScope, stream_native,
 };
 use splitbrain_collections::SortIndirect as _;
 use splitbrain_reports::results::{ClaimVerdict, CounterexampleOp};
 
-use self::merge::merge;
+use self::merge::{Lags, merge};
 use self::sample::Sample;
 use self::spill::{Record, Spill};
-use super::claims::{Checked, check_claims};
+use super::claims::{Checked, check_claims_with, context};
 use super::long;
+use super::register_claims::too_few_reads;
+use super::results::stale_reads;
 use super::shared_versions::Ordered;
 use super::{JudgeOptions, RunHistory, memory, run_history};
 use crate::config::catalog;
@@ -33,10 +35,7 @@ use crate::config::test_file::Test;
 use crate::failure::{Failure, Result};
 use crate::output;
 
-/// A history of at most this many ops is checked as a whole, if there is enough memory.
-const WHOLE_OPS_MAX: u64 = 400_000;
-
-/// The size of a part, on average.
+/// The average size of a part is at most this. It grows with the square root of the history, because each part has a write buffer.
 const PART_OPS: u64 = 100_000;
 /// When memory is short, parts are smaller, down to this size.
 const PART_OPS_MIN: u64 = 5_000;
@@ -48,19 +47,23 @@ const BYTES_PER_OP: u64 = 600;
 pub(super) const KEYS_UNCHECKED: &str = "it held on each key, but the history is too long to check its keys together; run `splitbrain check` on the run directory, on a machine with more memory";
 
 /// How many ops fit into the available memory.
-fn ops_that_fit() -> u64 {
+pub(super) fn ops_that_fit() -> u64 {
     memory::at_most(usize::MAX) as u64 / BYTES_PER_OP
 }
 
-/// Whether the history of a run of `test`, which has this many `ops`, is checked in parts.
-pub(super) fn is_needed(test: &Test, ops: u64) -> bool {
+/// Whether the history of a run of `test` can be checked in parts.
+pub(super) fn is_possible(test: &Test) -> bool {
     let is_local = |claim: &str| catalog::model(claim).is_ok_and(|model| Floors::new(model).is_none());
-    let is_possible = match test.versions() {
-        // A user's system may give one version to several writes, which changes the meaning of all others.
-        Ok(Some(VersionScope::AllKeys)) => test.own_system.is_none(),
+    let is_divisible = match test.versions() {
+        Ok(Some(VersionScope::AllKeys)) => has_floors(test),
         _ => test.read_modes.iter().all(|mode| is_local(&mode.claim)),
     };
-    test.ops().is_none() && !test.sights && is_possible && (ops > WHOLE_OPS_MAX || ops > ops_that_fit())
+    test.ops().is_none() && !test.sights && is_divisible
+}
+
+/// Whether [`Floors`] apply. A user's system may give one version to several writes, which changes the meaning of all others.
+fn has_floors(test: &Test) -> bool {
+    matches!(test.versions(), Ok(Some(VersionScope::AllKeys))) && test.own_system.is_none()
 }
 
 /// A history on disk that is checked in parts.
@@ -82,10 +85,10 @@ struct Progress<'a> {
     spill: Spill,
     /// The floors of each read mode whose claim has any, with two keys that may violate it.
     floors: Vec<(usize, Floors, Option<[Key; 2]>)>,
-    sample: Sample,
     checked: Checked,
     /// The ops and the ok reads of each read mode.
     counts: Vec<(u64, usize)>,
+    lags: Vec<Lags>,
     /// Whether a part was skipped for lack of memory.
     is_short: bool,
 }
@@ -93,7 +96,9 @@ struct Progress<'a> {
 impl<'a> Parts<'a> {
     pub(super) fn new(test: &'a Test, file: &'a Path, ops: u64) -> Self {
         let part_ops_max = ops_that_fit();
-        let part_ops = (part_ops_max / 4).clamp(PART_OPS_MIN, PART_OPS);
+        let part_ops = (part_ops_max / 4)
+            .min(32 * ops.isqrt())
+            .clamp(PART_OPS_MIN, PART_OPS);
         Self {
             test,
             file,
@@ -116,31 +121,35 @@ impl<'a> Parts<'a> {
         each: &mut dyn FnMut(&History),
     ) -> Result<long::Outcome> {
         let test = self.test;
-        let parts = self.ops.div_ceil(self.part_ops).max(1) as usize;
-        let mut progress = Progress {
-            test,
-            limits,
-            spill: Spill::create(self.file, parts)
-                .map_err(|error| Failure::not_writable(&std::env::temp_dir(), &error))?,
-            floors: Vec::new(),
-            sample: Sample::new(self.ops),
-            checked: Checked::default(),
-            counts: vec![(0, 0); test.read_modes.len()],
-            is_short: false,
-        };
+        let mut progress = self.begin(limits)?;
+        let mut sample = Sample::new(self.ops);
         for (at, mode) in test.read_modes.iter().enumerate().filter(|_| limits.is_some()) {
             progress
                 .floors
                 .extend(Floors::new(catalog::model(&mode.claim)?).map(|floors| (at, floors, None)));
         }
-        let (warnings, shared) = progress.sort(self.file)?;
-        let gap = match self.visit(&mut progress, shared, shown, each) {
+        let (warnings, shared) = progress.sort(self.file, &mut |index, op| {
+            sample.push(index, op);
+            true
+        })?;
+        let gap = match self.visit(&mut progress, &mut sample, shared, shown, each) {
             Ok(()) => progress.is_short.then(|| memory::SHORTAGE.to_owned()),
             Err(failure) if progress.checked.counterexample.is_some() => Some(failure.to_string()),
             Err(failure) => return Err(failure),
         };
         progress.conclude(gap.as_deref());
-        let (history, stale) = progress.sample.finish(empty(test));
+        drop(progress.spill);
+        for (mode, claim) in (0..test.read_modes.len()).zip(&mut progress.checked.claims) {
+            let on_each_part = claim.strongest_model.as_ref().and_then(|name| name.parse().ok());
+            if !matches!(
+                on_each_part,
+                None | Some(Consistency::Linearizable | Consistency::Regular)
+            ) {
+                let strongest = limits.and_then(|limits| self.strongest(mode, limits));
+                claim.strongest_model = strongest.map(|model| model.name().to_owned());
+            }
+        }
+        let (history, stale) = sample.finish(empty(test));
         let mut run = RunHistory::of_registers(history);
         (run.warnings, run.stale_reads) = (warnings, Some(stale));
         Ok(long::Outcome {
@@ -150,10 +159,63 @@ impl<'a> Parts<'a> {
         })
     }
 
+    fn begin(&self, limits: Option<&'a JudgeOptions>) -> Result<Progress<'a>> {
+        let (parts, modes) = (
+            self.ops.div_ceil(self.part_ops).max(1) as usize,
+            self.test.read_modes.len(),
+        );
+        Ok(Progress {
+            test: self.test,
+            limits,
+            spill: Spill::create(self.file, parts)
+                .map_err(|error| Failure::not_writable(&std::env::temp_dir(), &error))?,
+            floors: Vec::new(),
+            checked: Checked::default(),
+            counts: vec![(0, 0); modes],
+            lags: vec![Lags::default(); modes],
+            is_short: false,
+        })
+    }
+
+    /// The strongest model that holds for a read mode across keys, if that can be determined. It takes another pass, which computes
+    /// the floors of every model.
+    fn strongest(&self, mode: usize, limits: &JudgeOptions) -> Option<Consistency> {
+        has_floors(self.test).then_some(())?;
+        // The floors double the memory of an op.
+        let mut progress = Self {
+            part_ops: self.part_ops.div_ceil(2),
+            ..*self
+        }
+        .begin(None)
+        .ok()?;
+        let mut held = Consistency::ALL.to_vec();
+        let across: Vec<Consistency>;
+        (across, progress.floors) = held
+            .iter()
+            .filter_map(|model| Some((*model, (mode, Floors::new(*model)?, None))))
+            .unzip();
+        progress.sort(self.file, &mut |_, op| is_of(op, mode)).ok()?;
+        for part in 0..progress.spill.parts() {
+            (progress.spill.counts[part] <= self.part_ops_max / 2).then_some(())?;
+            let (run, _, floors) = progress.load(&[part], &|_| true).ok()?;
+            progress.screen(&run.history, &floors);
+            let of_part =
+                Models::new(&run.history, VersionScope::AllKeys, &limits.renewed().undivided()).strongest();
+            held.retain(|model| of_part.iter().any(|stronger| stronger.implies(*model)));
+        }
+        for (model, (_, floors, suspects)) in across.iter().zip(&progress.floors) {
+            if suspects.is_some() || !floors.is_complete() {
+                held.retain(|stronger| !stronger.implies(*model));
+            }
+        }
+        held.first().copied()
+    }
+
     /// Checks each part, and then the pairs of keys that may violate a claim together.
     fn visit(
         &self,
         progress: &mut Progress<'_>,
+        sample: &mut Sample,
         shared: Option<Version>,
         shown: &[CounterexampleOp],
         each: &mut dyn FnMut(&History),
@@ -172,17 +234,24 @@ impl<'a> Parts<'a> {
             let (run, indices, floors) = progress.load(&[part], &|_| true).map_err(failed)?;
             let history = &run.history;
             each(history);
-            progress.check(&run, &indices, &|_| true)?;
+            progress.check(&run, &indices, sample, &|_| true)?;
             progress.screen(history, &floors);
             let ordered = Ordered::new(history, test.versions()?, test.own_system.is_none());
-            progress.sample.take(
+            let stale = stale_reads(&ordered.history);
+            for read in &stale {
+                if let Some(mode) = history.ops[read.op_index.0 as usize].read_mode {
+                    progress.lags[usize::from(mode.0)].push(read);
+                }
+            }
+            sample.take(
                 &ordered.history,
                 &indices,
+                &stale,
                 progress.spill.parts(),
                 self.load_end_ns,
             );
             let position = |op: &CounterexampleOp| indices.binary_search(&OpIndex(op.index as u32)).ok();
-            progress.sample.keep(
+            sample.keep(
                 history,
                 &indices,
                 &shown.iter().filter_map(position).collect::<Vec<_>>(),
@@ -206,7 +275,9 @@ impl<'a> Parts<'a> {
                 .all(|part| progress.spill.counts[*part] <= self.part_ops_max)
             {
                 let (run, indices, _) = progress.load(parts, &|key| keys.contains(&key)).map_err(failed)?;
-                progress.check(&run, &indices, &|verdict| verdict == ClaimVerdict::Invalid)?;
+                progress.check(&run, &indices, sample, &|verdict| {
+                    verdict == ClaimVerdict::Invalid
+                })?;
             }
         }
         Ok(())
@@ -217,14 +288,22 @@ impl<'a> Parts<'a> {
 type Loaded = (RunHistory<'static>, Vec<OpIndex>, Vec<Vec<[Floor; 2]>>);
 
 impl Progress<'_> {
-    /// Sorts the file into parts. Returns its warnings, and a version that two acknowledged writes share although none may.
-    fn sort(&mut self, file: &Path) -> Result<(Vec<String>, Option<Version>)> {
+    /// Sorts the ops that `keep` accepts into parts. Returns the file's warnings, and a version that two acknowledged
+    /// writes share although none may.
+    fn sort(
+        &mut self,
+        file: &Path,
+        keep: &mut dyn FnMut(OpIndex, &Op) -> bool,
+    ) -> Result<(Vec<String>, Option<Version>)> {
         let must_differ = self.test.versions()? == Some(VersionScope::AllKeys);
         // A bit for each version, since most systems count densely.
         let (mut taken, mut shared, mut floors) = (HashMap::<u64, u64>::new(), None, Vec::new());
         let warning = run_history::open(file).and_then(|(mut input, name)| {
             stream_native(&mut input, &name, &mut |streamed| {
                 let op = streamed.op;
+                if !keep(streamed.index, op) {
+                    return Ok(());
+                }
                 if let Some(version) = numbered(op).filter(|_| must_differ) {
                     let (word, bit) = (taken.entry(version.0 / 64).or_default(), 1 << (version.0 % 64));
                     shared = shared.or((*word & bit != 0).then_some(version));
@@ -238,7 +317,6 @@ impl Progress<'_> {
                         [None; 2]
                     });
                 }
-                self.sample.push(streamed.index, op);
                 self.spill.push(streamed.index, op, &floors).map_err(|error| {
                     let text = format!("cannot write the temporary files next to the history: {error}; free disk space and run `splitbrain check` on the run directory");
                     io::Error::new(error.kind(), text)
@@ -252,8 +330,10 @@ impl Progress<'_> {
     fn load(&self, parts: &[usize], is_wanted: &dyn Fn(Key) -> bool) -> io::Result<Loaded> {
         let mut records: Vec<Record> = Vec::new();
         for part in parts {
-            let read = self.spill.read(*part, self.floors.len())?;
-            records.extend(read.into_iter().filter(|record| is_wanted(record.op.key)));
+            let mut read = self.spill.read(*part, self.floors.len())?;
+            read.retain(|record| is_wanted(record.op.key));
+            read.append(&mut records);
+            records = read;
         }
         records.sort_indirect_by_key(|record| record.index);
         let (ops, (indices, floors)) = records
@@ -275,12 +355,15 @@ impl Progress<'_> {
         &mut self,
         run: &RunHistory<'_>,
         indices: &[OpIndex],
+        sample: &mut Sample,
         counts: &dyn Fn(ClaimVerdict) -> bool,
     ) -> Result<()> {
         let Some(limits) = self.limits.filter(|_| !run.history.ops.is_empty()) else {
             return Ok(());
         };
-        let mut checked = check_claims(self.test, run, &limits.renewed())?;
+        // Only the whole history must have enough reads.
+        let checker = run.checker(context(self.test)?);
+        let mut checked = check_claims_with(self.test, &run.history, &*checker, 0, &limits.renewed())?;
         checked.claims.retain(|claim| counts(claim.verdict));
         if !counts(ClaimVerdict::Valid) {
             // These ops were counted before.
@@ -296,7 +379,7 @@ impl Progress<'_> {
         }
         if let (Some(found), None) = (&checked.counterexample, &self.checked.counterexample) {
             let shown: Vec<usize> = found.ops.iter().map(|op| op.index as usize).collect();
-            self.sample.keep(&run.history, indices, &shown);
+            sample.keep(&run.history, indices, &shown);
         }
         let of_claims = checked.claims.iter_mut().flat_map(|claim| &mut claim.shown_by);
         for op in of_claims.chain(checked.counterexample.iter_mut().flat_map(|found| &mut found.ops)) {
@@ -326,7 +409,9 @@ impl Progress<'_> {
             self.checked = Checked::empty(self.test);
         }
         for (mode, (claim, (ops, reads))) in self.checked.claims.iter_mut().zip(&self.counts).enumerate() {
-            if let Some(gap) = gap {
+            self.lags[mode].set_percentiles(&mut claim.staleness);
+            let too_few = ((*reads as u64) < self.test.ok_ops_min()).then(|| too_few_reads(*reads as u64));
+            if let Some(gap) = gap.or(too_few.as_deref()) {
                 claim.strongest_model = None;
                 if claim.verdict != ClaimVerdict::Invalid {
                     (claim.verdict, claim.reason) = (ClaimVerdict::Unknown, gap.to_owned());
@@ -348,10 +433,6 @@ impl Progress<'_> {
                     claim.verdict = ClaimVerdict::Unknown;
                     KEYS_UNCHECKED.clone_into(&mut claim.reason);
                 }
-            }
-            // Across keys, only the claim was checked.
-            if strongest.and_then(Floors::new).is_some() {
-                claim.strongest_model = (claim.verdict == ClaimVerdict::Valid).then(|| claim.claim.clone());
             }
         }
     }

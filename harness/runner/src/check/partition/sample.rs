@@ -6,8 +6,6 @@ use splitbrain_checker::history::{Action, History, Key, Op, OpIndex, Outcome};
 use splitbrain_collections::SortedMap;
 use splitbrain_reports::{ReadStaleness, sample_step};
 
-use super::super::results::stale_reads;
-
 /// This many of the first and of the last ok ops of each kind are kept. They show that clients were served before and after the faults.
 const EDGE_OPS: usize = 200;
 
@@ -62,8 +60,15 @@ impl Sample {
     }
 
     /// Sees one of so many `parts`, with the index of each of its ops. It keeps the writes that the reads after `load_end_ns` saw, by
-    /// which replicas are compared, and some of the stale reads of `ordered`, which has the same ops.
-    pub(super) fn take(&mut self, ordered: &History, indices: &[OpIndex], parts: usize, load_end_ns: u64) {
+    /// which replicas are compared, and some of its `stale` reads.
+    pub(super) fn take(
+        &mut self,
+        ordered: &History,
+        indices: &[OpIndex],
+        stale: &[ReadStaleness],
+        parts: usize,
+        load_end_ns: u64,
+    ) {
         let last_reads = ordered.ops.iter().filter(|op| op.invoked_ns >= load_end_ns);
         let seen: HashSet<_> = last_reads
             .filter_map(|op| Some((op.key, op.observed??)))
@@ -74,7 +79,6 @@ impl Sample {
                 self.ops.insert(*index, op.clone());
             }
         }
-        let stale = stale_reads(ordered);
         for read in stale
             .iter()
             .step_by((stale.len() * parts).div_ceil(STALE_READS).max(1))

@@ -193,12 +193,26 @@ fn a_history_has_the_same_verdicts_in_parts_as_whole() {
         assert_eq!(found.claims.len(), expected.claims.len(), "{flaw:?}");
         for (found, expected) in found.claims.iter().zip(&expected.claims) {
             assert_eq!(
-                (&found.read_mode, found.verdict),
-                (&expected.read_mode, expected.verdict),
+                (
+                    &found.read_mode,
+                    found.verdict,
+                    found.staleness.versions_behind_p99
+                ),
+                (
+                    &expected.read_mode,
+                    expected.verdict,
+                    expected.staleness.versions_behind_p99
+                ),
                 "{flaw:?}"
             );
             assert_eq!(
                 found.staleness.stale_reads, expected.staleness.stale_reads,
+                "{flaw:?}"
+            );
+            assert_eq!(found.strongest_model, expected.strongest_model, "{flaw:?}");
+            let exact_ms = expected.staleness.ms_behind_p99;
+            assert!(
+                (0.999 * exact_ms..=exact_ms).contains(&found.staleness.ms_behind_p99),
                 "{flaw:?}"
             );
             assert!(
