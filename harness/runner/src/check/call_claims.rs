@@ -4,14 +4,14 @@ use std::borrow::Cow;
 use std::path::Path;
 
 use splitbrain_checker::call::{Call, Calls, Datum};
-use splitbrain_checker::codec::{Content, Imported};
+use splitbrain_checker::codec::Imported;
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::{History, Op};
 use splitbrain_collections::SortedMap;
 use splitbrain_reports::results::{Claim, ClaimVerdict, CounterexampleOp};
 
 use super::claim_checker::{ClaimChecker, Context, Finding};
-use super::{JudgeOptions, isolation, judge_calls};
+use super::{JudgeOptions, isolation, judge_calls, run_history};
 use crate::failure::Result;
 use crate::output;
 use crate::workload::Operations;
@@ -53,8 +53,9 @@ impl CallClaims<'_> {
             .zip(self.calls.iter().zip(&self.history.ops))
             .filter(|(_, both)| is_included(both));
         let indices: Vec<u32> = kept.map(|(at, _)| at).collect();
+        let whole = run_history::content(self.imported);
         // A copy would double the memory.
-        if let Content::Calls(whole) = &self.imported.content
+        if let Some(whole) = whole
             && indices.len() == self.calls.len()
             && whole.has_times
             && !self.context.has_clock_faults
@@ -72,7 +73,9 @@ impl CallClaims<'_> {
         let part = Calls {
             calls,
             has_times: true,
-            initial: self.ops.initial.map(Datum::Int),
+            initial: whole
+                .and_then(|whole| whole.initial.clone())
+                .or(self.ops.initial.map(Datum::Int)),
             ..Calls::default()
         };
         (Cow::Owned(part), indices)

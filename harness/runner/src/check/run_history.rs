@@ -113,10 +113,7 @@ impl<'a> RunHistory<'a> {
 
     /// Its operations, if they have JSON values.
     pub(super) fn calls(&self) -> Option<&Calls> {
-        match &self.imported.as_ref()?.0.content {
-            Content::Calls(calls) => Some(calls),
-            Content::Native(_) => None,
-        }
+        content(&self.imported.as_ref()?.0)
     }
 
     /// The stable latencies, if it is a history of a set that has all its reads.
@@ -160,12 +157,16 @@ pub(super) fn open(file: &Path) -> Result<(Box<dyn BufRead>, String), ReadError>
     }
 }
 
-fn calls(read: &Imported) -> &[Call] {
+/// `None` for a run that recorded no op at all.
+pub(super) fn content(read: &Imported) -> Option<&Calls> {
     match &read.content {
-        Content::Calls(calls) => &calls.calls,
-        // A run that recorded no op at all.
-        Content::Native(_) => &[],
+        Content::Calls(calls) => Some(calls),
+        Content::Native(_) => None,
     }
+}
+
+fn calls(read: &Imported) -> &[Call] {
+    content(read).map_or(&[], |whole| &whole.calls)
 }
 
 /// Where a call of a run was asked for. The client of a thread has one read mode for ever, and one node unless clients move on.

@@ -18,6 +18,7 @@ pub(super) struct Counter {
     unknown: SortedMap<i64, i64>,
     last_add_ns: u64,
     has_final_attempt: bool,
+    has_impossible_read: bool,
     /// The start and the result of each final read.
     finals: Vec<(u64, i64)>,
 }
@@ -75,7 +76,7 @@ impl Screen for Counter {
             match *event {
                 Event::InFlight => break,
                 Event::Added(delta) => self.bounds = (low + delta.min(0), high + delta.max(0)),
-                Event::Read(value) => (low..=high).contains(&value).then_some(())?,
+                Event::Read(value) => self.has_impossible_read |= !(low..=high).contains(&value),
             }
             self.events.remove(&line);
         }
@@ -91,7 +92,26 @@ impl Screen for Counter {
         let is_right = |(start_ns, total): &(u64, i64)| {
             *start_ns > self.last_add_ns && self.is_total(*total) == Some(true)
         };
-        self.finals.iter().all(is_right).then_some(())
+        (!self.has_impossible_read && self.finals.iter().all(is_right)).then_some(())
+    }
+
+    fn locate(&mut self) -> Option<Suspects> {
+        (!self.finals.is_empty()).then(Suspects::default)
+    }
+
+    /// Only final reads must include all earlier increments.
+    fn excerpt(&self, entry: &Entry, _: &Suspects) -> Kept {
+        if entry.start.f() == "read" {
+            return Kept::whole_if(
+                entry.start.is_final
+                    && self
+                        .finals
+                        .iter()
+                        .any(|(start_ns, _)| *start_ns == entry.start.time_ns),
+            );
+        }
+        let from_ns = self.finals.iter().map(|(start_ns, _)| *start_ns).min();
+        Kept::of_counter(entry, (from_ns.unwrap_or(0), u64::MAX))
     }
 }
 
@@ -121,7 +141,7 @@ impl Screen for Queue {
         element.outcome.replace(Outcome::Info).is_none().then_some(())
     }
 
-    fn end(&mut self, entry: &Entry, _: &mut Suspects) -> Option<()> {
+    fn end(&mut self, entry: &Entry, suspects: &mut Suspects) -> Option<()> {
         let is_removal = entry.start.f() == "dequeue";
         let value = match entry.ok() {
             _ if !is_removal => entry.start.value(),
@@ -135,7 +155,8 @@ impl Screen for Queue {
                 return Some(());
             }
         };
-        let element = slot(&mut self.elements, value.parse().ok()?)?;
+        let value = value.parse().ok()?;
+        let element = slot(&mut self.elements, value)?;
         if is_removal {
             element.is_removed = true;
         } else {
@@ -145,7 +166,10 @@ impl Screen for Queue {
                 self.last_insertion_ns = self.last_insertion_ns.max(last_ns);
             }
         }
-        (!element.is_removed || matches!(element.outcome, Some(Outcome::Ok | Outcome::Info))).then_some(())
+        if element.is_removed && matches!(element.outcome, None | Some(Outcome::Fail)) {
+            suspects.add("unexpected", &[value]);
+        }
+        Some(())
     }
 
     fn finish(&mut self, suspects: &mut Suspects) -> Option<()> {
@@ -174,11 +198,21 @@ impl Screen for Queue {
     }
 
     fn excerpt(&self, entry: &Entry, suspects: &Suspects) -> Kept {
-        let is_lost = entry
-            .start
-            .value()
-            .parse()
-            .is_ok_and(|value| suspects.contains(value));
-        Kept::whole_if(is_lost || self.empty.is_some_and(|(index, _)| index == entry.index))
+        let is_suspect = element(entry).is_some_and(|value| suspects.contains(value));
+        // An empty queue proves a loss only after all insertions, and if every removal is known.
+        let proves_loss = |(index, start_ns)| {
+            index == entry.index && start_ns > self.last_insertion_ns && !self.has_unknown_removal
+        };
+        Kept::whole_if(is_suspect || self.empty.is_some_and(proves_loss))
     }
+}
+
+/// The integer that an operation of a queue inserts, or is known to have removed.
+pub(super) fn element(entry: &Entry) -> Option<i64> {
+    let line = if entry.start.f() == "dequeue" {
+        entry.ok()?
+    } else {
+        &entry.start
+    };
+    line.value().parse().ok()
 }

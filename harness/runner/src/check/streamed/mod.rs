@@ -19,8 +19,8 @@ use std::collections::HashMap;
 use std::io::{BufRead, Read};
 use std::path::{Path, PathBuf};
 
-use splitbrain_checker::call::Call;
-use splitbrain_checker::codec::Format;
+use splitbrain_checker::call::{Call, Datum};
+use splitbrain_checker::codec::{Content, Format};
 use splitbrain_checker::history::{History, Op, OpIndex, Problem, ReadError};
 use splitbrain_checker::model::BuiltIn;
 use splitbrain_collections::SortedMap;
@@ -122,11 +122,9 @@ impl<'a> Streamed<'a> {
     /// Visits all updates, and the reads of these modes.
     fn visit_modes(&self, modes: &[usize], each: &mut dyn FnMut(&Entry, Stage)) -> Result<bool> {
         self.visit(&mut |entry, stage| {
-            let call = self.outline(entry);
-            if (self.ops.effect)(&call) != Effect::Reads
-                || run_history::place(&call, self.test)
-                    .0
-                    .is_some_and(|mode| modes.contains(&mode.0.into()))
+            let (mode, _) = run_history::place(&entry.outline(), self.test);
+            if mode.is_some_and(|mode| modes.contains(&mode.0.into()))
+                || (self.ops.effect)(&self.outline(entry)) != Effect::Reads
             {
                 each(entry, stage);
             }
@@ -196,23 +194,25 @@ impl<'a> Streamed<'a> {
         modes: &[usize],
         limits: &JudgeOptions,
     ) -> Result<Option<Finding>> {
-        let (mut screened, mut suspects) = (self.screen(claim, limits), Suspects::default());
-        let (mut ops, mut lines) = (0, 0);
+        let Some(mut screen) = self.screen(claim, limits) else {
+            return Ok(None);
+        };
+        let (mut ops, mut lines, mut suspects, mut gave_up) = (0, 0, Suspects::default(), false);
         self.visit_modes(modes, &mut |entry, stage| {
-            ops += u64::from(stage == Stage::Invoked);
-            screened.take_if(|screen| {
+            if !gave_up {
+                ops += u64::from(stage == Stage::Invoked);
                 lines = lines.max(1 + entry.end.as_ref().unwrap_or(&entry.start).number);
-                match stage {
+                gave_up = match stage {
                     Stage::Invoked => screen.invoke(entry).is_none(),
                     Stage::Ended => screen.end(entry, &mut suspects).is_none(),
-                }
-            });
+                };
+            }
         })?;
-        let Some(mut screen) = screened else {
-            return self.check_prefix(lines, claim, modes, limits);
-        };
-        if screen.finish(&mut suspects).is_none() {
-            return Ok(None);
+        if gave_up || screen.finish(&mut suspects).is_none() {
+            return match self.refute(screen, claim, modes, limits)? {
+                None if gave_up => self.check_prefix(lines, claim, modes, limits),
+                found => Ok(found),
+            };
         }
         if suspects.is_empty() {
             return Ok(Some(match suspects.doubt {
@@ -223,29 +223,81 @@ impl<'a> Streamed<'a> {
                 ),
             }));
         }
-        let (lines, indices) = self.excerpt(modes, &*screen, &suspects)?;
-        drop(screen);
-        let mut finding = self.check_lines(&mut lines.as_bytes(), claim, modes, &limits.renewed(), true)?;
-        if finding.verdict == ClaimVerdict::Valid {
-            // Other suspects may have been left out.
-            return Ok(None);
+        let finding = self.check_excerpt(screen, &suspects, claim, modes, limits, true)?;
+        // A valid excerpt proves nothing, because other suspects may have been omitted.
+        Ok(Some(finding).filter(|finding| finding.verdict != ClaimVerdict::Valid))
+    }
+
+    /// Looks for a violation where a screen gave up.
+    fn refute(
+        &self,
+        mut screen: Box<dyn Screen>,
+        claim: &str,
+        modes: &[usize],
+        limits: &JudgeOptions,
+    ) -> Result<Option<Finding>> {
+        let is_violation = |found: &Finding| found.verdict == ClaimVerdict::Invalid;
+        // A check of the whole history prefers a permanent loss, and the name of an anomaly must not depend on the size of the file.
+        if claim != EVENTUAL && self.ops.model.is_eventual() {
+            let lost = self.check_by_screen(EVENTUAL, modes, limits)?;
+            let lost = lost.map_or_else(|| self.check_whole(EVENTUAL, modes, limits), Ok)?;
+            if is_violation(&lost) {
+                return Ok(Some(lost));
+            }
         }
+        let Some(suspects) = screen.locate() else {
+            return Ok(None);
+        };
+        let found = self.check_excerpt(screen, &suspects, claim, modes, limits, false)?;
+        Ok(Some(found).filter(is_violation))
+    }
+
+    fn check_excerpt(
+        &self,
+        screen: Box<dyn Screen>,
+        suspects: &Suspects,
+        claim: &str,
+        modes: &[usize],
+        limits: &JudgeOptions,
+        is_complete: bool,
+    ) -> Result<Finding> {
+        let (lines, indices, initial) = self.excerpt(modes, &*screen, suspects)?;
+        drop(screen);
+        if indices.is_empty() {
+            return Ok(plain(ClaimVerdict::Valid, String::new()));
+        }
+        let mut finding = self.check_lines(
+            &mut lines.as_bytes(),
+            initial,
+            claim,
+            modes,
+            &limits.renewed(),
+            is_complete,
+        )?;
         // The checker counted only the violations in the excerpt.
-        finding.reason = finding.reason.replace("; in total: ", "; in total at least: ");
+        finding.reason = match finding.reason.split_once("; in total: ") {
+            Some((reason, counts)) if is_complete => format!("{reason}; in total at least: {counts}"),
+            Some((reason, _)) => reason.to_owned(),
+            None if initial != 0 && claim != EVENTUAL => format!(
+                "{}; earlier increments that sum to {initial} are not shown",
+                finding.reason
+            ),
+            None => finding.reason,
+        };
         if let Some(found) = &mut finding.counterexample {
             found.reason.clone_from(&finding.reason);
             self.restore(&mut found.ops, &indices)?;
         }
-        Ok(Some(finding))
+        Ok(finding)
     }
 
-    /// The lines of the ops that concern the suspects, and the index of each of these ops.
+    /// The lines of the ops that concern the suspects, the index of each of these ops, and the initial value of a counter.
     fn excerpt(
         &self,
         modes: &[usize],
         screen: &dyn Screen,
         suspects: &Suspects,
-    ) -> Result<(String, Vec<u32>)> {
+    ) -> Result<(String, Vec<u32>, i64)> {
         let mut lines: SortedMap<u64, (Option<u32>, String)> = SortedMap::new();
         let mut keep = |entry: &Entry, value: Option<&str>| {
             lines.insert(entry.start.number, (Some(entry.index), entry.start.text.clone()));
@@ -253,12 +305,14 @@ impl<'a> Streamed<'a> {
                 lines.insert(end.number, (None, end.with_value(value.unwrap_or(end.value()))));
             }
         };
+        let mut initial = 0;
         // The last seek of each process, and the failed poll that may have consumed the latest messages.
         let (mut seeks, mut failed) = (HashMap::<u64, Entry>::new(), None::<Entry>);
         self.visit_modes(modes, &mut |entry, stage| {
             let process = entry.start.process;
             match (stage == Stage::Ended).then(|| screen.excerpt(entry, suspects)) {
                 None | Some(Kept::Nothing) => {}
+                Some(Kept::Initial(delta)) => initial += delta,
                 Some(Kept::Whole) => keep(entry, None),
                 Some(Kept::Projected(value)) => {
                     seeks.remove(&process).inspect(|seek| keep(seek, None));
@@ -278,7 +332,11 @@ impl<'a> Streamed<'a> {
         })?;
         failed.inspect(|poll| keep(poll, None));
         let indices = lines.values().filter_map(|(index, _)| *index).collect();
-        Ok((lines.values().map(|(_, line)| line.as_str()).collect(), indices))
+        Ok((
+            lines.values().map(|(_, line)| line.as_str()).collect(),
+            indices,
+            initial,
+        ))
     }
 
     /// A violation that so many lines at the start of a large file prove.
@@ -293,16 +351,8 @@ impl<'a> Streamed<'a> {
             .file
             .metadata()
             .is_ok_and(|file| (0..PREFIX_FROM_BYTES).contains(&file.len()));
-        if is_small || lines == 0 || claim == EVENTUAL || !self.ops.model.is_rule_prefix_closed() {
+        if is_small || claim == EVENTUAL || !self.ops.model.is_rule_prefix_closed() {
             return Ok(None);
-        }
-        // A check of the whole history prefers a permanent loss, and the name of an anomaly must not depend on the size of the file.
-        if self.ops.model.is_eventual() {
-            let lost = self.check_by_screen(EVENTUAL, modes, limits)?;
-            let lost = lost.map_or_else(|| self.check_whole(EVENTUAL, modes, limits), Ok)?;
-            if lost.verdict == ClaimVerdict::Invalid {
-                return Ok(Some(lost));
-            }
         }
         let (mut input, _) = self.open()?;
         let bytes: u64 = (0..lines)
@@ -311,6 +361,7 @@ impl<'a> Streamed<'a> {
             .sum();
         let found = self.check_lines(
             &mut self.open()?.0.take(bytes),
+            0,
             claim,
             modes,
             &limits.renewed().for_part(4),
@@ -320,16 +371,25 @@ impl<'a> Streamed<'a> {
     }
 
     fn check_whole(&self, claim: &str, modes: &[usize], limits: &JudgeOptions) -> Result<Finding> {
-        self.check_lines(&mut self.open()?.0, claim, modes, &limits.renewed(), true)
+        self.check_lines(&mut self.open()?.0, 0, claim, modes, &limits.renewed(), true)
     }
 
     fn open(&self) -> Result<(Box<dyn BufRead>, String)> {
         run_history::open(&self.file).map_err(|error| Failure::Input(error.to_string()))
     }
 
-    fn read_lines(&self, lines: &mut dyn Read) -> std::result::Result<RunHistory<'static>, ReadError> {
+    fn read_lines(
+        &self,
+        lines: &mut dyn Read,
+        initial: i64,
+    ) -> std::result::Result<RunHistory<'static>, ReadError> {
         let name = self.file.display().to_string();
-        let read = (self.ops.model).read(&mut WithinRoom::new(lines), Some(Format::ElleJson), &name)?;
+        let mut read = (self.ops.model).read(&mut WithinRoom::new(lines), Some(Format::ElleJson), &name)?;
+        if let Content::Calls(calls) = &mut read.content
+            && initial != 0
+        {
+            calls.initial = Some(Datum::Int(initial));
+        }
         Ok(RunHistory::of_run(
             Cow::Owned(read),
             self.test,
@@ -338,10 +398,11 @@ impl<'a> Streamed<'a> {
         ))
     }
 
-    /// Checks some or all lines of the file with the ordinary checker.
+    /// Checks some or all lines of the file with the ordinary checker. A counter starts at `initial`.
     fn check_lines(
         &self,
         lines: &mut dyn Read,
+        initial: i64,
         claim: &str,
         modes: &[usize],
         limits: &JudgeOptions,
@@ -351,7 +412,7 @@ impl<'a> Streamed<'a> {
             is_complete,
             ..context(self.test)?
         };
-        match self.read_lines(lines) {
+        match self.read_lines(lines, initial) {
             Ok(run) => run.checker(context).check(claim, modes, limits),
             Err(error) if memory::is_shortage(&error) => {
                 Ok(plain(ClaimVerdict::Unknown, memory::SHORTAGE.to_owned()))

@@ -2,6 +2,7 @@
 
 use std::hash::{DefaultHasher, Hasher};
 
+use splitbrain_checker::history::Outcome;
 use splitbrain_collections::SortedSet;
 
 use super::lines::Entry;
@@ -52,11 +53,23 @@ pub(super) enum Kept {
     Projected(String),
     /// It moves its consumer, which matters only if a later poll of that process is kept.
     Seek,
+    /// An increment that precedes all reads of the excerpt, and becomes part of its initial value.
+    Initial(i64),
 }
 
 impl Kept {
     pub(super) fn whole_if(is_kept: bool) -> Self {
         if is_kept { Self::Whole } else { Self::Nothing }
+    }
+
+    /// The excerpt of a counter that has only the reads within a period.
+    pub(super) fn of_counter(entry: &Entry, (from_ns, until_ns): (u64, u64)) -> Self {
+        let (start, end_ns) = (&entry.start, entry.ok().map_or(u64::MAX, |end| end.time_ns));
+        match start.value().parse::<i32>() {
+            _ if start.f() == "read" => Self::whole_if(from_ns <= start.time_ns && end_ns <= until_ns),
+            Ok(delta) if end_ns < from_ns => Self::Initial(delta.into()),
+            _ => Self::whole_if(start.time_ns <= until_ns && entry.outcome() != Outcome::Fail),
+        }
     }
 }
 
@@ -71,6 +84,11 @@ pub(super) trait Screen {
 
     fn finish(&mut self, _suspects: &mut Suspects) -> Option<()> {
         Some(())
+    }
+
+    /// After the screen has returned `None`, the suspects of an excerpt that probably shows a violation.
+    fn locate(&mut self) -> Option<Suspects> {
+        None
     }
 
     /// The part of an operation that concerns the suspects. These parts of a valid history must form a valid history.

@@ -2,8 +2,8 @@ use serde_json::{Value, json};
 use splitbrain_checker::history::{Answer, Outcome, ProcessId};
 use splitbrain_reports::results::ClaimVerdict;
 
-use super::Streamed;
-use crate::check::claim_checker::ClaimChecker;
+use super::{Stage, Streamed, Suspects};
+use crate::check::claim_checker::{ClaimChecker, Finding};
 use crate::check::claims::context;
 use crate::check::isolation::strongest_held;
 use crate::check::{JudgeOptions, RunHistory};
@@ -253,6 +253,19 @@ fn test_of(workload: &str) -> Test {
     crate::config::resolve(RunOptions::from_command(&line).unwrap()).unwrap()
 }
 
+fn assert_agrees(found: &Finding, expected: &Finding, whole: &RunHistory<'_>, case: &str) {
+    // Without final reads, only the whole check can accept the last read of each process instead.
+    if !found.reason.starts_with("no read marked as final") || expected.verdict == ClaimVerdict::Invalid {
+        assert_eq!(found.verdict, expected.verdict, "{case}: {found:?} {expected:?}");
+    }
+    for shown in found.counterexample.iter().flat_map(|found| &found.ops) {
+        assert_eq!(
+            shown.start_ns, whole.history.ops[shown.index as usize].invoked_ns,
+            "{case}"
+        );
+    }
+}
+
 /// Compares the screen and its excerpt with a check of the whole history.
 fn agrees(workload: &str, claims: &[&str], seeds: u64) {
     let (test, file) = (test_of(workload), tempfile::NamedTempFile::new().unwrap());
@@ -276,18 +289,7 @@ fn agrees(workload: &str, claims: &[&str], seeds: u64) {
                 .check_by_screen(claim, modes, &limits)
                 .unwrap()
                 .expect(&case);
-            // Without final reads, only the whole check can accept the last read of each process instead.
-            if !found.reason.starts_with("no read marked as final")
-                || expected.verdict == ClaimVerdict::Invalid
-            {
-                assert_eq!(found.verdict, expected.verdict, "{case}: {found:?} {expected:?}");
-            }
-            for shown in found.counterexample.iter().flat_map(|found| &found.ops) {
-                assert_eq!(
-                    shown.start_ns, whole.history.ops[shown.index as usize].invoked_ns,
-                    "{case}"
-                );
-            }
+            assert_agrees(&found, &expected, &whole, &case);
             invalid += u64::from(found.verdict == ClaimVerdict::Invalid);
             valid += u64::from(found.verdict == ClaimVerdict::Valid);
         }
@@ -334,17 +336,7 @@ fn decides(workload: &str, claims: &[&str]) {
             let case = format!("{workload}, seed {seed}, {claim}");
             let expected = checker.check(claim, &[0, 1], &limits).unwrap();
             let found = streamed.check(claim, &[0, 1], &limits).unwrap();
-            if !found.reason.starts_with("no read marked as final")
-                || expected.verdict == ClaimVerdict::Invalid
-            {
-                assert_eq!(found.verdict, expected.verdict, "{case}: {found:?} {expected:?}");
-            }
-            for shown in found.counterexample.iter().flat_map(|found| &found.ops) {
-                assert_eq!(
-                    shown.start_ns, whole.history.ops[shown.index as usize].invoked_ns,
-                    "{case}"
-                );
-            }
+            assert_agrees(&found, &expected, &whole, &case);
             invalid += u64::from(found.verdict == ClaimVerdict::Invalid);
             if found.verdict == ClaimVerdict::Valid {
                 valid += 1;
@@ -364,6 +356,50 @@ fn decides(workload: &str, claims: &[&str]) {
         invalid * 12 > valid && valid * 12 > invalid && loaded * 3 < valid,
         "{workload}: {invalid} invalid, {valid} valid, {loaded} loaded"
     );
+}
+
+/// Stops each screen at arbitrary points of valid histories, as if it had given up there.
+#[test]
+fn excerpts_of_valid_histories_show_no_violation() {
+    for workload in ["counter", "pn-counter", "queue", "fifo-queue", "lock"] {
+        let (test, file) = (test_of(workload), tempfile::NamedTempFile::new().unwrap());
+        let (claim, limits) = (
+            &test.read_modes[0].claim,
+            JudgeOptions::of_run(test.check_time_limit),
+        );
+        let mut valid = 0;
+        // With these seeds, the server makes no mistakes.
+        for seed in (3..400).step_by(4) {
+            std::fs::write(&file, history(&test, seed)).unwrap();
+            let streamed = Streamed::of(&test, file.path()).unwrap();
+            let (mut screen, mut suspects) = (streamed.screen(claim, &limits).unwrap(), Suspects::default());
+            let mut left = 20 + seed % 97;
+            streamed
+                .visit(&mut |entry, stage| {
+                    let went_on = match stage {
+                        _ if left == 0 => None,
+                        Stage::Invoked => screen.invoke(entry),
+                        Stage::Ended => screen.end(entry, &mut suspects),
+                    };
+                    left = went_on.map_or(0, |()| left - 1);
+                })
+                .unwrap();
+            suspects.add("tokens", &[0, 2, 3]);
+            let suspects = screen.locate().unwrap_or(suspects);
+            let found = streamed
+                .check_excerpt(screen, &suspects, claim, &[0, 1], &limits, false)
+                .unwrap();
+            if streamed.check_whole(claim, &[0, 1], &limits).unwrap().verdict == ClaimVerdict::Valid {
+                assert_eq!(
+                    found.verdict,
+                    ClaimVerdict::Valid,
+                    "{workload}, seed {seed}: {found:?}"
+                );
+                valid += 1;
+            }
+        }
+        assert!(valid > 10, "{workload}: {valid}");
+    }
 }
 
 #[test]

@@ -106,7 +106,7 @@ impl Streamed<'_> {
             } else {
                 limits.renewed()
             };
-            let mut found = self.check_lines(&mut lines.as_bytes(), claim, modes, &limits, true);
+            let mut found = self.check_lines(&mut lines.as_bytes(), 0, claim, modes, &limits, true);
             match &mut found {
                 Ok(found) if found.verdict == ClaimVerdict::Valid => {
                     found.allowed.retain(|name| !allowed.contains(name));
@@ -135,7 +135,7 @@ impl Streamed<'_> {
     pub(super) fn strongest_held(&self, modes: &[usize], limits: &JudgeOptions) -> Option<String> {
         let mut held: Vec<Level> = Level::all().collect();
         let mut check = |lines: &str, _: &[u32]| {
-            let run = self.read_lines(&mut lines.as_bytes()).ok();
+            let run = self.read_lines(&mut lines.as_bytes(), 0).ok();
             let report = run.and_then(|run| check_levels(run.calls()?, &isolation::limits(limits)).ok());
             held.retain(|level| {
                 report.as_ref().and_then(|report| report.standing(*level)) == Some(Standing::Held)

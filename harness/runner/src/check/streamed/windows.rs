@@ -2,15 +2,17 @@
 //!
 //! The checker finds a linearization of the window, in which operations in flight have an unknown outcome. A prefix of that order is
 //! then applied to the state and forgotten. These prefixes together are a linearization of the history, so a pass is always right. A
-//! window without one proves nothing, because an earlier prefix may have been a bad choice.
+//! window without one proves nothing, because an earlier prefix may have been a bad choice, but it selects the excerpt that is
+//! checked next.
 
 use splitbrain_checker::call::{Call, Calls, Datum};
 use splitbrain_checker::history::Outcome;
 use splitbrain_checker::model::{BuiltIn, CallVerdict, check_calls};
 use splitbrain_collections::{SortedMap, SortedSet};
 
+use super::eventual::element;
 use super::lines::Entry;
-use super::screen::{Screen, Suspects};
+use super::screen::{Kept, Screen, Suspects};
 use crate::check::JudgeOptions;
 
 const WINDOW_OPS: usize = if cfg!(test) { 12 } else { 4096 };
@@ -25,8 +27,10 @@ pub(super) struct Windows {
     check_at: usize,
     count: i64,
     /// The content of a queue. Each element has its position among all insertions, or 0 if the order does not matter.
-    elements: SortedMap<(u64, Datum), ()>,
+    elements: SortedSet<(u64, Datum)>,
     inserted: u64,
+    /// The period of the window that has no linearization.
+    failed_ns: (u64, u64),
 }
 
 impl Windows {
@@ -37,8 +41,9 @@ impl Windows {
             window: SortedMap::new(),
             check_at: WINDOW_OPS,
             count: 0,
-            elements: SortedMap::new(),
+            elements: SortedSet::new(),
             inserted: 0,
+            failed_ns: (0, 0),
         }
     }
 
@@ -58,7 +63,7 @@ impl Windows {
         };
         let steps = [None]
             .into_iter()
-            .chain(self.elements.keys().map(|(_, element)| Some(element)));
+            .chain(self.elements.iter().map(|(_, element)| Some(element)));
         let steps = steps.filter(|_| self.model != BuiltIn::Counter);
         (0..).zip(steps).map(call).collect()
     }
@@ -122,15 +127,16 @@ impl Windows {
                 ("add", _) => self.count = self.count.checked_add(call.argument.as_int()?)?,
                 ("enqueue", _) => {
                     self.inserted += u64::from(self.model == BuiltIn::FifoQueue);
-                    let is_new = self.elements.insert((self.inserted, call.argument), ()).is_none();
-                    is_new.then_some(())?;
+                    self.elements
+                        .insert((self.inserted, call.argument))
+                        .then_some(())?;
                 }
                 ("dequeue", Some(Datum::Nil)) => {
                     self.elements.clear();
                     blind.clear();
                 }
                 ("dequeue", _) if self.model == BuiltIn::FifoQueue => _ = self.elements.pop_first()?,
-                ("dequeue", Some(element)) => self.elements.remove(&(0, element.clone()))?,
+                ("dequeue", Some(element)) => self.elements.remove(&(0, element.clone())).then_some(())?,
                 ("dequeue", None) => blind.push((*index, call)),
                 _ => return None,
             }
@@ -180,5 +186,37 @@ impl Screen for Windows {
 
     fn finish(&mut self, _: &mut Suspects) -> Option<()> {
         self.linearize().map(drop)
+    }
+
+    fn locate(&mut self) -> Option<Suspects> {
+        let returned = self.window.values().filter(|call| call.outcome == Outcome::Ok);
+        self.failed_ns = (
+            returned.clone().next()?.invoked_ns,
+            returned.filter_map(Call::end_ns).max()?,
+        );
+        let values = self.window.values().map(|call| {
+            call.answer
+                .as_ref()
+                .filter(|_| removes(call))
+                .unwrap_or(&call.argument)
+        });
+        let values = values.chain(self.elements.iter().map(|(_, element)| element));
+        let mut suspects = Suspects::default();
+        suspects.add("window", &values.filter_map(Datum::as_int).collect::<Vec<_>>());
+        Some(suspects)
+    }
+
+    /// A queue stays linearizable without all operations on some of its elements, and without removals that found it empty.
+    fn excerpt(&self, entry: &Entry, suspects: &Suspects) -> Kept {
+        if self.model == BuiltIn::Counter {
+            return Kept::of_counter(entry, self.failed_ns);
+        }
+        Kept::whole_if(match element(entry) {
+            Some(element) => suspects.contains(element),
+            None if entry.start.f() == "dequeue" && entry.ok().is_some_and(|end| end.value() == "null") => {
+                self.window.contains_key(&entry.index)
+            }
+            None => entry.outcome() != Outcome::Fail,
+        })
     }
 }
