@@ -284,7 +284,9 @@ pub(crate) fn is_worth_threads(objects: usize, ops: usize) -> bool {
 
 /// For how long one linearization is looked for: a step is an op that is taken, so that little more than one for each is
 /// needed where hardly any has to be given back.
-const DIVE_STEPS_PER_OP: usize = 2;
+const DIVE_STEPS_PER_OP: usize = 3;
+/// A bad choice that takes longer to undo is usually far in the past, and the frontier search is faster then.
+const DIVE_STALLED_STEPS: usize = 20_000;
 
 /// What an algorithm found on a key.
 #[derive(Clone, Debug)]
@@ -350,7 +352,13 @@ fn impossible(key: &KeyOps) -> Option<Witness> {
 
 fn by_search(key: &KeyOps, budget: &Budget) -> Decision {
     let ops = register_ops(key);
-    match frontier::dive(&Register, &ops, DIVE_STEPS_PER_OP * ops.len(), budget) {
+    match frontier::dive(
+        &Register,
+        &ops,
+        DIVE_STEPS_PER_OP * ops.len(),
+        DIVE_STALLED_STEPS,
+        budget,
+    ) {
         Ok(Some(_)) => Decision::Linearizable,
         // Where a limit was reached, the frontier finds the same, and tells how far it came.
         Ok(None) | Err(_) => by_frontier(key, budget),

@@ -5,16 +5,13 @@
 //! 2017), and pure ops as soon as they fit. Where it fails it goes back to the last choice, as Wing and Gong do, for so many
 //! steps as it is allowed. So it finds a linearization, or nothing: that there is none is for the frontier to say.
 
-use rustc_hash::{FxBuildHasher, FxHashMap, FxHashSet};
+use rustc_hash::{FxHashMap, FxHashSet};
 use smallvec::SmallVec;
 
 use super::{Model, TimedOp};
 use crate::budget::{Budget, Spent};
 use crate::lower::NEVER;
 use crate::sort::SortByInts;
-
-/// Room for this many configurations is reserved at most.
-const RESERVED_MAX: usize = 256;
 
 /// A state to go on in, and the op that leads to it.
 type Choice = (u32, u32);
@@ -48,23 +45,24 @@ struct Dive<'a, M: Model> {
     order: Vec<u32>,
     /// Stands for the set of ops that were taken. Two sets that share it cost a linearization at worst.
     taken_hash: u64,
-    seen: FxHashSet<(u64, u32)>,
+    /// The configurations that led nowhere.
+    dead: FxHashSet<(u64, u32)>,
 }
 
-/// Looks for a linearization of `ops`, which are in the order of their starts, for `steps` steps at most. Tells the tags of its
-/// ops.
+/// Looks for a linearization of `ops`, which are in the order of their starts, and returns the tags of its ops. It gives up
+/// after `steps` steps, or after `stalled_steps` that explain no further response.
 pub(crate) fn dive<M: Model>(
     model: &M,
     ops: &[TimedOp<M::Op>],
     steps: usize,
+    stalled_steps: usize,
     budget: &Budget,
 ) -> Result<Option<Vec<u32>>, Spent> {
     let (mut returns, optional): (Vec<u32>, Vec<u32>) =
         (0..ops.len() as u32).partition(|at| ops[*at as usize].end != NEVER);
-    returns.sort_by_ints(|at| (ops[*at as usize].end, *at));
     let mut ring: Vec<u32> = returns.clone();
     ring.push(ops.len() as u32);
-    ring.sort_unstable();
+    returns.sort_by_ints(|at| ops[*at as usize].end);
     let (mut after, mut before) = (vec![0; ops.len() + 1], vec![0; ops.len() + 1]);
     for (at, op) in ring.iter().enumerate() {
         let next = ring[(at + 1) % ring.len()];
@@ -86,31 +84,39 @@ pub(crate) fn dive<M: Model>(
         before,
         order: Vec::with_capacity(ops.len()),
         taken_hash: 0,
-        seen: FxHashSet::with_capacity_and_hasher(ops.len().min(RESERVED_MAX), FxBuildHasher),
+        dead: FxHashSet::default(),
     };
     let mut way = vec![dive.frame(model.initial(), 0)];
-    for _ in 0..steps {
-        let Some(frame) = way.last_mut() else {
+    let (mut furthest, mut progress_at) = (0, 0);
+    for step in 0..steps {
+        let Some(frame) = way.last_mut().filter(|_| step - progress_at < stalled_steps) else {
             return Ok(None);
         };
         if frame.settled == returns.len() {
             return Ok(Some(dive.order.iter().map(|at| ops[*at as usize].tag).collect()));
         }
-        budget.spend(dive.seen.capacity() * 16 + model.bytes())?;
+        if frame.settled > furthest {
+            (furthest, progress_at) = (frame.settled, step);
+        }
+        budget.spend(dive.dead.capacity() * 16 + model.bytes())?;
         dive.undo(frame.taken);
         match frame.choices.pop() {
             Some((after, op)) => {
                 let settled = frame.settled;
                 dive.take(op);
-                if dive.seen.insert((dive.taken_hash, after)) {
-                    way.push(dive.frame(after, settled));
+                let next = dive.frame(after, settled);
+                if !dive.dead.contains(&(dive.taken_hash, after)) {
+                    way.push(next);
                 }
             }
             None if !frame.is_wide => {
                 frame.is_wide = true;
                 frame.choices = dive.others(frame.state, frame.settled);
             }
-            None => _ = way.pop(),
+            None => {
+                dive.dead.insert((dive.taken_hash, frame.state));
+                way.pop();
+            }
         }
     }
     Ok(None)
@@ -158,14 +164,15 @@ impl<M: Model> Dive<'_, M> {
         };
         settle(&mut settled, &self.is_taken);
         // An op that is taken keeps its link to the next one.
-        let (mut op, end) = (self.after[self.ops.len()], self.next_end(settled));
+        let (mut op, mut end) = (self.after[self.ops.len()], self.next_end(settled));
         while let Some(next) = self.ops.get(op as usize).filter(|next| next.start <= end) {
             if self.model.is_pure(next.op) && self.model.fits(state, next.op) {
                 self.take(op);
+                settle(&mut settled, &self.is_taken);
+                end = self.next_end(settled);
             }
             op = self.after[op as usize];
         }
-        settle(&mut settled, &self.is_taken);
         let mut choices = Choices::new();
         if let Some(op) = self.returns.get(settled) {
             self.add_steps(state, *op, &mut choices);
@@ -216,7 +223,7 @@ impl<M: Model> Dive<'_, M> {
         }
         let mut choices: Vec<(bool, bool, Choice)> = (0..)
             .zip(steps)
-            .filter(|(_, (after, _))| *after != state)
+            .filter(|(at, (after, _))| *after != state || *at < required)
             .map(|(at, choice)| (self.model.fits(choice.0, action), at < required, choice))
             .collect();
         // Of those that are equal the first to begin comes last, and so is tried first.

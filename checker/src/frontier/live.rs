@@ -111,6 +111,8 @@ pub(super) struct Live {
     optional: Vec<Optional>,
     /// Kinds of which an optional op was called, in that order.
     called: Vec<u32>,
+    /// The kinds that overwrite.
+    overwriting: Vec<usize>,
     /// The slot of each op.
     slots: Vec<u32>,
     free_slots: Vec<u32>,
@@ -163,6 +165,9 @@ impl Live {
         let width = u32::try_from(width).expect("ops are counted by a u32");
         Self {
             layout,
+            overwriting: (0..traits.len())
+                .filter(|kind| traits[*kind].overwrites)
+                .collect(),
             kinds,
             traits,
             pure: Vec::new(),
@@ -267,8 +272,17 @@ impl Live {
         }
     }
 
+    /// Whether some ops overwrite, and `row` leaves at least `count` optional ones of each such kind unused.
+    pub(super) fn has_spare(&self, row: &[u64], count: usize) -> bool {
+        let has_spare = |kind: &usize| {
+            let optional = &self.optional[*kind];
+            optional.called.len() >= count + self.layout.used(row, optional.field)
+        };
+        !self.overwriting.is_empty() && self.overwriting.iter().all(has_spare)
+    }
+
     /// The mutators to try from `row`: of ops that are alike the one that returns first (rule 6).
-    pub(super) fn choices(&self, row: &[u64], choices: &mut Vec<Choice>) {
+    pub(super) fn choices(&self, row: &[u64], with_optional: bool, choices: &mut Vec<Choice>) {
         choices.clear();
         let mut last: Option<(u32, bool)> = None;
         for live in &self.mutators {
@@ -284,6 +298,9 @@ impl Live {
             choices.push(Choice::Required(*live));
             // One that could be hidden stands for one that cannot only where taking it hides that.
             last = Some((live.kind, is_pending || live.traits.overwrites));
+        }
+        if !with_optional {
+            return;
         }
         let required = choices.len();
         for kind in &self.called {

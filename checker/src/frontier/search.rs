@@ -52,6 +52,11 @@ pub(super) struct Walk {
 
 /// A beam drops configurations that cost this much more than the cheapest one, for each unit of its width.
 const SLACK: u64 = 3 * COST;
+/// With this many unused optional writes of every value, for each unit of its width, a beam can repair any bad choice. It then uses
+/// optional ops only where no configuration survives without them.
+const SPARE_OPS: usize = 4;
+/// The widest beam does not rely on that, because a history may later need all of these writes.
+const SPARING_WIDTH_MAX: u8 = 10;
 
 /// Walks through `ops`, which are in the order of their starts. With `trace` it reports orders.
 ///
@@ -323,8 +328,15 @@ impl<'a, M: Model> Search<'a, M> {
             return self.expand(wanted);
         };
         let rows = self.current.chunks_exact(self.layout.stride());
-        let cheapest = rows.map(|row| self.layout.cost(row)).min().unwrap_or(0);
-        let mut slack = SLACK * (u64::from(width) + 1);
+        let row = rows
+            .min_by_key(|row| self.layout.cost(row))
+            .expect("the search ends without configurations");
+        let cheapest = self.layout.cost(row);
+        let mut slack =
+            match width <= SPARING_WIDTH_MAX && self.live.has_spare(row, SPARE_OPS * usize::from(width)) {
+                true => 0,
+                false => SLACK * (u64::from(width) + 1),
+            };
         loop {
             (self.cost_max, self.is_capped) = (cheapest.saturating_add(slack), false);
             self.expand(wanted)?;
@@ -332,7 +344,7 @@ impl<'a, M: Model> Search<'a, M> {
                 self.was_capped |= self.is_capped;
                 return Ok(());
             }
-            slack = slack.saturating_mul(2);
+            slack = slack.saturating_mul(2).max(SLACK);
         }
     }
 
@@ -372,7 +384,9 @@ impl<'a, M: Model> Search<'a, M> {
     /// Applies every mutator that `row` allows and that may be of use, one at a time.
     fn successors(&mut self, row: &[u64], path: u32, wanted: Wanted) {
         let mut choices = std::mem::take(&mut self.choices);
-        self.live.choices(row, &mut choices);
+        let can_spend = self.layout.cost(row) < self.cost_max;
+        self.is_capped |= !can_spend;
+        self.live.choices(row, can_spend, &mut choices);
         let is_blind_end = self.live.blind_end().is_set(row);
         if self.commutes {
             // Rule 8.

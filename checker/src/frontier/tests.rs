@@ -2,7 +2,7 @@
 
 use super::search::walk;
 use super::table::Precision;
-use super::{Answer, Register, register_ops, search};
+use super::{Answer, Register, dive, register_ops, search};
 use crate::budget::Budget;
 use crate::certificate::{certify, verify_registers};
 use crate::history::History;
@@ -52,6 +52,10 @@ fn a_beam_finds_only_linearizations_and_a_relaxation_misses_none() {
             "seed {seed}: {}",
             show(&history)
         );
+        if is_small {
+            let order = dive(&Register, &ops, usize::MAX, usize::MAX, &budget).expect("there is no limit");
+            assert_eq!(order.is_some(), exact, "seed {seed}: {}", show(&history));
+        }
         missed += u32::from(exact && !beam);
         invented += u32::from(relaxed && !exact);
         refuted += u32::from(!relaxed);
@@ -60,6 +64,23 @@ fn a_beam_finds_only_linearizations_and_a_relaxation_misses_none() {
         missed > 0 && invented > 0 && refuted > 500,
         "{missed} missed, {invented} invented, {refuted} refuted"
     );
+}
+
+#[test]
+fn a_beam_with_spare_writes_takes_few_steps_per_op() {
+    let ops = register_ops(&split(&history(1, 20_000, 8, 20, 0))[0]);
+    let walk = walk(
+        &Register,
+        &ops,
+        &Budget::new(None, 1 << 30),
+        false,
+        Precision::Beam(1),
+        5 * ops.len(),
+    );
+    assert!(matches!(
+        walk.expect("the steps suffice").answer,
+        Answer::Linearizable(_)
+    ));
 }
 
 #[test]

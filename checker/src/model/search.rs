@@ -56,7 +56,7 @@ fn by_dive<M: Model>(model: &M, ops: &[TimedOp<M::Op>], budget: &Budget) -> Resu
     let machine = interned.machine();
     let timed = timed(&machine, ops, numbers);
     let steps = DIVE_STEPS + DIVE_STEPS_PER_OP * timed.len();
-    frontier::dive(&machine, &timed, steps, budget)
+    frontier::dive(&machine, &timed, steps, steps, budget)
 }
 
 /// The ops by their numbers, as the frontier wants them: in the order of their starts.
