@@ -66,6 +66,7 @@ impl Frame {
     /// The next op that can come here, and the value after it.
     fn advance(&mut self, key: &KeyOps, done: &[u64]) -> Option<(usize, u32)> {
         let limit = self.limit?;
+        let follows_optional = self.chosen.is_some_and(|op| key.ops[op].is_optional());
         while let Some(op) = key.ops.get(self.next) {
             let at = self.next;
             self.next += 1;
@@ -76,16 +77,21 @@ impl Frame {
             if done[at / 64] >> (at % 64) & 1 == 1 {
                 continue;
             }
-            // Of equal ops of unknown outcome, the first to begin can stand in for the others.
-            let stands_in = |(i, other): (usize, &KeyOp)| {
+            // An op of unknown outcome that changes nothing, or is overwritten at once, can be omitted from any linearization.
+            let after =
+                apply(self.value, op.effect).filter(|value| !op.is_optional() || *value != self.value);
+            let overwrites_optional = follows_optional && matches!(op.effect, Effect::Write(_));
+            let Some(value) = after.filter(|_| !overwrites_optional) else {
+                continue;
+            };
+            // Of equal ops of unknown outcome, the first to begin can replace the others.
+            let replaces = |(i, other): (usize, &KeyOp)| {
                 other.is_optional() && other.effect == op.effect && done[i / 64] >> (i % 64) & 1 == 0
             };
-            if op.is_optional() && key.ops[..at].iter().enumerate().any(stands_in) {
+            if op.is_optional() && key.ops[..at].iter().enumerate().any(replaces) {
                 continue;
             }
-            if let Some(value) = apply(self.value, op.effect) {
-                return Some((at, value));
-            }
+            return Some((at, value));
         }
         None
     }

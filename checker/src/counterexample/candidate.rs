@@ -38,7 +38,7 @@ pub(crate) fn is_linearizable(ops: &[KeyOp]) -> Option<bool> {
         search.pure |= u64::from(op.effect.is_pure()) << at;
         search.blind |= u64::from(matches!(op.effect, Effect::Write(_))) << at;
         for (before, other) in ops[..at].iter().enumerate() {
-            // Of equal ops of unknown outcome, the first to begin can stand in for the others.
+            // Of equal ops of unknown outcome, the first to begin can replace the others.
             let is_twin = op.is_optional() && other.is_optional() && other.effect == op.effect;
             search.earlier[at] |= u64::from(other.end < op.start || is_twin) << before;
         }

@@ -176,20 +176,24 @@ fn dead_order(history: &History, part: &KeyOps, order: &[u32]) -> DeadOrder {
     }
 }
 
+/// The ops of `part` as they were recorded, with their positions in `key`.
+fn recorded<'a>(key: &'a KeyOps, part: &KeyOps) -> impl Iterator<Item = (u32, &'a KeyOp)> {
+    let of_part: FxHashSet<u32> = part.ops.iter().map(|op| op.op).collect();
+    (0..)
+        .zip(&key.ops)
+        .filter(move |(_, op)| of_part.contains(&op.op))
+}
+
 /// A proof by these ops, as they were recorded, that needs no search.
 fn proof(history: &History, key: &KeyOps, part: &KeyOps) -> Option<Proof> {
-    let of_part: FxHashSet<u32> = part.ops.iter().map(|op| op.op).collect();
-    let positions = (0..).zip(&key.ops).filter(|(_, op)| of_part.contains(&op.op));
-    let positions: Vec<u32> = positions.map(|(at, _)| at).collect();
+    let positions: Vec<u32> = recorded(key, part).map(|(at, _)| at).collect();
     let proof = graph::prove(history, key, &positions)?;
     Some(proof.rename(|at| history.index_of(key.ops[at as usize].op as usize).0))
 }
 
 /// The ops of `part` as they count.
 fn evidence(history: &History, key: &KeyOps, part: &KeyOps) -> Vec<EvidenceOp> {
-    let shown: FxHashSet<u32> = part.ops.iter().map(|op| op.op).collect();
-    let recorded = key.ops.iter().filter(|op| shown.contains(&op.op));
-    let recorded: FxHashMap<u32, &KeyOp> = recorded.map(|op| (op.op, op)).collect();
+    let recorded: FxHashMap<u32, &KeyOp> = recorded(key, part).map(|(_, op)| (op.op, op)).collect();
     let ops = part.ops.iter().map(|counted| {
         let position = counted.op as usize;
         let mut op = history.ops[position].clone();
