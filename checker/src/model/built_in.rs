@@ -148,7 +148,12 @@ impl FromStr for BuiltIn {
     type Err = UnknownModel;
 
     fn from_str(name: &str) -> Result<Self, UnknownModel> {
-        Self::named(name).ok_or_else(|| UnknownModel(name.to_owned()))
+        // elle-cli also prefixes a model with the library that checks it.
+        let plain = match name.split_once('-') {
+            Some(("elle" | "jepsen" | "knossos", plain)) => plain,
+            _ => name,
+        };
+        Self::named(plain).ok_or_else(|| UnknownModel(name.to_owned()))
     }
 }
 

@@ -111,8 +111,9 @@ pub(super) fn prose(report: &FileReport, explain: bool) -> String {
         held_to => format!("{held_to} {model}"),
     };
     let mut text = format!(
-        "{file}: {}  {what}, {ops} ops, read in {parse_ms:.0} ms, checked in {check_ms:.0} ms\n",
-        output::claim_badge(*verdict)
+        "{file}: {}  {what}, {}, read in {parse_ms:.0} ms, checked in {check_ms:.0} ms\n",
+        output::claim_badge(*verdict),
+        output::plural(*ops as u64, "op")
     );
     match &report.counterexample {
         Some(example) => {

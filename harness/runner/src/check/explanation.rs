@@ -187,6 +187,18 @@ impl Explanation {
     /// For people, on a terminal of so many columns.
     pub fn prose(&self, width: usize) -> String {
         let mut text = output::wrap(&self.certainty(), width) + "\n";
+        if !self.counts.is_empty() {
+            let counts: Vec<String> = self
+                .counts
+                .iter()
+                .map(|(name, count)| format!("{name} {count}"))
+                .collect();
+            text.push_str(&output::paragraph(
+                &format!("Counts: {}.", counts.join(", ")),
+                0,
+                width,
+            ));
+        }
         if let Some(cycle) = &self.cycle {
             text.push_str("\nCycle of ordering constraints:\n");
             text.push_str(&output::paragraph(cycle, 2, width));

@@ -32,6 +32,23 @@ pub fn wanted(name: &str) -> Result<Consistency> {
     if name.parse::<Level>().is_ok() {
         return Ok(Consistency::Linearizable);
     }
+    let stronger = match &*name.to_ascii_lowercase() {
+        "causal-cerone" | "pram" => Some("causal"),
+        "update-serializable" | "pl-3u" => Some("serializable"),
+        "forward-consistent-view"
+        | "pl-fcv"
+        | "monotonic-snapshot-read"
+        | "pl-msr"
+        | "monotonic-view"
+        | "pl-2l"
+        | "update-atomic" => Some("snapshot-isolation"),
+        _ => None,
+    };
+    if let Some(stronger) = stronger {
+        return Err(Failure::Usage(format!(
+            "Elle's model `{name}` is not supported; check `{stronger}`, which implies it"
+        )));
+    }
     let models = Consistency::ALL.map(Consistency::name);
     let known = || models.into_iter().chain(Level::all().map(Level::name));
     catalog::model(name).map_err(|_| names::unknown("consistency model", name, known()))
