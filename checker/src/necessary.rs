@@ -6,6 +6,7 @@
 use rustc_hash::FxHashMap;
 
 use crate::lower::NEVER;
+use crate::sort::sort_packed;
 
 /// What an op does to a part of the state. A cell holds 0 at first, and changes only by `Writes`.
 #[derive(Clone, Copy, Debug)]
@@ -44,7 +45,7 @@ pub(crate) fn check(intervals: &[(u64, u64)], accesses: Accesses<'_>) -> Option<
         events.push(event(*start, false, op));
         events.extend((*end != NEVER).then(|| event(*end, true, op)));
     }
-    events.sort_unstable();
+    sort_packed(&mut events);
     let (mut cells, mut sums) = (Cells::default(), Sums::default());
     // The greatest token of the ops that returned, with its op, and what that was when each op began.
     let (mut greatest, mut floors) = (None, FxHashMap::default());

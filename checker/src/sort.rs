@@ -116,16 +116,33 @@ impl<T> SortByInts<T> for [T] {
 #[inline(never)]
 fn order(len: usize, bits: u32, key: &dyn Fn(usize) -> u128) -> Vec<u32> {
     let positions = 0..u32::try_from(len).expect("a history has fewer than 2^32 operations");
-    // The stable sort is chosen because it is fast on input that is nearly sorted, as times are.
     if bits <= u128::BITS - u32::BITS {
         let packed = positions.map(|at| key(at as usize) << u32::BITS | u128::from(at));
         let mut packed: Vec<u128> = packed.collect();
-        packed.sort();
+        sort_packed(&mut packed);
         packed.iter().map(|packed| *packed as u32).collect()
     } else {
         let mut pairs: Vec<(u128, u32)> = positions.map(|at| (key(at as usize), at)).collect();
-        pairs.sort();
+        pairs.sort_unstable();
         pairs.iter().map(|(_, at)| *at).collect()
+    }
+}
+
+/// Sorts in linear time if most numbers are near their final position, as the times of a history are.
+pub(crate) fn sort_packed(numbers: &mut [u128]) {
+    const MOVES_PER_NUMBER_MAX: usize = 16;
+    let mut moves = 0;
+    for next in 1..numbers.len() {
+        let (number, mut at) = (numbers[next], next);
+        while at > 0 && numbers[at - 1] > number {
+            numbers[at] = numbers[at - 1];
+            at -= 1;
+        }
+        numbers[at] = number;
+        moves += next - at;
+        if moves > MOVES_PER_NUMBER_MAX * next {
+            return numbers.sort_unstable();
+        }
     }
 }
 

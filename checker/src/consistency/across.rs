@@ -151,7 +151,7 @@ impl<'a> Order<'a> {
             .filter(|(_, op)| counts(op))
             .filter_map(|(at, op)| Some((op.invoked_ns, at, self.known.ledger.version(op)?)))
             .collect();
-        told.sort_unstable();
+        told.sort_by_ints(|(invoked_ns, ..)| *invoked_ns);
         told.into_iter().map(|(_, at, version)| (at, version)).collect()
     }
 

@@ -1,5 +1,7 @@
 //! The order of versions respects real time.
 
+use splitbrain_collections::SortIndirect as _;
+
 use super::finding::Known;
 use crate::counterexample::{AnomalyClass, Counterexample};
 use crate::history::{Key, Op, Outcome};
@@ -32,8 +34,8 @@ fn check(known: &Known<'_>, counts: impl Fn(&Op) -> bool) -> Option<Counterexamp
             returned.push((realm, op.end_ns(), version, position));
         }
     }
-    invoked.sort_unstable();
-    returned.sort_unstable();
+    invoked.sort_indirect();
+    returned.sort_indirect();
     let mut next = 0;
     // The greatest version so far, in the realm of the last that returned.
     let mut floor: Option<(Key, u64, u32)> = None;

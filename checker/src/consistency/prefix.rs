@@ -7,6 +7,7 @@
 //! keys whose versions cannot is for [`super::across`].
 
 use rustc_hash::FxHashMap;
+use splitbrain_collections::SortIndirect as _;
 
 use super::finding::{Known, KnownWrite};
 use crate::counterexample::{AnomalyClass, Counterexample};
@@ -159,8 +160,8 @@ fn backward(
             },
         ));
     }
-    invoked.sort_unstable();
-    returned.sort_unstable();
+    invoked.sort_indirect();
+    returned.sort_indirect();
     let mut next = 0;
     let mut floor: Option<(Group, Floor)> = None;
     for (group, start, position) in invoked {

@@ -8,6 +8,7 @@
 //! never after the end of one.
 
 use rustc_hash::FxHashMap;
+use splitbrain_collections::SortIndirect as _;
 
 use super::set::{Op, doubled};
 use super::{Shortcut, TimedOp};
@@ -136,7 +137,7 @@ impl Plan<'_> {
             }
         }
         self.budget.spend_steps(placed.len(), 0)?;
-        placed.sort_unstable();
+        placed.sort_indirect();
         Ok(placed.into_iter().map(|(.., op)| op).collect())
     }
 

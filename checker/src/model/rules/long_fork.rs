@@ -13,6 +13,7 @@ use super::{Example, Findings, RuleReport, Stop, Whole};
 use crate::model::lower::{BadCall, Named, Part};
 use crate::model::multi_register::{MultiRegister, Step};
 use crate::model::why::{deed, value};
+use crate::sort::SortByInts;
 
 const KINDS: [&str; 3] = ["long-fork", "unrepeatable", "unexpected"];
 
@@ -54,7 +55,7 @@ fn judge(whole: &Whole<'_>, part: &Part<MultiRegister>, findings: &mut Findings)
             .budget
             .spend_steps(reads.len(), edges.len() * BYTES_PER_EDGE)?;
         findings.count("reads", 1);
-        reads.sort_unstable();
+        reads.sort_by_ints(|read| *read);
         reads.dedup();
         let who = &call(at).process;
         for same in reads.chunk_by(|a, b| a.0 == b.0) {

@@ -154,7 +154,7 @@ impl Added {
         let mut sums: Vec<(u64, i128)> = (returned.iter())
             .map(|addition| (addition.end_ns, i128::from(addition.more)))
             .collect();
-        sums.sort_unstable();
+        sums.sort_by_ints(|(end_ns, _)| *end_ns);
         let (mut sum, mut latest) = (0, 0);
         for (_, more) in &mut sums {
             sum += *more;
