@@ -77,7 +77,8 @@ impl Frame {
             if done[at / 64] >> (at % 64) & 1 == 1 {
                 continue;
             }
-            // An op of unknown outcome that changes nothing, or is overwritten at once, can be omitted from any linearization.
+            // An op of unknown outcome that changes nothing, or is overwritten at once, can be omitted from any
+            // linearization.
             let after =
                 apply(self.value, op.effect).filter(|value| !op.is_optional() || *value != self.value);
             let overwrites_optional = follows_optional && matches!(op.effect, Effect::Write(_));

@@ -49,8 +49,8 @@ struct Dive<'a, M: Model> {
     dead: FxHashSet<(u64, u32)>,
 }
 
-/// Looks for a linearization of `ops`, which are in the order of their starts, and returns the tags of its ops. It gives up
-/// after `steps` steps, or after `stalled_steps` that explain no further response.
+/// Looks for a linearization of `ops`, which are in the order of their starts, and returns the tags of its ops. It
+/// gives up after `steps` steps, or after `stalled_steps` that explain no further response.
 pub(crate) fn dive<M: Model>(
     model: &M,
     ops: &[TimedOp<M::Op>],

@@ -52,8 +52,8 @@ pub(super) struct Walk {
 
 /// A beam drops configurations that cost this much more than the cheapest one, for each unit of its width.
 const SLACK: u64 = 3 * COST;
-/// With this many unused optional writes of every value, for each unit of its width, a beam can repair any bad choice. It then uses
-/// optional ops only where no configuration survives without them.
+/// With this many unused optional writes of every value, for each unit of its width, a beam can repair any bad choice.
+/// It then uses optional ops only where no configuration survives without them.
 const SPARE_OPS: usize = 4;
 /// The widest beam does not rely on that, because a history may later need all of these writes.
 const SPARING_WIDTH_MAX: u8 = 10;

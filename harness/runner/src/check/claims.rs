@@ -76,7 +76,8 @@ pub fn check_claims(test: &Test, run: &RunHistory<'_>, limits: &JudgeOptions) ->
     )
 }
 
-/// The same with this `checker`. A claim holds only if `history`, which may be a sample, has `reads_min` reads of its mode.
+/// The same with this `checker`. A claim holds only if `history`, which may be a sample, has `reads_min` reads of its
+/// mode.
 pub(super) fn check_claims_with(
     test: &Test,
     history: &History,
@@ -143,7 +144,8 @@ pub(super) fn check_claims_with(
     Ok(checked)
 }
 
-/// The claim of these read modes as the results show it. With `too_few_reads`, it had no chance to be violated and does not hold.
+/// The claim of these read modes as the results show it. With `too_few_reads`, it had no chance to be violated and does
+/// not hold.
 fn report(
     test: &Test,
     checker: &dyn ClaimChecker,

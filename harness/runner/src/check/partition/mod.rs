@@ -35,7 +35,8 @@ use crate::config::test_file::Test;
 use crate::failure::{Failure, Result};
 use crate::output;
 
-/// The average size of a part is at most this. It grows with the square root of the history, because each part has a write buffer.
+/// The average size of a part is at most this. It grows with the square root of the history, because each part has a
+/// write buffer.
 const PART_OPS: u64 = 100_000;
 /// When memory is short, parts are smaller, down to this size.
 const PART_OPS_MIN: u64 = 5_000;
@@ -61,7 +62,8 @@ pub(super) fn is_possible(test: &Test) -> bool {
     test.ops().is_none() && !test.sights && is_divisible
 }
 
-/// Whether [`Floors`] apply. A user's system may give one version to several writes, which changes the meaning of all others.
+/// Whether [`Floors`] apply. A user's system may give one version to several writes, which changes the meaning of all
+/// others.
 fn has_floors(test: &Test) -> bool {
     matches!(test.versions(), Ok(Some(VersionScope::AllKeys))) && test.own_system.is_none()
 }
@@ -177,8 +179,8 @@ impl<'a> Parts<'a> {
         })
     }
 
-    /// The strongest model that holds for a read mode across keys, if that can be determined. It takes another pass, which computes
-    /// the floors of every model.
+    /// The strongest model that holds for a read mode across keys, if that can be determined. It takes another pass,
+    /// which computes the floors of every model.
     fn strongest(&self, mode: usize, limits: &JudgeOptions) -> Option<Consistency> {
         has_floors(self.test).then_some(())?;
         // The floors double the memory of an op.

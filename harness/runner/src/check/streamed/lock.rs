@@ -1,5 +1,5 @@
-//! Screens leased locks. They are correct if tokens increase in the order of the responses, no value is written twice, and no
-//! lock is granted before the previous lease has expired or its release has begun.
+//! Screens leased locks. They are correct if tokens increase in the order of the responses, no value is written twice,
+//! and no lock is granted before the previous lease has expired or its release has begun.
 
 use splitbrain_collections::SortedMap;
 

@@ -237,7 +237,8 @@ impl<'a> Streamed<'a> {
         limits: &JudgeOptions,
     ) -> Result<Option<Finding>> {
         let is_violation = |found: &Finding| found.verdict == ClaimVerdict::Invalid;
-        // A check of the whole history prefers a permanent loss, and the name of an anomaly must not depend on the size of the file.
+        // A check of the whole history prefers a permanent loss, and the name of an anomaly must not depend on the size
+        // of the file.
         if claim != EVENTUAL && self.ops.model.is_eventual() {
             let lost = self.check_by_screen(EVENTUAL, modes, limits)?;
             let lost = lost.map_or_else(|| self.check_whole(EVENTUAL, modes, limits), Ok)?;
@@ -291,7 +292,8 @@ impl<'a> Streamed<'a> {
         Ok(finding)
     }
 
-    /// The lines of the ops that concern the suspects, the index of each of these ops, and the initial value of a counter.
+    /// The lines of the ops that concern the suspects, the index of each of these ops, and the initial value of a
+    /// counter.
     fn excerpt(
         &self,
         modes: &[usize],

@@ -1,9 +1,9 @@
 //! Proves a long history of a counter or a queue linearizable, a window at a time.
 //!
-//! The checker finds a linearization of the window, in which operations in flight have an unknown outcome. A prefix of that order is
-//! then applied to the state and forgotten. These prefixes together are a linearization of the history, so a pass is always right. A
-//! window without one proves nothing, because an earlier prefix may have been a bad choice, but it selects the excerpt that is
-//! checked next.
+//! The checker finds a linearization of the window, in which operations in flight have an unknown outcome. A prefix of
+//! that order is then applied to the state and forgotten. These prefixes together are a linearization of the history,
+//! so a pass is always right. A window without one proves nothing, because an earlier prefix may have been a bad
+//! choice, but it selects the excerpt that is checked next.
 
 use splitbrain_checker::call::{Call, Calls, Datum};
 use splitbrain_checker::history::Outcome;
@@ -206,7 +206,8 @@ impl Screen for Windows {
         Some(suspects)
     }
 
-    /// A queue stays linearizable without all operations on some of its elements, and without removals that found it empty.
+    /// A queue stays linearizable without all operations on some of its elements, and without removals that found it
+    /// empty.
     fn excerpt(&self, entry: &Entry, suspects: &Suspects) -> Kept {
         if self.model == BuiltIn::Counter {
             return Kept::of_counter(entry, self.failed_ns);
