@@ -4,13 +4,16 @@
 #[must_use]
 pub fn wrap(text: &str, width: usize) -> String {
     let mut lines: Vec<String> = Vec::new();
+    let mut used = 0;
     for word in text.split_whitespace() {
+        let columns = visible_width(word);
+        used += 1 + columns;
         match lines.last_mut() {
-            Some(line) if visible_width(line) + 1 + visible_width(word) <= width => {
-                line.push(' ');
-                line.push_str(word);
+            Some(line) if used <= width => line.extend([" ", word]),
+            _ => {
+                lines.push(word.to_owned());
+                used = columns;
             }
-            _ => lines.push(word.to_owned()),
         }
     }
     lines.join("\n")
