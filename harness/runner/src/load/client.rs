@@ -119,12 +119,22 @@ impl Client {
     pub async fn run(mut self, mut stop: watch::Receiver<bool>) -> io::Result<Self> {
         let mut pause = PAUSE_MIN;
         loop {
-            let started = time::Instant::now();
-            let mut due_ns = tokio::select! {
-                biased;
-                _ = stop.wait_for(|stop| *stop) => return Ok(self),
-                due_ns = self.load.pace.next_due() => due_ns,
-            };
+            let (mut due_ns, mut next_read) = (None, None);
+            match &self.load.pace {
+                // Waiting on the channel takes a lock that all clients share, and a closed loop does not wait.
+                Pace::Closed { .. } if *stop.borrow() || stop.has_changed().is_err() => return Ok(self),
+                Pace::Closed { reader_interval } => {
+                    next_read = self
+                        .placement
+                        .reader
+                        .then(|| time::Instant::now() + *reader_interval);
+                }
+                open @ Pace::Open(_) => tokio::select! {
+                    biased;
+                    _ = stop.wait_for(|stop| *stop) => return Ok(self),
+                    due = open.next_due() => due_ns = due,
+                },
+            }
             let refused = loop {
                 let op = self.load.generator().next(self.thread, self.placement.reader);
                 let invoked = self.invoke(&op, due_ns.take()).await?;
@@ -138,8 +148,8 @@ impl Client {
                 pause = (pause * 2).min(PAUSE_MAX);
             } else {
                 pause = PAUSE_MIN;
-                if let (true, Pace::Closed { reader_interval }) = (self.placement.reader, &self.load.pace) {
-                    let _ = time::timeout_at(started + *reader_interval, stop.wait_for(|stop| *stop)).await;
+                if let Some(at) = next_read {
+                    let _ = time::timeout_at(at, stop.wait_for(|stop| *stop)).await;
                 }
             }
         }
