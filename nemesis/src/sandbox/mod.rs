@@ -39,7 +39,7 @@ use nix::errno::Errno;
 
 pub use diagnosis::SandboxError;
 pub use ids::SubordinateIds;
-pub use probe::{Probe, probe};
+pub use probe::{Probe, probe, probe_only};
 
 /// Who returns from [`enter`].
 #[derive(Debug)]

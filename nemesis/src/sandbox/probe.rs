@@ -38,6 +38,14 @@ impl Probe {
 /// # Errors
 /// If the program already has threads, or a pipe cannot be made: what the host forbids is in the [`Probe`].
 pub fn probe() -> Result<Probe, SandboxError> {
+    probe_only(&Facility::ALL)
+}
+
+/// Like [`probe`], but faster: it tries only these facilities, and reports no other as lacking.
+///
+/// # Errors
+/// As [`probe`].
+pub fn probe_only(facilities: &[Facility]) -> Result<Probe, SandboxError> {
     diagnosis::require_single_thread()?;
     let (read, write) = pipe2(OFlag::O_CLOEXEC).map_err(|errno| failure("creating a pipe", errno))?;
     let mask = signals::block()?;
@@ -49,7 +57,9 @@ pub fn probe() -> Result<Probe, SandboxError> {
                 // The parent's mask would be inherited by iptables.
                 let _ = mask.thread_set_mask();
                 for (index, facility) in Facility::ALL.into_iter().enumerate() {
-                    if let Err(error) = facility.try_out() {
+                    if facilities.contains(&facility)
+                        && let Err(error) = facility.try_out()
+                    {
                         let line = format!("{index} {}\n", error.to_string().replace('\n', " "));
                         let _ = nix::unistd::write(write.as_fd(), line.as_bytes());
                     }

@@ -142,7 +142,8 @@ fn preflight(test: &Test) -> Result<()> {
     if needs.is_empty() {
         return Ok(());
     }
-    let probe = sandbox::probe().map_err(|error| no_sandbox(&error))?;
+    let facilities: Vec<Facility> = needs.iter().map(|(_, facility)| *facility).collect();
+    let probe = sandbox::probe_only(&facilities).map_err(|error| no_sandbox(&error))?;
     if let Err(error) = &probe.world {
         return Err(no_sandbox(error));
     }
