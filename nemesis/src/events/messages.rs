@@ -1,5 +1,7 @@
 //! Messages as events, and the rules by which their packets are held.
 
+use std::os::unix::net::UnixDatagram;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use super::{Armed, Events};
@@ -63,10 +65,10 @@ impl Rule {
 #[derive(Debug, Default)]
 pub(super) struct Holds {
     rules: Vec<Rule>,
-    /// The number of rules that have been removed.
-    releases: u64,
+    /// Each is sent a datagram when a rule has been removed.
+    queues: Vec<Weak<UnixDatagram>>,
     /// The flow of the message that fired the trigger, while it is held.
-    triggering: Option<Flow>,
+    pub(super) triggering: Option<Flow>,
 }
 
 impl Holds {
@@ -82,7 +84,10 @@ impl Holds {
 
     fn remove(&mut self, owner: u32) {
         self.rules.retain(|rule| rule.owner != owner);
-        self.releases += 1;
+        for queue in self.queues.iter().filter_map(Weak::upgrade) {
+            // If the socket is full, its reader will wake up anyway.
+            let _ = queue.send(&[0]);
+        }
     }
 
     pub(super) fn release_trigger(&mut self) {
@@ -167,9 +172,11 @@ impl Events {
             .any(|rule| rule.applies(flow, packet))
     }
 
-    /// A number that changes whenever held packets may have been released.
-    pub(crate) fn releases(&self) -> u64 {
-        self.state().holds.releases
+    /// Sends a datagram to this non-blocking socket whenever held packets may have been released.
+    pub(crate) fn notify_of_releases(&self, socket: &Arc<UnixDatagram>) {
+        let queues = &mut self.state().holds.queues;
+        queues.retain(|queue| queue.strong_count() > 0);
+        queues.push(Arc::downgrade(socket));
     }
 
     /// The flow of the message that fired the trigger, while it is held.

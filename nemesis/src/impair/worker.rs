@@ -5,10 +5,11 @@ use std::collections::BinaryHeap;
 use std::io;
 use std::net::SocketAddrV4;
 use std::os::fd::{AsFd as _, AsRawFd as _, OwnedFd};
+use std::os::unix::net::UnixDatagram;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, ppoll};
@@ -25,10 +26,6 @@ use super::{Effects, QUEUE, lock};
 use crate::events::{Events, Flow, Packet};
 use crate::network::Namespace;
 
-/// How long it takes at most until the thread sees that it is to stop.
-const STOP_POLL: Duration = Duration::from_millis(10);
-/// The same until it sees that a hold has ended.
-const RELEASE_POLL: Duration = Duration::from_millis(1);
 /// How many packets are read before those are let go that are due.
 const BATCH: usize = 64;
 
@@ -36,6 +33,7 @@ const BATCH: usize = 64;
 #[derive(Debug)]
 pub(super) struct Worker {
     stop: Arc<AtomicBool>,
+    waker: Arc<UnixDatagram>,
     thread: Option<JoinHandle<io::Result<()>>>,
 }
 
@@ -45,6 +43,10 @@ impl Worker {
         let (queue, raw) = namespace.run(|| Ok((Queue::bind(QUEUE)?, raw_socket()?)))?;
         let stop = Arc::new(AtomicBool::new(false));
         let requested = Arc::clone(&stop);
+        let (waker, wakeups) = UnixDatagram::pair()?;
+        waker.set_nonblocking(true)?;
+        let waker = Arc::new(waker);
+        events.notify_of_releases(&waker);
         let mut line = Line {
             queue,
             raw,
@@ -54,12 +56,13 @@ impl Worker {
             events,
             messages: Messages::new(Instant::now()),
             parked: Vec::new(),
-            releases: 0,
+            wakeups,
         };
         let thread = thread::Builder::new().name("impairer".to_owned());
         let thread = thread.spawn(move || line.run(&requested))?;
         Ok(Self {
             stop,
+            waker,
             thread: Some(thread),
         })
     }
@@ -69,8 +72,14 @@ impl Worker {
         self.join()
     }
 
+    fn request_stop(&self) {
+        self.stop.store(true, Ordering::SeqCst);
+        // This fails only if the thread has ended, or has wakeups pending.
+        let _ = self.waker.send(&[0]);
+    }
+
     fn join(&mut self) -> io::Result<()> {
-        self.stop.store(true, Ordering::Relaxed);
+        self.request_stop();
         match self.thread.take().map(JoinHandle::join) {
             Some(Ok(result)) => result,
             Some(Err(panic)) => std::panic::resume_unwind(panic),
@@ -81,7 +90,7 @@ impl Worker {
 
 impl Drop for Worker {
     fn drop(&mut self) {
-        self.stop.store(true, Ordering::Relaxed);
+        self.request_stop();
     }
 }
 
@@ -107,20 +116,23 @@ struct Line {
     count: u64,
     events: Events,
     messages: Messages,
-    /// The packets that a trigger or a fault holds, and [`Events::releases`] when they were last checked.
+    /// The packets that a trigger or a fault holds.
     parked: Vec<(Flow, Packet, Held)>,
-    releases: u64,
+    /// Readable when a hold has ended, or the thread is to stop.
+    wakeups: UnixDatagram,
 }
 
 impl Line {
     fn run(&mut self, stop: &AtomicBool) -> io::Result<()> {
-        while !stop.load(Ordering::Relaxed) {
-            self.wait()?;
+        while !stop.load(Ordering::SeqCst) {
+            let is_woken = self.wait()?;
             for _ in 0..BATCH {
                 let Some(queued) = self.queue.next()? else { break };
                 self.take(queued);
             }
-            self.unpark();
+            if is_woken {
+                self.unpark();
+            }
             self.release(Some(Instant::now()))?;
         }
         // No rule fills the queue any more: what is left are those that we hold, and those not read yet.
@@ -133,20 +145,14 @@ impl Line {
         Ok(())
     }
 
-    /// Waits for a packet, or until one is due.
-    fn wait(&self) -> io::Result<()> {
+    /// Waits for a packet, until one is due, or for a wakeup. Returns whether there was a wakeup.
+    fn wait(&self) -> io::Result<bool> {
         let due = self.held.peek().map(|Reverse(held)| held.release);
-        let poll = if self.parked.is_empty() {
-            STOP_POLL
-        } else {
-            RELEASE_POLL
-        };
-        let patience = due.map_or(poll, |due| {
-            due.saturating_duration_since(Instant::now()).min(poll)
-        });
-        let mut fds = [PollFd::new(self.queue.as_fd(), PollFlags::POLLIN)];
-        match ppoll(&mut fds, Some(TimeSpec::from_duration(patience)), None) {
-            Ok(_) | Err(Errno::EINTR) => Ok(()),
+        let timeout = due.map(|due| TimeSpec::from_duration(due.saturating_duration_since(Instant::now())));
+        let mut fds = [self.queue.as_fd(), self.wakeups.as_fd()].map(|fd| PollFd::new(fd, PollFlags::POLLIN));
+        match ppoll(&mut fds, timeout, None) {
+            Ok(_) if fds[1].any() == Some(true) => self.wakeups.recv(&mut [0]).map(|_| true),
+            Ok(_) | Err(Errno::EINTR) => Ok(false),
             Err(errno) => Err(errno.into()),
         }
     }
@@ -171,10 +177,14 @@ impl Line {
                 .is_some_and(|draw| kind.flip_bit(&mut payload, draw));
             held.damaged = flipped.then(|| payload.clone());
             held.copy = decision.copy.then_some(payload);
-            if let Some((flow, packet)) =
-                classified.filter(|(flow, packet)| self.events.packet(*flow, *packet))
-            {
-                return self.parked.push((flow, packet, held));
+            if let Some((flow, packet)) = classified {
+                if self.events.packet(flow, packet) {
+                    return self.parked.push((flow, packet, held));
+                }
+                // It must not overtake the packets of a hold whose wakeup is still pending.
+                if self.parked.iter().any(|(parked, ..)| *parked == flow) {
+                    self.unpark();
+                }
             }
         }
         self.held.push(Reverse(held));
@@ -182,16 +192,10 @@ impl Line {
 
     /// Lets the packets continue that no rule holds any more. They keep their time, and so their order.
     fn unpark(&mut self) {
-        if self.parked.is_empty() {
-            return;
-        }
-        let releases = self.events.releases();
-        if std::mem::replace(&mut self.releases, releases) != releases {
-            let free = self
-                .parked
-                .extract_if(.., |(flow, packet, _)| !self.events.holds(*flow, *packet));
-            self.held.extend(free.map(|(_, _, held)| Reverse(held)));
-        }
+        let free = self
+            .parked
+            .extract_if(.., |(flow, packet, _)| !self.events.holds(*flow, *packet));
+        self.held.extend(free.map(|(_, _, held)| Reverse(held)));
     }
 
     /// Lets go what is due at `now`, or all.
