@@ -78,7 +78,8 @@ impl Frame {
                 continue;
             }
             // An op of unknown outcome that changes nothing, or is overwritten at once, can be omitted from any
-            // linearization.
+            // linearization. This also holds if the state is later reached another way: an ancestor tries the same
+            // write with fewer such ops used up.
             let after =
                 apply(self.value, op.effect).filter(|value| !op.is_optional() || *value != self.value);
             let overwrites_optional = follows_optional && matches!(op.effect, Effect::Write(_));

@@ -110,7 +110,7 @@ impl<'a> Long<'a> {
                 load_end_ns,
                 ..Parts::new(self.test, self.file, self.ops)
             };
-            return self.complete(parts.check(Some(limits), &[], each)?, limits);
+            return Ok(self.complete(parts.check(Some(limits), &[], each)?, limits));
         };
         let mut run = streamed.sample(self.ops, each)?;
         let checked = check_claims_with(self.test, &run.history, streamed, self.test.ok_ops_min(), limits)?;
@@ -131,24 +131,25 @@ impl<'a> Long<'a> {
     }
 
     /// Checks registers again as a whole, if their parts left something to explain and the history is small enough.
-    fn complete(&self, mut outcome: Outcome, limits: &JudgeOptions) -> Result<Outcome> {
+    fn complete(&self, mut outcome: Outcome, limits: &JudgeOptions) -> Outcome {
         let is_settled =
             |claim: &Claim| claim.verdict == ClaimVerdict::Valid && claim.strongest_model.is_some();
         if !outcome.checked.claims.iter().all(is_settled)
             && outcome.gap.is_none()
             && self.ops <= WHOLE_OPS_MAX.min(partition::ops_that_fit())
             && let Ok(run) = RunHistory::read(self.test, self.file)
+            && let Ok(checked) = check_claims(self.test, &run, &limits.renewed())
+            && !loses_verdict(&outcome.checked.claims, &checked.claims)
         {
-            outcome.run = run;
-            outcome.checked = check_claims(self.test, &outcome.run, &limits.renewed())?;
-            return Ok(outcome);
+            (outcome.run, outcome.checked) = (run, checked);
+            return outcome;
         }
         for claim in &mut outcome.checked.claims {
             if claim.verdict == ClaimVerdict::Valid {
                 claim.strongest_model.get_or_insert_with(|| claim.claim.clone());
             }
         }
-        Ok(outcome)
+        outcome
     }
 
     /// A sample for a report, which includes the ops that are `shown`. `each` is as for [`check`](Self::check).
@@ -169,4 +170,12 @@ impl<'a> Long<'a> {
         streamed.describe(&mut run, shown)?;
         Ok(run)
     }
+}
+
+/// Whether the check of the whole left the run undecided where its parts had not. Each part has its own time limit.
+fn loses_verdict(parts: &[Claim], whole: &[Claim]) -> bool {
+    let has = |claims: &[Claim], verdict| claims.iter().any(|claim| claim.verdict == verdict);
+    !has(whole, ClaimVerdict::Invalid)
+        && has(whole, ClaimVerdict::Unknown)
+        && (has(parts, ClaimVerdict::Invalid) || !has(parts, ClaimVerdict::Unknown))
 }
