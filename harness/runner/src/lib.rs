@@ -43,3 +43,5 @@ use splitbrain_workloads as workload;
 use splitbrain_workloads::units;
 
 pub use cluster::supervisor::supervise;
+
+pub use cluster::recovery::OVERLOADED;

@@ -31,6 +31,7 @@ pub(crate) fn schedule(variant: FaultVariant, wait: Duration) -> Schedule {
         events: (0..).zip(STARTS_MS).map(fault).collect(),
         waits_for_load: true,
         failover_wait_ms: Some(Span(wait).as_millis()),
+        repeat: None,
     }
 }
 

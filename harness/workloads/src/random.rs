@@ -37,6 +37,14 @@ impl Random {
         const STEPS: u64 = 1 << 53;
         ((self.0.next_u64() >> 11) + 1) as f64 / STEPS as f64
     }
+
+    /// One of `items`, each with the same probability.
+    ///
+    /// # Panics
+    /// If there are none.
+    pub fn choose<T: Copy>(&mut self, items: &[T]) -> T {
+        items[self.below(items.len() as u64) as usize]
+    }
 }
 
 /// The seed of one purpose within a run: FNV-1a over both, which is fixed for all time.

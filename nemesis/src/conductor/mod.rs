@@ -11,6 +11,7 @@
 //! for it, since it may be another fault that it waits for.
 
 mod hold;
+mod selection;
 mod settle;
 mod stop;
 mod triggers;
@@ -174,7 +175,8 @@ pub fn conduct_holding(
         parts,
         deaths: Vec::new(),
         watched: None,
-        previous: Vec::new(),
+        previous: Some(Vec::new()),
+        healed_by_ms: 0,
         upcoming: None,
         armed: None,
         wants_roles: false,
@@ -264,8 +266,10 @@ struct Conductor<'a> {
     deaths: Vec<Death>,
     /// When the nodes were last looked after.
     watched: Option<Instant>,
-    /// The nodes of the fault that was injected last.
-    previous: Vec<Node>,
+    /// The nodes of the fault that was due last; `None` if it was skipped.
+    previous: Option<Vec<Node>>,
+    /// Selectors take the faults that stop by this time of the schedule as healed.
+    healed_by_ms: u64,
     /// The trigger to arm just before the next fault is healed, because both are due at the same time.
     upcoming: Option<&'a Trigger>,
     /// Set while a trigger is armed, with the logs that it reads.
@@ -302,6 +306,7 @@ impl<'a> Conductor<'a> {
                 return Ok(true);
             }
             let Part { event, state, .. } = self.parts[index];
+            self.healed_by_ms = time_ms;
             let is_interrupted = match (action, &event.at, &event.until) {
                 (Action::Start, Some(trigger), _) => self.start_at(index, trigger)?,
                 (Action::Stop, _, Some(trigger)) if state != PartState::Healed => {

@@ -46,7 +46,7 @@ impl Conductor<'_> {
         };
         arena.network.events().begin_window(part.event.id, false);
         part.nodes = part.fault.start(arena).map_err(failed("starting", part.event))?;
-        self.previous.clone_from(&part.nodes);
+        self.previous = Some(part.nodes.clone());
         part.state = PartState::Coming { start_asked_ns };
         self.advance(index)
     }

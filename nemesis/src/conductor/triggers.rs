@@ -5,50 +5,29 @@ use std::time::Duration;
 use super::{ConductError, Conductor, Event, PartState, WATCH_INTERVAL};
 use crate::events::{Fired, LogFollower};
 use crate::faults;
-use crate::node::Node;
-use crate::rng;
-use crate::schedule::{EventKind, Naming, ScheduledFault, Selector, Trigger};
+use crate::schedule::{EventKind, ScheduledFault, Trigger};
 
 /// How often logs are read, and whether a leader is known, while a trigger depends on that.
 const POLL: Duration = Duration::from_millis(1);
 
 /// How the wait for a trigger ended.
 enum Awaited {
-    Fired(Fired),
+    /// With the event, unless the trigger is `now`.
+    Fired(Option<Fired>),
     /// The event did not happen, as this sentence says.
     Missed(String),
     Interrupted,
 }
 
-fn selector(text: Option<&String>) -> Option<Selector> {
-    Selector::parse(text.map(String::as_str), |name| name.parse().ok())
-}
-
 impl<'a> Conductor<'a> {
-    /// The nodes that a selector means now; `None` while that depends on a leader and none is known.
-    fn select(&self, selector: Selector) -> Option<Vec<Node>> {
-        let leader = || (self.arena.primaries)().last().copied();
-        let all_but = |some: &[Node]| {
-            self.arena
-                .members()
-                .into_iter()
-                .filter(|node| !some.contains(node))
-                .collect()
-        };
-        Some(match selector {
-            Selector::Follower if self.arena.has_leader => all_but(&[leader()?]),
-            Selector::Any | Selector::Follower => self.arena.nodes.nodes(),
-            Selector::Leader => vec![leader()?],
-            Selector::Previous => self.previous.clone(),
-            Selector::Others => all_but(&self.previous),
-            Selector::Named(node) => vec![node],
-        })
-    }
-
     /// Arms a trigger unless that has been done, or its nodes are not known yet.
     pub(super) fn arm_trigger(&mut self, trigger: &Trigger) -> Result<(), ConductError> {
-        let select = |text: &Option<String>| self.select(selector(text.as_ref())?);
-        let (None, Some(nodes), Some(peers)) = (&self.armed, select(&trigger.on), select(&trigger.peer))
+        if self.armed.is_some() || trigger.event == EventKind::Now {
+            return Ok(());
+        }
+        let selection = self.selection();
+        let [Some(nodes), Some(peers)] =
+            [&trigger.on, &trigger.peer].map(|text| selection.select(text.as_deref()))
         else {
             return Ok(());
         };
@@ -71,8 +50,11 @@ impl<'a> Conductor<'a> {
 
     /// Waits for the event of a trigger, and disarms it.
     fn await_trigger(&mut self, trigger: &Trigger) -> Result<Awaited, ConductError> {
+        if trigger.event == EventKind::Now {
+            return Ok(Awaited::Fired(None));
+        }
         let events = self.arena.network.events();
-        let deadline_ns = (self.clock)().saturating_add(trigger.wait_ms().saturating_mul(1_000_000));
+        let deadline_ns = self.deadline_ns(trigger);
         let awaited = loop {
             self.arm_trigger(trigger)?;
             self.wants_roles = trigger.event == EventKind::Role || self.armed.is_none();
@@ -82,18 +64,24 @@ impl<'a> Conductor<'a> {
             let left = Duration::from_nanos(deadline_ns.saturating_sub((self.clock)()));
             let polls = self.wants_roles || trigger.event == EventKind::Log;
             if let Some(fired) = events.wait(left.min(if polls { POLL } else { WATCH_INTERVAL })) {
-                break Awaited::Fired(fired);
+                break Awaited::Fired(Some(fired));
             }
             if self.wait_until(0)? {
                 break Awaited::Interrupted;
             }
             if left.is_zero() {
-                break events
-                    .disarm()
-                    .map_or_else(|seen| Awaited::Missed(self.missed(trigger, seen)), Awaited::Fired);
+                break events.disarm().map_or_else(
+                    |seen| Awaited::Missed(self.missed(trigger, seen)),
+                    |fired| Awaited::Fired(Some(fired)),
+                );
             }
         };
         (self.armed, self.wants_roles) = (None, false);
+        if let (Awaited::Fired(_), Some(ms)) = (&awaited, trigger.hold_ms)
+            && self.stop.wait(Duration::from_millis(ms))
+        {
+            return Ok(Awaited::Interrupted);
+        }
         Ok(awaited)
     }
 
@@ -109,37 +97,44 @@ impl<'a> Conductor<'a> {
         )
     }
 
-    /// The nodes of a fault whose trigger has fired at `node`; empty if its variant chooses them, `None` if its target selects none.
-    fn targets(&self, fault: &ScheduledFault, trigger: &Trigger, node: Node) -> Option<Vec<Node>> {
-        match trigger.target.as_ref().and_then(|text| selector(Some(text))) {
-            _ if !fault.nodes.is_empty() => Some(fault.nodes.clone()),
-            Some(selector) => {
-                let mut nodes = self.select(selector).filter(|nodes| !nodes.is_empty())?;
-                if matches!(selector, Selector::Any | Selector::Follower)
-                    || fault.variant.takes_names() != Naming::Must
-                {
-                    rng::shuffle(&mut nodes, &mut rng::from_seed(fault.seed));
-                    nodes.truncate(1);
-                }
-                Some(nodes)
+    /// Waits until the leader is known on which the target depends, because a new leader serves clients before a poll shows its role.
+    /// A held event cannot wait. Returns whether a stop was requested.
+    fn await_target(&mut self, trigger: &Trigger, deadline_ns: u64) -> Result<bool, ConductError> {
+        loop {
+            self.wants_roles = !trigger.event.is_held()
+                && self.selection().select(trigger.target.as_deref()).is_none()
+                && (self.clock)() < deadline_ns;
+            if !self.wants_roles {
+                return Ok(false);
             }
-            None => Some(Vec::from_iter(fault.variant.targets_one().then_some(node))),
+            if self.wait_until((self.clock)() + POLL.as_nanos() as u64)? {
+                return Ok(true);
+            }
         }
+    }
+
+    /// When a trigger that is due now has waited long enough.
+    fn deadline_ns(&self, trigger: &Trigger) -> u64 {
+        (self.clock)().saturating_add(trigger.wait_ms().saturating_mul(1_000_000))
     }
 
     /// Injects a fault at its trigger, or skips it if that does not fire. Returns whether a stop was requested.
     pub(super) fn start_at(&mut self, index: usize, trigger: &'a Trigger) -> Result<bool, ConductError> {
         let ScheduledFault { id, start_ms, .. } = *self.parts[index].event;
+        let deadline_ns = self.deadline_ns(trigger);
         let missed = match self.await_trigger(trigger)? {
             Awaited::Interrupted => return Ok(true),
             Awaited::Missed(reason) => {
                 self.parts[index].state = PartState::Healed;
                 Some(reason)
             }
+            Awaited::Fired(_) if self.await_target(trigger, deadline_ns)? => return Ok(true),
             Awaited::Fired(fired) => self
                 .start_fired(index, trigger, fired)?
                 .map(|cause| format!("its trigger ({trigger}) fired, but {cause}")),
         };
+        self.previous
+            .take_if(|_| self.parts[index].state == PartState::Healed);
         if let Some(reason) = missed {
             (self.sink)(Event::Missed { id, reason });
         }
@@ -152,10 +147,10 @@ impl<'a> Conductor<'a> {
         &mut self,
         index: usize,
         trigger: &Trigger,
-        fired: Fired,
+        fired: Option<Fired>,
     ) -> Result<Option<&'static str>, ConductError> {
         let (scheduled, events) = (self.parts[index].event, self.arena.network.events());
-        let Some(nodes) = self.targets(scheduled, trigger, fired.node) else {
+        let Some(nodes) = self.selection().targets(scheduled, trigger, fired.as_ref()) else {
             events.release();
             self.parts[index].state = PartState::Healed;
             return Ok(Some("its `target` selected no node"));
@@ -165,7 +160,7 @@ impl<'a> Conductor<'a> {
             nodes,
             ..scheduled.clone()
         });
-        part.fired = Some(fired);
+        part.fired = fired;
         let started = self.start_fault(index);
         let was_held = events.release();
         started?;
@@ -182,15 +177,17 @@ impl<'a> Conductor<'a> {
     /// Waits for the trigger that ends a fault. Returns whether a stop was requested.
     pub(super) fn await_end(&mut self, index: usize, trigger: &'a Trigger) -> Result<bool, ConductError> {
         let ScheduledFault { id, stop_ms, .. } = *self.parts[index].event;
+        self.healed_by_ms = stop_ms.saturating_sub(1);
         match self.await_trigger(trigger)? {
             Awaited::Interrupted => return Ok(true),
             Awaited::Missed(reason) => (self.sink)(Event::Missed { id, reason }),
             Awaited::Fired(fired) => {
                 self.arena.network.events().release();
                 let part = &mut self.parts[index];
-                part.healed_at = Some(format!("healed {}", fired.clause(&part.nodes)));
+                part.healed_at = fired.map(|fired| format!("healed {}", fired.clause(&part.nodes)));
             }
         }
+        self.healed_by_ms = stop_ms;
         self.resume_at(stop_ms);
         Ok(false)
     }

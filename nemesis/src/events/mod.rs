@@ -54,6 +54,8 @@ struct Armed {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Fired {
     pub(crate) node: Node,
+    /// The other end of a message, or else the other nodes that the trigger watched.
+    pub(crate) peers: Vec<Node>,
     /// A clause is the conjunction, the node and the predicate: `after`, `synced x`.
     conjunction: &'static str,
     predicate: String,
@@ -99,9 +101,15 @@ impl Events {
     }
 
     fn fire(&self, state: &mut State, node: Node, conjunction: &'static str, predicate: String) {
+        let mut peers = match state.holds.triggering {
+            Some(flow) => vec![flow.from, flow.to],
+            None => state.armed.take().map_or_else(Vec::new, |armed| armed.nodes),
+        };
+        peers.retain(|peer| *peer != node);
         self.set_armed(state, None);
         state.fired = Some(Fired {
             node,
+            peers,
             conjunction,
             predicate,
         });

@@ -110,12 +110,6 @@ impl Bursts<'_> {
         Schedule::fitted(events, time_limit_ms, count)
     }
 
-    /// One burst that begins then, as a seed draws it.
-    #[must_use]
-    pub fn one(&self, start_ms: u64, seed: u64, count: usize) -> Vec<ScheduledFault> {
-        self.burst(start_ms, count, &mut rng::from_seed_and_stream(seed, STREAM + 1))
-    }
-
     fn burst(&self, start_ms: u64, count: usize, rng: &mut ChaCha8Rng) -> Vec<ScheduledFault> {
         let motif = match rng::below(8, rng) {
             0..=2 => Motif::Chain,
@@ -364,7 +358,6 @@ mod tests {
             prop_assert_eq!(first.validate(count), Ok(()));
             let mut events = first.events;
             events.extend(drawn.draw(other, limit_ms, count).events);
-            events.extend(drawn.one(limit_ms / 2, seed ^ other, count));
             let mixed = Schedule::fitted(events, limit_ms, count);
             prop_assert_eq!(mixed.validate(count), Ok(()));
             prop_assert!(mixed.events.iter().all(|fault| fault.stop_ms <= limit_ms));

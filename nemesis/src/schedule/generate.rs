@@ -158,7 +158,7 @@ pub(super) fn finish(mut events: Vec<ScheduledFault>, count: usize) -> Schedule 
     let mut schedule = Schedule {
         events,
         waits_for_load: true,
-        failover_wait_ms: None,
+        ..Schedule::default()
     };
     schedule.number();
     schedule

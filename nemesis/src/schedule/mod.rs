@@ -14,11 +14,13 @@ mod kinds;
 mod links;
 mod mixture;
 mod moment;
+mod repeat;
 mod room;
 mod rounds;
 mod trigger;
 mod variants;
 
+use std::num::NonZeroU32;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -187,6 +189,7 @@ impl ScheduledFault {
             return Err(ScheduleError::NobodyStays { id, variant });
         }
         match (variant.takes_names(), self.nodes.is_empty()) {
+            (Naming::Must, true) if self.at.as_ref().is_some_and(|at| at.target.is_some()) => Ok(()),
             (Naming::Must, true) => Err(ScheduleError::NamesNobody { id, variant }),
             (Naming::MustNot, false) => Err(ScheduleError::TakesNoNames { id, variant }),
             (Naming::Must, false) => Ok(()),
@@ -211,6 +214,9 @@ pub struct Schedule {
     /// milliseconds since its start. Without a limit, faults stop as scheduled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failover_wait_ms: Option<u64>,
+    /// Set if `events` consists of this many [repetitions](Self::repeated) of the same faults.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub repeat: Option<NonZeroU32>,
 }
 
 /// Why there is no such schedule.

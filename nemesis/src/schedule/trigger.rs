@@ -9,6 +9,8 @@ use crate::node::Node;
 /// How long the schedule waits for an event by default, and at most.
 const WITHIN_MS_DEFAULT: u64 = 10_000;
 const WITHIN_MS_MAX: u64 = 3_600_000;
+/// Half of the time for which a file operation can be held; the fault needs the rest.
+const HOLD_MS_MAX: u64 = 1_000;
 const PATTERN_BYTES_MAX: usize = 1024;
 /// The roles that a node can report.
 const ROLES: [&str; 4] = ["leader", "follower", "candidate", "observer"];
@@ -77,6 +79,8 @@ pub enum EventKind {
     Role,
     /// A client has received the acknowledgement of an update.
     Ack,
+    /// The trigger is due. This lets a fault have a target without waiting.
+    Now,
 }
 
 impl EventKind {
@@ -84,13 +88,25 @@ impl EventKind {
         let files = FileOp::ALL
             .into_iter()
             .flat_map(|op| [Self::Before(op), Self::After(op)]);
-        files.chain([Self::Send, Self::Receive, Self::Log, Self::Role, Self::Ack])
+        files.chain([
+            Self::Send,
+            Self::Receive,
+            Self::Log,
+            Self::Role,
+            Self::Ack,
+            Self::Now,
+        ])
     }
 
     /// Whether it is a file operation.
     #[must_use]
     pub fn is_file(self) -> bool {
         matches!(self, Self::Before(_) | Self::After(_))
+    }
+
+    /// Whether it waits until its fault is in effect.
+    pub(crate) fn is_held(self) -> bool {
+        self.is_file() || self.is_message()
     }
 
     /// Whether it is a message between nodes.
@@ -110,6 +126,7 @@ impl fmt::Display for EventKind {
             Self::Log => f.write_str("log"),
             Self::Role => f.write_str("role"),
             Self::Ack => f.write_str("ack"),
+            Self::Now => f.write_str("now"),
         }
     }
 }
@@ -144,21 +161,43 @@ pub enum Selector {
     Previous,
     /// All nodes but those.
     Others,
+    /// The members that no active fault stops or cuts off.
+    Healthy,
+    /// The receivers of the active holds `link`, `connection`, `to-one` and `to-leader`.
+    Receiver,
+    /// The peer of the event's node.
+    Peer,
+    /// The event's node and its peer.
+    Pair,
     /// One node.
     Named(Node),
 }
 
 impl Selector {
-    /// Parses a selector, in which `node` resolves a name. No text means any node.
-    pub(crate) fn parse(text: Option<&str>, node: impl FnOnce(&str) -> Option<Node>) -> Option<Self> {
-        Some(match text.unwrap_or("any") {
-            "any" => Self::Any,
-            "leader" => Self::Leader,
-            "follower" => Self::Follower,
-            "previous" => Self::Previous,
-            "others" => Self::Others,
-            name => Self::Named(node(name)?),
-        })
+    const WORDS: [(&str, Self); 9] = [
+        ("any", Self::Any),
+        ("leader", Self::Leader),
+        ("follower", Self::Follower),
+        ("previous", Self::Previous),
+        ("others", Self::Others),
+        ("healthy", Self::Healthy),
+        ("receiver", Self::Receiver),
+        ("peer", Self::Peer),
+        ("pair", Self::Pair),
+    ];
+
+    /// Parses selectors that are separated by spaces. `node` resolves a name. No text means any node.
+    pub(crate) fn parse(text: Option<&str>, node: &dyn Fn(&str) -> Option<Node>) -> Option<Vec<Self>> {
+        let parse = |word| match Self::WORDS.iter().find(|(known, _)| *known == word) {
+            Some((_, selector)) => Some(*selector),
+            None => node(word).map(Self::Named),
+        };
+        let selectors: Vec<Self> = text
+            .unwrap_or("any")
+            .split_whitespace()
+            .map(parse)
+            .collect::<Option<_>>()?;
+        (!selectors.is_empty()).then_some(selectors)
     }
 }
 
@@ -201,6 +240,9 @@ pub struct Trigger {
     /// The [`Selector`] of the fault's targets, instead of the node of the event.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target: Option<String>,
+    /// How long the event stays held before the fault is injected or healed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hold_ms: Option<u64>,
     /// How long to wait for the event.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub within_ms: Option<u64>,
@@ -223,6 +265,7 @@ impl Trigger {
             idle_ms: None,
             port: None,
             target: None,
+            hold_ms: None,
             within_ms: None,
         }
     }
@@ -236,7 +279,8 @@ impl Trigger {
     /// Whether it can fire only in a system with a leader.
     #[must_use]
     pub fn needs_leader(&self) -> bool {
-        let names_leader = |selector: &&Option<String>| selector.as_deref() == Some("leader");
+        let names_leader =
+            |selector: &&Option<String>| selector.as_ref().is_some_and(|it| it.contains("leader"));
         self.event == EventKind::Role || [&self.on, &self.peer, &self.target].iter().any(names_leader)
     }
 
@@ -249,6 +293,8 @@ impl Trigger {
         let require =
             |holds: bool, message: &dyn fmt::Display| holds.then_some(()).ok_or_else(|| message.to_string());
         for (key, is_set, applies) in [
+            ("on", self.on.is_some(), event != EventKind::Now),
+            ("count", self.count.is_some(), event != EventKind::Now),
             ("path", self.path.is_some(), event.is_file()),
             ("text", self.text.is_some(), event == EventKind::Log),
             ("role", self.role.is_some(), event == EventKind::Role),
@@ -256,6 +302,7 @@ impl Trigger {
             ("min-bytes", self.min_bytes.is_some(), event.is_message()),
             ("max-bytes", self.max_bytes.is_some(), event.is_message()),
             ("idle-ms", self.idle_ms.is_some(), event.is_message()),
+            ("hold-ms", self.hold_ms.is_some(), event.is_held()),
             ("port", self.port.is_some(), event.is_message()),
         ] {
             require(
@@ -263,12 +310,24 @@ impl Trigger {
                 &format_args!("`{key}` does not apply to the event {event}; remove it"),
             )?;
         }
-        for text in [&self.on, &self.peer, &self.target].into_iter().flatten() {
+        for (text, has_event) in [
+            (&self.on, false),
+            (&self.peer, false),
+            (&self.target, event != EventKind::Now),
+        ] {
+            let Some(text) = text else { continue };
             let node = |name: &str| Node::named(name, first).ok().filter(|node| node.index() < count);
+            let selectors = Selector::parse(Some(text), &node).ok_or_else(|| {
+                let words = Selector::WORDS.map(|(word, _)| word).join(", ");
+                format!("`{text}` selects no node; write {words}, or the name of one of the {count} nodes")
+            })?;
             require(
-                Selector::parse(Some(text), node).is_some(),
+                has_event
+                    || !selectors
+                        .iter()
+                        .any(|it| matches!(it, Selector::Peer | Selector::Pair)),
                 &format_args!(
-                    "`{text}` selects no node; write any, leader, follower, previous, others, or the name of one of the {count} nodes"
+                    "`{text}` needs an event that has happened; use it only as the `target` of an event other than now"
                 ),
             )?;
         }
@@ -279,6 +338,10 @@ impl Trigger {
         require(
             (1..=WITHIN_MS_MAX).contains(&self.wait_ms()),
             &format_args!("`within-ms` is out of range; give 1 to {WITHIN_MS_MAX}"),
+        )?;
+        require(
+            self.hold_ms <= Some(HOLD_MS_MAX),
+            &format_args!("`hold-ms` is out of range; give at most {HOLD_MS_MAX}"),
         )?;
         require(
             self.min_bytes.unwrap_or(0) <= self.max_bytes.unwrap_or(u64::MAX),
@@ -348,6 +411,15 @@ mod tests {
             ),
             (r#"{"event": "ack", "count": 0}"#, "number 1"),
             (r#"{"event": "role", "role": "king"}"#, "role is unknown"),
+            (
+                r#"{"event": "ack", "on": "healthy peer"}"#,
+                "only as the `target`",
+            ),
+            (r#"{"event": "ack", "on": " "}"#, "selects no node"),
+            (r#"{"event": "now", "target": "pair"}"#, "other than now"),
+            (r#"{"event": "now", "on": "n1"}"#, "does not apply"),
+            (r#"{"event": "ack", "hold-ms": 5}"#, "does not apply"),
+            (r#"{"event": "after-fsync", "hold-ms": 1001}"#, "at most 1000"),
             (r#"{"event": "log"}"#, "needs the `text`"),
             (r#"{"event": "fsync"}"#, "before-fsync, after-fsync"),
         ] {

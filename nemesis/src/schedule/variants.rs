@@ -303,7 +303,8 @@ impl FaultVariant {
     }
 
     /// Whether it strikes only where somebody has asked for this very variant: a correct system need not tolerate it.
-    pub(super) fn must_be_asked_for(self) -> bool {
+    #[must_use]
+    pub fn must_be_asked_for(self) -> bool {
         matches!(
             self,
             Self::Traitor(TraitorVariant::Third) | Self::Upgrade(UpgradeVariant::RoundTrip)

@@ -24,6 +24,9 @@ const UNKNOWN_SPEED: Duration = Duration::from_secs(30);
 /// How often the host's disk is probed meanwhile.
 const PROBE_INTERVAL: Duration = Duration::from_secs(2);
 
+/// In the evidence of a run that would have violated the recovery claim on an idle machine.
+pub const OVERLOADED: &str = "the host may be overloaded";
+
 /// What became of a cluster once all faults were healed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Recovery {
@@ -125,7 +128,7 @@ pub(crate) async fn recover(
             return undecided(Some(format!("nor did it within {} s", limits.total.as_secs())));
         }
         return match strain.excuse(cluster.processes()) {
-            Some(excuse) => undecided(Some(format!("the host may be overloaded: {excuse}"))),
+            Some(excuse) => undecided(Some(format!("{OVERLOADED}: {excuse}"))),
             None => Recovery {
                 failure: Some(describe(&apart, limits.total)),
                 ..undecided(None)

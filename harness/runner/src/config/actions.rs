@@ -33,5 +33,9 @@ pub(super) fn name_actions(schedule: &mut Schedule, system: &dyn System) -> Resu
             })?;
         }
     }
+    // Only the first repetition is recorded, so all must have the same actions.
+    if let Some(times) = schedule.repeat {
+        *schedule = schedule.once().repeated(times);
+    }
     Ok(())
 }

@@ -26,5 +26,5 @@ pub(crate) mod upgrade;
 pub use byzantine::{unpromised, unpromised_by, without_trust_in_nodes};
 pub use faults::{Generated, drawn, generate};
 pub use levels::one_level;
-pub use resolve::{draw_seed, plain_name, resolve, usual_op_timeout, usual_rate};
+pub use resolve::{draw_seed, plain_name, resolve, usual_op_timeout, usual_rate, voids_trust_in_clocks};
 pub use unused::hidden;

@@ -242,7 +242,7 @@ fn clocks_can_be_bent(system: &dyn System, nemesis: &[FaultKind]) -> Result<()> 
 }
 
 /// Whether these faults bend clocks further than read modes that trust them must bear: then their claims are void.
-fn voids_trust_in_clocks(system: &dyn System, nemesis: &[FaultKind], options: &[String]) -> bool {
+pub fn voids_trust_in_clocks(system: &dyn System, nemesis: &[FaultKind], options: &[String]) -> bool {
     let bound = options.iter().rev().find_map(|option| {
         option
             .strip_prefix(system.properties().clock_drift_option?)?

@@ -22,6 +22,7 @@
 //! With `at` and `until`, a fault is injected and healed at a [`Trigger`].
 //! With `wait-for-failover = "60s"`, a fault that removes the leader is held for up to that long until the run's first failover.
 
+use std::num::NonZeroU32;
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
@@ -39,6 +40,8 @@ use crate::workload::mix_seed;
 
 /// The size limit of a schedule, in MiB: room for more than 100,000 faults.
 const MIB_MAX: u64 = 16;
+/// The most faults that `repeat` may produce.
+const REPEATED_MAX: usize = 100_000;
 
 /// What stands before the faults of a recorded schedule.
 const HEAD: &str = "\
@@ -58,6 +61,8 @@ struct File {
         skip_serializing_if = "Option::is_none"
     )]
     failover_wait: Option<Span>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    repeat: Option<NonZeroU32>,
     #[serde(default)]
     fault: Vec<Entry>,
 }
@@ -119,15 +124,24 @@ pub fn read(
                 .map_err(|error| fail(&error))?,
         );
     }
-    let schedule = Schedule {
+    let mut schedule = Schedule {
         events,
         waits_for_load: file.waits_for_load,
         failover_wait_ms: file.failover_wait.map(Span::as_millis),
+        repeat: None,
     };
     schedule.validate(nodes).map_err(|error| fail(&error))?;
     for fault in &schedule.events {
         let checked = check(fault, nodes + schedule.spares(), first_node);
         checked.map_err(|error| fail(&format!("in fault {}: {error}", fault.id)))?;
+    }
+    if let Some(times) = file.repeat {
+        if schedule.events.len().saturating_mul(times.get() as usize) > REPEATED_MAX {
+            return Err(fail(&format!(
+                "`repeat = {times}` gives more than {REPEATED_MAX} faults; lower it"
+            )));
+        }
+        schedule = schedule.repeated(times);
     }
     if let Some(late) = schedule
         .events
@@ -178,10 +192,10 @@ fn check(fault: &ScheduledFault, nodes: usize, first_node: u16) -> std::result::
 #[must_use]
 pub fn recorded(schedule: &Schedule, faults: &[Fault], first_node: u16) -> String {
     // Events happen at other nodes in another run, so their faults must not be tied to names.
-    let has_triggers = schedule.triggers().next().is_some();
+    let is_relative = schedule.triggers().next().is_some() || schedule.repeat.is_some();
     let entry = |scheduled: &ScheduledFault| {
         let struck = faults.iter().find(|fault| fault.id == scheduled.id);
-        let chosen = struck.filter(|_| scheduled.variant.chooses_when_it_strikes() && !has_triggers);
+        let chosen = struck.filter(|_| scheduled.variant.chooses_when_it_strikes() && !is_relative);
         let nodes = chosen.map_or(&[][..], |fault| &fault.nodes);
         Entry {
             kind: scheduled.variant.kind(),
@@ -206,7 +220,8 @@ pub fn recorded(schedule: &Schedule, faults: &[Fault], first_node: u16) -> Strin
     let file = File {
         waits_for_load: schedule.waits_for_load,
         failover_wait: schedule.failover_wait_ms.map(Span::millis),
-        fault: schedule.events.iter().map(entry).collect(),
+        repeat: schedule.repeat,
+        fault: schedule.once().events.iter().map(entry).collect(),
     };
     HEAD.to_owned() + &toml::to_string(&file).expect("a schedule is plain data")
 }
@@ -276,6 +291,27 @@ mod tests {
 
     fn fault(more: &str) -> String {
         format!("[[fault]]\nkind = \"kill\"\nvariant = \"one\"\nstart = \"2s\"\nstop = \"4s\"\n{more}\n")
+    }
+
+    #[test]
+    fn a_repeated_schedule_is_expanded_and_recorded_once() {
+        let repeated = |times| parse(&format!("repeat = {times}\n{}", fault("")));
+        let schedule = repeated(3).unwrap();
+        let times: Vec<_> = schedule
+            .events
+            .iter()
+            .map(|it| (it.id, it.start_ms, it.stop_ms))
+            .collect();
+        assert_eq!(times, [(0, 2_000, 4_000), (1, 6_000, 8_000), (2, 10_000, 12_000)]);
+        let text = recorded(&schedule, &[], 1);
+        assert_eq!(
+            (text.matches("[[fault]]").count(), parse(&text).unwrap()),
+            (1, schedule)
+        );
+        for (times, cause) in [(0, "nonzero"), (8, "raise --time-limit"), (u32::MAX, "lower it")] {
+            let error = repeated(times).unwrap_err().to_string();
+            assert!(error.contains(cause), "{error}");
+        }
     }
 
     #[test]

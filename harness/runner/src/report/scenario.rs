@@ -1,14 +1,38 @@
 //! The faults of a run with triggers, in one sentence.
 
-use splitbrain_nemesis::schedule::FaultKind;
-use splitbrain_reports::results::Fault;
+use splitbrain_nemesis::schedule::{FaultKind, Schedule};
+use splitbrain_reports::results::{Fault, Results};
 
 /// More faults make no readable sentence. `shrink` removes those that do not matter.
-const FAULTS_MAX: usize = 8;
+const FAULTS_MAX: usize = 12;
 
 /// What happened, such as "n2 lost power after it synced `epoch` and before it synced `log`"; `None` if no trigger fired.
+/// Of a repeated schedule, it describes the last repetition that began before the counterexample ended.
 #[must_use]
-pub fn scenario(faults: &[Fault]) -> Option<String> {
+pub fn scenario(results: &Results, schedule: &Schedule) -> Option<String> {
+    if schedule.repeat.is_none() {
+        return sentence(&results.faults);
+    }
+    let len = schedule.once().events.len().max(1) as u32;
+    let round = last_fault_before_failure(results)?.id / len;
+    let mut faults = results.faults.clone();
+    faults.retain(|fault| fault.id / len == round);
+    Some(format!("in repetition {}, {}", round + 1, sentence(&faults)?))
+}
+
+/// The last fault that was injected before the counterexample ended, or else before the run did.
+#[must_use]
+pub fn last_fault_before_failure(results: &Results) -> Option<&Fault> {
+    let ops = results.counterexample.iter().flat_map(|found| &found.ops);
+    let end_ns = ops.map(|op| op.end_ns.unwrap_or(op.start_ns)).max();
+    let earlier = results
+        .faults
+        .iter()
+        .filter(|fault| end_ns.is_none_or(|end_ns| fault.start_ns <= end_ns));
+    earlier.max_by_key(|fault| fault.start_ns)
+}
+
+fn sentence(faults: &[Fault]) -> Option<String> {
     if faults.len() > FAULTS_MAX || faults.iter().all(|fault| fault.trigger.is_none()) {
         return None;
     }

@@ -24,6 +24,7 @@ use crate::output;
 use crate::output::summary::rejection;
 use crate::report::messages::{Journals, Summary};
 use crate::report::responders::Scene;
+use crate::report::scenario::scenario;
 use crate::report::write;
 use crate::store::RunFolder;
 use crate::verdict::decision::{self, Stakes};
@@ -48,7 +49,10 @@ pub(super) fn conclude(
     let mut checked = std::mem::take(&mut examined.checked);
     let (run, history) = (&examined.run, &examined.run.history);
     let broken = after.broken.as_ref();
-    troubles.extend(broken.and_then(|broken| broken.unconfirmed_by(&checked.claims)));
+    // Diverged replicas become a claim below.
+    if after.replicas.difference.is_none() {
+        troubles.extend(broken.and_then(|broken| broken.unconfirmed_by(&checked.claims)));
+    }
     let faults = log.faults();
     let replicas = after.last_reads.as_ref().map(|reads| {
         // A user's system may give one version to concurrent writes.
@@ -176,6 +180,10 @@ pub(super) fn conclude(
         ended,
         check_ms: examined.check_time.as_secs_f64() * 1e3,
     };
+    let events = scenario(&results, &test.schedule);
+    results
+        .notes
+        .extend(events.map(|sentence| format!("events: {sentence}")));
     if verdict == RunVerdict::Unknown && after.interrupted.is_none() {
         results
             .notes

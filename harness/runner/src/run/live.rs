@@ -244,7 +244,8 @@ impl Stage<'_> {
         let nemesis = nemesis.map_err(|error| crate::failure::host("starting the nemesis", &error))?;
         let clocks = self.read_clocks()?;
         let played = self.until_time_is_up(view, &mut clients, &nemesis).await;
-        after.broken = self.early.end();
+        let diverged = self.has_diverged(view).then(|| Broken::diverged(clock.now_ns()));
+        after.broken = self.early.end().or(diverged);
         // Heal first: what is drained afterwards then has a cluster that can answer.
         nemesis.stop();
         let conducted = tokio::task::spawn_blocking(|| {
@@ -364,6 +365,11 @@ impl Stage<'_> {
             _ = interrupted.wait_for(Option::is_some) => {}
         }
         Ok(())
+    }
+
+    /// Whether different digests of one version end the load.
+    fn has_diverged(&self, view: &View) -> bool {
+        self.early.is_active() && view.compared().difference.is_some()
     }
 
     /// How many nodes belong to the cluster where no fault changes that: the first ones.
@@ -494,6 +500,9 @@ impl Stage<'_> {
                     (ok_before, tick_before) = (tally.ok, now);
                     if self.log.faults().is_empty() {
                         view.fell_silent.store(view.is_silent(), Ordering::Relaxed);
+                    }
+                    if self.has_diverged(view) {
+                        return Ok(());
                     }
                     if self.is_ended_by_suite() || nemesis.has_failed() || clients.load().malformed.get().is_some() {
                         // Told when the nemesis is joined, or with the last ops: a run without its faults shows nothing, and one

@@ -9,7 +9,6 @@ use super::record::Recorded;
 use crate::cluster::container;
 use crate::config::test_file::Test;
 use crate::faults::actions;
-use crate::report::scenario::scenario;
 use crate::verdict::evidence;
 use crate::workload::ops::OWN_RULE;
 
@@ -51,11 +50,10 @@ pub(super) fn notes(
     }
     if examined.shortage.is_none() && !examined.run.history.origin.is_empty() {
         notes.push(match test.ops() {
-            None => "all ops were checked, a few keys at a time; the timeline and the plots show a sample of them, and percentiles of staleness are upper bounds",
+            None => "all ops were checked, a few keys at a time; the timeline and the plots show a sample of them",
             Some(_) => "all ops were checked; the timeline and the plots show a sample of them",
         }.to_owned());
     }
-    notes.extend(scenario(&log.faults()).map(|sentence| format!("events: {sentence}")));
     if test.upgrade_to.is_some() && !test.nemesis.contains(&FaultKind::Upgrade) {
         notes.push("--upgrade-to had no effect; add the fault upgrade".to_owned());
     }

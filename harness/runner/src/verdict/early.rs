@@ -111,6 +111,11 @@ impl Early {
         Ok(early)
     }
 
+    /// Whether a violation ends the load.
+    pub(crate) fn is_active(&self) -> bool {
+        self.stop.is_some()
+    }
+
     /// Waits until a claim is broken: for ever, if none is.
     pub(crate) async fn violation(&self) {
         let mut found = self.found.clone();
@@ -223,6 +228,14 @@ fn processor_time() -> Duration {
 }
 
 impl Broken {
+    /// Two nodes have reported different digests of one version.
+    pub(crate) fn diverged(at_ns: u64) -> Self {
+        Self {
+            what: "replicas have diverged".to_owned(),
+            at_ns,
+        }
+    }
+
     /// When and why the load ended, which had begun at `load_start_ns`.
     pub(crate) fn told(&self, load_start_ns: u64) -> String {
         format!(

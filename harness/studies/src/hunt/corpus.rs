@@ -144,6 +144,7 @@ mod tests {
             load_ms: 9_000,
             schedule: Schedule::generate(seed, &[FaultKind::Kill], 9_000, &intervals, 3).unwrap(),
             seed,
+            ..Trial::default()
         }
     }
 

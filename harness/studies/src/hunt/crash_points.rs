@@ -16,6 +16,8 @@ use splitbrain_nemesis::schedule::{
 use splitbrain_reports::results::Fault;
 
 use super::field::Field;
+use super::loads::Load;
+use super::pacing::Times;
 use super::trial::Trial;
 use crate::workload::Random;
 
@@ -46,23 +48,9 @@ pub struct CrashPoint {
     pub all: bool,
 }
 
-/// The time scale of the system.
-#[derive(Clone, Copy)]
-pub(super) struct Times {
-    pub(super) start_ms: u64,
-    pub(super) failover_ms: u64,
-}
-
-impl Times {
-    /// About how long a run takes.
-    pub(super) fn run_ms(self) -> u64 {
-        SNAPSHOT_MS + CRASHES_PER_RUN as u64 * self.phase_ms()
-    }
-
-    /// How long a phase takes at most.
-    fn phase_ms(self) -> u64 {
-        1_000 + 2 * self.start_ms.max(self.failover_ms)
-    }
+/// About how long a run takes.
+pub(super) fn run_ms(times: Times) -> u64 {
+    SNAPSHOT_MS + CRASHES_PER_RUN as u64 * times.phase_ms()
 }
 
 /// A phase, and the fault that provokes it.
@@ -207,11 +195,20 @@ impl CrashPoints {
             }
         }
         (0..).zip(&mut faults).for_each(|(id, fault)| fault.id = id);
-        let load = field.durability_load(&mut self.random);
+        let workload = field.registers_or_any(&mut self.random);
+        // Some operations happen only after many writes.
+        let needs_writes = |(of, _, crash): &(u64, _, Crash)| {
+            *of == seed
+                && (crash.attempts > 0
+                    || [STEADY, SNAPSHOT].contains(&self.points[crash.point].phase.as_str()))
+        };
+        let is_heavy = self.points.is_empty() || self.running.iter().any(needs_writes);
+        let load = if is_heavy { Load::Durability } else { Load::Light };
+        let load = load.flags(field, workload, &[FaultKind::Power], 0, &mut self.random);
         let schedule = Schedule {
             events: faults,
             waits_for_load: true,
-            failover_wait_ms: None,
+            ..Schedule::default()
         };
         let trial = Trial {
             nodes: field.sizes[0],
@@ -220,6 +217,7 @@ impl CrashPoints {
             load_ms: now_ms,
             schedule,
             seed,
+            strategy: "crash-points".to_owned(),
         };
         (!trial.schedule.events.is_empty()).then_some(trial)
     }

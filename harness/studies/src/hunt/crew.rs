@@ -17,17 +17,22 @@ use crate::failure::{Failure, Result};
 use crate::program::wait;
 
 /// Another run begins only where this share of the processors was idle: busier machines make late elections and late answers.
-const IDLE_MIN: f64 = 0.3;
+const IDLE_MIN: f64 = 0.15;
 /// How much memory must be available for another run, in kilobytes.
 const MEMORY_MIN_KB: u64 = 1_000_000;
-/// How many runs there are for each processor, at most.
-const PER_PROCESSOR_MAX: usize = 4;
-/// How long the processors are looked at after a run has begun: by then its nodes have started.
+/// The most runs per processor. A cluster that starts slowly is idle at first, so its load shows too late to rely on it.
+const PER_PROCESSOR_MAX: usize = 12;
+const PER_PROCESSOR_SLOW: usize = 4;
+const SLOW_START: Duration = Duration::from_secs(3);
+/// How long the processors are measured after a run has begun: by then its nodes have started.
 const LOOK: Duration = Duration::from_millis(700);
+const LOOK_BUNDLED: Duration = Duration::from_millis(250);
 
 /// A run that has ended.
 pub(super) struct Ended {
+    /// As it was generated, and as it was fitted to the time scale and the budget.
     pub(super) trial: Trial,
+    pub(super) fitted: Trial,
     pub(super) output: io::Result<Output>,
     /// Whether a signal was passed on to it: what it found by then is only a part.
     pub(super) was_cut_short: bool,
@@ -38,15 +43,18 @@ pub(super) struct Crew {
     running: JoinSet<Ended>,
     /// How many there are to be; as many as the machine bears, where nobody says.
     jobs: Option<usize>,
+    /// A bundled system is known to be small and to start at once.
+    is_bundled: bool,
     /// When the processors were looked at last, and what they had done by then.
     looked: Option<(Instant, Processors)>,
 }
 
 impl Crew {
-    pub(super) fn new(jobs: Option<usize>) -> Self {
+    pub(super) fn new(jobs: Option<usize>, is_bundled: bool) -> Self {
         Self {
             running: JoinSet::new(),
             jobs,
+            is_bundled,
             looked: None,
         }
     }
@@ -62,8 +70,13 @@ impl Crew {
         if let Some(jobs) = self.jobs {
             return self.running.len() < jobs;
         }
-        let most = PER_PROCESSOR_MAX * available_parallelism().map_or(1, usize::from);
-        if self.running.is_empty() {
+        let processors = available_parallelism().map_or(1, usize::from);
+        let (least, most, look) = match self.is_bundled {
+            true => (2 * processors, PER_PROCESSOR_MAX, LOOK_BUNDLED),
+            false if start.is_zero() || start > SLOW_START => (1, PER_PROCESSOR_SLOW, LOOK.max(start)),
+            false => (1, PER_PROCESSOR_MAX, LOOK.max(start)),
+        };
+        if self.running.len() < least {
             return true;
         }
         let now = Processors::now(simulators);
@@ -71,12 +84,12 @@ impl Crew {
             self.looked = now.map(|now| (Instant::now(), now));
             return false;
         };
-        if at.elapsed() < LOOK.max(start) {
+        if at.elapsed() < look {
             return false;
         }
         self.looked = None;
         let is_idle = now.is_some_and(|now| now.idle_since(before) >= IDLE_MIN);
-        is_idle && self.running.len() < most && memory_kb().is_none_or(|kb| kb >= MEMORY_MIN_KB)
+        is_idle && self.running.len() < most * processors && memory_kb().is_none_or(|kb| kb >= MEMORY_MIN_KB)
     }
 
     /// Begins a run.
@@ -85,7 +98,7 @@ impl Crew {
     /// [`Failure::Host`] if it cannot be started.
     pub(super) fn begin(
         &mut self,
-        trial: Trial,
+        [trial, fitted]: [Trial; 2],
         mut command: Command,
         interrupts: &watch::Receiver<Option<Exit>>,
     ) -> Result<()> {
@@ -99,6 +112,7 @@ impl Crew {
             let (output, was_cut_short) = wait(child, interrupts).await;
             Ended {
                 trial,
+                fitted,
                 output,
                 was_cut_short,
             }
@@ -186,20 +200,12 @@ mod tests {
 
     #[tokio::test]
     async fn no_more_run_than_were_asked_for() {
-        let mut crew = Crew::new(Some(1));
+        let mut crew = Crew::new(Some(1), true);
         assert!(crew.has_room(Duration::ZERO, &[]));
         let (_signal, interrupts) = watch::channel(None);
-        let trial = Trial {
-            nodes: 3,
-            observers: 0,
-            load: Vec::new(),
-            load_ms: 1,
-            schedule: splitbrain_nemesis::schedule::Schedule::default(),
-            seed: 1,
-        };
         let mut sleeping = Command::new("sleep");
         sleeping.arg("60");
-        crew.begin(trial, sleeping, &interrupts).unwrap();
+        crew.begin(Default::default(), sleeping, &interrupts).unwrap();
         assert!(!crew.has_room(Duration::ZERO, &[]));
         assert!(crew.next(Duration::from_millis(10)).await.unwrap().is_none());
         crew.dismiss().await;

@@ -4,12 +4,13 @@ use splitbrain_nemesis::facility::Facility;
 use splitbrain_nemesis::process::find_faketime;
 use splitbrain_nemesis::sandbox::{self, Probe};
 use splitbrain_nemesis::schedule::{ANY_ACTION, FaultKind, FaultVariant, Feature};
-use splitbrain_systems::{Asked, Clocks, MembershipChanges, System};
+use splitbrain_systems::{Clocks, MembershipChanges, System};
 
 use super::trial::Trial;
 use super::worth::Worth;
 use crate::catalog;
 use crate::claims;
+use crate::config::voids_trust_in_clocks;
 use crate::failure::{Failure, Result};
 use crate::workload::{Random, Workload};
 
@@ -18,31 +19,12 @@ use crate::workload::{Random, Workload};
 const KINDS_MAX: u64 = 4;
 /// How often registers are asked for, in ten runs: they show most of what goes wrong between nodes.
 const REGISTERS_OF_TEN: u64 = 7;
-/// How many requests a second a bundled system gets: enough that clients meet at every moment, few enough for several clusters side by
-/// side.
-const RATE: f64 = 1_000.0;
-/// The same for systems of others.
-const RATE_FOREIGN: f64 = 400.0;
-/// About as many writes as a cluster takes on a small machine, to so many keys that few are overwritten. That is more than a
-/// system's usual limit on purpose: it is to fall behind.
-const FLOOD_RATE: f64 = 2_000.0;
-const FLOOD: [(&str, &str); 4] = [
-    ("concurrency", "20n"),
-    ("readers", "0"),
-    ("keys", "2000"),
-    ("key-distribution", "uniform"),
-];
-
-/// A lost write is seldom overwritten before it is read.
-const MANY_KEYS: [(&str, &str); 3] = [
-    ("keys", "2000"),
-    ("key-distribution", "uniform"),
-    ("mix", "read=10,write=90"),
-];
 
 /// What may be varied.
 pub(super) struct Field {
     pub(super) system: &'static dyn System,
+    /// The options of the system, as `NAME=VALUE`.
+    pub(super) options: Vec<String>,
     /// The kinds of fault, and how often each is drawn at first.
     pub(super) kinds: Vec<(FaultKind, u32)>,
     pub(super) workloads: Vec<&'static Workload>,
@@ -57,6 +39,7 @@ pub(super) struct Field {
 pub(super) struct Wanted<'a> {
     pub(super) faults: &'a [String],
     pub(super) workloads: &'a [String],
+    pub(super) options: &'a [String],
     pub(super) nodes: Option<u16>,
     pub(super) has_upgrade: bool,
 }
@@ -99,6 +82,7 @@ impl Field {
         }
         Ok(Self {
             system,
+            options: wanted.options.to_vec(),
             kinds,
             workloads,
             sees_messages: is_possible(FaultKind::Hold, system, &probe),
@@ -114,10 +98,10 @@ impl Field {
         self.kinds.iter().any(|(known, _)| *known == kind)
     }
 
-    /// A system file may have lost an action since a corpus was saved.
-    fn has_variant(&self, variant: FaultVariant) -> bool {
+    /// Whether the system must tolerate this variant, and has it. Its file may have lost an action since a corpus was saved.
+    pub(super) fn has_variant(&self, variant: FaultVariant) -> bool {
         let FaultVariant::Action(name) = variant else {
-            return true;
+            return !variant.must_be_asked_for();
         };
         name == ANY_ACTION
             || self
@@ -184,124 +168,42 @@ impl Field {
             .iter()
             .copied()
             .partition(|workload| workload.ops.is_none());
-        let of =
-            |some: &[&'static Workload], random: &mut Random| some[random.below(some.len() as u64) as usize];
         match (registers.is_empty(), others.is_empty()) {
-            (true, _) => of(&others, random),
-            (false, true) => of(&registers, random),
-            _ if random.below(10) < REGISTERS_OF_TEN => of(&registers, random),
-            _ => of(&others, random),
+            (true, _) => random.choose(&others),
+            (false, true) => random.choose(&registers),
+            _ if random.below(10) < REGISTERS_OF_TEN => random.choose(&registers),
+            _ => random.choose(&others),
         }
     }
 
-    /// What clients ask for, and how: few keys, on which they meet and stale reads show; many, of which a lost write is not
-    /// overwritten before somebody misses it; or as `run` does it.
-    pub(super) fn load(
-        &self,
-        workload: &Workload,
-        kinds: &[FaultKind],
-        observers: u16,
-        random: &mut Random,
-    ) -> Vec<(String, String)> {
-        let mut load = vec![("workload", workload.name.to_owned())];
-        if workload.ops.is_none() {
-            load.push(("rate", self.rate().to_string()));
-            match random.below(3) {
-                0 => load.extend([
-                    ("keys", (5 + random.below(20)).to_string()),
-                    ("key-distribution", "uniform".to_owned()),
-                ]),
-                1 => load.extend(MANY_KEYS.map(|(flag, value)| (flag, value.to_owned()))),
-                _ => {}
-            }
-        }
-        load.extend(
-            self.read_mode(workload, kinds, observers, random)
-                .map(|mode| ("read-mode", mode.to_owned())),
-        );
-        load.into_iter()
-            .map(|(flag, value)| (flag.to_owned(), value))
-            .collect()
+    /// Registers, unless the hunt excludes them.
+    pub(super) fn registers_or_any(&self, random: &mut Random) -> &'static Workload {
+        let registers = self.workloads.iter().find(|workload| workload.ops.is_none());
+        registers.copied().unwrap_or_else(|| self.workload(random))
     }
 
-    /// The rate of operations on registers.
-    fn rate(&self) -> f64 {
-        let rate = if self.system.is_bundled() {
-            RATE
-        } else {
-            RATE_FOREIGN
-        };
-        rate.min(self.system.properties().rate_max)
+    /// Whether only a test suite sends requests.
+    pub(super) fn is_driverless(&self) -> bool {
+        self.system
+            .properties()
+            .file
+            .is_some_and(|file| file.is_driverless())
     }
 
-    /// Writes to many registers, all of which are read in the end; where these are not asked for, any other load.
-    pub(super) fn durability_load(&self, random: &mut Random) -> Vec<(String, String)> {
-        let Some(registers) = self.workloads.iter().find(|workload| workload.ops.is_none()) else {
-            return self.load(self.workload(random), &[FaultKind::Power], 0, random);
-        };
-        let rate = self.rate().to_string();
-        let load = [("workload", registers.name), ("rate", &rate)]
-            .into_iter()
-            .chain(MANY_KEYS);
-        load.map(|(flag, value)| (flag.to_owned(), value.to_owned()))
-            .collect()
+    /// Whether a read mode relies on clocks.
+    pub(super) fn has_leases(&self) -> bool {
+        self.system.read_modes().iter().any(|mode| mode.trusts_clocks)
     }
 
-    /// A flood of writes to registers; where these are not asked for, any other load.
-    pub(super) fn flood(&self, kind: FaultKind, random: &mut Random) -> Vec<(String, String)> {
-        match self.workloads.iter().find(|workload| workload.ops.is_none()) {
-            Some(registers) => {
-                let mix = if self.system.properties().has_cas {
-                    "read=10,write=55,cas=35"
-                } else {
-                    "read=10,write=90"
-                };
-                // A file's rate is what its servers can sustain on a small machine.
-                let stated = self.system.properties().file.and_then(|file| file.default_rate());
-                let rate = stated
-                    .map_or(FLOOD_RATE, |rate| FLOOD_RATE.min(4.0 * rate))
-                    .to_string();
-                let load = [("workload", registers.name), ("mix", mix), ("rate", &rate)]
-                    .into_iter()
-                    .chain(FLOOD);
-                load.map(|(flag, value)| (flag.to_owned(), value.to_owned()))
-                    .collect()
-            }
-            None => self.load(self.workload(random), &[kind], 0, random),
-        }
-    }
-
-    /// One read mode alone, whose reads are then dense; `None` for all together, which half of the runs have.
-    fn read_mode(
-        &self,
-        workload: &Workload,
-        kinds: &[FaultKind],
-        observers: u16,
-        random: &mut Random,
-    ) -> Option<&'static str> {
-        let has_levels = self.system.properties().driver.has_isolation_levels();
-        let bends_clocks = kinds.iter().any(|kind| kind.strikes_clocks());
-        let lies = kinds.contains(&FaultKind::Traitor);
-        let modes = self.system.read_modes().iter().filter(|mode| {
-            !self.system.properties().unsafe_modes.contains(&mode.name)
-                && (observers > 0 || mode.asked == Asked::Voters)
-                && !(bends_clocks && mode.trusts_clocks)
-                && !(lies
-                    && self
-                        .system
-                        .properties()
-                        .modes_that_trust_nodes
-                        .contains(&mode.name))
-                && claims::judged(self.system, workload, &[mode], true, None).is_ok()
-        });
-        let modes: Vec<&str> = modes.map(|mode| mode.name).collect();
-        let alone = has_levels || random.below(2) == 0;
-        (alone && !modes.is_empty()).then(|| modes[random.below(modes.len() as u64) as usize])
+    /// Whether these faults skew clocks more than such a mode must tolerate. Only an option states a bound on drift.
+    pub(super) fn breaks_leases(&self, kinds: &[FaultKind]) -> bool {
+        voids_trust_in_clocks(self.system, kinds, &self.options)
+            || self.system.properties().clock_drift_option.is_none() && kinds.contains(&FaultKind::Drift)
     }
 
     /// How many nodes have a vote, and how many have none.
     pub(super) fn cluster(&self, kinds: &[FaultKind], random: &mut Random) -> (u16, u16) {
-        let voters = self.sizes[random.below(self.sizes.len() as u64) as usize];
+        let voters = random.choose(&self.sizes);
         let come_and_go = kinds.contains(&FaultKind::Membership)
             && matches!(self.system.coming_and_going(), MembershipChanges::Observers);
         let observers = self.system.has_observers() && (come_and_go || random.below(3) == 0);
@@ -374,28 +276,31 @@ fn usual_weight(kind: FaultKind) -> u32 {
 }
 
 #[cfg(test)]
-mod tests {
-    use splitbrain_collections::SortedSet;
-
-    use super::*;
-
-    #[test]
-    fn every_level_is_tried_but_the_one_that_is_known_to_break() {
-        let (system, _) = catalog::subject("galera").unwrap();
-        let field = Field {
-            sees_messages: false,
-            sees_files: false,
-            system,
-            kinds: Vec::new(),
-            workloads: catalog::served(system),
-            sizes: vec![3],
-        };
-        let mut random = Random::new(1, "modes");
-        let tried: SortedSet<_> = (0..200)
-            .filter_map(|_| field.read_mode(field.workloads[0], &[], 0, &mut random))
+impl Field {
+    /// The field of a system on a machine that supports everything.
+    pub(super) fn unrestricted(name: &str) -> Self {
+        let system = catalog::system(name).unwrap();
+        let mut kinds: Vec<_> = FaultKind::all()
+            .into_iter()
+            .map(|kind| (kind, usual_weight(kind)))
             .collect();
-        let modes = system.read_modes().iter().map(|mode| mode.name);
-        let left_out: Vec<_> = modes.filter(|mode| !tried.contains(mode)).collect();
-        assert_eq!(left_out, ["prepared-synced"]);
+        let sizes = usual_sizes(system);
+        kinds.retain(|(kind, weight)| {
+            *weight > 0
+                && *kind != FaultKind::Upgrade
+                && suits(*kind, system)
+                && !kind.variants(sizes[0].into()).is_empty()
+        });
+        let mut workloads = catalog::served(system);
+        workloads.retain(|workload| !workload.is_unsafe && claims::can_judge(system, workload));
+        Self {
+            system,
+            options: Vec::new(),
+            kinds,
+            workloads,
+            sizes,
+            sees_messages: true,
+            sees_files: true,
+        }
     }
 }

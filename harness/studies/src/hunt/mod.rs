@@ -1,22 +1,14 @@
-//! `hunt`: looks for a broken claim without knowing where.
+//! `hunt`: searches for a violation without a recipe.
 //!
 //! ```text
-//!            ┌──────────────── memory: runs that showed something new, what faults were worth ◀──┐
-//!            ▼                                                                                    │
-//! breeder: drawn, changed, crossed ─▶ crew: runs side by side ─▶ a broken claim? ─ no ─▶ what was new
-//!                                                                       │ yes
-//!                                                                       ▼
-//!                                                                made smaller, and left
+//!    ┌──────────────────── corpus: runs and faults that reached new coverage ◀──┐
+//!    ▼                                                                          │ no
+//! breeder: each strategy in turn ─▶ crew: runs in parallel ─────────────▶ a violation? ─ yes ─▶ shrink
 //! ```
 //!
-//! The bundled protocols are simulated at the same time, with what processor time that leaves (`simulator.rs`).
-//!
-//! Runs come from bursts of timed faults, from chains of faults at events (`episodes.rs`), and from `crash_points.rs`.
-//!
-//! Each run is short, on a small cluster, with a dozen faults or more of 20 ms to 2.5 s in bursts, and ends with the first broken claim.
-//! What nodes say to each other around a fault is seen from outside (`run --sights`). Where that was new, the run is kept, and others
-//! are made of it (Mallory: Meng et al., CCS 2023); and each feature of a fault, such as its kind, its length or the quiet
-//! before it, comes the more often the more it has led to news (`worth.rs`).
+//! Most runs are episodes of faults at events (`episodes/`). The others have bursts of timed faults, or test `crash_points.rs`.
+//! Coverage is the traffic between nodes around a fault, as `run --coverage` records it (Mallory: Meng et al., CCS 2023).
+//! The bundled protocols are simulated at the same time, with the CPU time that is left (`simulator.rs`).
 
 mod breeder;
 mod corpus;
@@ -25,13 +17,16 @@ mod crashes;
 mod crew;
 mod episodes;
 mod field;
+mod loads;
 mod pacing;
 mod progress;
 mod promising;
 mod record;
+mod script;
 mod search;
 mod seen;
 mod simulator;
+mod stalls;
 mod trial;
 mod worth;
 
@@ -40,6 +35,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 pub use crash_points::CrashPoint;
 pub use record::{Failed, Found, Record, Seen};
+pub(crate) use script::REST_MS;
 use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_reports::results::SystemError;
 use splitbrain_systems::System;
@@ -151,6 +147,7 @@ pub fn hunt(options: &HuntOptions) -> Result<Exit> {
         &Wanted {
             faults: &options.nemesis,
             workloads: &options.workload,
+            options: &options.option,
             nodes: options.nodes,
             has_upgrade: options.upgrade_to.is_some(),
         },

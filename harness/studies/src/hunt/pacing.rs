@@ -1,6 +1,6 @@
 //! Fitting the runs of a hunt to the system's failover time.
 //!
-//! Trials are generated, and stored in the corpus, for a fast system. For a slow one they are stretched just before they run.
+//! Timed faults are generated, and stored in the corpus, for a fast system. For a slow one they are stretched just before they run.
 
 use std::time::Duration;
 
@@ -10,6 +10,7 @@ use splitbrain_nemesis::schedule::FaultVariant;
 use splitbrain_reports::results::Results;
 
 use super::field::Field;
+use super::loads::Load;
 use super::trial::Trial;
 use crate::calibrate;
 use crate::time_scale::{self, FAILOVER_WAIT, Failover, TimeScale, stretch_for, stretched_ms};
@@ -33,7 +34,28 @@ const STRETCHED_MS: u64 = 10_000;
 /// A stretched run needs time for at least this many failovers.
 const FAILOVERS_MIN: u32 = 4;
 
-/// What is known about the system's failover time.
+/// The failover time of a bundled or leaderless system, and the guess for one that has not been measured yet.
+const FAILOVER_FAST: Span = Span::millis(400);
+const FAILOVER_GUESS: Span = Span::seconds(3);
+
+/// The time scale of the system.
+#[derive(Clone, Copy)]
+pub(super) struct Times {
+    /// How long a cluster usually takes to serve its first client; 0 until a run has ended.
+    pub(super) start_ms: u64,
+    pub(super) failover_ms: u64,
+    /// Whether another node may replace the leader.
+    pub(super) fails_over: bool,
+}
+
+impl Times {
+    /// How long an election or a recovery takes at most.
+    pub(super) fn phase_ms(self) -> u64 {
+        1_000 + 2 * self.start_ms.max(self.failover_ms)
+    }
+}
+
+/// What is known about the system's speed.
 pub(super) struct Pacing {
     scale: TimeScale,
     /// The fault of the run that measures it, if that is needed and possible.
@@ -42,6 +64,8 @@ pub(super) struct Pacing {
     probing: Option<u64>,
     probes: u64,
     runs: u64,
+    /// How long each cluster took to serve its first client, sorted.
+    starts_ms: Vec<u64>,
 }
 
 impl Pacing {
@@ -53,6 +77,7 @@ impl Pacing {
             probing: None,
             probes: 0,
             runs: 0,
+            starts_ms: Vec::new(),
         }
     }
 
@@ -75,6 +100,20 @@ impl Pacing {
         self.scale.failover_time.map(Span)
     }
 
+    pub(super) fn times(&self) -> Times {
+        let assumed = if self.awaits_failover() {
+            FAILOVER_GUESS
+        } else {
+            FAILOVER_FAST
+        };
+        Times {
+            // A busy machine only ever adds to it.
+            start_ms: self.starts_ms.get(self.starts_ms.len() / 4).copied().unwrap_or(0),
+            failover_ms: self.failover_time().unwrap_or(assumed).as_millis(),
+            fails_over: self.scale.failover != Failover::Never,
+        }
+    }
+
     /// A run that holds a fault at the leader until a failover, if one is due in a hunt with this much time `left`.
     pub(super) fn probe(&mut self, field: &Field, seed: u64, left: Duration) -> Option<Trial> {
         let is_due = self.probes == 0 || self.probes < PROBES_MAX && self.scale.failover_time.is_none();
@@ -88,15 +127,20 @@ impl Pacing {
         Some(Trial {
             nodes: field.sizes[0],
             observers: 0,
-            load: field.load(field.workloads[0], &[variant.kind()], 0, &mut random),
+            load: Load::Varied.flags(field, field.workloads[0], &[variant.kind()], 0, &mut random),
             load_ms: calibrate::LOAD.as_millis(),
             schedule: calibrate::schedule(variant, wait.min(left / 3)),
             seed: *self.probing.insert(random.below(u64::from(u32::MAX))),
+            strategy: "failover".to_owned(),
         })
     }
 
     /// Takes the failover time from the run that was to measure it. In other runs a leader may have handed over, which is faster.
     pub(super) fn learn(&mut self, trial: &Trial, results: Option<&Results>) {
+        if let Some(ms) = results.and_then(|results| Some(results.first_ok_ms? as u64)) {
+            self.starts_ms
+                .insert(self.starts_ms.partition_point(|other| *other < ms), ms);
+        }
         if self.probing.take_if(|seed| *seed == trial.seed).is_some() && self.scale.failover_time.is_none() {
             self.scale.failover_time = results.and_then(calibrate::failover_time).map(|time| time.0);
         }
@@ -105,6 +149,10 @@ impl Pacing {
     /// The trial as it is to run, if `left` is the time that remains for its load and its recovery.
     pub(super) fn fit(&mut self, trial: &Trial, left: Duration) -> Trial {
         let mut trial = trial.clone();
+        if trial.has_triggers() {
+            trial.limit_waits(Span(left).as_millis());
+            return trial;
+        }
         let (factor, time) = (
             stretch_for(self.scale.failover_time),
             self.scale.failover_time.unwrap_or_default(),
@@ -134,21 +182,15 @@ mod tests {
     use splitbrain_nemesis::schedule::{FaultKind, Intervals, Schedule};
 
     use super::*;
-    use crate::catalog;
     use crate::config::resolve;
     use crate::options::RunOptions;
 
     fn pacing(system: &str) -> (Pacing, Field) {
         let options = RunOptions::from_command(&format!("splitbrain run --system {system}")).unwrap();
         let scale = TimeScale::of(&resolve(options).unwrap()).unwrap();
-        let system = catalog::system(system).unwrap();
         let field = Field {
-            sees_messages: false,
-            sees_files: false,
-            system,
             kinds: vec![(FaultKind::Kill, 1)],
-            workloads: catalog::served(system),
-            sizes: vec![3],
+            ..Field::unrestricted(system)
         };
         (Pacing::new(scale, &field), field)
     }
@@ -177,6 +219,7 @@ mod tests {
             schedule: Schedule::generate(1, &[FaultKind::Kill], 9_000, &Intervals::for_time_limit(9_000), 3)
                 .unwrap(),
             seed: 1,
+            ..Trial::default()
         };
         let (mut pacing, field) = pacing("etcd");
         let measured = |ms| Results {

@@ -84,6 +84,9 @@ pub struct Found {
     /// The faults and the events at which they were injected, if they are few.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub events: Option<String>,
+    /// The strategy that generated the run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub strategy: Option<String>,
     /// The run; none where the simulator has found it.
     pub run: Option<PathBuf>,
     /// The command that repeats it.

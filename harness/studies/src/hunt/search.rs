@@ -5,6 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use splitbrain_nemesis::schedule::Schedule;
 use splitbrain_reports::results::{Claim, ClaimVerdict, Results, RunVerdict, SystemError};
 use tokio::process::Command;
 use tokio::runtime;
@@ -13,7 +14,7 @@ use tokio::sync::watch;
 use super::HuntOptions;
 use super::breeder::Breeder;
 use super::corpus::Corpus;
-use super::crash_points::{CrashPoints, Times};
+use super::crash_points::{self, CrashPoints};
 use super::crew::{Crew, Ended};
 use super::field::Field;
 use super::pacing::Pacing;
@@ -21,6 +22,7 @@ use super::progress::Progress;
 use super::record::{Failed, Found, Record, Seen, beginning};
 use super::seen::sights_of;
 use super::simulator::{Caught, Simulator};
+use super::stalls::Stalls;
 use super::trial::Trial;
 use crate::adopt::{settle, take_over};
 use crate::exit::Exit;
@@ -39,7 +41,7 @@ const TRIED: &str = "tried";
 /// How long a run takes beyond its load, about: none begins that would end later than the search.
 const BEYOND_LOAD: Duration = Duration::from_secs(3);
 /// How often it is looked whether another run can begin.
-const LOOK: Duration = Duration::from_millis(200);
+const LOOK: Duration = Duration::from_millis(50);
 /// So many runs that cannot be started are no accident.
 const REFUSED_MAX: u32 = 5;
 /// How long nodes may write on after their run was ended.
@@ -48,9 +50,9 @@ const LAST_WRITES: Duration = Duration::from_secs(1);
 const FAILED_MAX: usize = 5;
 
 /// Every so many runs test crash points, while any remain.
-const CRASH_POINTS_EVERY: u64 = 6;
-/// The failover time of a system for which none was measured, in milliseconds.
-const FAILOVER_MS_DEFAULT: u64 = 400;
+const CRASH_POINTS_EVERY: u64 = 12;
+/// How long the search for a violation continues after a node of a bundled system has crashed.
+const AFTER_CRASH: Duration = Duration::from_secs(15);
 
 /// Why a search ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -89,11 +91,12 @@ pub(super) struct Search<'a> {
     corpus: Corpus,
     memory: Option<PathBuf>,
     /// The first run in which a node of a bundled system crashed. It is the result unless a claim is violated.
-    crashed: Option<Stored>,
+    crashed: Option<(Stored, Instant)>,
     /// Whether what was seen decides what is tried.
     is_guided: bool,
     breeder: Breeder,
     crash_points: CrashPoints,
+    stalls: Stalls,
     /// The number of runs that were started.
     started: u64,
     crew: Crew,
@@ -126,13 +129,14 @@ impl<'a> Search<'a> {
             budget: options.budget.0,
             breeder: Breeder::new(seed, &field),
             crash_points: CrashPoints::new(&field, seed),
+            stalls: Stalls::default(),
             started: 0,
+            crew: Crew::new(options.jobs, field.system.is_bundled()),
             field,
             corpus,
             memory,
             crashed: None,
             is_guided: !options.unguided,
-            crew: Crew::new(options.jobs),
             simulated,
             simulators: Vec::new(),
             nodes: options.nodes,
@@ -174,7 +178,8 @@ impl<'a> Search<'a> {
             self.crew.dismiss().await;
             ended
         });
-        if let Some(Stored { results, folder }) = self.crashed.take().filter(|_| self.record.found.is_none())
+        if let Some((Stored { results, folder }, _)) =
+            self.crashed.take().filter(|_| self.record.found.is_none())
         {
             self.record.failed.retain(|failed| failed.run != folder);
             self.keep(results, &folder);
@@ -204,13 +209,24 @@ impl<'a> Search<'a> {
             if let Some(exit) = *interrupts.borrow() {
                 return Ok(Stop::Signal(exit));
             }
-            let start = Duration::from_millis(self.breeder.start_ms());
+            if self
+                .crashed
+                .as_ref()
+                .is_some_and(|(_, at)| at.elapsed() > AFTER_CRASH)
+            {
+                return Ok(Stop::Found);
+            }
+            let start = Duration::from_millis(self.pacing.times().start_ms);
             let simulators: Vec<u32> = self
                 .simulators
                 .iter()
                 .filter_map(|simulator| simulator.pid)
                 .collect();
-            if self.crew.has_room(start, &simulators) && !self.begin(interrupts)? && self.crew.len() == 0 {
+            let has_room = match self.stalls.is_exclusive() {
+                true => self.crew.len() == 0,
+                false => self.crew.has_room(start, &simulators),
+            };
+            if has_room && !self.begin(interrupts)? && self.crew.len() == 0 {
                 return Ok(Stop::Budget);
             }
             if let Some(ended) = self.crew.next(LOOK).await?
@@ -227,6 +243,7 @@ impl<'a> Search<'a> {
                     what: caught.anomaly.clone(),
                     reason: caught.what.clone(),
                     events: None,
+                    strategy: None,
                     run: None,
                     system_error: None,
                     again: caught.again().to_owned(),
@@ -241,7 +258,8 @@ impl<'a> Search<'a> {
 
     /// Begins another run, if it would end in time.
     fn begin(&mut self, interrupts: &watch::Receiver<Option<Exit>>) -> Result<bool> {
-        let takes = Duration::from_millis(self.breeder.next_ms()) + BEYOND_LOAD;
+        let times = self.pacing.times();
+        let takes = Duration::from_millis(self.breeder.next_ms(times)) + BEYOND_LOAD;
         if self.begun.elapsed() + takes > self.budget {
             if self.first.is_some() {
                 return Ok(false);
@@ -252,18 +270,18 @@ impl<'a> Search<'a> {
             ));
         }
         let left = self.budget.saturating_sub(self.begun.elapsed() + BEYOND_LOAD);
-        let probe = self
-            .pacing
-            .probe(&self.field, self.record.seed, left + BEYOND_LOAD);
+        let probe = self.stalls.next(left).or_else(|| {
+            self.pacing
+                .probe(&self.field, self.record.seed, left + BEYOND_LOAD)
+        });
         let (trial, fitted) = match probe.or_else(|| self.crash_point_trial(left)) {
             Some(trial) => (trial.clone(), trial),
             None if self.record.only_crash_points => return Ok(false),
             None => {
                 let trial = self
                     .breeder
-                    .next(&self.field, &mut self.corpus, left.as_millis() as u64);
-                let mut fitted = self.pacing.fit(&trial, left);
-                fitted.limit_waits(left.as_millis() as u64);
+                    .next(&self.field, &mut self.corpus, times, left.as_millis() as u64);
+                let fitted = self.pacing.fit(&trial, left);
                 (trial, fitted)
             }
         };
@@ -288,7 +306,8 @@ impl<'a> Search<'a> {
                     .map(|time| format!("--failover-time={time}")),
             )
             .arg(format!("--store={}", store.display()));
-        self.crew.begin(trial, Command::from(command), interrupts)?;
+        self.crew
+            .begin([trial, fitted], Command::from(command), interrupts)?;
         Ok(true)
     }
 
@@ -296,14 +315,8 @@ impl<'a> Search<'a> {
     fn crash_point_trial(&mut self, left: Duration) -> Option<Trial> {
         let is_due =
             self.record.only_crash_points || self.started % CRASH_POINTS_EVERY == CRASH_POINTS_EVERY - 1;
-        let times = Times {
-            start_ms: self.breeder.start_ms(),
-            failover_ms: self
-                .pacing
-                .failover_time()
-                .map_or(FAILOVER_MS_DEFAULT, |time| time.as_millis()),
-        };
-        let fits = self.started == 0 || times.run_ms() <= left.as_millis() as u64;
+        let times = self.pacing.times();
+        let fits = self.started == 0 || crash_points::run_ms(times) <= left.as_millis() as u64;
         (is_due && fits && !self.pacing.is_probing()).then(|| self.crash_points.next(&self.field, times))?
     }
 
@@ -346,9 +359,6 @@ impl<'a> Search<'a> {
         let is_judged = |claim: &Claim| claim.verdict != ClaimVerdict::Unknown;
         let is_checked = results.verdict != RunVerdict::HarnessError && results.claims.iter().any(is_judged);
         self.record.runs += u64::from(is_checked);
-        if let Some(ms) = results.first_ok_ms {
-            self.breeder.served_after(ms);
-        }
         self.record.load_seconds += results.load_seconds;
         self.record.faults += results.faults.len() as u64;
         self.record.ops += results.ops.ok;
@@ -356,6 +366,7 @@ impl<'a> Search<'a> {
             *failovers += results.failovers.unwrap_or(0);
         }
         self.record.weigh_evidence(&results);
+        self.stalls.learn(&ended.fitted, &results);
         let (sights, file_events) = RunFolder::open(&folder)
             .map(|run| sights_of(&run))
             .unwrap_or_default();
@@ -376,13 +387,16 @@ impl<'a> Search<'a> {
                 .is_some_and(|it| it != SystemError::NoStart);
         if results.verdict == RunVerdict::Violation || is_finding && !self.field.system.is_bundled() {
             self.keep(results, &folder);
+            if let Some(found) = &mut self.record.found {
+                found.strategy = Some(ended.trial.strategy);
+            }
             return Ok(true);
         }
         match results.verdict {
             RunVerdict::HarnessError if !ended.was_cut_short => {
                 let is_kept = self.note_failed(&results.reason, &folder);
                 if is_finding && self.crashed.is_none() {
-                    self.crashed = Some(Stored { results, folder });
+                    self.crashed = Some((Stored { results, folder }, Instant::now()));
                 } else if !is_kept {
                     remove(&folder);
                 }
@@ -433,7 +447,8 @@ impl<'a> Search<'a> {
             ),
             system_error,
             reason: results.reason.clone(),
-            events: scenario(&results.faults),
+            events: scenario(&results, &Schedule::default()),
+            strategy: None,
             again: crate::rerun::repro(&run.display().to_string()),
             run: Some(run.to_owned()),
         });

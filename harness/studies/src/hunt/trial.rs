@@ -10,7 +10,7 @@ use crate::schedule_file;
 use crate::store::RunFolder;
 
 /// What a run has that may be varied.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Trial {
     /// How many nodes have a vote.
     pub(super) nodes: u16,
@@ -24,14 +24,21 @@ pub(super) struct Trial {
     pub(super) schedule: Schedule,
     /// What decides the rest.
     pub(super) seed: u64,
+    /// How it was generated.
+    #[serde(skip)]
+    pub(super) strategy: String,
 }
 
 impl Trial {
-    /// Drops the faults that could end after `limit_ms` if every trigger waited in vain. A prefix keeps the ids of its faults.
+    pub(super) fn has_triggers(&self) -> bool {
+        self.schedule.triggers().next().is_some()
+    }
+
+    /// Drops the faults that would end after `limit_ms` if each trigger took half of its time. A prefix keeps the ids of its faults.
     pub(super) fn limit_waits(&mut self, limit_ms: u64) {
         let mut waits_ms = 0;
         let fits = |fault: &&ScheduledFault| {
-            waits_ms += fault.triggers().map(Trigger::wait_ms).sum::<u64>();
+            waits_ms += fault.triggers().map(Trigger::wait_ms).sum::<u64>() / 2;
             waits_ms == 0 || fault.stop_ms + waits_ms <= limit_ms
         };
         let events = &mut self.schedule.events;

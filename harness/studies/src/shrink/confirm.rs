@@ -86,12 +86,21 @@ impl Trials {
     /// Runs it afresh until that tells whether it stands; if it does, the last run that failed.
     fn stands(&mut self, what: &str, setup: &Setup) -> Result<Option<Confirmed>, Stop> {
         let bench = &mut self.bench;
-        let arguments = bench.player.arguments(setup, &bench.name).map_err(Stop::Failed)?;
+        let arguments = bench
+            .player
+            .arguments(&setup.as_result(), &bench.name)
+            .map_err(Stop::Failed)?;
         let (each, left) = (bench.player.estimate(setup), bench.player.left());
         bench.progress.trying(what, rule::FRESH_MAX, each, left);
         let (mut step, mut last) = (empty_step(what), None);
+        // More repetitions must make it reliable, however seldom the original failed.
+        let wanted = if setup.is_repeated() {
+            Tally { failed: 1, of: 1 }
+        } else {
+            self.whole
+        };
         let stands = loop {
-            if let Some(stands) = rule::stands(self.whole, step.tally) {
+            if let Some(stands) = rule::stands(wanted, step.tally) {
                 break Ok(stands);
             }
             match self.once_with(setup, &arguments, Duration::ZERO, &mut step, &mut last) {
@@ -99,6 +108,7 @@ impl Trials {
                 Err(stop) => break Err(stop),
             }
         };
+        self.bench.player.discard();
         let fresh = step.tally;
         if fresh.of > 0 {
             self.bench.progress.counted(&step, self.bench.player.runs());

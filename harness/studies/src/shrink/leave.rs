@@ -70,7 +70,7 @@ fn record(stored: &Stored, found: &Found, run: &RunFolder, test: &Test) -> Shrun
         subject,
         target: shown.expect("what is left shows the bug"),
         counted: trials.bug.to_string(),
-        events: crate::report::scenario::scenario(&trials.best.results.faults),
+        events: crate::report::scenario::scenario(&trials.best.results, &test.schedule),
         before: Size::of(&stored.test, &stored.results, was),
         after: Size::of(test, &trials.best.results, run),
         whole: trials.whole,

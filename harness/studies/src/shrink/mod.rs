@@ -19,6 +19,7 @@ pub mod target;
 
 mod bug;
 mod confirm;
+mod episodes;
 mod leave;
 mod measure;
 mod player;
@@ -59,6 +60,8 @@ const TRIED: &str = "tried";
 /// The default budget: this many times the length of the run, and at least this long.
 const BUDGET_RUNS: u32 = 40;
 const BUDGET_MIN: Span = Span::seconds(20 * 60);
+/// A schedule with at most this many faults is tried as it is before its episodes are repeated.
+const FEW_FAULTS: usize = 6;
 /// What is added to the name of a run.
 const SUFFIX: &str = "-shrunk";
 
@@ -261,18 +264,59 @@ fn measure(
     if options.any_anomaly {
         bugs = bugs.iter().map(Bug::of_any_kind).collect();
     }
-    for (place, (schedule, same_nodes, what)) in ways.into_iter().enumerate() {
-        let setup = Setup::new(&stored.test, schedule.clone());
-        match bench.measure(what, &setup, &bugs) {
-            Err(Stop::Budget) if place > 0 => return Ok(None),
+    let mut ways: Vec<_> = ways
+        .into_iter()
+        .map(|(schedule, same_nodes, what)| {
+            (
+                what.to_owned(),
+                Setup::new(&stored.test, schedule.clone()),
+                same_nodes,
+            )
+        })
+        .collect();
+    let episodes = if options.same_nodes {
+        Vec::new()
+    } else {
+        episodes::candidates(stored)
+    };
+    let has_episodes = !episodes.is_empty();
+    let place = if stored.test.schedule.events.len() > FEW_FAULTS {
+        0
+    } else {
+        ways.len()
+    };
+    ways.splice(
+        place..place,
+        episodes.into_iter().map(|(what, setup)| (what, setup, false)),
+    );
+    let mut best: Option<Whole> = None;
+    for (what, setup, same_nodes) in ways {
+        // Half of the budget is kept for the original run, and for shrinking.
+        let (player, is_episode) = (&bench.player, has_episodes && setup.is_repeated());
+        if is_episode && player.elapsed() + 2 * player.estimate(&setup) > player.left() {
+            continue;
+        }
+        let measured = match bench.measure(&what, &setup, &bugs) {
+            Ok(Some(measured)) => measured,
+            Ok(None) => continue,
+            // An episode may name a node that only an earlier fault adds.
+            Err(Stop::Failed(Failure::Input(_))) if is_episode => continue,
+            Err(Stop::Budget) if bench.player.runs() > 0 => break,
             Err(stop) => return Err(stop),
-            Ok(None) => {}
-            Ok(Some(measured)) => {
-                return Ok(Some(Whole { measured, same_nodes }));
-            }
+        };
+        let is_reliable = !has_episodes || 2 * measured.tally.failed > measured.tally.of;
+        let whole = Whole { measured, same_nodes };
+        let unused = if is_reliable || best.is_none() {
+            best.replace(whole)
+        } else {
+            Some(whole)
+        };
+        unused.inspect(|unused| player::remove(&unused.measured.best.folder));
+        if is_reliable {
+            break;
         }
     }
-    Ok(None)
+    Ok(best)
 }
 
 /// Says that there is nothing to go by.

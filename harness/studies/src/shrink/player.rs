@@ -2,8 +2,12 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::process::Output;
+use std::thread::available_parallelism;
 use std::time::{Duration, Instant};
 
+use nix::sys::resource::{UsageWho, getrusage};
+use nix::sys::time::TimeValLike as _;
 use splitbrain_reports::results::Results;
 use tokio::runtime::{self, Runtime};
 use tokio::sync::watch;
@@ -11,7 +15,7 @@ use tokio::sync::watch;
 use super::setup::Setup;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
-use crate::program::{last_words, parse_json, this_program, wait};
+use crate::program::{Stored, last_words, this_program, wait};
 use crate::rerun;
 use crate::run::interrupt;
 use crate::schedule_file;
@@ -19,6 +23,10 @@ use crate::store::RunFolder;
 
 /// What a run is thought to take beyond its load while none has ended: starting, healing, judging, drawing.
 const BEYOND_LOAD: Duration = Duration::from_secs(4);
+
+/// The most runs in parallel, and the share of the processors that they may use. More load would change their timing.
+const JOBS_MAX: usize = 3;
+const CPU_SHARE_MAX: f64 = 0.6;
 
 /// Why no more is tried.
 #[derive(Debug)]
@@ -58,6 +66,9 @@ pub(super) trait Play {
         reserve: Duration,
     ) -> std::result::Result<Played, Stop>;
 
+    /// Removes the runs of the last setup that were completed in advance and are not needed.
+    fn discard(&mut self) {}
+
     /// How long a run probably takes: its load, and what runs took beyond theirs so far, in the mean.
     fn estimate(&self, setup: &Setup) -> Duration;
 
@@ -71,7 +82,7 @@ pub(super) trait Play {
     fn runs(&self) -> u32;
 }
 
-/// Starts runs as children, one after the other.
+/// Starts runs as children. Those of a repeated schedule mostly wait, so several run in parallel.
 pub(super) struct Player {
     runtime: Runtime,
     interrupts: watch::Receiver<Option<Exit>>,
@@ -83,6 +94,10 @@ pub(super) struct Player {
     beyond_load: Duration,
     runs: u32,
     setups: u32,
+    /// How many runs the machine can sustain, by the CPU time of the last ones.
+    jobs: usize,
+    /// Completed runs with their durations. Their order does not depend on their results.
+    ready: Vec<(Output, Duration)>,
 }
 
 impl Player {
@@ -105,17 +120,56 @@ impl Player {
             beyond_load: Duration::ZERO,
             runs: 0,
             setups: 0,
+            jobs: 1,
+            ready: Vec::new(),
         })
     }
 
-    /// The folder of the run that was begun last, of which there will be no second.
-    fn newest(&self) -> Option<PathBuf> {
-        let latest = self.store.join("latest");
-        let folder = latest.canonicalize().ok();
-        // So that a run that leaves no folder is not taken for the one before.
-        let _ = fs::remove_file(latest);
-        folder
+    /// Completes `jobs` runs with the same arguments.
+    fn run(&mut self, arguments: &[String], jobs: usize) -> std::result::Result<(), Stop> {
+        let host = |error: &dyn std::fmt::Display| {
+            Stop::Failed(Failure::host(format!("cannot execute a run: {error}")))
+        };
+        let mut command = this_program().map_err(Stop::Failed)?;
+        command.args(["run", "--json"]).args(arguments);
+        // A group of its own: Ctrl-C would else reach the run twice, which is to stop hard.
+        let mut command = tokio::process::Command::from(command);
+        command.process_group(0).kill_on_drop(true);
+        let (begun, cpu_before) = (Instant::now(), children_cpu_seconds());
+        let signal = || {
+            self.interrupts
+                .borrow()
+                .map_or(Ok(()), |exit| Err(Stop::Signal(exit)))
+        };
+        self.runtime.block_on(async {
+            // A signal may have come between two runs.
+            tokio::task::yield_now().await;
+            signal()?;
+            let mut runs = Vec::new();
+            for _ in 0..jobs {
+                let ended = wait(
+                    command.spawn().map_err(|error| host(&error))?,
+                    self.interrupts.clone(),
+                );
+                runs.push(tokio::spawn(async move { (ended.await.0, begun.elapsed()) }));
+            }
+            for run in runs {
+                let (output, took) = run.await.map_err(|error| host(&error))?;
+                self.ready.push((output.map_err(|error| host(&error))?, took));
+            }
+            signal()
+        })?;
+        let seconds: f64 = self.ready.iter().map(|(_, took)| took.as_secs_f64()).sum();
+        let processors = available_parallelism().map_or(1, usize::from) as f64;
+        let fitting = CPU_SHARE_MAX * processors * seconds / (children_cpu_seconds() - cpu_before);
+        self.jobs = (fitting as usize).clamp(1, JOBS_MAX);
+        Ok(())
     }
+}
+
+fn children_cpu_seconds() -> f64 {
+    let usage = getrusage(UsageWho::RUSAGE_CHILDREN).expect("the arguments are valid");
+    (usage.user_time() + usage.system_time()).num_microseconds() as f64 / 1e6
 }
 
 impl Play for Player {
@@ -131,12 +185,18 @@ impl Play for Player {
         self.runs
     }
 
+    fn discard(&mut self) {
+        for (output, _) in self.ready.drain(..) {
+            Stored::parse(&output.stdout).inspect(|stored| remove(&stored.folder));
+        }
+    }
+
     fn estimate(&self, setup: &Setup) -> Duration {
         let beyond_load = match self.runs {
             0 => BEYOND_LOAD,
             runs => self.beyond_load / runs,
         };
-        setup.time_limit().0 + beyond_load
+        setup.expected() + beyond_load
     }
 
     fn arguments(&mut self, setup: &Setup, name: &str) -> Result<Vec<String>> {
@@ -165,39 +225,19 @@ impl Play for Player {
         arguments: &[String],
         reserve: Duration,
     ) -> std::result::Result<Played, Stop> {
-        if self.estimate(setup) + reserve > self.left() {
-            return Err(Stop::Budget);
+        if self.ready.is_empty() {
+            let jobs = if setup.is_repeated() { self.jobs } else { 1 };
+            if self.estimate(setup) + reserve > self.left() {
+                return Err(Stop::Budget);
+            }
+            self.run(arguments, jobs)?;
         }
         let host = |problem: String| Stop::Failed(Failure::host(problem));
-        let mut command = this_program().map_err(Stop::Failed)?;
-        command.args(["run", "--json"]).args(arguments);
-        // A group of its own: Ctrl-C would else reach the run twice, which is to stop hard.
-        let mut command = tokio::process::Command::from(command);
-        command.process_group(0);
-        let (mut interrupts, begun) = (self.interrupts.clone(), Instant::now());
-        let waited = self.runtime.block_on(async {
-            // A signal may have come between two runs.
-            tokio::task::yield_now().await;
-            if let Some(exit) = *interrupts.borrow_and_update() {
-                return Err(Stop::Signal(exit));
-            }
-            let child = command.spawn();
-            let child = child.map_err(|error| host(format!("cannot start a run: {error}")))?;
-            Ok(wait(child, interrupts.clone()).await)
-        });
-        let (output, was_cut_short) = waited?;
-        let output = output.map_err(|error| host(format!("waiting for a run: {error}")))?;
-        let folder = self.newest();
-        if was_cut_short {
-            folder.iter().for_each(|folder| remove(folder));
-            let exit = *self.interrupts.borrow();
-            return Err(Stop::Signal(exit.unwrap_or(Exit::Interrupted)));
-        }
-        let results = parse_json::<Results>(&output.stdout);
-        match (results, folder) {
-            (Some(results), Some(folder)) => {
+        let (output, took) = self.ready.pop().expect("at least one run was completed");
+        match Stored::parse(&output.stdout) {
+            Some(Stored { results, folder }) => {
                 self.runs += 1;
-                self.beyond_load += begun.elapsed().saturating_sub(setup.time_limit().0);
+                self.beyond_load += took.saturating_sub(setup.expected());
                 Ok(Played::Judged(Box::new(results), folder))
             }
             _ if output.status.code() == Some(Exit::Usage.code().into()) => {

@@ -44,7 +44,7 @@ pub struct Size {
 impl Size {
     /// Of a run that was judged.
     pub(super) fn of(test: &Test, results: &Results, folder: &RunFolder) -> Self {
-        let faults = &test.schedule.events;
+        let faults = test.schedule.once().events;
         let history = read_native_file(&folder.history()).ok();
         let keys = history.map(|parsed| {
             let keys: SortedSet<_> = parsed.history.ops.iter().map(|op| op.key.0).collect();
@@ -186,7 +186,7 @@ pub struct Shrunk {
     pub before: Size,
     /// The size of the smallest.
     pub after: Size,
-    /// How often the run failed again, as it was.
+    /// How often the run failed again before any reduction: as it was, or as the repeated episode that `steps` names.
     pub whole: Tally,
     /// Whether faults strike the very nodes that the run's struck.
     pub(crate) same_nodes: bool,

@@ -1,6 +1,9 @@
 //! A run that can be made smaller: what it is, in numbers, and the same with less of something. Pure.
 
-use splitbrain_nemesis::schedule::Schedule;
+use std::num::NonZeroU32;
+use std::time::Duration;
+
+use splitbrain_nemesis::schedule::{EventKind, Schedule};
 
 use super::timeline::Timeline;
 use crate::rerun;
@@ -13,6 +16,10 @@ const OPS_PER_KEY_WITHOUT_END: u64 = 1_000_000_000_000;
 
 /// Runs that are longer than this stop at their first violation.
 pub(super) const LONG_RUN: Span = Span::seconds(30);
+
+/// A result repeats its faults this many times as often as the candidates, which may fail in only half of their runs.
+const RESULT_REPEATS: NonZeroU32 = NonZeroU32::new(4).unwrap();
+const REPEAT_MAX: NonZeroU32 = NonZeroU32::new(64).unwrap();
 
 /// A run, as it would be started.
 #[derive(Clone, Debug, PartialEq)]
@@ -31,11 +38,8 @@ impl Setup {
         // Most of a long run comes after its violation.
         test.stop_on_violation |= test.time_limit > LONG_RUN;
         let all_read_modes = !test.command.contains(" --read-mode ");
-        let timeline = Timeline {
-            schedule,
-            time_limit: test.time_limit,
-        };
-        Self { test, all_read_modes }.with_timeline(timeline)
+        (test.nemesis, test.schedule) = (schedule.kinds(), schedule);
+        Self { test, all_read_modes }
     }
 
     /// The whole configuration. Its schedule is in no file yet.
@@ -54,18 +58,49 @@ impl Setup {
         rerun::command(&self.test, self.all_read_modes) + &faults
     }
 
+    /// Its faults and its time limit, without repetitions.
     pub(super) fn timeline(&self) -> Timeline {
+        let schedule = self.test.schedule.once();
+        let repeated_ms = self.test.schedule.end_ms() - schedule.end_ms();
         Timeline {
-            schedule: self.test.schedule.clone(),
-            time_limit: self.test.time_limit,
+            schedule,
+            time_limit: Span::millis(self.test.time_limit.as_millis().saturating_sub(repeated_ms)),
         }
     }
 
+    /// Other faults, repeated as often as these.
     pub(super) fn with_timeline(&self, timeline: Timeline) -> Self {
         let mut setup = self.clone();
         setup.test.nemesis = timeline.schedule.kinds();
         (setup.test.schedule, setup.test.time_limit) = (timeline.schedule, timeline.time_limit);
+        match self.test.schedule.repeat {
+            Some(times) => setup.repeated(times),
+            None => setup,
+        }
+    }
+
+    /// Its faults `times` in a row, or until the first violation.
+    pub(super) fn repeated(&self, times: NonZeroU32) -> Self {
+        let (mut setup, once) = (self.clone(), self.timeline());
+        setup.test.schedule = once.schedule.repeated(times);
+        let added_ms = setup.test.schedule.end_ms() - once.schedule.end_ms();
+        setup.test.time_limit = Span::millis(once.time_limit.as_millis() + added_ms);
+        // The same run can then pass once the bug is fixed.
+        setup.test.schedule.waits_for_load = true;
+        setup.test.stop_on_violation = true;
         setup
+    }
+
+    pub(super) fn is_repeated(&self) -> bool {
+        self.test.schedule.repeat.is_some()
+    }
+
+    /// The run that is confirmed and stored for this candidate.
+    pub(super) fn as_result(&self) -> Self {
+        match self.test.schedule.repeat {
+            Some(times) => self.repeated(times.saturating_mul(RESULT_REPEATS).min(REPEAT_MAX).max(times)),
+            None => self.clone(),
+        }
     }
 
     /// Only these read modes; with `fewer_clients` only as many clients as had them.
@@ -151,6 +186,20 @@ impl Setup {
     pub(super) fn stretched_ms(&self, ms: u64) -> u64 {
         let stretch = TimeScale::of(&self.test).map_or(1.0, |scale| scale.stretch());
         time_scale::stretched_ms(ms, stretch)
+    }
+
+    /// How long the load probably lasts, if every other trigger waits for a failover.
+    pub(super) fn expected(&self) -> Duration {
+        let waits = self
+            .test
+            .schedule
+            .triggers()
+            .filter(|it| it.event != EventKind::Now)
+            .count();
+        let failover_time = TimeScale::of(&self.test)
+            .ok()
+            .and_then(|scale| scale.failover_time);
+        self.test.time_limit.0 + failover_time.unwrap_or_default() * waits as u32 / 2
     }
 
     /// The time limit.

@@ -42,6 +42,9 @@ const WORTH_SLOWER: f64 = 0.75;
 impl Trials {
     /// Makes the run smaller until nothing known does; whether that is so.
     pub(super) fn shrink(&mut self) -> Result<bool, Stop> {
+        if self.best.setup.is_repeated() {
+            return self.shrink_repeated();
+        }
         for _ in 0..ROUNDS_MAX {
             let before = self.best.setup.fingerprint();
             self.cut_off()?;
@@ -67,6 +70,32 @@ impl Trials {
             self.cut_off()?;
             let all_stands = self.confirm()? && first_stands && cut_stands;
             if all_stands && self.best.setup.fingerprint() == before {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Removes only faults from a repeated schedule. Its triggers count messages and syncs, so another load would move them.
+    fn shrink_repeated(&mut self) -> Result<bool, Stop> {
+        self.taken.push(self.best.setup.clone());
+        self.confirm()?;
+        for _ in 0..ROUNDS_MAX {
+            let before = self.best.setup.fingerprint();
+            // Each fault depends on those before it, so the subsets of delta debugging would seldom fail.
+            for place in (0..self.best.setup.timeline().schedule.events.len()).rev() {
+                let timeline = self.best.setup.timeline();
+                let others: Vec<usize> = (0..timeline.schedule.events.len())
+                    .filter(|it| *it != place)
+                    .collect();
+                let change = format!(
+                    "faults {} -> {} (without number {place})",
+                    others.len() + 1,
+                    others.len()
+                );
+                self.fails(&change, &self.best.setup.with_timeline(timeline.only(&others)))?;
+            }
+            if self.confirm()? && self.best.setup.fingerprint() == before {
                 return Ok(true);
             }
         }

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use splitbrain_collections::SortIndirect as _;
 use splitbrain_nemesis::schedule::Schedule;
 use splitbrain_reports::results::{Claim, ClaimVerdict, Results, SystemError};
+use splitbrain_runner::report::scenario::last_fault_before_failure;
 
 const NS_PER_MS: u64 = 1_000_000;
 
@@ -72,10 +73,7 @@ impl Target {
         let ends = drawn.ops.iter().map(|op| op.end_ns.unwrap_or(op.start_ns));
         let end_ns = ends.max()?;
         // A schedule is paused while it waits for triggers, so only the last fault relates its time to the clock.
-        let earlier = results.faults.iter().filter(|fault| fault.start_ns <= end_ns);
-        let last = earlier
-            .max_by_key(|fault| fault.start_ns)
-            .filter(|_| schedule.triggers().next().is_some());
+        let last = last_fault_before_failure(results).filter(|_| schedule.triggers().next().is_some());
         if let Some(last) = last {
             let scheduled = schedule.events.iter().find(|scheduled| scheduled.id == last.id)?;
             return Some(scheduled.start_ms + (end_ns - last.start_ns).div_ceil(NS_PER_MS));

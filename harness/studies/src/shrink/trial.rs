@@ -92,7 +92,8 @@ impl Bench {
                 results.reason
             ));
         } else {
-            if results.verdict == RunVerdict::Unknown && step.without_verdict == 1 {
+            // Among many repetitions, some trigger usually misses its event.
+            if results.verdict == RunVerdict::Unknown && step.without_verdict == 1 && !setup.is_repeated() {
                 self.progress
                     .say(&format!("a run had no verdict: {}", results.reason));
             }
@@ -205,6 +206,7 @@ impl Trials {
         let taken = rule::fails(self.times, &mut tally, || {
             self.once(candidate, &arguments, &mut step, &mut last)
         });
+        self.bench.player.discard();
         step.tally = tally;
         step.taken = matches!(taken, Ok(true));
         if tally.of > 0 {

@@ -85,6 +85,34 @@ fn a_chain_of_faults_follows_an_election_by_its_events() {
 }
 
 #[test]
+fn targets_follow_events_and_active_faults() {
+    let workspace = workspace(&[
+        (
+            "hold one 1s 1100ms",
+            "at = { event = 'ack', target = 'healthy leader' }",
+        ),
+        (
+            "hold one 1001ms 1100ms",
+            "at = { event = 'after-send', on = 'healthy', peer = 'healthy', target = 'peer', hold-ms = 5 }",
+        ),
+        (
+            "kill named 1002ms 1100ms",
+            "at = { event = 'now', target = 'healthy' }",
+        ),
+    ]);
+    let (results, output) = play(&workspace, "--read-mode log", 0);
+    let [first, second, third] = &results.faults[..] else {
+        panic!("{output}")
+    };
+    assert_ne!(first.nodes, second.nodes);
+    let (sender, receiver) = (&third.nodes[0], &second.nodes[0]);
+    assert_contains(
+        trigger(second),
+        &[&format!("after {sender} sent"), &format!("to {receiver}")],
+    );
+}
+
+#[test]
 fn holds_overlap_and_end_in_any_order() {
     let workspace = workspace(&[
         (

@@ -1,0 +1,290 @@
+//! The types of episode. Each function appends one, or returns `None` if the run lacks the faults for it.
+
+use splitbrain_nemesis::node::NodeSet;
+use splitbrain_nemesis::schedule::{
+    DriftVariant, EventKind, FaultKind, FaultVariant, FileOp, MembershipVariant, Trigger,
+};
+
+use super::{
+    AFTER_SYNC, BEFORE_SYNC, Episodes, HOLD_CONNECTION, HOLD_INCOMING, HOLD_OUTGOING, ISOLATE, KILL, OUTAGES,
+    PARTITION, PAUSE, RESPONSE_MS, SETTLE_MS, SLOW_DISK, aimed, now, nth,
+};
+
+/// How the node that is out of the cluster changes in a rotation.
+#[derive(Clone, Copy)]
+struct Step {
+    event: EventKind,
+    /// Whether it removes the peer of the event's node, or after acknowledgements, the leader.
+    at_peer: bool,
+    outage: FaultVariant,
+    /// Whether the node that both quorums share is restarted.
+    restarts: bool,
+}
+
+fn is_action(variant: FaultVariant) -> bool {
+    variant.kind() == FaultKind::Action
+}
+
+impl Episodes<'_> {
+    /// Keeps a minority out of the cluster, and changes which. Successive quorums then share a single node, so everything depends on
+    /// what that node has received and persisted at the moment of the change (Twins: Bano et al., OPODIS 2021).
+    pub(super) fn rotation(&mut self) -> Option<()> {
+        let (at_leader, outage) = (!self.one_in(4), self.outage());
+        let at = self.served_by(at_leader);
+        let mut out = self.remove(outage, at)?;
+        let mut step = self.step();
+        for _ in 0..self.random.choose(&[1, 1, 2, 2, 3, 4]) {
+            self.wait_one_of(&[0, SETTLE_MS, SETTLE_MS, SETTLE_MS]);
+            let at = match step.event {
+                EventKind::Ack => self.served_by(step.at_peer),
+                event if step.at_peer => aimed(self.any(event, "healthy"), "peer"),
+                event => self.any(event, "healthy"),
+            };
+            let next = match (step.restarts, step.event) {
+                (true, BEFORE_SYNC) => self.crash_and_remove_peer(at),
+                (true, _) => self.remove_and_restart_other(step.outage, at),
+                (false, _) => self.remove(step.outage, at),
+            };
+            let Some(next) = next else { break };
+            self.script.heal(Some(std::mem::replace(&mut out, next)));
+            // Most known bugs need several similar steps, which independent choices would rarely produce.
+            if self.one_in(3) {
+                step = self.step();
+            }
+        }
+        self.conclude(out)
+    }
+
+    /// A rotation that ends each term while its leader establishes itself. Several nodes then hold different uncommitted entries, as
+    /// in figure 8 of the Raft paper.
+    pub(super) fn short_terms(&mut self) -> Option<()> {
+        let at = self.served_by(true);
+        let (mut out, restarts) = (self.remove(ISOLATE, at)?, self.one_in(2));
+        let mut terms = 2 + self.random.below(2);
+        if restarts && !self.one_in(3) {
+            // The old leader takes part in the next election, with the entries that only it has.
+            self.script.wait(2 * SETTLE_MS);
+            let next = self.remove(ISOLATE, now("healthy"));
+            self.script
+                .heal(next.map(|next| std::mem::replace(&mut out, next)));
+            terms = self.random.choose(&[1, 1, 2]);
+        }
+        for term in 1..=terms {
+            // In some protocols, only a restart makes a former leader give up soon.
+            if restarts && self.restart(NodeSet::Named, now("others")).is_some() {
+                self.script.wait(SETTLE_MS);
+            }
+            self.script.wait(SETTLE_MS);
+            // The later syncs persist the history of the new leader.
+            let count = self
+                .random
+                .choose(if restarts { &[2, 3, 4, 4] } else { &[2, 3, 4] });
+            let event = self.event_or_message(BEFORE_SYNC);
+            let at = self.mostly_nth_sync(count, event, "healthy");
+            let next = if restarts && term == terms && event.is_file() && !self.one_in(3) {
+                self.crash_and_remove_peer(at)
+            } else if self.one_in(4) {
+                self.remove(HOLD_OUTGOING, at)
+            } else {
+                self.remove(HOLD_OUTGOING, aimed(at, "peer"))
+            };
+            self.script
+                .heal(next.map(|next| std::mem::replace(&mut out, next)));
+        }
+        self.conclude(out)
+    }
+
+    fn step(&mut self) -> Step {
+        let event = if self.one_in(4) {
+            EventKind::Ack
+        } else {
+            self.protocol_event()
+        };
+        Step {
+            event,
+            at_peer: !self.one_in(4),
+            outage: self.outage(),
+            restarts: self.one_in(3),
+        }
+    }
+
+    /// Lets all nodes compete, and stalls the first candidate until a second one has collected votes. A voter may restart in between.
+    pub(super) fn contested_election(&mut self) -> Option<()> {
+        let at = self.served();
+        self.restart(NodeSet::All, at)?;
+        self.script.wait(2 * SETTLE_MS);
+        let [before, after] = [BEFORE_SYNC, AFTER_SYNC].map(|event| self.event_or_message(event));
+        // A candidate persists its own vote first, and then a voter does.
+        let candidacy = self.mostly_nth_sync(1, before, "healthy");
+        let vote = self.mostly_nth_sync(2, after, "healthy");
+        if self.one_in(3) {
+            let out = self.remove(HOLD_OUTGOING, candidacy)?;
+            return self.conclude(out);
+        }
+        // Unlike a pause, a slow disk lets the candidate reconnect to the voter before it sends its requests.
+        let is_stalled = before.is_file() && self.inject(&[SLOW_DISK], candidacy.clone()).is_some();
+        let mut out = match is_stalled {
+            true => self.remove(ISOLATE, now("previous"))?,
+            false => self.remove(PAUSE, candidacy)?,
+        };
+        let second = match before.is_file() && self.one_in(4) {
+            true => self.crash_and_remove_peer(Trigger {
+                event: before,
+                ..vote
+            }),
+            false => self.remove_and_restart_other(HOLD_OUTGOING, aimed(vote, "peer")),
+        };
+        self.script
+            .heal(second.map(|second| std::mem::replace(&mut out, second)));
+        self.conclude(out)
+    }
+
+    /// Cuts off or pauses the leader until its successor has acknowledged writes. Old responses may reach it before that news does.
+    pub(super) fn deposed_leader(&mut self) -> Option<()> {
+        let at = self.served_by(true);
+        if self.kinds.contains(&FaultKind::Drift) && !self.one_in(4) {
+            self.inject(&[FaultVariant::Drift(DriftVariant::LeaderSlow)], at);
+            let out = self.remove(ISOLATE, now("previous"))?;
+            self.heal_when_served(out);
+        } else if !self.one_in(4)
+            && let Some(responses) = self.inject(&[HOLD_INCOMING], at.clone())
+        {
+            // An action may hand leadership over, and the leader does not learn the outcome.
+            if self.one_in(2) {
+                self.inject_any(&is_action, now("any"));
+            }
+            self.wait_one_of(&[RESPONSE_MS, SETTLE_MS]);
+            let outage = self.random.choose(&[HOLD_OUTGOING, HOLD_OUTGOING, PAUSE]);
+            self.inject(&[outage, HOLD_OUTGOING], now("receiver"));
+            self.heal_when_served(responses);
+            self.script.wait(SETTLE_MS);
+        } else {
+            let outage = self.random.choose(&[ISOLATE, PAUSE]);
+            let out = self.remove(outage, at)?;
+            self.heal_when_served(out);
+        }
+        Some(())
+    }
+
+    /// Holds one message until a later election, and then cuts off its receiver, so that only this message supports it.
+    pub(super) fn late_message(&mut self) -> Option<()> {
+        let served = self.served();
+        let (message, out, at) = if self.one_in(2) && self.restart(NodeSet::All, served).is_some() {
+            // A candidate gets no responses until it tries again. One of them waits for the same step of that attempt.
+            self.script.wait(2 * SETTLE_MS);
+            let event = self.event_or_message(AFTER_SYNC);
+            let at = self.mostly_nth_sync(1, event, "healthy");
+            let responses = self.inject(&[HOLD_INCOMING], at);
+            let message = self.inject(&[HOLD_CONNECTION], nth(1, EventKind::Receive, "previous"))?;
+            self.script.wait(2 * SETTLE_MS);
+            self.script
+                .heal_at(responses, nth(1, EventKind::Send, "receiver"));
+            (message, None, self.mostly_nth_sync(1, event, "receiver"))
+        } else {
+            let event = self
+                .random
+                .choose(&[EventKind::Receive, EventKind::Receive, EventKind::Send]);
+            let at = self.any(event, self.leader());
+            let (message, mut out) = (self.inject(&[HOLD_CONNECTION], at)?, None);
+            // After two changes, the first leader may lead again. A restart would close the held connection.
+            for _ in 0..self.random.choose(&[0, 1, 2, 2, 2]) {
+                out.inspect(|out| self.heal_when_served(*out));
+                self.script.wait(2 * SETTLE_MS);
+                out = self.remove(ISOLATE, now(self.leader()));
+            }
+            self.script.wait(SETTLE_MS);
+            let event = if self.one_in(2) {
+                self.protocol_event()
+            } else {
+                self.served().event
+            };
+            (message, out, aimed(self.any(event, "healthy"), "receiver"))
+        };
+        let outgoing = self.inject(&[HOLD_OUTGOING], at);
+        self.wait_one_of(&[0, RESPONSE_MS, SETTLE_MS]);
+        self.script.heal(Some(message));
+        self.script.heal(out);
+        self.script.wait(RESPONSE_MS);
+        let out = self.inject(&[ISOLATE], now("previous"))?;
+        self.script.heal(outgoing);
+        self.conclude(out)
+    }
+
+    /// Lets a node fall far behind, and crashes it while it catches up or soon afterwards. It may then have to form a quorum.
+    pub(super) fn lagging_node(&mut self) -> Option<()> {
+        let (at_leader, outage) = (self.one_in(3), self.random.choose(&[KILL, KILL, PARTITION]));
+        let at = self.served_by(at_leader);
+        let out = self.remove(outage, at)?;
+        self.wait_one_of(&[1_500, 2_000, 2_500]);
+        self.script.heal(Some(out));
+        let (rename, unlink) = (
+            EventKind::After(FileOp::Rename),
+            EventKind::Before(FileOp::Unlink),
+        );
+        let served = self.served().event;
+        let event = self.random.choose(&[
+            BEFORE_SYNC,
+            AFTER_SYNC,
+            rename,
+            unlink,
+            unlink,
+            served,
+            served,
+            served,
+        ]);
+        let at = match self.event_or_message(event) {
+            event if event == served => aimed(nth(400, served, "healthy"), "previous"),
+            // These replace a snapshot or a log, and are rare.
+            event if event == rename => nth(1 + self.random.below(2), event, "healthy"),
+            event if event == unlink => nth(1, event, "healthy"),
+            event => self.any(event, "previous"),
+        };
+        let nodes = self.random.choose(&[NodeSet::One, NodeSet::One, NodeSet::All]);
+        self.restart(nodes, at);
+        if nodes == NodeSet::One && self.one_in(2) {
+            let out = self.remove(KILL, now("others"))?;
+            self.heal_when_served(out);
+        }
+        Some(())
+    }
+
+    /// Splits the cluster or crashes a node in the middle of a membership change, an administrative action or an upgrade.
+    pub(super) fn interrupted_change(&mut self) -> Option<()> {
+        let served = self.served();
+        let out =
+            if self.kinds.contains(&FaultKind::Membership) && self.field.sees_messages && !self.one_in(3) {
+                // The node that joins stays connected only to the leader.
+                self.inject(&[FaultVariant::Membership(MembershipVariant::Replace)], served)?;
+                let at = nth(1 + self.random.below(3), EventKind::Send, &self.spare.to_string());
+                self.inject(&OUTAGES, aimed(at, "pair"))
+            } else {
+                let changes = [FaultKind::Membership, FaultKind::Action, FaultKind::Upgrade];
+                self.inject_any(&|it| changes.contains(&it.kind()), served)?;
+                let (event, outage) = (self.protocol_event(), self.outage());
+                let on = self.random.choose(&["previous", "healthy"]);
+                let at = self.any(event, on);
+                self.remove(outage, at)
+            };
+        self.heal_when_served(out?);
+        self.script.wait(3 * SETTLE_MS);
+        Some(())
+    }
+
+    /// Faults of any type. Each waits for the reaction of the other nodes to the previous one, or for the recovery of its target.
+    pub(super) fn chain(&mut self) -> Option<()> {
+        let suits = |it: FaultVariant| it.targets_one() || is_action(it);
+        let at = self.served_by(true);
+        let mut last = Some(self.inject_any(&suits, at)?);
+        for _ in 0..=self.random.below(5) {
+            self.wait_one_of(&[0, RESPONSE_MS, SETTLE_MS]);
+            let overlaps = self.nodes > 1 && self.one_in(2);
+            self.script.heal(last.take_if(|_| !overlaps));
+            let event = self.protocol_event();
+            let at = self.any(event, if overlaps { "others" } else { "previous" });
+            let next = self.inject_any(&suits, at);
+            self.wait_one_of(&[RESPONSE_MS, SETTLE_MS, 300]);
+            self.script.heal(std::mem::replace(&mut last, next));
+        }
+        Some(())
+    }
+}

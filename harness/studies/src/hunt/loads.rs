@@ -1,0 +1,178 @@
+//! What the clients request in the runs of a hunt.
+
+use splitbrain_checker::consistency::Consistency;
+use splitbrain_nemesis::schedule::FaultKind;
+use splitbrain_systems::{Asked, ReadModeInfo};
+
+use super::field::Field;
+use crate::claims;
+use crate::workload::{Random, Workload};
+
+/// Requests per second. A run of episodes mostly waits for elections, so a low rate leaves CPU time for more clusters.
+const LIGHT_RATE: f64 = 90.0;
+const RATE: f64 = 400.0;
+/// About as many writes as a cluster takes on a small machine. It exceeds a system's usual limit, so that nodes fall behind.
+const FLOOD_RATE: f64 = 2_000.0;
+/// With this many keys, a lost write is seldom overwritten before the final reads.
+const MANY_KEYS: u64 = 2_000;
+
+/// A type of load on registers. Other workloads keep their defaults.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Load {
+    /// Few keys or many.
+    Varied,
+    /// Few requests, on few enough keys that a lost write is noticed soon.
+    Light,
+    /// Dense reads of one mode on very few keys, which show a stale value within milliseconds.
+    HotKeys,
+    /// Writes to many keys.
+    Durability,
+    /// The same, faster than the system can sustain.
+    Flood,
+}
+
+impl Load {
+    /// The flags of `run` and their values, for a run with these types of fault.
+    pub(super) fn flags(
+        self,
+        field: &Field,
+        workload: &Workload,
+        kinds: &[FaultKind],
+        observers: u16,
+        random: &mut Random,
+    ) -> Vec<(String, String)> {
+        let (properties, mut flags) = (field.system.properties(), Vec::new());
+        let mut set = |flag: &str, value: &dyn ToString| flags.push((flag.to_owned(), value.to_string()));
+        // A lease outlasts an election by a few milliseconds at most, in which a write and a read must complete.
+        let is_lease_race = self == Self::HotKeys && field.has_leases() && kinds.contains(&FaultKind::Drift);
+        set("workload", &workload.name);
+        if let Some(mode) = self.read_mode(field, workload, kinds, observers, random) {
+            // Quorum reads renew a lease until the very moment at which the leader is cut off.
+            let other = is_lease_race
+                .then(|| self.read_mode(field, workload, &[FaultKind::Clock], observers, random));
+            set(
+                "read-mode",
+                &[mode]
+                    .into_iter()
+                    .chain(other.flatten().filter(|it| *it != mode))
+                    .collect::<Vec<_>>()
+                    .join(","),
+            );
+        }
+        if workload.ops.is_some() {
+            return flags;
+        }
+        let keys = match self {
+            Self::Varied => random.choose(&[5, 20, 200, MANY_KEYS]),
+            Self::Light => random.choose(&[8, 30, 100]),
+            Self::HotKeys => random.choose(&[1, 1, 1, 3]),
+            Self::Durability | Self::Flood => MANY_KEYS,
+        };
+        set("keys", &keys);
+        set("key-distribution", &"uniform");
+        // A file's rate is what its servers can sustain on a small machine.
+        let stated = properties.file.and_then(|file| file.default_rate());
+        let rate = match self {
+            Self::Flood => stated.map_or(FLOOD_RATE, |rate| FLOOD_RATE.min(4.0 * rate)),
+            Self::Light => LIGHT_RATE.min(properties.rate_max),
+            _ if is_lease_race || self == Self::Durability && field.system.is_bundled() => {
+                (3.0 * RATE).min(properties.rate_max)
+            }
+            _ => RATE.min(properties.rate_max),
+        };
+        set("rate", &rate);
+        let (read, readers, clients) = match self {
+            Self::Varied => return flags,
+            Self::Light => (50, 0, "8n"),
+            Self::HotKeys if is_lease_race => (10, 50, "40n"),
+            Self::HotKeys => (10, 50, "20n"),
+            Self::Durability => (30, 0, "8n"),
+            Self::Flood => (10, 0, "20n"),
+        };
+        let cas = if properties.has_cas { 15 } else { 0 };
+        set(
+            "mix",
+            &format!("read={read},write={},cas={cas}", 100 - read - cas),
+        );
+        set("readers", &readers);
+        set("concurrency", &clients);
+        // Requests to a node that is cut off block their clients, which must be free again before a failover completes.
+        if field.system.is_bundled() && matches!(self, Self::Light | Self::HotKeys) {
+            set("op-timeout", &if is_lease_race { "80ms" } else { "150ms" });
+        }
+        flags
+    }
+
+    /// One read mode, whose reads are then dense; `None` for all together.
+    fn read_mode(
+        self,
+        field: &Field,
+        workload: &Workload,
+        kinds: &[FaultKind],
+        observers: u16,
+        random: &mut Random,
+    ) -> Option<&'static str> {
+        let (system, properties) = (field.system, field.system.properties());
+        // A standby is read-only, so no client could write in its mode.
+        let writes_at_observers = observers > 0 && !properties.driver.has_isolation_levels();
+        let breaks_leases = field.breaks_leases(kinds);
+        let mut modes: Vec<&ReadModeInfo> = system.read_modes().iter().collect();
+        modes.retain(|mode| {
+            !properties.unsafe_modes.contains(&mode.name)
+                && (writes_at_observers || mode.asked == Asked::Voters)
+                && !(breaks_leases && mode.trusts_clocks)
+                && !(kinds.contains(&FaultKind::Traitor)
+                    && properties.modes_that_trust_nodes.contains(&mode.name))
+                && claims::judged(system, workload, &[mode], true, None).is_ok()
+        });
+        let mut prefer = |is_preferred: fn(&&ReadModeInfo) -> bool| {
+            if modes.iter().any(is_preferred) {
+                modes.retain(is_preferred);
+            }
+        };
+        if self == Self::HotKeys && kinds.contains(&FaultKind::Drift) {
+            prefer(|mode| mode.trusts_clocks);
+        } else if self == Self::HotKeys && random.below(5) > 0 {
+            prefer(|mode| mode.claim == Consistency::Linearizable.name());
+        }
+        let is_alone = properties.driver.has_isolation_levels()
+            || self == Self::HotKeys
+            || self == Self::Varied && random.below(2) == 0;
+        (is_alone && !modes.is_empty()).then(|| random.choose(&modes).name)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use splitbrain_collections::SortedSet;
+
+    use super::*;
+
+    fn modes(field: &Field, load: Load, kinds: &[FaultKind]) -> SortedSet<&'static str> {
+        let mut random = Random::new(1, "modes");
+        (0..200)
+            .filter_map(|_| load.read_mode(field, field.workloads[0], kinds, 0, &mut random))
+            .collect()
+    }
+
+    #[test]
+    fn every_level_is_tried_but_the_one_that_is_known_to_break() {
+        let field = Field::unrestricted("galera");
+        let tried = modes(&field, Load::Varied, &[]);
+        let modes = field.system.read_modes().iter().map(|mode| mode.name);
+        let left_out: Vec<_> = modes.filter(|mode| !tried.contains(mode)).collect();
+        assert_eq!(left_out, ["prepared-synced"]);
+    }
+
+    #[test]
+    fn leases_are_tested_only_under_the_drift_that_they_tolerate() {
+        let mut field = Field::unrestricted("raft");
+        assert_eq!(
+            modes(&field, Load::HotKeys, &[FaultKind::Drift]),
+            SortedSet::from(["lease"])
+        );
+        assert!(!modes(&field, Load::HotKeys, &[FaultKind::Clock]).contains("lease"));
+        field.options.push("clock-drift-bound-ppm=100".to_owned());
+        assert!(!modes(&field, Load::HotKeys, &[FaultKind::Drift]).contains("lease"));
+    }
+}

@@ -1,0 +1,108 @@
+//! Writing a schedule as a sequence of steps: inject at an event, wait, heal.
+
+use splitbrain_nemesis::node::NodeSet;
+use splitbrain_nemesis::schedule::{EventKind, FaultVariant, Naming, Schedule, ScheduledFault, Trigger};
+
+use super::pacing::Times;
+
+/// The time without faults before each episode. `shrink` separates episodes by it.
+pub(crate) const REST_MS: u64 = 250;
+/// The `stop_ms` of a fault that has not been healed yet.
+const ACTIVE: u64 = u64::MAX;
+
+/// A fault of a script; `None` for one that the run cannot have.
+pub(super) type Handle = Option<usize>;
+
+/// A schedule under construction.
+pub(super) struct Script {
+    faults: Vec<ScheduledFault>,
+    now_ms: u64,
+    /// How long its triggers will probably wait in total.
+    waits_ms: u64,
+    pub(super) times: Times,
+}
+
+impl Script {
+    pub(super) fn new(times: Times) -> Self {
+        Self {
+            faults: Vec::new(),
+            now_ms: REST_MS,
+            waits_ms: 0,
+            times,
+        }
+    }
+
+    /// How long it will probably take.
+    pub(super) fn expected_ms(&self) -> u64 {
+        self.now_ms + self.waits_ms
+    }
+
+    /// Whether such a fault may overlap with those that are active.
+    pub(super) fn admits(&self, variant: FaultVariant) -> bool {
+        let conflicts =
+            |fault: &ScheduledFault| fault.stop_ms == ACTIVE && fault.variant.kind() == variant.kind();
+        variant.kind().may_overlap() || !self.faults.iter().any(conflicts)
+    }
+
+    fn awaited(&mut self, mut trigger: Trigger) -> Box<Trigger> {
+        if trigger.event != EventKind::Now {
+            trigger.within_ms.get_or_insert(self.times.phase_ms());
+            self.waits_ms += self.times.failover_ms * 3 / 4;
+        }
+        Box::new(trigger)
+    }
+
+    /// Waits for an event, and injects a fault.
+    pub(super) fn inject(&mut self, variant: FaultVariant, mut at: Trigger, seed: u64) -> Handle {
+        at.target
+            .take_if(|_| !variant.targets_one() && variant.takes_names() != Naming::Must);
+        if variant.stops() == Some(NodeSet::All) {
+            self.waits_ms += self.times.start_ms.saturating_sub(self.times.failover_ms);
+        }
+        let (index, at) = (self.faults.len(), Some(self.awaited(at)));
+        self.faults.push(ScheduledFault {
+            id: index as u32,
+            at,
+            ..ScheduledFault::new(variant, self.now_ms, ACTIVE, seed)
+        });
+        self.wait(1);
+        Some(index)
+    }
+
+    pub(super) fn wait(&mut self, ms: u64) {
+        self.now_ms += ms;
+    }
+
+    pub(super) fn heal(&mut self, fault: Handle) {
+        if let Some(index) = fault {
+            self.faults[index].stop_ms = self.now_ms;
+        }
+    }
+
+    /// Waits for an event, and heals a fault.
+    pub(super) fn heal_at(&mut self, fault: Handle, until: Trigger) {
+        let Some(index) = fault else { return };
+        // Faults that end at the same time are healed in the order of their starts.
+        self.wait(1);
+        self.faults[index].until = Some(self.awaited(until));
+        self.heal(fault);
+        self.wait(1);
+    }
+
+    /// Heals the faults that are still active, and rests.
+    pub(super) fn end_episode(&mut self) {
+        for fault in &mut self.faults {
+            fault.stop_ms = fault.stop_ms.min(self.now_ms);
+        }
+        self.wait(REST_MS);
+    }
+
+    /// The schedule, and its length without the waits for events.
+    pub(super) fn finish(self) -> (Schedule, u64) {
+        let schedule = Schedule {
+            events: self.faults,
+            ..Schedule::default()
+        };
+        (schedule, self.now_ms)
+    }
+}

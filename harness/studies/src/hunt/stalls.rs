@@ -1,0 +1,79 @@
+//! Runs whose cluster never recovered on a busy machine.
+//!
+//! That is a violation only if no node had to wait for a CPU, which a hunt rarely allows. Such a run is therefore repeated alone.
+
+use std::time::Duration;
+
+use splitbrain_reports::results::Results;
+use splitbrain_runner::OVERLOADED;
+
+use super::trial::Trial;
+
+/// How many runs of a hunt are repeated at most. The rest of the machine is idle meanwhile.
+const REPEATS_MAX: u32 = 3;
+
+/// The run that waits to be repeated, or is being repeated.
+#[derive(Default)]
+pub(super) struct Stalls {
+    /// With the duration of its load and of the wait for its recovery, in seconds.
+    waiting: Option<(Trial, f64)>,
+    is_running: bool,
+    repeats: u32,
+}
+
+impl Stalls {
+    /// Takes a finished run into account.
+    pub(super) fn learn(&mut self, trial: &Trial, results: &Results) {
+        let has_stalled = results
+            .evidence
+            .iter()
+            .any(|it| !it.met && it.detail.contains(OVERLOADED));
+        if has_stalled && !self.is_exclusive() && self.repeats < REPEATS_MAX {
+            (self.waiting, self.repeats) = (Some((trial.clone(), results.load_seconds)), self.repeats + 1);
+        }
+    }
+
+    /// Whether a run may begin only when all others have ended.
+    pub(super) fn is_exclusive(&self) -> bool {
+        self.is_running || self.waiting.is_some()
+    }
+
+    /// The run to repeat, if one begins now and fits into the time that is `left`.
+    pub(super) fn next(&mut self, left: Duration) -> Option<Trial> {
+        let fitting = self
+            .waiting
+            .take()
+            .filter(|(_, seconds)| *seconds <= left.as_secs_f64());
+        self.is_running = fitting.is_some();
+        fitting.map(|(trial, _)| trial)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_stalled_run_is_repeated_once_and_alone() {
+        let condition =
+            serde_json::json!({"name": "recovery", "met": false, "required": true, "detail": OVERLOADED});
+        let stalled = Results {
+            evidence: vec![serde_json::from_value(condition).unwrap()],
+            ..Results::default()
+        };
+        let (mut stalls, trial) = (Stalls::default(), Trial::default());
+        stalls.learn(&trial, &Results::default());
+        assert!(!stalls.is_exclusive());
+        for _ in 0..REPEATS_MAX {
+            stalls.learn(&trial, &stalled);
+            assert_eq!(
+                (stalls.next(Duration::MAX), stalls.is_exclusive()),
+                (Some(trial.clone()), true)
+            );
+            stalls.learn(&trial, &stalled);
+            assert_eq!((stalls.next(Duration::MAX), stalls.is_exclusive()), (None, false));
+        }
+        stalls.learn(&trial, &stalled);
+        assert!(!stalls.is_exclusive());
+    }
+}

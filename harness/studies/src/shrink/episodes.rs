@@ -1,0 +1,98 @@
+//! Finding the episode that caused a failure in a run with triggers.
+//!
+//! Such a failure often depends on a race, so the whole run seldom fails again. Its last episode does when it is repeated.
+
+use std::num::NonZeroU32;
+use std::ops::Range;
+
+use splitbrain_nemesis::schedule::Schedule;
+
+use super::setup::Setup;
+use super::stored::Stored;
+use super::timeline::Quiet;
+use crate::hunt::REST_MS;
+use crate::report::scenario::last_fault_before_failure;
+
+/// What to try, in order: which episodes, counted backward from the failure, and how many repetitions. Clients may notice a failure
+/// only during the next episode.
+const CANDIDATES: [(Range<usize>, u32); 4] = [(0..1, 3), (0..1, 12), (1..2, 12), (0..2, 12)];
+
+/// The repeated episodes to try instead of the whole run, each with a description.
+pub(super) fn candidates(stored: &Stored) -> Vec<(String, Setup)> {
+    let schedule = &stored.test.schedule;
+    let is_eligible = schedule.triggers().next().is_some() && schedule.repeat.is_none();
+    let Some(last) = last_fault_before_failure(&stored.results).filter(|_| is_eligible) else {
+        return Vec::new();
+    };
+    let whole = Setup::new(&stored.test, schedule.clone());
+    let Some(last) = schedule.events.iter().find(|fault| fault.id == last.id) else {
+        return Vec::new();
+    };
+    let candidate = |(episodes, times): (Range<usize>, u32)| {
+        let places = last_episodes(schedule, last.start_ms, episodes);
+        let description = format!(
+            "faults {} to {}, repeated {times} times",
+            places.first()?,
+            places.last()?
+        );
+        let timeline = whole.timeline().only(&places);
+        let timeline = timeline.closed_up(Quiet {
+            tail_ms: REST_MS,
+            ..timeline.quiet()
+        });
+        let setup = whole.with_timeline(timeline).repeated(NonZeroU32::new(times)?);
+        Some((description, setup))
+    };
+    let mut candidates: Vec<_> = CANDIDATES.into_iter().filter_map(candidate).collect();
+    candidates.dedup();
+    candidates
+}
+
+/// The positions of the faults in the `wanted` episodes, where 0 is the last that begins by `at_ms`.
+fn last_episodes(schedule: &Schedule, at_ms: u64, wanted: Range<usize>) -> Vec<usize> {
+    let mut spans: Vec<_> = schedule
+        .events
+        .iter()
+        .map(|fault| (fault.start_ms, fault.stop_ms))
+        .collect();
+    spans.sort_unstable();
+    let mut episodes: Vec<(u64, u64)> = Vec::new();
+    for (start_ms, stop_ms) in spans {
+        match episodes.last_mut() {
+            Some((_, end_ms)) if start_ms < *end_ms + REST_MS => *end_ms = stop_ms.max(*end_ms),
+            _ if start_ms <= at_ms => episodes.push((start_ms, stop_ms)),
+            _ => break,
+        }
+    }
+    let is_kept = |place: &usize| {
+        let mut kept = episodes.iter().rev().take(wanted.end).skip(wanted.start);
+        kept.any(|(from_ms, to_ms)| (from_ms..to_ms).contains(&&schedule.events[*place].start_ms))
+    };
+    (0..schedule.events.len()).filter(is_kept).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use splitbrain_nemesis::schedule::{FaultVariant, HoldVariant, ScheduledFault};
+
+    use super::*;
+
+    #[test]
+    fn an_episode_is_kept_whole_and_later_ones_are_dropped() {
+        let times = [
+            (250, 300),
+            (550, 2_000),
+            (560, 570),
+            (2_100, 2_200),
+            (2_450, 2_500),
+        ];
+        let hold = |(start, stop)| ScheduledFault::new(FaultVariant::Hold(HoldVariant::One), start, stop, 0);
+        let schedule = Schedule {
+            events: times.map(hold).into(),
+            ..Schedule::default()
+        };
+        assert_eq!(last_episodes(&schedule, 560, 0..1), [1, 2, 3]);
+        assert_eq!(last_episodes(&schedule, 560, 1..2), [0]);
+        assert_eq!(last_episodes(&schedule, 250, 0..2), [0]);
+    }
+}

@@ -1,0 +1,196 @@
+//! Resolving the selectors of a trigger to nodes.
+
+use splitbrain_collections::SortIndirect as _;
+
+use super::{Conductor, Part, PartState};
+use crate::events::Fired;
+use crate::node::Node;
+use crate::rng;
+use crate::schedule::{FaultKind, FaultVariant, Naming, ScheduledFault, Selector, Trigger};
+
+/// The state of the cluster that selectors refer to.
+#[derive(Default)]
+pub(super) struct Selection {
+    all: Vec<Node>,
+    members: Vec<Node>,
+    /// By ascending term; `None` in a leaderless system.
+    leaders: Option<Vec<Node>>,
+    previous: Option<Vec<Node>>,
+    /// The nodes that active faults stop or cut off.
+    faulty: Vec<Node>,
+    /// The receivers of the messages that are held in one direction.
+    receivers: Vec<Node>,
+}
+
+fn selectors(text: Option<&str>) -> Option<Vec<Selector>> {
+    Selector::parse(text, &|name| name.parse().ok())
+}
+
+impl Conductor<'_> {
+    pub(super) fn selection(&self) -> Selection {
+        let mut selection = Selection {
+            all: self.arena.nodes.nodes(),
+            members: self.arena.members(),
+            leaders: self.arena.has_leader.then(self.arena.primaries),
+            previous: self.previous.clone(),
+            ..Selection::default()
+        };
+        // A trigger is armed just before the faults that end at its time are healed, and must include their nodes.
+        let is_active = |part: &&Part<'_>| {
+            matches!(part.state, PartState::InForce { .. }) && part.event.stop_ms > self.healed_by_ms
+        };
+        for Part { event, nodes, .. } in self.parts.iter().filter(is_active) {
+            match event.variant {
+                FaultVariant::Hold(hold) if hold.is_of_one_link() => selection.receivers.extend(nodes.last()),
+                FaultVariant::Hold(hold) => {
+                    selection.faulty.extend(nodes);
+                    selection
+                        .receivers
+                        .extend(nodes.iter().filter(|_| hold.directions() == (false, true)));
+                }
+                other if other.stops().is_some() || other.kind().parts_nodes() => {
+                    selection.faulty.extend(nodes);
+                }
+                _ => {}
+            }
+        }
+        selection
+    }
+}
+
+impl Selection {
+    /// The nodes that `on` or `peer` selects; `None` while that depends on a leader and none is known.
+    pub(super) fn select(&self, text: Option<&str>) -> Option<Vec<Node>> {
+        self.filter(&selectors(text)?, &[])
+    }
+
+    /// Applies each selector to the result of the one before. `pair` is the node of an event and its peer.
+    fn filter(&self, selectors: &[Selector], pair: &[Node]) -> Option<Vec<Node>> {
+        let mut nodes = self.all.clone();
+        for selector in selectors {
+            let leader = match (selector, &self.leaders) {
+                (Selector::Leader | Selector::Follower, Some(leaders)) => {
+                    Some(*leaders.iter().rfind(|leader| nodes.contains(leader))?)
+                }
+                _ => None,
+            };
+            nodes.retain(|node| match selector {
+                Selector::Any => true,
+                Selector::Leader => Some(*node) == leader,
+                Selector::Follower => self.members.contains(node) && Some(*node) != leader,
+                Selector::Previous => self.previous.as_ref().is_some_and(|it| it.contains(node)),
+                Selector::Others => {
+                    self.members.contains(node) && self.previous.as_ref().is_some_and(|it| !it.contains(node))
+                }
+                Selector::Healthy => self.members.contains(node) && !self.faulty.contains(node),
+                Selector::Receiver => self.receivers.contains(node),
+                Selector::Peer => pair.get(1) == Some(node),
+                Selector::Pair => pair.contains(node),
+                Selector::Named(named) => named == node,
+            });
+        }
+        Some(nodes)
+    }
+
+    /// The nodes of a fault whose trigger has fired; empty if its variant chooses them, `None` if its target selects none.
+    pub(super) fn targets(
+        &self,
+        fault: &ScheduledFault,
+        trigger: &Trigger,
+        fired: Option<&Fired>,
+    ) -> Option<Vec<Node>> {
+        if !fault.nodes.is_empty() {
+            return Some(fault.nodes.clone());
+        }
+        let node = fired.map(|fired| fired.node);
+        if trigger.target.is_none() {
+            return Some(Vec::from_iter(node.filter(|_| fault.variant.targets_one())));
+        }
+        let mut rng = rng::from_seed(fault.seed);
+        let mut peers = fired.map_or_else(Vec::new, |fired| fired.peers.clone());
+        rng::shuffle(&mut peers, &mut rng);
+        peers.sort_indirect_by_key(|peer| self.leaders.iter().flatten().any(|leader| leader == peer));
+        let pair = Vec::from_iter(node.into_iter().chain(peers.pop()));
+        let selectors = selectors(trigger.target.as_deref())?;
+        let mut nodes = self.filter(&selectors, &pair).filter(|nodes| !nodes.is_empty())?;
+        let takes_group =
+            fault.variant.takes_names() == Naming::Must || fault.variant.kind() == FaultKind::Hold;
+        if !takes_group
+            || !matches!(
+                selectors[..],
+                [.., Selector::Previous | Selector::Others | Selector::Pair]
+            )
+        {
+            rng::shuffle(&mut nodes, &mut rng::from_seed(fault.seed));
+            nodes.truncate(1);
+        }
+        Some(nodes)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+    use crate::events::Events;
+    use crate::node::NodeSet;
+    use crate::schedule::{EventKind, HoldVariant};
+
+    /// n1 is isolated and still reports that it leads. n4 is a spare.
+    fn selection(leaders: &[Node]) -> Selection {
+        Selection {
+            all: Node::range(4),
+            members: Node::range(3),
+            leaders: Some(leaders.to_vec()),
+            previous: Some(vec![Node(1)]),
+            faulty: vec![Node(1)],
+            receivers: vec![Node(3)],
+        }
+    }
+
+    #[test]
+    fn each_word_narrows_the_selection() {
+        let elected = selection(&[Node(2), Node(1)]);
+        for (text, node) in [
+            ("leader", 1),
+            ("healthy leader", 2),
+            ("healthy follower", 3),
+            ("receiver", 3),
+        ] {
+            assert_eq!(elected.select(Some(text)), Some(vec![Node(node)]), "{text}");
+        }
+        assert_eq!(elected.select(Some("leader healthy")), Some(Vec::new()));
+        assert_eq!(selection(&[Node(1)]).select(Some("healthy leader")), None);
+    }
+
+    #[test]
+    fn a_target_can_be_relative_to_the_event() {
+        let (events, trigger) = (Events::default(), Trigger::new(EventKind::Ack, "any"));
+        events.arm(&trigger, Node::range(3), Vec::new());
+        events.acknowledged(Node(3));
+        let fired = events.wait(Duration::ZERO);
+        for seed in 0..8 {
+            let targets = |variant, target: Option<&str>| {
+                let trigger = Trigger {
+                    target: target.map(str::to_owned),
+                    ..trigger.clone()
+                };
+                selection(&[Node(2)]).targets(
+                    &ScheduledFault::new(variant, 0, 1, seed),
+                    &trigger,
+                    fired.as_ref(),
+                )
+            };
+            let (kill, hold) = (
+                FaultVariant::Kill(NodeSet::One),
+                FaultVariant::Hold(HoldVariant::One),
+            );
+            assert_eq!(targets(kill, None), Some(vec![Node(3)]));
+            assert_eq!(targets(kill, Some("peer")), Some(vec![Node(2)]));
+            assert_eq!(targets(hold, Some("pair")), Some(vec![Node(2), Node(3)]));
+            assert_eq!(targets(kill, Some("pair")).unwrap().len(), 1);
+            assert_eq!(targets(kill, Some("previous healthy")), None);
+        }
+    }
+}
