@@ -334,8 +334,15 @@ impl Supervisor<'_> {
                 Some(status) if is_terminating() => {
                     let was_stopped =
                         status.signal().or(status.code().map(|code| code - 128)) == Some(stop_signal);
-                    if status.success() || was_stopped || task.repeats {
+                    let is_orderly = status.success() || status.code() == Some(task.stop_status.into());
+                    if is_orderly || was_stopped || task.repeats {
                         continue;
+                    }
+                    if let Some(code) = status.code() {
+                        eprintln!(
+                            "splitbrain: `{}` was asked to stop; if that is its normal exit status, set `stop-status = {code}`",
+                            task.name
+                        );
                     }
                     return Ok(Some(Some((task.name.clone(), status))));
                 }

@@ -113,6 +113,20 @@ fn targets_follow_events_and_active_faults() {
 }
 
 #[test]
+fn the_exit_status_of_a_requested_shutdown_can_be_declared() {
+    let workspace = workspace(&[("terminate one 500ms 2500ms", "")]);
+    for (key, code) in [("stop-status = 7", 0), ("", 4)] {
+        let process = r#"command = ["sh", "-c", "trap 'exit 7' TERM; sleep 600 & wait"]"#;
+        workspace.write(
+            "system.toml",
+            &raft_file(&format!("[[process]]\n{process}\n{key}")),
+        );
+        let (_, output) = play(&workspace, "system.toml", code);
+        assert_eq!(output.contains("`stop-status"), code == 4, "{output}");
+    }
+}
+
+#[test]
 fn holds_overlap_and_end_in_any_order() {
     let workspace = workspace(&[
         (

@@ -130,6 +130,8 @@ pub struct Task {
     pub oneshot: bool,
     /// As in [`Process`](super::Process).
     pub may_exit: bool,
+    /// As in [`Process`](super::Process).
+    pub stop_status: u8,
     /// The number of the node that runs an action, a set-up command or a test command, unless the clients' side does.
     pub node: Option<u16>,
 }
@@ -501,6 +503,7 @@ impl SystemFile {
             };
             (task.repeats, task.oneshot, task.may_exit) =
                 (process.restart, process.oneshot, process.may_exit);
+            task.stop_status = process.stop_status;
             let text = |key, text: &Option<String>| {
                 text.as_ref()
                     .map(|text| renderer.text(&["ready", key], text))

@@ -137,6 +137,9 @@ pub struct Process {
     /// Whether exiting with status 0 completes it, and is no crash.
     #[serde(default, skip_serializing_if = "is_default")]
     pub may_exit: bool,
+    /// The status with which it exits after an orderly shutdown on request.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub stop_status: u8,
 }
 
 /// The readiness command that disables the health check of an image.
