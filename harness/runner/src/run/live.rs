@@ -501,7 +501,9 @@ impl Stage<'_> {
                     if self.log.faults().is_empty() {
                         view.fell_silent.store(view.is_silent(), Ordering::Relaxed);
                     }
-                    if self.has_diverged(view) {
+                    // A mutant may violate a claim after one of its nodes has crashed.
+                    let has_crashed = !self.system.is_bundled() && !self.log.state().crashed.is_empty();
+                    if self.has_diverged(view) || self.early.is_active() && has_crashed {
                         return Ok(());
                     }
                     if self.is_ended_by_suite() || nemesis.has_failed() || clients.load().malformed.get().is_some() {
