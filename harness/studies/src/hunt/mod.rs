@@ -142,12 +142,18 @@ pub fn hunt(options: &HuntOptions) -> Result<Exit> {
     let mutant = planted.or(named);
     check(system, &catalog::faults(&options.nemesis)?, options.budget)?;
     fetch::provide(system)?;
+    let pieces = options.option.iter().flat_map(|text| text.split(','));
+    let settings = RunOptions {
+        option: pieces.map(str::to_owned).collect(),
+        ..RunOptions::default()
+    }
+    .with_literal_commas();
     let field = Field::new(
         system,
         &Wanted {
             faults: &options.nemesis,
             workloads: &options.workload,
-            options: &options.option,
+            options: &settings.option,
             nodes: options.nodes,
             has_upgrade: options.upgrade_to.is_some(),
         },
@@ -172,11 +178,10 @@ pub fn hunt(options: &HuntOptions) -> Result<Exit> {
     let named_system = asked_for.filter(|_| named.is_none()).unwrap_or(system.name());
     let scale = TimeScale::of(&config::resolve(RunOptions {
         system: Some(named_system.to_owned()),
-        option: options.option.clone(),
         nodes: Some(field.sizes[0]),
         failover_time: options.failover_time,
         upgrade_to: options.upgrade_to.clone(),
-        ..RunOptions::default()
+        ..settings
     })?)?;
     store::check_writable(&options.store)?;
     let corpus = options.corpus.clone();

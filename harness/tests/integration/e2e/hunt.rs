@@ -124,7 +124,11 @@ fn what_makes_no_sense_is_refused() {
     let corpus = store.path().join("corpus.json");
     fs::write(&corpus, "seen: everything").unwrap();
     let corpus = corpus.to_str().unwrap();
-    let cases: [(&[&str], &str); 6] = [
+    let cases: [(&[&str], &str); 7] = [
+        (
+            &["etcd", "--option=election-timeout=1000,heartbeat-interval=x"],
+            "`heartbeat-interval`",
+        ),
         (&["--budget", "0s"], "more than 0"),
         (&["--nemesis", "kill:one"], "write kill, not kill:one"),
         (&["raft", "--mutant", "zab/trunc-ignored"], "--system zab"),
