@@ -164,6 +164,13 @@ pub fn repro(options: &ReproOptions) -> Result<Exit> {
 }
 
 fn text(found: &Found) -> String {
+    if found.violations == 0 && found.same_error > 0 {
+        let runs = output::plural(found.times.into(), "run");
+        return format!(
+            "{} of {runs} reproduced the error of the system\n{}\n",
+            found.same_error, found.command
+        );
+    }
     let unknown = match found.without_verdict {
         0 => String::new(),
         _ if found.same_error > 0 => format!("; {} reproduced the error of the system", found.same_error),

@@ -203,7 +203,11 @@ impl Selector {
 
 /// The event that a schedule waits for. docs/reference/triggers.md describes each key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(
+    rename_all = "kebab-case",
+    deny_unknown_fields,
+    expecting = "a table such as { event = \"ack\" }"
+)]
 pub struct Trigger {
     /// The type of event.
     pub event: EventKind,

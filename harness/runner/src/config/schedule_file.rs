@@ -142,6 +142,12 @@ pub fn read(
             )));
         }
         schedule = schedule.repeated(times);
+        let end = Span::millis(schedule.end_ms());
+        if end > time_limit {
+            return Err(fail(&format!(
+                "with `repeat = {times}`, its faults last until {end}; raise --time-limit, or lower `repeat`"
+            )));
+        }
     }
     if let Some(late) = schedule
         .events

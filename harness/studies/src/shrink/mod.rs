@@ -170,7 +170,7 @@ fn look(options: &ShrinkOptions, stored: &Stored, folder: &Path, mut bench: Benc
             bench.progress.finish();
             tidy(folder);
             return Err(Failure::Usage(format!(
-                "--budget {} is too short for one run: the load alone takes {}",
+                "--budget {} is too short for one run: the load alone takes {}; run `splitbrain shrink` with a larger --budget",
                 options.budget(stored),
                 stored.test.time_limit
             )));
