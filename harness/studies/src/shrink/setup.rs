@@ -243,6 +243,22 @@ mod tests {
     }
 
     #[test]
+    fn a_repeated_run_is_reduced_one_repetition_at_a_time() {
+        let whole = setup("splitbrain run --nemesis partition,kill --seed 9");
+        let repeated = whole.repeated(NonZeroU32::new(3).unwrap());
+        assert_eq!(repeated.timeline(), whole.timeline());
+        let result = repeated
+            .with_timeline(repeated.timeline().only(&[0, 1]))
+            .as_result();
+        let started = as_run(&result);
+        assert_eq!(
+            (started.schedule.events.len(), started.stop_on_violation),
+            (24, true)
+        );
+        assert_eq!(started.schedule, result.test().schedule);
+    }
+
+    #[test]
     fn what_is_started_is_what_was_set_up() {
         let whole = setup("splitbrain run --nemesis partition,kill --timing targeted --seed 9");
         let small = whole

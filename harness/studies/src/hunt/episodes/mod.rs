@@ -163,7 +163,7 @@ impl<'a> Episodes<'a> {
         self.script.heal_at(Some(fault), until);
     }
 
-    /// Takes a node out of the cluster, or two if they are a minority. After `HOLD_OUTGOING` it still receives the responses under way.
+    /// Takes a node out of the cluster, or two if they are a minority. After `HOLD_OUTGOING` it still receives the responses in flight.
     fn remove(&mut self, outage: FaultVariant, at: Trigger) -> Handle {
         let can_hold = self.kinds.contains(&FaultKind::Hold);
         if self.removes_pairs && can_hold && at.event != EventKind::Now {
