@@ -125,6 +125,17 @@ impl Player {
         })
     }
 
+    /// The directories of the runs in the store.
+    fn directories(&self) -> Vec<PathBuf> {
+        let children = |path: PathBuf| {
+            let entries = fs::read_dir(path).into_iter().flatten().flatten();
+            entries
+                .filter(|entry| entry.file_type().is_ok_and(|it| it.is_dir()))
+                .map(|entry| entry.path())
+        };
+        children(self.store.clone()).flat_map(children).collect()
+    }
+
     /// Completes `jobs` runs with the same arguments.
     fn run(&mut self, arguments: &[String], jobs: usize) -> std::result::Result<(), Stop> {
         let host = |error: &dyn std::fmt::Display| {
@@ -230,7 +241,14 @@ impl Play for Player {
             if self.estimate(setup) + reserve > self.left() {
                 return Err(Stop::Budget);
             }
-            self.run(arguments, jobs)?;
+            let earlier = self.directories();
+            self.run(arguments, jobs).inspect_err(|_| {
+                // A run that is interrupted while it starts prints no results, and so does not name its directory.
+                self.directories()
+                    .iter()
+                    .filter(|it| !earlier.contains(it))
+                    .for_each(|it| remove(it));
+            })?;
         }
         let host = |problem: String| Stop::Failed(Failure::host(problem));
         let (output, took) = self.ready.pop().expect("at least one run was completed");
