@@ -2,7 +2,7 @@
 
 use splitbrain_collections::SortedSet;
 
-use super::{AnomalyClass, Shown, Teller};
+use super::{AnomalyClass, Shown, Teller, repeated};
 use crate::history::{Action, History, NodeName, Outcome, Value};
 use crate::lower::{Effect, KeyOp, KeyOps, NIL};
 
@@ -47,6 +47,7 @@ impl<'a> Case<'a> {
                 .or_else(|| self.stale())
                 .or_else(|| self.non_monotonic());
             pair.or_else(|| self.conflicting())
+                .or_else(|| repeated::classify(self.teller, &self.part.ops, &self.culprit))
         });
         story.unwrap_or_else(|| self.no_linearization())
     }
@@ -357,38 +358,10 @@ impl<'a> Case<'a> {
         value
     }
 
-    /// Names the few updates that the culprit could have seen after the last certain write of another value.
-    fn unreachable_writes(&self) -> Option<String> {
-        const NAMED_MAX: usize = 3;
-        let value = self.culprit.effect.observes()?;
-        let overwrites = |op: &&KeyOp| {
-            op.end < self.culprit.start && op.effect.writes().is_some_and(|other| other != value)
-        };
-        let overwrite = self.ops().filter(overwrites).max_by_key(|op| op.start)?;
-        let writes = self.writers(value).filter(|op| op.end >= overwrite.start);
-        let writes: Vec<String> = writes
-            .map(|op| {
-                format!(
-                    "process {}'s {}",
-                    self.teller.op(op.op).process,
-                    self.teller.noun(op.op)
-                )
-            })
-            .collect();
-        (1..=NAMED_MAX).contains(&writes.len()).then(|| {
-            format!(
-                " after {} had returned, so it must have seen {}",
-                self.teller.noun(overwrite.op),
-                writes.join(" or "),
-            )
-        })
-    }
-
     fn no_linearization(&self) -> Finding {
         let reason = format!(
-            "{}{}, which no order of the {} ops shown explains",
+            "{}, which no order of the {} ops shown explains",
             self.teller.sentence(self.culprit.op),
-            self.unreachable_writes().unwrap_or_default(),
             self.part.ops.len(),
         );
         (AnomalyClass::NoLinearization, reason)

@@ -6,6 +6,7 @@ mod classify;
 mod explain;
 mod prose;
 mod prune;
+mod repeated;
 mod shape;
 mod shrink;
 mod steps;

@@ -123,6 +123,59 @@ fn a_newer_value_followed_by_an_older_one_is_non_monotonic() {
 }
 
 #[test]
+fn a_write_of_unknown_outcome_takes_effect_only_once() {
+    let c = found(vec![
+        info(write(1, 2, 0, 1)),
+        write(2, 4, 2, 3),
+        read(3, 2, 4, 5),
+        write(2, 2, 6, 7),
+        write(2, 1, 8, 9),
+        read(4, 2, 10, 11),
+    ]);
+    assert_eq!(c.class, AnomalyClass::StaleRead);
+    assert_eq!(
+        c.reason,
+        "process 4 read 2 after write 1 had returned, but no op could have written 2 in between: process 1's \
+         write 2 took effect earlier, because the read of 2 by process 3 saw it"
+    );
+}
+
+#[test]
+fn a_cas_of_unknown_outcome_needs_its_expected_value() {
+    let c = found(vec![
+        write(1, 1, 0, 3),
+        write(2, 1, 1, 2),
+        info(cas(3, 1, 2, 4, 5)),
+        write(1, 4, 6, 7),
+        read(4, 2, 8, 9),
+    ]);
+    assert_eq!(c.class, AnomalyClass::NoLinearization);
+    assert!(
+        c.reason
+            .ends_with("process 3's cas 1 -> 2 required 1, which the register cannot have held in that time"),
+        "{}",
+        c.reason
+    );
+}
+
+#[test]
+fn reads_of_repeated_values_can_be_non_monotonic() {
+    let c = found(vec![
+        info(write(1, 4, 0, 1)),
+        write(2, 3, 2, 4),
+        write(3, 3, 3, 5),
+        read(4, 4, 6, 7),
+        read(5, 3, 8, 9),
+    ]);
+    assert_eq!(c.class, AnomalyClass::NonMonotonicReads);
+    assert!(
+        c.reason.ends_with("no op could have written 3 in between"),
+        "{}",
+        c.reason
+    );
+}
+
+#[test]
 fn values_from_nowhere_and_from_failed_writes_are_told_apart() {
     let c = found(vec![write(1, 1, 0, 1), read(2, 9, 2, 3)]);
     assert_eq!((c.class, c.ops.len()), (AnomalyClass::PhantomValue, 1));
