@@ -111,11 +111,14 @@ impl KeyOps {
 pub(crate) fn split(history: &History) -> Vec<KeyOps> {
     let mut slots: FxHashMap<Key, usize> = FxHashMap::default();
     let mut keys: Vec<Lowering> = Vec::new();
+    let mut slot = 0;
     for (position, op) in history.ops.iter().enumerate() {
-        let slot = *slots.entry(op.key).or_insert_with(|| {
-            keys.push(Lowering::new(op.key));
-            keys.len() - 1
-        });
+        if keys.get(slot).is_none_or(|last| last.key != op.key) {
+            slot = *slots.entry(op.key).or_insert_with(|| {
+                keys.push(Lowering::new(op.key));
+                keys.len() - 1
+            });
+        }
         keys[slot].push(position, op);
     }
     let mut keys: Vec<KeyOps> = keys.into_iter().map(Lowering::finish).collect();

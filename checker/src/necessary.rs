@@ -36,21 +36,30 @@ pub(crate) struct Impossible {
 
 /// The first op to return that violates a condition. `intervals` are closed, and end with [`NEVER`] if the outcome is unknown.
 pub(crate) fn check(intervals: &[(u64, u64)], accesses: Accesses<'_>) -> Option<Impossible> {
-    // An invocation at the very time of a return comes first.
-    let event = |time: u64, is_return: bool, op: u32| {
-        u128::from(time) << 64 | u128::from(is_return) << 32 | u128::from(op)
-    };
-    let mut events = Vec::with_capacity(2 * intervals.len());
+    let event = |time: u64, op: u32| u128::from(time) << 64 | u128::from(op);
+    let (mut starts, mut ends) = (
+        Vec::with_capacity(intervals.len()),
+        Vec::with_capacity(intervals.len()),
+    );
     for (op, (start, end)) in (0..).zip(intervals) {
-        events.push(event(*start, false, op));
-        events.extend((*end != NEVER).then(|| event(*end, true, op)));
+        starts.push(event(*start, op));
+        if *end != NEVER {
+            ends.push(event(*end, op));
+        }
     }
-    sort_packed(&mut events);
+    // Each list is almost sorted already, unlike the two together.
+    sort_packed(&mut starts);
+    sort_packed(&mut ends);
+    let (mut starts, mut ends) = (starts.into_iter().peekable(), ends.into_iter().peekable());
     let (mut cells, mut sums) = (Cells::default(), Sums::default());
     // The greatest token of the ops that returned, with its op, and what that was when each op began.
     let (mut greatest, mut floors) = (None, FxHashMap::default());
-    for event in events {
-        let (op, is_return) = (event as u32, event >> 32 & 1 == 1);
+    while let Some(next_end) = ends.peek() {
+        // An invocation at the very time of a return comes first.
+        let (op, is_return) = match starts.next_if(|start| start >> 64 <= next_end >> 64) {
+            Some(start) => (start as u32, false),
+            None => (ends.next()? as u32, true),
+        };
         let (start, end) = intervals[op as usize];
         let mut because = None;
         accesses(op, &mut |access| match (access, is_return) {

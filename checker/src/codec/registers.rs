@@ -14,12 +14,12 @@ pub fn to_registers(calls: &Calls) -> Option<History> {
     if calls.initial.is_some() {
         return None;
     }
-    let ops = calls
-        .calls
-        .iter()
-        .map(|call| op(call, calls.is_failed_compare(call)));
+    let mut ops = Vec::with_capacity(calls.calls.len());
+    for call in &calls.calls {
+        ops.push(op(call, calls.is_failed_compare(call))?);
+    }
     Some(History {
-        ops: ops.collect::<Option<_>>()?,
+        ops,
         origin: Vec::<OpIndex>::new(),
         read_modes: Vec::new(),
         nodes: Vec::new(),

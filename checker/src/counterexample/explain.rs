@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use rustc_hash::{FxHashMap, FxHashSet};
-
 use super::classify::Case;
 use super::prune::prune;
 use super::shrink::{Shrunk, prefix, shrink};
@@ -178,10 +176,11 @@ fn dead_order(history: &History, part: &KeyOps, order: &[u32]) -> DeadOrder {
 
 /// The ops of `part` as they were recorded, with their positions in `key`.
 fn recorded<'a>(key: &'a KeyOps, part: &KeyOps) -> impl Iterator<Item = (u32, &'a KeyOp)> {
-    let of_part: FxHashSet<u32> = part.ops.iter().map(|op| op.op).collect();
-    (0..)
-        .zip(&key.ops)
-        .filter(move |(_, op)| of_part.contains(&op.op))
+    let mut all = (0..).zip(&key.ops);
+    part.ops.iter().map(move |counted| {
+        all.find(|(_, op)| op.op == counted.op)
+            .expect("a part has the order of its key")
+    })
 }
 
 /// A proof by these ops, as they were recorded, that needs no search.
@@ -193,30 +192,32 @@ fn proof(history: &History, key: &KeyOps, part: &KeyOps) -> Option<Proof> {
 
 /// The ops of `part` as they count.
 fn evidence(history: &History, key: &KeyOps, part: &KeyOps) -> Vec<EvidenceOp> {
-    let recorded: FxHashMap<u32, &KeyOp> = recorded(key, part).map(|(_, op)| (op.op, op)).collect();
-    let ops = part.ops.iter().map(|counted| {
-        let position = counted.op as usize;
-        let mut op = history.ops[position].clone();
-        let recorded = recorded[&counted.op];
-        let as_write = counted.effect.observes().is_none() && recorded.effect.observes().is_some();
-        let pending = counted.is_optional() && !recorded.is_optional();
-        if as_write && let Action::Cas { to: Value(to), .. } = op.action {
-            op.action = Action::Write { value: Value(to) };
-        }
-        if pending {
-            op.outcome = Outcome::Info;
-        }
-        let weakened = match (as_write, pending) {
-            (false, false) => None,
-            (true, false) => Some(Weakening::AsWrite),
-            (false, true) => Some(Weakening::Pending),
-            (true, true) => Some(Weakening::AsPendingWrite),
-        };
-        EvidenceOp {
-            index: history.index_of(position),
-            op,
-            weakened,
-        }
-    });
+    let ops = part
+        .ops
+        .iter()
+        .zip(recorded(key, part))
+        .map(|(counted, (_, recorded))| {
+            let position = counted.op as usize;
+            let mut op = history.ops[position].clone();
+            let as_write = counted.effect.observes().is_none() && recorded.effect.observes().is_some();
+            let pending = counted.is_optional() && !recorded.is_optional();
+            if as_write && let Action::Cas { to: Value(to), .. } = op.action {
+                op.action = Action::Write { value: Value(to) };
+            }
+            if pending {
+                op.outcome = Outcome::Info;
+            }
+            let weakened = match (as_write, pending) {
+                (false, false) => None,
+                (true, false) => Some(Weakening::AsWrite),
+                (false, true) => Some(Weakening::Pending),
+                (true, true) => Some(Weakening::AsPendingWrite),
+            };
+            EvidenceOp {
+                index: history.index_of(position),
+                op,
+                weakened,
+            }
+        });
     ops.collect()
 }

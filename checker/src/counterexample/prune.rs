@@ -39,9 +39,10 @@ pub(super) fn prune(key: &KeyOps, shrunk: Shrunk, limits: &Budget) -> Shrunk {
 
 /// The ops of `part`, which counts values on its own, as `key` has them, with what of them counts.
 fn as_in(key: &KeyOps, part: &KeyOps) -> Vec<KeyOp> {
-    let counted: FxHashMap<u32, &KeyOp> = part.ops.iter().map(|op| (op.op, op)).collect();
+    // A part has the order of its key.
+    let mut counted = part.ops.iter().peekable();
     let ops = key.ops.iter().filter_map(|op| {
-        let counted = counted.get(&op.op)?;
+        let counted = counted.next_if(|counted| counted.op == op.op)?;
         let effect = match (op.effect, counted.effect) {
             (Effect::Cas { to, .. }, Effect::Write(_)) => Effect::Write(to),
             (effect, _) => effect,
@@ -86,11 +87,15 @@ impl Pruner<'_> {
                 return Ok(false);
             }
         }
+        if rest.iter().all(|op| matches!(op.effect, Effect::Write(_))) {
+            return Ok(false);
+        }
         self.limits.spend_steps(self.key.ops.len() + rest.len(), 0)?;
         if !Rules::of(&rest).allow(self.key, &rest) {
             return Ok(false);
         }
-        let is_evidence = is_evidence(&self.part(&rest).compact(), &self.limits)?;
+        // An op of unknown outcome only adds orders, so what remains without it is evidence as well.
+        let is_evidence = gone.is_optional() || is_evidence(&self.part(&rest).compact(), &self.limits)?;
         if is_evidence {
             self.kept = rest;
         }

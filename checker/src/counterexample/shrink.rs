@@ -19,6 +19,7 @@ const MEMORY_BYTES: usize = 256 << 20;
 
 /// From this length on, the cas of a history with few values tie all of them together, so no value can be left out by itself.
 const FOCUSED_OPS_MIN: usize = 24;
+const FOCUSED_TRIES_MAX: usize = 5;
 
 /// A part of a key that is not linearizable.
 pub(super) struct Shrunk {
@@ -48,9 +49,19 @@ pub(super) fn shrink(ops: KeyOps, limits: &Budget) -> Shrunk {
         spent: None,
     };
     if shrinker.ops.ops.len() >= FOCUSED_OPS_MIN {
-        shrinker.accept(focused(&shrinker.ops));
+        shrinker.focus();
     }
-    while shrinker.round() && shrinker.spent.is_none() {}
+    // One observation with the writes that contradict it has nothing to spare that pruning would not find.
+    let ops = &shrinker.ops.ops;
+    let is_simple = ops.len() <= 3
+        && ops
+            .iter()
+            .filter(|op| matches!(op.effect, Effect::Write(_)))
+            .count()
+            + 1
+            == ops.len()
+        && ops.iter().any(|op| matches!(op.effect, Effect::Read(_)));
+    while !is_simple && shrinker.round() && shrinker.spent.is_none() {}
     Shrunk {
         spent: shrinker.spent,
         ops: shrinker.ops,
@@ -73,6 +84,28 @@ enum Spare {
 }
 
 impl Shrinker {
+    /// Tries to keep only the observations of the culprit's value, or of that and one other that was seen or expected shortly before.
+    fn focus(&mut self) {
+        let returned = self.ops.ops.iter().filter(|op| !op.is_optional());
+        let Some(value) = returned
+            .max_by_key(|op| op.end)
+            .and_then(|op| op.effect.observes())
+        else {
+            return;
+        };
+        let mut others = vec![value];
+        for other in self.ops.ops.iter().rev().filter_map(|op| op.effect.observes()) {
+            if others.len() < FOCUSED_TRIES_MAX && !others.contains(&other) {
+                others.push(other);
+            }
+        }
+        for other in others {
+            if self.accept(Some(focused(&self.ops, [value, other]))) {
+                return;
+            }
+        }
+    }
+
     /// Tries everything once. True if something could be left out.
     fn round(&mut self) -> bool {
         let before = self.ops.ops.len();
@@ -150,27 +183,22 @@ impl Shrinker {
     }
 }
 
-/// `key` with only one value being observed: the one that the last op to return saw. The cas that expect another one count as writes,
-/// and writes of other values are kept only if they certainly took effect.
-fn focused(key: &KeyOps) -> Option<KeyOps> {
-    let last = key
-        .ops
-        .iter()
-        .filter(|op| !op.is_optional())
-        .max_by_key(|op| op.end)?;
-    let value = last.effect.observes()?;
-    let weakened = |op: &KeyOp| match (op.effect.observes(), op.effect.writes()) {
-        (Some(seen), _) if seen == value && !op.is_optional() => Some(*op),
-        (_, Some(to)) if to == value || !op.is_optional() => Some(KeyOp {
-            effect: Effect::Write(to),
+/// `key` with only these values being observed. The cas that expect another one count as writes, and updates to other values are kept
+/// only if they certainly took effect.
+fn focused(key: &KeyOps, values: [u32; 2]) -> KeyOps {
+    let is_kept = |value: Option<u32>| value.is_some_and(|value| values.contains(&value));
+    let weakened = |op: &KeyOp| match op.effect.writes() {
+        to if op.is_optional() && !is_kept(to) => None,
+        _ if is_kept(op.effect.observes()) => Some(*op),
+        to => Some(KeyOp {
+            effect: Effect::Write(to?),
             ..*op
         }),
-        _ => None,
     };
-    Some(KeyOps {
+    KeyOps {
         ops: key.ops.iter().filter_map(weakened).collect(),
         ..*key
-    })
+    }
 }
 
 /// The values written, ascending.
@@ -273,7 +301,7 @@ mod tests {
                         let value = written[choices.below(written.len() as u64) as usize];
                         next = without(&key, &[Spare::Value(value)]).unwrap_or(next);
                     }
-                    4 => next = focused(&key).unwrap_or(next),
+                    4 => next = focused(&key, [0; 2].map(|_| choices.below(key.values.into()) as u32)),
                     3 => {
                         for o in next.ops.iter_mut().filter(|o| o.op == op.op) {
                             if let Effect::Cas { to, .. } = o.effect {
