@@ -159,7 +159,8 @@ fn check_file(
     if let Some(checked) = check_flat(file, asked, args).or_else(|| check_flat_registers(file, asked, args)) {
         return Ok(checked);
     }
-    if let Some(checked) = check_long_run(file, args)? {
+    let is_directory = file.is_dir();
+    if is_directory && let Some(checked) = check_long_run(file, args)? {
         return Ok(checked);
     }
     let started = Instant::now();
@@ -196,7 +197,11 @@ fn check_file(
             }
             (model.into(), consistency, judged)
         }
-        Content::Calls(calls) => match check_claim::judge_run(read, file, by)? {
+        Content::Calls(calls) => match is_directory
+            .then(|| check_claim::judge_run(read, file, by))
+            .transpose()?
+            .flatten()
+        {
             Some(judged) => judged,
             None => {
                 let consistency = asked.unwrap_or(Consistency::Linearizable);
@@ -205,7 +210,11 @@ fn check_file(
             }
         },
     };
-    let judged = check_claim::excused(judged, file, by)?;
+    let judged = if is_directory {
+        check_claim::excused(judged, file, by)?
+    } else {
+        judged
+    };
     let check_ms = started.elapsed().as_secs_f64() * 1e3;
     let consistency = by.level().map_or(consistency, Level::name);
     let isolation = model

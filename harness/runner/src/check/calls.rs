@@ -2,6 +2,7 @@
 //! the results.
 
 use std::path::Path;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use splitbrain_checker::call::{Calls, Datum};
 use splitbrain_checker::codec::{Content, Imported};
@@ -96,7 +97,7 @@ pub fn judge(
         .map_err(|why| Failure::Usage(format!("--initial {initial}: {why}")))?;
     }
     if !calls.has_times && !read.format.has_only_sessions() {
-        output::note(&no_times(file));
+        note_no_times(file);
     }
     note_injectors(calls, file);
     if calls.calls.is_empty() && !options.certifies() {
@@ -224,12 +225,18 @@ fn by_built_in(
     Ok(judged)
 }
 
-/// That a history has no times.
-pub(super) fn no_times(file: &Path) -> String {
-    format!(
-        "note: {} has no timestamps; only the order of its events is used",
-        file.display()
-    )
+/// Reports that a history has no times. Of many files, only the first few are named.
+pub(super) fn note_no_times(file: &Path) {
+    const NAMED_MAX: usize = 3;
+    static COUNT: AtomicUsize = AtomicUsize::new(0);
+    match COUNT.fetch_add(1, Ordering::Relaxed) {
+        ..NAMED_MAX => output::note_once(&format!(
+            "note: {} has no timestamps; only the order of its events is used",
+            file.display()
+        )),
+        NAMED_MAX => output::note("note: further histories without timestamps are not listed"),
+        _ => {}
+    }
 }
 
 /// Says what the objects are taken to have been at first, where somebody said so; or that they must have been something else,

@@ -18,7 +18,6 @@ use super::isolation::{judged_by, limits, shown};
 use super::memory::WithinRoom;
 use super::registers::judge_registers;
 use super::{JudgeOptions, Judged, isolation, observations};
-use crate::output;
 use crate::workload::Model;
 
 /// The first character of a file is looked for in this many bytes.
@@ -79,17 +78,20 @@ pub fn check_registers(
         found.key_name = (!has_keys).then(String::new);
     }
     if history.is_untimed {
-        output::note(&super::calls::no_times(file));
+        super::calls::note_no_times(file);
     }
     Some((model, judged))
 }
 
-/// Whether an op saw a value before any op could have written it.
+/// Whether the registers may have had an initial value: an op saw a value before any op could have written it. With an initial value,
+/// no op sees nil.
 pub(super) fn sees_unwritten(history: &History) -> bool {
     let mut written = SortedMap::new();
     for op in history.ops.iter().filter(|op| op.outcome != Outcome::Fail) {
         if let Action::Write { value } | Action::Cas { to: value, .. } = op.action {
             written.entry((op.key, value)).or_insert(op.invoked_ns);
+        } else if op.observed == Some(None) {
+            return false;
         }
     }
     history
@@ -97,10 +99,9 @@ pub(super) fn sees_unwritten(history: &History) -> bool {
         .iter()
         .filter(|op| op.outcome == Outcome::Ok)
         .any(|op| {
-            let seen = if let Action::Cas { from, .. } = op.action {
-                Some(from)
-            } else {
-                op.observed.flatten()
+            let seen = match op.action {
+                Action::Cas { from, .. } => Some(from),
+                _ => op.observed.flatten(),
             };
             seen.is_some_and(|value| {
                 written
@@ -131,7 +132,7 @@ pub fn judge(txns: &Transactions, file: &Path, options: &JudgeOptions) -> Option
         None => return None,
     };
     if !txns.has_times() && txns.initial().is_none() {
-        output::note(&super::calls::no_times(file));
+        super::calls::note_no_times(file);
     }
     Some((model(txns), judged))
 }

@@ -19,8 +19,11 @@ const LOOK_BYTES: usize = 1 << 20;
 /// What must be left at least.
 const LEFT_MIN: u64 = 32 << 20;
 /// How long a measurement of the available memory is reused.
-const FRESH_FOR: Duration = Duration::from_millis(10);
+const FRESH_FOR: Duration = Duration::from_millis(100);
 const PAGE_BYTES: u64 = 4096;
+
+/// The last measurement of the available memory. One takes as long as checking several small files.
+static LATEST: Mutex<Option<(Instant, u64)>> = Mutex::new(None);
 
 /// Gives what `input` gives while there is memory left for twice what reading has taken so far: tables double when they grow,
 /// and to judge what was read takes somewhat more than to hold it.
@@ -47,6 +50,7 @@ impl<R> WithinRoom<R> {
             .resident
             .saturating_sub(*self.held_at_first.get_or_insert(held.resident));
         let left = left(&held);
+        *LATEST.lock().unwrap_or_else(PoisonError::into_inner) = Some((Instant::now(), left));
         if left >= (2 * taken).max(LEFT_MIN) {
             return Ok(());
         }
@@ -75,8 +79,6 @@ impl<R: Read> Read for WithinRoom<R> {
 
 /// `limit`, or where there is less memory what may still be taken of it, in bytes.
 pub fn at_most(limit: usize) -> usize {
-    // Asking the kernel takes as long as checking a small file.
-    static LATEST: Mutex<Option<(Instant, u64)>> = Mutex::new(None);
     let mut latest = LATEST.lock().unwrap_or_else(PoisonError::into_inner);
     latest.take_if(|(at, _)| at.elapsed() > FRESH_FOR);
     let (_, left) =
