@@ -172,10 +172,10 @@ impl<'a> Long<'a> {
     }
 }
 
-/// Whether the check of the whole left the run undecided where its parts had not. Each part has its own time limit.
+/// Whether the check of the whole misses a violation of its parts, or leaves the run undecided where they had not. Each part has its own
+/// time limit.
 fn loses_verdict(parts: &[Claim], whole: &[Claim]) -> bool {
     let has = |claims: &[Claim], verdict| claims.iter().any(|claim| claim.verdict == verdict);
-    !has(whole, ClaimVerdict::Invalid)
-        && has(whole, ClaimVerdict::Unknown)
-        && (has(parts, ClaimVerdict::Invalid) || !has(parts, ClaimVerdict::Unknown))
+    let is_less_decided = has(whole, ClaimVerdict::Unknown) && !has(parts, ClaimVerdict::Unknown);
+    !has(whole, ClaimVerdict::Invalid) && (has(parts, ClaimVerdict::Invalid) || is_less_decided)
 }
