@@ -82,7 +82,13 @@ impl<W: Write> NativeWriter<W> {
     /// When the sink fails, or when the event has a node or read mode that the header does not name.
     pub fn write(&mut self, event: &Event) -> io::Result<()> {
         let start = self.buffer.len();
-        if let Err(error) = self.format(event) {
+        if let Err(error) = format(
+            &mut self.buffer,
+            self.next_index,
+            event,
+            &self.nodes,
+            &self.read_modes,
+        ) {
             self.buffer.truncate(start);
             return Err(error);
         }
@@ -117,44 +123,50 @@ impl<W: Write> NativeWriter<W> {
         self.buffer.clear();
         Ok(())
     }
+}
 
-    fn format(&mut self, event: &Event) -> io::Result<()> {
-        let out = &mut self.buffer;
-        let (kind, f) = (kind_name(&event.kind), f_name(event.action));
-        number(out, b"{\"index\":", self.next_index);
-        number(out, b",\"time\":", event.time_ns);
-        out.extend_from_slice(b",\"type\":\"");
-        out.extend_from_slice(kind);
-        number(out, b"\",\"process\":", event.process.0);
-        out.extend_from_slice(b",\"f\":\"");
-        out.extend_from_slice(f);
-        number(out, b"\",\"key\":", event.key.0);
-        match event.action {
-            Action::Read => {}
-            Action::Write { value } => signed(out, b",\"value\":", value.0),
-            Action::Cas { from, to } => {
-                signed(out, b",\"value\":[", from.0);
-                signed(out, b",", to.0);
-                out.push(b']');
-            }
+/// Appends the line of an event. It is not generic, so it is optimized with this crate instead of the caller's.
+fn format(
+    out: &mut Vec<u8>,
+    index: u64,
+    event: &Event,
+    nodes: &[Vec<u8>],
+    read_modes: &[Vec<u8>],
+) -> io::Result<()> {
+    let (kind, f) = (kind_name(&event.kind), f_name(event.action));
+    number(out, b"{\"index\":", index);
+    number(out, b",\"time\":", event.time_ns);
+    out.extend_from_slice(b",\"type\":\"");
+    out.extend_from_slice(kind);
+    number(out, b"\",\"process\":", event.process.0);
+    out.extend_from_slice(b",\"f\":\"");
+    out.extend_from_slice(f);
+    number(out, b"\",\"key\":", event.key.0);
+    match event.action {
+        Action::Read => {}
+        Action::Write { value } => signed(out, b",\"value\":", value.0),
+        Action::Cas { from, to } => {
+            signed(out, b",\"value\":[", from.0);
+            signed(out, b",", to.0);
+            out.push(b']');
         }
-        match event.kind {
-            EventKind::Invoke { read_mode, node } => {
-                name(
-                    out,
-                    b",\"read_mode\":",
-                    &self.read_modes,
-                    read_mode.map(|m| usize::from(m.0)),
-                )?;
-                name(out, b",\"node\":", &self.nodes, node.map(|n| usize::from(n.0)))?;
-            }
-            EventKind::Ok(answer) | EventKind::Fail(answer) | EventKind::Info(answer) => {
-                format_answer(out, &self.nodes, event.action, &answer)?;
-            }
-        }
-        out.extend_from_slice(b"}\n");
-        Ok(())
     }
+    match event.kind {
+        EventKind::Invoke { read_mode, node } => {
+            name(
+                out,
+                b",\"read_mode\":",
+                read_modes,
+                read_mode.map(|m| usize::from(m.0)),
+            )?;
+            name(out, b",\"node\":", nodes, node.map(|n| usize::from(n.0)))?;
+        }
+        EventKind::Ok(answer) | EventKind::Fail(answer) | EventKind::Info(answer) => {
+            format_answer(out, nodes, event.action, &answer)?;
+        }
+    }
+    out.extend_from_slice(b"}\n");
+    Ok(())
 }
 
 fn format_answer(out: &mut Vec<u8>, nodes: &[Vec<u8>], action: Action, answer: &Answer) -> io::Result<()> {
@@ -233,17 +245,6 @@ fn number(out: &mut Vec<u8>, field: &[u8], value: u64) {
     digits(out, value);
 }
 
-fn digits(out: &mut Vec<u8>, mut value: u64) {
-    // 20 digits hold u64::MAX.
-    let mut text = [0_u8; 20];
-    let mut at = text.len();
-    loop {
-        at -= 1;
-        text[at] = b'0' + (value % 10) as u8;
-        value /= 10;
-        if value == 0 {
-            break;
-        }
-    }
-    out.extend_from_slice(&text[at..]);
+fn digits(out: &mut Vec<u8>, value: u64) {
+    out.extend_from_slice(itoa::Buffer::new().format(value).as_bytes());
 }

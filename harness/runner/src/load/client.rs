@@ -118,13 +118,13 @@ impl Client {
     /// If the history can no longer be written.
     pub async fn run(mut self, mut stop: watch::Receiver<bool>) -> io::Result<Self> {
         let mut pause = PAUSE_MIN;
+        stop.mark_changed();
         loop {
-            let (mut due_ns, mut next_read) = (None, None);
+            let (mut due_ns, mut resume_at) = (None, None);
             match &self.load.pace {
-                // Waiting on the channel takes a lock that all clients share, and a closed loop does not wait.
-                Pace::Closed { .. } if *stop.borrow() || stop.has_changed().is_err() => return Ok(self),
+                Pace::Closed { .. } if is_stopped(&mut stop) => return Ok(self),
                 Pace::Closed { reader_interval } => {
-                    next_read = self
+                    resume_at = self
                         .placement
                         .reader
                         .then(|| time::Instant::now() + *reader_interval);
@@ -143,14 +143,15 @@ impl Client {
                 }
             };
             if refused {
-                // Whether the pause ends by itself or by the stop, the loop checks the stop next.
-                let _ = time::timeout(pause, stop.wait_for(|stop| *stop)).await;
+                resume_at = Some(time::Instant::now() + pause);
                 pause = (pause * 2).min(PAUSE_MAX);
             } else {
                 pause = PAUSE_MIN;
-                if let Some(at) = next_read {
-                    let _ = time::timeout_at(at, stop.wait_for(|stop| *stop)).await;
-                }
+            }
+            if let Some(at) = resume_at
+                && time::timeout_at(at, stop.wait_for(|stop| *stop)).await.is_ok()
+            {
+                return Ok(self);
             }
         }
     }
@@ -223,6 +224,12 @@ impl Client {
             continues: goes_on && !is_retired,
         })
     }
+}
+
+/// Reads the channel only after a change, because that takes a lock that all clients share.
+fn is_stopped(stop: &mut watch::Receiver<bool>) -> bool {
+    stop.has_changed()
+        .map_or(true, |has_changed| has_changed && *stop.borrow_and_update())
 }
 
 #[cfg(test)]
