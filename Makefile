@@ -44,7 +44,7 @@ bench: tools
 	cargo bench --workspace --locked
 
 bench-table: tools
-	cargo run --release --locked -p splitbrain-checker --example table -- $(or $(OPS_MAX),1000000)
+	cargo bench --locked -p splitbrain-checker --bench table -- $(or $(OPS_MAX),1000000)
 
 agree: tools
 	SPLITBRAIN_TEST_FACTOR=$(or $(FACTOR),120) cargo test --locked -p splitbrain-checker --lib -- --nocapture all_algorithms_agree all_models_agree

@@ -1,7 +1,7 @@
 //! What checks cost, in one table: the histories of others beside what Porcupine took, and generated ones of growing
 //! size, concurrency and indeterminacy. Every figure is the best of a few rounds on this machine, now.
 //!
-//! `make bench-table`, or `cargo run --release -p splitbrain-checker --example table -- [OPS_MAX]`, with the folder of
+//! `make bench-table`, or `cargo bench -p splitbrain-checker --bench table -- [OPS_MAX]`, with the folder of
 //! histories named by `SPLITBRAIN_HISTORIES`.
 
 #![expect(clippy::print_stdout, reason = "it prints a table")]
