@@ -84,8 +84,6 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig { rng_seed: proptest::test_runner::RngSeed::Fixed(1), ..ProptestConfig::default() })]
-
         #[test]
         fn a_path_matches_its_generalization(path in "[a-g0-2*\\[é._-]{1,9}(/[a-g0-2._-]{1,9}){0,2}") {
             prop_assert!(matches_path(&generalize(&path), &path));

@@ -104,8 +104,6 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig { rng_seed: prop::test_runner::RngSeed::Fixed(1), ..ProptestConfig::default() })]
-
         #[test]
         fn highest_reached_is_the_greatest_value_that_a_quorum_has(
             values in prop::collection::vec(0_u64..6, 9),

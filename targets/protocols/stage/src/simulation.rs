@@ -3,7 +3,7 @@
 
 use std::fmt::Debug;
 
-use proptest::test_runner::{Config, RngSeed};
+use proptest::test_runner::Config;
 use splitbrain_consensus::sim::{ClientOutcome, ClientRequest, Clients, Outcome, SimConfig};
 use splitbrain_service::{Command, Query};
 
@@ -22,7 +22,6 @@ pub fn cases(usual: u64) -> u64 {
 pub fn seeded(usual: u64) -> Config {
     Config {
         cases: u32::try_from(cases(usual)).unwrap_or(u32::MAX),
-        rng_seed: RngSeed::Fixed(1),
         failure_persistence: None,
         ..Config::default()
     }

@@ -58,8 +58,6 @@ mod tests {
     use proptest::prelude::*;
 
     proptest! {
-        #![proptest_config(ProptestConfig { rng_seed: prop::test_runner::RngSeed::Fixed(1), ..ProptestConfig::default() })]
-
         #[test]
         fn a_deadline_has_passed_when_its_wake_up_comes(
             shown in 0..1_u64 << 40, rate_ppm in 500_000..2_000_000_u64, at in 0..1_u64 << 40,
