@@ -4,9 +4,8 @@
 use std::collections::VecDeque;
 
 use splitbrain_collections::SortedMap;
-use splitbrain_consensus::{NodeId, Time};
+use splitbrain_consensus::{NodeId, TakenRequests, Time};
 
-use crate::forward::ForwardedRequests;
 use crate::membership::Membership;
 use crate::message::{AppendOutcome, Entry, Index, LogPosition, Message, Payload, Term};
 use crate::reads::LeaderRead;
@@ -27,7 +26,7 @@ pub(crate) struct LeaderState {
     pub(crate) next_heartbeat: Time,
     /// Reads that wait for a round, or for the first commitment of this term; by round.
     pub(crate) reads: VecDeque<LeaderRead>,
-    pub(crate) forwarded: ForwardedRequests,
+    pub(crate) forwarded: TakenRequests,
     pub(crate) transfer: Option<Transfer>,
     /// Set once the leader has asked another to take over: its voters need not wait for the lease any more.
     pub(crate) lease_revoked: bool,
@@ -76,7 +75,7 @@ impl LeaderState {
             rounds: VecDeque::new(),
             next_heartbeat: raft.now,
             reads: VecDeque::new(),
-            forwarded: ForwardedRequests::default(),
+            forwarded: TakenRequests::default(),
             transfer: None,
             lease_revoked: false,
             membership_target: None,
