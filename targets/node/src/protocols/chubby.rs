@@ -1,24 +1,15 @@
 //! The bundled Chubby.
 
-use splitbrain_chubby::{Chubby, MUTANTS, Options, ReadMode};
+use splitbrain_chubby::{Chubby, ReadMode};
 use splitbrain_service::wire::Era;
 
-use super::{Hosted, Pick, planted, set_all};
+use super::{Hosted, Pick};
 
 impl Hosted for Chubby {
     const DEFAULT_READ_MODE: ReadMode = ReadMode::Cached;
     const HAS_SESSIONS: bool = false;
     /// The wire has no word of its own for epochs of a master.
     const ERA: fn(u64) -> Era = Era::Term;
-
-    fn options(mutant: Option<&str>, pairs: &[(String, String)]) -> Result<Options, String> {
-        let mut options = Options {
-            mutant: planted(mutant, MUTANTS)?,
-            ..Options::default()
-        };
-        set_all(pairs, |name, value| options.set(name, value))?;
-        Ok(options)
-    }
 
     /// Short leases beside long ones, so that sessions expire now and then, and outlast many a fail-over; and cells whose members soon need
     /// a snapshot. The lock-delay stays: what a lock alone protects depends on it.

@@ -1,23 +1,14 @@
 //! The bundled atomic commitment, in two phases and in three.
 
-use splitbrain_commit::{AtomicCommit, MUTANTS, Options, ReadMode};
+use splitbrain_commit::{AtomicCommit, ReadMode};
 use splitbrain_service::wire::Era;
 
-use super::{Hosted, Pick, planted, set_all};
+use super::{Hosted, Pick};
 
 impl<const PHASES: u8> Hosted for AtomicCommit<PHASES> {
     const DEFAULT_READ_MODE: ReadMode = ReadMode::Locked;
     const HAS_SESSIONS: bool = false;
     const ERA: fn(u64) -> Era = Era::Term;
-
-    fn options(mutant: Option<&str>, pairs: &[(String, String)]) -> Result<Options, String> {
-        let mut options = Options {
-            mutant: planted(mutant, MUTANTS)?,
-            ..Options::default()
-        };
-        set_all(pairs, |name, value| options.set(name, value))?;
-        Ok(options)
-    }
 
     /// Checkpoints every few transactions, and coordinators that give up early. Nobody is taken to be gone before a message and its answer
     /// can have come: 3PC promises nothing then.

@@ -1,24 +1,15 @@
 //! The bundled store without a leader.
 
-use splitbrain_gossip::{Gossip, MUTANTS, Options, ReadMode};
+use splitbrain_gossip::{Gossip, ReadMode};
 use splitbrain_service::wire::Era;
 
-use super::{Hosted, Pick, planted, set_all};
+use super::{Hosted, Pick};
 
 impl Hosted for Gossip {
     const DEFAULT_READ_MODE: ReadMode = ReadMode::Local;
     const HAS_SESSIONS: bool = false;
     /// Nobody leads, so the number is always 0.
     const ERA: fn(u64) -> Era = Era::Term;
-
-    fn options(mutant: Option<&str>, pairs: &[(String, String)]) -> Result<Options, String> {
-        let mut options = Options {
-            mutant: planted(mutant, MUTANTS)?,
-            ..Options::default()
-        };
-        set_all(pairs, |name, value| options.set(name, value))?;
-        Ok(options)
-    }
 
     /// Rumours that reach nobody, few or all, so that anti-entropy has much to do or little; small messages, so that pieces are met;
     /// and logs that are soon rewritten.

@@ -10,13 +10,11 @@ mod quorum;
 mod raft;
 mod zab;
 
-use std::fmt::Display;
-use std::str::FromStr;
-
 use splitbrain_chubby::Chubby;
 use splitbrain_commit::{ThreePhase, TwoPhase};
+use splitbrain_consensus::Protocol;
+use splitbrain_consensus::options::Configurable;
 use splitbrain_consensus::sim::Simulated;
-use splitbrain_consensus::{Planted, Protocol};
 use splitbrain_gossip::Gossip;
 use splitbrain_parallel_raft::ParallelRaft;
 use splitbrain_paxos::Paxos;
@@ -34,7 +32,7 @@ use crate::services;
 pub type Pick<'a> = &'a mut dyn FnMut(&[u64]) -> u64;
 
 /// What hosts must know of a protocol beyond the contract.
-pub trait Hosted: Protocol {
+pub trait Hosted: Protocol<Options: Configurable> {
     /// The read mode of a client that names none.
     const DEFAULT_READ_MODE: Self::ReadMode;
 
@@ -49,11 +47,30 @@ pub trait Hosted: Protocol {
     /// The protocol's word for [`splitbrain_consensus::Status::term`], with its number.
     const ERA: fn(u64) -> Era;
 
+    /// The settings before the command line changes them.
+    fn default_options() -> Self::Options {
+        Self::Options::default()
+    }
+
     /// Reads the protocol's settings from the command line: a planted bug, and `key=value` pairs.
     ///
     /// # Errors
     /// A sentence for the user that names what is unknown and lists what is known.
-    fn options(mutant: Option<&str>, pairs: &[(String, String)]) -> Result<Self::Options, String>;
+    fn options(mutant: Option<&str>, pairs: &[(String, String)]) -> Result<Self::Options, String> {
+        let mut options = Self::default_options();
+        if let Some(name) = mutant
+            && let Err(mut known) = options.enable_mutant(name)
+        {
+            known.extend(splitbrain_service::MUTANTS.iter().map(|info| info.name));
+            return Err(format!("unknown mutant `{name}`; known: {}.", known.join(", ")));
+        }
+        for (name, value) in pairs {
+            options
+                .configure(name, value)
+                .map_err(|error| format!("{error}."))?;
+        }
+        Ok(options)
+    }
 
     /// Settings that make a simulated run of some seconds, with so many ops in each, meet what real ones meet in minutes. Clocks
     /// drift by up to `drift_ppm` parts per million there.
@@ -97,25 +114,6 @@ protocols! {
     "2pc" => TwoPhase,
     "3pc" => ThreePhase,
     "chubby" => Chubby,
-}
-
-/// The planted bug of this name, among those of a protocol.
-fn planted<M: FromStr<Err: Display>>(name: Option<&str>, known: &[Planted<M>]) -> Result<Option<M>, String> {
-    name.map(str::parse).transpose().map_err(|error| {
-        let known = known.iter().map(|info| info.name);
-        let of_objects = splitbrain_service::MUTANTS.iter().map(|info| info.name);
-        let known: Vec<_> = known.chain(of_objects).collect();
-        format!("{error}; known: {}.", known.join(", "))
-    })
-}
-
-fn set_all<E: Display>(
-    pairs: &[(String, String)],
-    mut set: impl FnMut(&str, &str) -> Result<(), E>,
-) -> Result<(), String> {
-    pairs
-        .iter()
-        .try_for_each(|(name, value)| set(name, value).map_err(|error| format!("{error}.")))
 }
 
 /// Runs a node as this process.

@@ -1,10 +1,10 @@
 //! The bundled ParallelRaft.
 
-use splitbrain_parallel_raft::{MUTANTS, Options, ParallelRaft, ReadMode};
+use splitbrain_parallel_raft::{Options, ParallelRaft, ReadMode};
 use splitbrain_service::wire::Era;
 use splitbrain_service::{command_concerns, query_concerns};
 
-use super::{Hosted, Pick, planted, set_all};
+use super::{Hosted, Pick};
 
 impl Hosted for ParallelRaft {
     const DEFAULT_READ_MODE: ReadMode = ReadMode::ReadIndex;
@@ -13,15 +13,12 @@ impl Hosted for ParallelRaft {
     const CONNECTIONS: usize = 4;
     const ERA: fn(u64) -> Era = Era::Term;
 
-    fn options(mutant: Option<&str>, pairs: &[(String, String)]) -> Result<Options, String> {
-        let mut options = Options {
+    fn default_options() -> Options {
+        Options {
             command_concerns,
             query_concerns,
-            mutant: planted(mutant, MUTANTS)?,
             ..Options::default()
-        };
-        set_all(pairs, |name, value| options.set(name, value))?;
-        Ok(options)
+        }
     }
 
     /// Short election timeouts beside long ones. Look-behind buffers that one late message exhausts, small messages, so that

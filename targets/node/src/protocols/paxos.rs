@@ -1,24 +1,15 @@
 //! The bundled Multi-Paxos.
 
-use splitbrain_paxos::{MUTANTS, Options, Paxos, ReadMode};
+use splitbrain_paxos::{Paxos, ReadMode};
 use splitbrain_service::wire::Era;
 
-use super::{Hosted, Pick, planted, set_all};
+use super::{Hosted, Pick};
 
 impl Hosted for Paxos {
     const DEFAULT_READ_MODE: ReadMode = ReadMode::Log;
     const HAS_SESSIONS: bool = false;
     /// The wire has no word of its own for ballots.
     const ERA: fn(u64) -> Era = Era::Term;
-
-    fn options(mutant: Option<&str>, pairs: &[(String, String)]) -> Result<Options, String> {
-        let mut options = Options {
-            mutant: planted(mutant, MUTANTS)?,
-            ..Options::default()
-        };
-        set_all(pairs, |name, value| options.set(name, value))?;
-        Ok(options)
-    }
 
     /// Little patience beside much: on a slow network candidates then outbid each other. Small limits, so that full windows,
     /// full messages and pieces of snapshots are met.

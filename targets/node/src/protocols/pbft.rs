@@ -1,24 +1,15 @@
 //! The bundled Practical Byzantine Fault Tolerance.
 
-use splitbrain_pbft::{MUTANTS, Options, Pbft, ReadMode};
+use splitbrain_pbft::{Pbft, ReadMode};
 use splitbrain_service::wire::Era;
 
-use super::{Hosted, Pick, planted, set_all};
+use super::{Hosted, Pick};
 
 impl Hosted for Pbft {
     const DEFAULT_READ_MODE: ReadMode = ReadMode::Log;
     const HAS_SESSIONS: bool = false;
     /// The wire has no word of its own for views.
     const ERA: fn(u64) -> Era = Era::Term;
-
-    fn options(mutant: Option<&str>, pairs: &[(String, String)]) -> Result<Options, String> {
-        let mut options = Options {
-            mutant: planted(mutant, MUTANTS)?,
-            ..Options::default()
-        };
-        set_all(pairs, |name, value| options.set(name, value))?;
-        Ok(options)
-    }
 
     /// Little patience beside much: views then change while requests are under way. Checkpoints often, so that water marks and the
     /// transfer of states are met, and small messages.

@@ -1,18 +1,9 @@
 //! The bundled stores without a leader: `quorum`, and `waro`, which writes all and reads one.
 
-use splitbrain_quorum::{MUTANTS, Options, Quorum, ReadMode, Waro};
+use splitbrain_quorum::{Options, Quorum, ReadMode, Waro};
 use splitbrain_service::wire::Era;
 
-use super::{Hosted, Pick, planted, set_all};
-
-fn options(defaults: &Options, mutant: Option<&str>, pairs: &[(String, String)]) -> Result<Options, String> {
-    let mut options = Options {
-        mutant: planted(mutant, MUTANTS)?,
-        ..defaults.clone()
-    };
-    set_all(pairs, |name, value| options.set(name, value))?;
-    Ok(options)
-}
+use super::{Hosted, Pick};
 
 /// Impatient nodes beside patient ones, and logs that are soon written anew.
 fn simulated_options(pick: Pick<'_>) -> Vec<(&'static str, u64)> {
@@ -27,10 +18,6 @@ impl Hosted for Quorum {
     const DEFAULT_READ_MODE: ReadMode = ReadMode::Quorum;
     const HAS_SESSIONS: bool = false;
     const ERA: fn(u64) -> Era = Era::Term;
-
-    fn options(mutant: Option<&str>, pairs: &[(String, String)]) -> Result<Options, String> {
-        options(&Options::default(), mutant, pairs)
-    }
 
     /// Keys live on all nodes, or on three: of five, two then have no copy. Some of these runs read one and write all three.
     fn simulated_options(pick: Pick<'_>, _rate: u32, _drift_ppm: u64) -> Vec<(&'static str, u64)> {
@@ -51,8 +38,8 @@ impl Hosted for Waro {
     const HAS_SESSIONS: bool = false;
     const ERA: fn(u64) -> Era = Era::Term;
 
-    fn options(mutant: Option<&str>, pairs: &[(String, String)]) -> Result<Options, String> {
-        options(&Options::write_all_read_one(), mutant, pairs)
+    fn default_options() -> Options {
+        Options::write_all_read_one()
     }
 
     fn simulated_options(pick: Pick<'_>, _rate: u32, _drift_ppm: u64) -> Vec<(&'static str, u64)> {

@@ -1,23 +1,14 @@
 //! The bundled Raft.
 
-use splitbrain_raft::{MUTANTS, Options, Raft, ReadMode};
+use splitbrain_raft::{Raft, ReadMode};
 use splitbrain_service::wire::Era;
 
-use super::{Hosted, Pick, planted, set_all};
+use super::{Hosted, Pick};
 
 impl Hosted for Raft {
     const DEFAULT_READ_MODE: ReadMode = ReadMode::ReadIndex;
     const HAS_SESSIONS: bool = false;
     const ERA: fn(u64) -> Era = Era::Term;
-
-    fn options(mutant: Option<&str>, pairs: &[(String, String)]) -> Result<Options, String> {
-        let mut options = Options {
-            mutant: planted(mutant, MUTANTS)?,
-            ..Options::default()
-        };
-        set_all(pairs, |name, value| options.set(name, value))?;
-        Ok(options)
-    }
 
     /// Short election timeouts beside long ones: on a slow network candidates then meet. Small limits, so that pieces of
     /// snapshots, full windows and full messages are met.

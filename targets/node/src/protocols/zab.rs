@@ -1,9 +1,9 @@
 //! The bundled ZAB.
 
 use splitbrain_service::wire::Era;
-use splitbrain_zab::{MUTANTS, Options, ReadMode, Zab};
+use splitbrain_zab::{ReadMode, Zab};
 
-use super::{Hosted, Pick, planted, set_all};
+use super::{Hosted, Pick};
 
 /// Above this rate, in ops a second, an epoch would use short counters up faster than a server can join.
 const ROLLOVER_RATE_MAX: u32 = 1_000;
@@ -12,15 +12,6 @@ impl Hosted for Zab {
     const DEFAULT_READ_MODE: ReadMode = ReadMode::Local;
     const HAS_SESSIONS: bool = true;
     const ERA: fn(u64) -> Era = Era::Epoch;
-
-    fn options(mutant: Option<&str>, pairs: &[(String, String)]) -> Result<Options, String> {
-        let mut options = Options {
-            mutant: planted(mutant, MUTANTS)?,
-            ..Options::default()
-        };
-        set_all(pairs, |name, value| options.set(name, value))?;
-        Ok(options)
-    }
 
     /// Short ticks beside long ones, limits between which nothing fits, small snapshots, and zxids that are used up.
     fn simulated_options(pick: Pick<'_>, rate: u32, _drift_ppm: u64) -> Vec<(&'static str, u64)> {

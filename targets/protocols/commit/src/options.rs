@@ -24,6 +24,8 @@ pub struct Options {
     pub mutant: Option<Mutant>,
 }
 
+splitbrain_consensus::configurable!(Options, crate::MUTANTS);
+
 impl Default for Options {
     fn default() -> Self {
         Self {

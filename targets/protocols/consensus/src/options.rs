@@ -12,6 +12,47 @@ pub const COUNT_MAX: u64 = u32::MAX as u64;
 #[error("{0}")]
 pub struct OptionError(String);
 
+/// The options of a protocol, as hosts and tests set them by name.
+pub trait Configurable: Default {
+    /// Sets one option.
+    ///
+    /// # Errors
+    /// If there is no such option, or it does not accept the value.
+    fn configure(&mut self, name: &str, value: &str) -> Result<(), String>;
+
+    /// Enables a mutant.
+    ///
+    /// # Errors
+    /// The names of all mutants, if there is none of this name.
+    fn enable_mutant(&mut self, name: &str) -> Result<(), Vec<&'static str>>;
+
+    /// Whether a mutant is enabled.
+    fn has_mutant(&self) -> bool;
+}
+
+/// Implements [`Configurable`] for options with a method `set` and a field `mutant`, given the table of mutants.
+#[macro_export]
+macro_rules! configurable {
+    ($options:ty, $table:expr) => {
+        impl $crate::options::Configurable for $options {
+            fn configure(&mut self, name: &str, value: &str) -> Result<(), String> {
+                self.set(name, value).map_err(|error| error.to_string())
+            }
+
+            fn enable_mutant(&mut self, name: &str) -> Result<(), Vec<&'static str>> {
+                let known = |_| Vec::from_iter($table.iter().map(|info| info.name));
+                name.parse()
+                    .map(|mutant| self.mutant = Some(mutant))
+                    .map_err(known)
+            }
+
+            fn has_mutant(&self) -> bool {
+                self.mutant.is_some()
+            }
+        }
+    };
+}
+
 /// Stores a value in its field, or returns the rest of a sentence that begins with the option's name.
 type Store<'a> = Box<dyn FnOnce(&str) -> Result<(), String> + 'a>;
 

@@ -3,6 +3,7 @@
 use std::error::Error;
 
 use goldenscript::Command;
+use splitbrain_consensus::options::Configurable;
 use splitbrain_consensus::{NodeId, Protocol, Refusal, Role, StateMachine, Status, Version};
 
 use crate::{Envelope, Stage, text};
@@ -10,7 +11,7 @@ use crate::{Envelope, Stage, text};
 /// How a protocol is staged: what its clients ask for, and how its story is told.
 pub trait Act: Sized {
     /// The protocol.
-    type Core: Protocol;
+    type Core: Protocol<Options: Configurable>;
     /// What it replicates: [`Names`](crate::Names), where the core does not keep its data itself.
     type Machine: StateMachine + Default;
     /// What its scripts may say beyond what all can; [`NoOrder`] if nothing.
@@ -29,10 +30,16 @@ pub trait Act: Sized {
     fn options(
         mutant: Option<&str>,
         settings: &[(String, String)],
-    ) -> Result<<Self::Core as Protocol>::Options, Box<dyn Error>>;
-
-    /// Whether a planted bug is at work, so that nothing is checked.
-    fn is_planted(options: &<Self::Core as Protocol>::Options) -> bool;
+    ) -> Result<<Self::Core as Protocol>::Options, Box<dyn Error>> {
+        let mut options = <Self::Core as Protocol>::Options::default();
+        if let Some(Err(known)) = mutant.map(|name| options.enable_mutant(name)) {
+            return Err(format!("unknown mutant; known: {known:?}").into());
+        }
+        for (name, value) in settings {
+            options.configure(name, value)?;
+        }
+        Ok(options)
+    }
 
     /// A message in words, its kind first; `None` if it only tells that somebody is there.
     fn message(message: &<Self::Core as Protocol>::Message) -> Option<String>;

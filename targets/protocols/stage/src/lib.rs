@@ -53,3 +53,14 @@ macro_rules! scripts {
         $crate::scripts! { fn $crate::Storyboard<$act>::play: $($name)* }
     };
 }
+
+/// Asserts that the scenario of each mutant shows its anomaly with the mutant, and not without it.
+pub fn assert_mutants_show<M: Copy, S: Fn(Option<M>) -> bool>(
+    mutants: &[splitbrain_consensus::Planted<M>],
+    scenario: fn(M) -> S,
+) {
+    for info in mutants {
+        let shows = [None, Some(info.mutant)].map(scenario(info.mutant));
+        assert_eq!(shows, [false, true], "without and with {}", info.name);
+    }
+}

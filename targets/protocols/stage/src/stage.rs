@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use splitbrain_consensus::options::Configurable;
 use splitbrain_consensus::{
     Effect, Incarnation, NodeId, Outgoing, Protocol, Ready, Refusal, RequestId, Role, Setup, StateMachine,
     Status, Time, Version,
@@ -576,7 +577,7 @@ impl<A: Act> Stage<A> {
         self.tell(format!("  {id} applies {place} {}", A::applied(command)));
         let first = self.applied.entry(version).or_insert_with(|| command.to_vec());
         assert!(
-            *first == command || A::is_planted(&self.options),
+            *first == command || self.options.has_mutant(),
             "two commands were applied at {place}"
         );
     }
@@ -609,7 +610,7 @@ impl<A: Act> Stage<A> {
         if after.role == Role::Leader {
             let first = *self.leaders.entry(after.term).or_insert(id);
             assert!(
-                first == id || A::is_planted(&self.options),
+                first == id || self.options.has_mutant(),
                 "{first} and {id} both lead in term {}",
                 after.term
             );

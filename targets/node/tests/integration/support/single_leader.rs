@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use splitbrain_consensus::options::Configurable;
 use splitbrain_consensus::{
     CatchUp, Effect, Members, NodeId, Protocol, Ready, RequestId, Role, Setup, Status, Time, Version,
 };
@@ -63,7 +64,7 @@ pub(crate) enum ReadMode {
     Leader,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Options {
     /// A snapshot is taken whenever so many entries were applied since the last.
     pub(crate) snapshot_every: u64,
@@ -414,10 +415,18 @@ impl<const SESSIONS: bool> Hosted for SingleLeader<SESSIONS> {
     const DEFAULT_READ_MODE: ReadMode = ReadMode::Leader;
     const HAS_SESSIONS: bool = SESSIONS;
     const ERA: fn(u64) -> Era = Era::Term;
+}
 
-    fn options(_mutant: Option<&str>, _pairs: &[(String, String)]) -> Result<Options, String> {
-        Ok(Options {
-            snapshot_every: 1_000_000,
-        })
+impl Configurable for Options {
+    fn configure(&mut self, name: &str, _: &str) -> Result<(), String> {
+        Err(format!("unknown option `{name}`"))
+    }
+
+    fn enable_mutant(&mut self, _: &str) -> Result<(), Vec<&'static str>> {
+        Err(Vec::new())
+    }
+
+    fn has_mutant(&self) -> bool {
+        false
     }
 }

@@ -1,9 +1,7 @@
 //! How Chubby is staged. A file is the register of a letter. What the replicas of the cell say to each other is not told: see Paxos.
 
-use std::error::Error;
-
 use splitbrain_chubby::message::{Call, Event, Message};
-use splitbrain_chubby::{Chubby, File, Options};
+use splitbrain_chubby::{Chubby, File};
 use splitbrain_consensus::{NodeId, Role, Status, Version};
 use splitbrain_service::objects::{Content, Kind, Object, Refused, Step};
 use splitbrain_service::{Answer, Command, Query, Registers};
@@ -38,21 +36,6 @@ impl Act for ChubbyAct {
     type Core = Chubby;
     type Machine = Registers;
     type Order = Order;
-
-    fn options(mutant: Option<&str>, settings: &[(String, String)]) -> Result<Options, Box<dyn Error>> {
-        let mut options = Options {
-            mutant: mutant.map(str::parse).transpose()?,
-            ..Options::default()
-        };
-        for (name, value) in settings {
-            options.set(name, value)?;
-        }
-        Ok(options)
-    }
-
-    fn is_planted(options: &Options) -> bool {
-        options.mutant.is_some()
-    }
 
     fn message(message: &Message) -> Option<String> {
         match message {

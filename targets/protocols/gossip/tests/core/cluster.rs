@@ -1,11 +1,9 @@
 //! How gossip is staged. A write of the register 7 is `7=5`, and its time stands after it: `x7=5@3`.
 
-use std::error::Error;
-
 use splitbrain_consensus::NodeId;
 use splitbrain_gossip::known::{Known, Range};
 use splitbrain_gossip::message::{Change, Message, News, Record, Update};
-use splitbrain_gossip::{Gossip, Options, ReadMode};
+use splitbrain_gossip::{Gossip, ReadMode};
 use splitbrain_service::objects::{Content, Kind, Object, Step};
 use splitbrain_service::{Answer, Command, Query};
 use splitbrain_stage::{Act, NoMachine, Node, Stage};
@@ -37,21 +35,6 @@ impl Act for GossipAct {
     type Core = Gossip;
     type Machine = NoMachine;
     type Order = Order;
-
-    fn options(mutant: Option<&str>, settings: &[(String, String)]) -> Result<Options, Box<dyn Error>> {
-        let mut options = Options {
-            mutant: mutant.map(str::parse).transpose()?,
-            ..Options::default()
-        };
-        for (name, value) in settings {
-            options.set(name, value)?;
-        }
-        Ok(options)
-    }
-
-    fn is_planted(options: &Options) -> bool {
-        options.mutant.is_some()
-    }
 
     fn command(assignment: &str) -> Vec<u8> {
         let (key, value) = assignment.split_once('=').expect("an assignment");

@@ -38,10 +38,6 @@ impl Act for ParallelRaftAct {
         Ok(options)
     }
 
-    fn is_planted(options: &Options) -> bool {
-        options.mutant.is_some()
-    }
-
     fn message(message: &Message) -> Option<String> {
         story::message(message)
     }

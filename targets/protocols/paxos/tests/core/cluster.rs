@@ -1,7 +1,6 @@
 //! How Paxos is staged. A ballot is written `b2`, and a value with its slot `3 x=1`.
 
 use std::collections::BTreeMap;
-use std::error::Error;
 use std::str::FromStr;
 
 use splitbrain_consensus::{Incarnation, NodeId, RequestId, Status, Version};
@@ -56,21 +55,6 @@ impl Act for PaxosAct {
     type Core = Paxos;
     type Machine = Names;
     type Order = Order;
-
-    fn options(mutant: Option<&str>, settings: &[(String, String)]) -> Result<Options, Box<dyn Error>> {
-        let mut options = Options {
-            mutant: mutant.map(str::parse).transpose()?,
-            ..Options::default()
-        };
-        for (name, value) in settings {
-            options.set(name, value)?;
-        }
-        Ok(options)
-    }
-
-    fn is_planted(options: &Options) -> bool {
-        options.mutant.is_some()
-    }
 
     fn message(message: &Message) -> Option<String> {
         story::message(message)

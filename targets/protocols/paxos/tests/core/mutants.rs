@@ -30,15 +30,7 @@ fn scenario(mutant: Mutant) -> Scenario {
 
 #[test]
 fn every_planted_bug_shows_where_the_clean_core_behaves() {
-    for info in MUTANTS {
-        let seen_in = scenario(info.mutant);
-        assert!(
-            !seen_in(None),
-            "the clean core shows the anomaly of {}",
-            info.name
-        );
-        assert!(seen_in(Some(info.mutant)), "{} does not show", info.name);
-    }
+    splitbrain_stage::assert_mutants_show(MUTANTS, scenario);
 }
 
 fn with(members: u16, mutant: Option<Mutant>, settings: &[(&str, &str)]) -> Cluster {

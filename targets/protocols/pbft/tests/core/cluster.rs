@@ -1,7 +1,5 @@
 //! How the protocol is staged. A view is written `v2`, and a value with its sequence number `3 x=1`.
 
-use std::error::Error;
-
 use splitbrain_consensus::{NodeId, Status};
 use splitbrain_pbft::message::{Message, Op, Request, Value};
 use splitbrain_pbft::{Mutant, Options, Pbft};
@@ -30,21 +28,6 @@ impl Act for PbftAct {
     type Core = Pbft;
     type Machine = Names;
     type Order = Order;
-
-    fn options(mutant: Option<&str>, settings: &[(String, String)]) -> Result<Options, Box<dyn Error>> {
-        let mut options = Options {
-            mutant: mutant.map(str::parse).transpose()?,
-            ..Options::default()
-        };
-        for (name, value) in settings {
-            options.set(name, value)?;
-        }
-        Ok(options)
-    }
-
-    fn is_planted(options: &Options) -> bool {
-        options.mutant.is_some()
-    }
 
     fn message(message: &Message) -> Option<String> {
         story::message(message)

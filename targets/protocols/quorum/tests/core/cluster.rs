@@ -28,10 +28,6 @@ impl Act for QuorumAct {
         Ok(options)
     }
 
-    fn is_planted(options: &Options) -> bool {
-        options.mutant.is_some()
-    }
-
     fn command(assignment: &str) -> Vec<u8> {
         let (key, value) = assignment.split_once('=').expect("an assignment");
         let (key, value) = (register(key), value.parse().expect("an integer"));

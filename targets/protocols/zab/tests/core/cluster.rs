@@ -1,6 +1,5 @@
 //! How ZAB is staged. A zxid is written `2.7`.
 
-use std::error::Error;
 use std::str::FromStr;
 
 use splitbrain_consensus::{Incarnation, NodeId, Protocol as _, RequestId, Status, Version};
@@ -54,21 +53,6 @@ impl Act for ZabAct {
     type Core = Zab;
     type Machine = Names;
     type Order = Order;
-
-    fn options(mutant: Option<&str>, settings: &[(String, String)]) -> Result<Options, Box<dyn Error>> {
-        let mut options = Options {
-            mutant: mutant.map(str::parse).transpose()?,
-            ..Options::default()
-        };
-        for (name, value) in settings {
-            options.set(name, value)?;
-        }
-        Ok(options)
-    }
-
-    fn is_planted(options: &Options) -> bool {
-        options.mutant.is_some()
-    }
 
     fn message(message: &Message) -> Option<String> {
         story::message(message)

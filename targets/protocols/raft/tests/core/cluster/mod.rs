@@ -8,8 +8,6 @@ mod promises;
 mod replay;
 mod story;
 
-use std::error::Error;
-
 pub(crate) use replay::Replayed;
 use splitbrain_consensus::{Incarnation, NodeId, RequestId, Status};
 use splitbrain_raft::message::{Entry, Index, Message, Payload, Record, Term};
@@ -28,21 +26,6 @@ impl Act for RaftAct {
 
     const DROPS_WHEN_SENT: bool = true;
     const IS_STRICT: bool = true;
-
-    fn options(mutant: Option<&str>, settings: &[(String, String)]) -> Result<Options, Box<dyn Error>> {
-        let mut options = Options {
-            mutant: mutant.map(str::parse).transpose()?,
-            ..Options::default()
-        };
-        for (name, value) in settings {
-            options.set(name, value)?;
-        }
-        Ok(options)
-    }
-
-    fn is_planted(options: &Options) -> bool {
-        options.mutant.is_some()
-    }
 
     fn message(message: &Message) -> Option<String> {
         Some(story::message(message))
