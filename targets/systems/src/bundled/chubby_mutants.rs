@@ -28,15 +28,3 @@ pub(crate) const MUTANTS: &[MutantInfo] = &[
     simulator(Mutant::LeaseIgnoresDrift, "partition,clock", CACHED),
     simulator(Mutant::NoLockDelay, HARMLESS, UNFENCED),
 ];
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn every_planted_bug_has_a_way_to_be_caught() {
-        let here: Vec<_> = MUTANTS.iter().map(|mutant| mutant.name).collect();
-        let planted: Vec<_> = splitbrain_chubby::MUTANTS.iter().map(|info| info.name).collect();
-        assert_eq!(here, planted);
-    }
-}

@@ -24,15 +24,3 @@ pub(crate) const MUTANTS: &[MutantInfo] = &[
     seen_by(Mutant::RewriteLosesElement, "kill", SET),
     seen_by(Mutant::IdsBeginAnew, "kill", IDS),
 ];
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn every_planted_bug_has_a_way_to_be_caught() {
-        let here: Vec<_> = MUTANTS.iter().map(|mutant| mutant.name).collect();
-        let planted: Vec<_> = splitbrain_gossip::MUTANTS.iter().map(|info| info.name).collect();
-        assert_eq!(here, planted);
-    }
-}

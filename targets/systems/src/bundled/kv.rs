@@ -13,7 +13,7 @@ use crate::system::{MembershipChanges, MutantInfo, NodeSpec, Properties, ReadMod
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Kv;
 
-const MUTANTS: &[MutantInfo] = &[
+pub(super) const MUTANTS: &[MutantInfo] = &[
     MutantInfo::seen_by(Mutant::WatchSkipsRevision.info(), &["--workload=watch"]),
     MutantInfo::seen_by(Mutant::LeaseKeepsKey.info(), &["--workload=lock"]),
     MutantInfo::seen_by(Mutant::CompareOlder.info(), &["--workload=bank"]),
@@ -56,17 +56,5 @@ impl System for Kv {
 
     fn node_command(&self, spec: &NodeSpec<'_>) -> Command {
         bundled_command(self.name(), spec)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn every_planted_bug_has_a_way_to_be_caught() {
-        let here: Vec<_> = MUTANTS.iter().map(|mutant| mutant.name).collect();
-        let planted: Vec<_> = splitbrain_kv::MUTANTS.iter().map(|info| info.name).collect();
-        assert_eq!(here, planted);
     }
 }

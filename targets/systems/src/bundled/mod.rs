@@ -34,3 +34,21 @@ pub use quorum::{Leaderless, QUORUM, WARO};
 pub use raft::Raft;
 pub use zab::Zab;
 pub use znodes::Znodes;
+
+#[test]
+fn every_mutant_has_a_recipe() {
+    fn check<M>(recipes: &[crate::system::MutantInfo], mutants: &[splitbrain_consensus::Planted<M>]) {
+        let names = Vec::from_iter(mutants.iter().map(|it| it.name));
+        assert_eq!(Vec::from_iter(recipes.iter().map(|it| it.name)), names);
+    }
+    check(chubby_mutants::MUTANTS, splitbrain_chubby::MUTANTS);
+    check(gossip_mutants::MUTANTS, splitbrain_gossip::MUTANTS);
+    check(kv::MUTANTS, splitbrain_kv::MUTANTS);
+    check(parallel_raft_mutants::MUTANTS, splitbrain_parallel_raft::MUTANTS);
+    check(paxos_mutants::MUTANTS, splitbrain_paxos::MUTANTS);
+    check(pbft_mutants::MUTANTS, splitbrain_pbft::MUTANTS);
+    check(quorum_mutants::MUTANTS, splitbrain_quorum::MUTANTS);
+    check(raft_mutants::MUTANTS, splitbrain_raft::MUTANTS);
+    check(zab_mutants::MUTANTS, splitbrain_zab::MUTANTS);
+    check(znodes::MUTANTS, splitbrain_znodes::MUTANTS);
+}

@@ -26,16 +26,3 @@ pub(crate) const MUTANTS: &[MutantInfo] = &[
     simulator(Mutant::ReadIndexIgnored, "partition"),
     simulator(Mutant::LocalReadAfterRestart, "kill"),
 ];
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn every_planted_bug_has_a_way_to_be_caught() {
-        let here: Vec<_> = MUTANTS.iter().map(|mutant| mutant.name).collect();
-        let planted = splitbrain_parallel_raft::MUTANTS.iter();
-        let planted: Vec<_> = planted.map(|info| info.name).collect();
-        assert_eq!(here, planted);
-    }
-}

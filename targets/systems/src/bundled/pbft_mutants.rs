@@ -22,15 +22,3 @@ pub(crate) const MUTANTS: &[MutantInfo] = &[
     simulator(Mutant::StateNotChecked, "partition,kill,traitor"),
     simulator(Mutant::LocalReadAfterRestart, "kill"),
 ];
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn every_planted_bug_has_a_way_to_be_caught() {
-        let here: Vec<_> = MUTANTS.iter().map(|mutant| mutant.name).collect();
-        let planted: Vec<_> = splitbrain_pbft::MUTANTS.iter().map(|info| info.name).collect();
-        assert_eq!(here, planted);
-    }
-}

@@ -24,15 +24,3 @@ pub(crate) const MUTANTS_OF_WARO: &[MutantInfo] = &[
     simulator(Mutant::OlderReplacesNewer, "partition"),
     simulator(Mutant::AckBeforeSync, "kill"),
 ];
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn every_planted_bug_has_a_way_to_be_caught() {
-        let here: Vec<_> = MUTANTS.iter().map(|mutant| mutant.name).collect();
-        let planted: Vec<_> = splitbrain_quorum::MUTANTS.iter().map(|info| info.name).collect();
-        assert_eq!(here, planted);
-    }
-}

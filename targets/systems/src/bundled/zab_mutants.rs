@@ -68,15 +68,3 @@ pub(crate) const MUTANTS: &[MutantInfo] = &[
     simulator(Mutant::TruncNotPersisted, "partition,kill"),
     simulator(Mutant::SnapNotPersisted, "partition,kill"),
 ];
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn every_planted_bug_has_a_way_to_be_caught() {
-        let here: Vec<_> = MUTANTS.iter().map(|mutant| mutant.name).collect();
-        let planted: Vec<_> = splitbrain_zab::MUTANTS.iter().map(|info| info.name).collect();
-        assert_eq!(here, planted);
-    }
-}

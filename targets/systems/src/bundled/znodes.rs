@@ -13,7 +13,7 @@ use crate::system::{MembershipChanges, MutantInfo, NodeSpec, Properties, ReadMod
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Znodes;
 
-const MUTANTS: &[MutantInfo] = &[
+pub(super) const MUTANTS: &[MutantInfo] = &[
     MutantInfo::seen_by(Mutant::SequenceNumberTwice.info(), &["--workload=queue"]),
     MutantInfo::seen_by(Mutant::MultiInParts.info(), &["--workload=bank"]),
     MutantInfo::seen_by(Mutant::SetTakesOlderVersion.info(), &["--workload=counter"]),
@@ -60,17 +60,5 @@ impl System for Znodes {
 
     fn node_command(&self, spec: &NodeSpec<'_>) -> Command {
         bundled_command(self.name(), spec)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn every_planted_bug_has_a_way_to_be_caught() {
-        let here: Vec<_> = MUTANTS.iter().map(|mutant| mutant.name).collect();
-        let planted: Vec<_> = splitbrain_znodes::MUTANTS.iter().map(|info| info.name).collect();
-        assert_eq!(here, planted);
     }
 }
