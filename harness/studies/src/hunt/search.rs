@@ -90,8 +90,8 @@ pub(super) struct Search<'a> {
     pacing: Pacing,
     corpus: Corpus,
     memory: Option<PathBuf>,
-    /// The first run in which a node of a bundled system crashed. It is the result unless a claim is violated.
-    crashed: Option<(Stored, Instant)>,
+    /// The first run in which a node of a bundled system crashed, with its strategy. It is the result unless a claim is violated.
+    crashed: Option<(Stored, String, Instant)>,
     /// Whether what was seen decides what is tried.
     is_guided: bool,
     breeder: Breeder,
@@ -178,11 +178,11 @@ impl<'a> Search<'a> {
             self.crew.dismiss().await;
             ended
         });
-        if let Some((Stored { results, folder }, _)) =
+        if let Some((Stored { results, folder }, strategy, _)) =
             self.crashed.take().filter(|_| self.record.found.is_none())
         {
             self.record.failed.retain(|failed| failed.run != folder);
-            self.keep(results, &folder);
+            self.keep(results, &folder, strategy);
         }
         self.progress.finish();
         self.record.seconds = self.begun.elapsed().as_secs_f64();
@@ -212,7 +212,7 @@ impl<'a> Search<'a> {
             if self
                 .crashed
                 .as_ref()
-                .is_some_and(|(_, at)| at.elapsed() > AFTER_CRASH)
+                .is_some_and(|(.., at)| at.elapsed() > AFTER_CRASH)
             {
                 return Ok(Stop::Found);
             }
@@ -386,17 +386,14 @@ impl<'a> Search<'a> {
                 .error_of_system()
                 .is_some_and(|it| it != SystemError::NoStart);
         if results.verdict == RunVerdict::Violation || is_finding && !self.field.system.is_bundled() {
-            self.keep(results, &folder);
-            if let Some(found) = &mut self.record.found {
-                found.strategy = Some(ended.trial.strategy);
-            }
+            self.keep(results, &folder, ended.trial.strategy);
             return Ok(true);
         }
         match results.verdict {
             RunVerdict::HarnessError if !ended.was_cut_short => {
                 let is_kept = self.note_failed(&results.reason, &folder);
                 if is_finding && self.crashed.is_none() {
-                    self.crashed = Some((Stored { results, folder }, Instant::now()));
+                    self.crashed = Some((Stored { results, folder }, ended.trial.strategy, Instant::now()));
                 } else if !is_kept {
                     remove(&folder);
                 }
@@ -414,8 +411,8 @@ impl<'a> Search<'a> {
         }
     }
 
-    fn keep(&mut self, results: Results, run: &Path) {
-        if let Err(failure) = self.leave(results, run) {
+    fn keep(&mut self, results: Results, run: &Path, strategy: String) {
+        if let Err(failure) = self.leave(results, run, strategy) {
             self.progress.say(&format!("error: {failure}"));
         }
     }
@@ -436,7 +433,7 @@ impl<'a> Search<'a> {
     }
 
     /// Makes the run that was found the one of this search.
-    fn leave(&mut self, mut results: Results, run: &Path) -> Result<()> {
+    fn leave(&mut self, mut results: Results, run: &Path, strategy: String) -> Result<()> {
         let broken = Target::all(&results).into_iter().next();
         let system_error = results.error_of_system();
         // First of all: what cannot be written hides no violation.
@@ -448,7 +445,7 @@ impl<'a> Search<'a> {
             system_error,
             reason: results.reason.clone(),
             events: scenario(&results, &Schedule::default()),
-            strategy: None,
+            strategy: Some(strategy),
             again: crate::rerun::repro(&run.display().to_string()),
             run: Some(run.to_owned()),
         });
