@@ -76,6 +76,9 @@ impl Crew {
             false if start.is_zero() || start > SLOW_START => (1, PER_PROCESSOR_SLOW, LOOK.max(start)),
             false => (1, PER_PROCESSOR_MAX, LOOK.max(start)),
         };
+        if !self.running.is_empty() && memory_kb().is_some_and(|kb| kb < MEMORY_MIN_KB) {
+            return false;
+        }
         if self.running.len() < least {
             return true;
         }
@@ -89,7 +92,7 @@ impl Crew {
         }
         self.looked = None;
         let is_idle = now.is_some_and(|now| now.idle_since(before) >= IDLE_MIN);
-        is_idle && self.running.len() < most * processors && memory_kb().is_none_or(|kb| kb >= MEMORY_MIN_KB)
+        is_idle && self.running.len() < most * processors
     }
 
     /// Begins a run.
