@@ -11,7 +11,7 @@ use rand_chacha::rand_core::Rng as _;
 use splitbrain_collections::{SortIndirect as _, SortedMap};
 
 use super::generate::finish;
-use super::{EventKind, FaultKind, FaultVariant, Moment, Schedule, ScheduledFault};
+use super::{FaultKind, FaultVariant, Moment, Schedule, ScheduledFault};
 use crate::rng;
 
 /// Which stream of a seed decides: none that a kind of fault, a timeline or the rounds have.
@@ -42,8 +42,6 @@ pub enum Feature {
     Length(u64),
     /// No other fault was in force for so many milliseconds before it, likewise.
     Quiet(u64),
-    /// The event at which it is injected.
-    Event(EventKind),
 }
 
 impl fmt::Display for Feature {
@@ -53,7 +51,6 @@ impl fmt::Display for Feature {
             Self::Aim(variant) => write!(f, "{variant}"),
             Self::Moment(None) => f.write_str("at any moment"),
             Self::Moment(Some(moment)) => write!(f, "{moment}"),
-            Self::Event(event) => write!(f, "at {event}"),
             Self::Length(ms) => write!(f, "for {ms} ms or more"),
             Self::Quiet(ms) => write!(f, "after {ms} ms of quiet or more"),
         }
@@ -243,7 +240,6 @@ impl Schedule {
                 Feature::Moment(fault.when),
                 Feature::Length(class(&LENGTHS_MS, fault.stop_ms - fault.start_ms)),
             ];
-            of_fault.extend(fault.at.iter().map(|trigger| Feature::Event(trigger.event)));
             if fault.start_ms > over_ms {
                 of_fault.push(Feature::Quiet(class(&LULLS_MS, fault.start_ms - over_ms)));
             }
