@@ -36,6 +36,9 @@ use crate::workload::ops::OWN_RULE;
 const REST_MIN: Duration = Duration::from_millis(200);
 /// It rests so many times as long as it was at work: so it takes a fifth of one processor at most, however long the run.
 const REST_FACTOR: u32 = 4;
+/// It takes much less as long as that delays no result beyond a second, because a hunt has many runs per processor.
+const USUAL_REST_FACTOR: u32 = 200;
+const USUAL_REST_MAX: Duration = Duration::from_millis(800);
 /// How much the thread gives way to others, as `nice` counts.
 const NICENESS: i32 = 5;
 /// The limits of one check. What is undecided within them is left to the end of the run.
@@ -217,7 +220,10 @@ fn repeat(look: &mut dyn FnMut() -> Option<String>, stopped: &Receiver<()>) -> O
         if let Some(found) = look() {
             return Some(found);
         }
-        rest = REST_MIN.max(processor_time().saturating_sub(before) * REST_FACTOR);
+        let work = processor_time().saturating_sub(before);
+        rest = (work * USUAL_REST_FACTOR)
+            .clamp(REST_MIN, USUAL_REST_MAX)
+            .max(work * REST_FACTOR);
     }
     None
 }
