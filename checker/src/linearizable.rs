@@ -356,7 +356,7 @@ fn by_search(key: &KeyOps, budget: &Budget) -> Decision {
         &Register,
         &ops,
         DIVE_STEPS_PER_OP * ops.len(),
-        DIVE_STALLED_STEPS,
+        DIVE_STALLED_STEPS.min(ops.len()),
         budget,
     ) {
         Ok(Some(_)) => Decision::Linearizable,

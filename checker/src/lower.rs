@@ -14,6 +14,8 @@ pub(crate) const NIL: u32 = 0;
 pub(crate) const NEVER: u64 = u64::MAX;
 /// "Precondition failed", the error code of a failed compare.
 const PRECONDITION_FAILED: u16 = 22;
+/// How many ops the first key has room for at most, before its list grows.
+const FIRST_KEY_OPS: usize = 256;
 
 /// What an op does to a register, and what it demands of it. Values are ids into [`KeyOps::values`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -115,7 +117,13 @@ pub(crate) fn split(history: &History) -> Vec<KeyOps> {
     for (position, op) in history.ops.iter().enumerate() {
         if keys.get(slot).is_none_or(|last| last.key != op.key) {
             slot = *slots.entry(op.key).or_insert_with(|| {
-                keys.push(Lowering::new(op.key));
+                // Many histories have a single key.
+                let room = if keys.is_empty() {
+                    history.ops.len().min(FIRST_KEY_OPS)
+                } else {
+                    0
+                };
+                keys.push(Lowering::new(op.key, room));
                 keys.len() - 1
             });
         }
@@ -133,10 +141,10 @@ struct Lowering {
 }
 
 impl Lowering {
-    fn new(key: Key) -> Self {
+    fn new(key: Key, room: usize) -> Self {
         Self {
             key,
-            ops: Vec::new(),
+            ops: Vec::with_capacity(room),
             ids: Ids::default(),
         }
     }

@@ -234,11 +234,10 @@ fn without(key: &KeyOps, spares: &[Spare]) -> Option<KeyOps> {
         effect.observes().is_some_and(|v| spared[v as usize])
             || effect.writes().is_some_and(|v| spared[v as usize])
     };
-    let keep = |op: &&KeyOp| !touches(op.effect) && positions.binary_search(&op.op).is_err();
-    Some(KeyOps {
-        ops: key.ops.iter().filter(keep).copied().collect(),
-        ..*key
-    })
+    let mut rest = key.clone();
+    rest.ops
+        .retain(|op| !touches(op.effect) && positions.binary_search(&op.op).is_err());
+    Some(rest)
 }
 
 /// Adds the values that cas made from those.

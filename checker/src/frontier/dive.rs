@@ -58,8 +58,8 @@ pub(crate) fn dive<M: Model>(
     stalled_steps: usize,
     budget: &Budget,
 ) -> Result<Option<Vec<u32>>, Spent> {
-    let (mut returns, optional): (Vec<u32>, Vec<u32>) =
-        (0..ops.len() as u32).partition(|at| ops[*at as usize].end != NEVER);
+    let mut returns = Vec::from_iter(0..ops.len() as u32);
+    let optional = Vec::from_iter(returns.extract_if(.., |at| ops[*at as usize].end == NEVER));
     let mut ring: Vec<u32> = returns.clone();
     ring.push(ops.len() as u32);
     returns.sort_by_ints(|at| ops[*at as usize].end);
