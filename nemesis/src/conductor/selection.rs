@@ -113,8 +113,8 @@ impl Selection {
         let pair = Vec::from_iter(node.into_iter().chain(peers.pop()));
         let selectors = selectors(trigger.target.as_deref())?;
         let mut nodes = self.filter(&selectors, &pair).filter(|nodes| !nodes.is_empty())?;
-        let takes_group =
-            fault.variant.takes_names() == Naming::Must || fault.variant.kind() == FaultKind::Hold;
+        let takes_group = fault.variant.takes_names() == Naming::Must
+            || matches!(fault.variant.kind(), FaultKind::Hold | FaultKind::Drift);
         if !takes_group
             || !matches!(
                 selectors[..],

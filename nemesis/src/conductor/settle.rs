@@ -28,7 +28,7 @@ impl Conductor<'_> {
             );
             at_work && part.event.variant.kind() == kind
         };
-        if !kind.may_overlap() && self.parts.iter().any(is_busy) {
+        if !kind.may_overlap(self.parts[index].event.at.is_some()) && self.parts.iter().any(is_busy) {
             let part = &mut self.parts[index];
             let was_due = std::mem::replace(&mut part.state, PartState::Due) == PartState::Due;
             if let (Some(moment), false) = (&mut part.moment, was_due) {

@@ -214,7 +214,7 @@ impl Schedule {
             let length_ms = fault.stop_ms.saturating_sub(fault.start_ms);
             // A trigger that is armed when the last fault ends sees the restart.
             let gap_ms = u64::from(fault.at.is_some());
-            if !fault.variant.kind().may_overlap() {
+            if !fault.variant.kind().may_overlap(fault.at.is_some()) {
                 fault.start_ms = fault.start_ms.max(*free_ms - gap_ms);
             }
             fault.start_ms = fault.start_ms.max(HEAD_MS);

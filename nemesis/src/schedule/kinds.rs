@@ -291,10 +291,10 @@ impl FaultKind {
             )
     }
 
-    /// Whether several faults of this kind can be active at once.
+    /// Whether a fault of this kind can begin while another one is active. Only a trigger can aim a second drift at other clocks.
     #[must_use]
-    pub fn may_overlap(self) -> bool {
-        self == Self::Hold
+    pub fn may_overlap(self, has_trigger: bool) -> bool {
+        self == Self::Hold || self == Self::Drift && has_trigger
     }
 
     /// Whether it bends the clocks of nodes.

@@ -406,9 +406,13 @@ impl Schedule {
                 return Err(ScheduleError::DuplicateId(fault.id));
             }
             fault.validate(count, spares)?;
-            if let Some(earlier) = last_of_kind.insert(kind, fault)
+            let latest = last_of_kind.get(&kind).copied();
+            if latest.is_none_or(|latest: &ScheduledFault| latest.stop_ms <= fault.stop_ms) {
+                last_of_kind.insert(kind, fault);
+            }
+            if let Some(earlier) = latest
                 && fault.start_ms < earlier.stop_ms
-                && !kind.may_overlap()
+                && !kind.may_overlap(fault.at.is_some())
             {
                 return Err(ScheduleError::Overlap {
                     kind,

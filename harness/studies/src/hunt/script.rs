@@ -41,7 +41,7 @@ impl Script {
     pub(super) fn admits(&self, variant: FaultVariant) -> bool {
         let conflicts =
             |fault: &ScheduledFault| fault.stop_ms == ACTIVE && fault.variant.kind() == variant.kind();
-        variant.kind().may_overlap() || !self.faults.iter().any(conflicts)
+        variant.kind().may_overlap(true) || !self.faults.iter().any(conflicts)
     }
 
     fn awaited(&mut self, mut trigger: Trigger) -> Box<Trigger> {
