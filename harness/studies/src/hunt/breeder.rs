@@ -35,7 +35,7 @@ enum Strategy {
 }
 
 /// The order in which strategies take turns. A slow system completes few runs, so every prefix is diverse.
-const TURNS: [Strategy; 24] = {
+const TURNS: [Strategy; 26] = {
     use Shape::*;
     use Strategy::*;
     [
@@ -47,6 +47,7 @@ const TURNS: [Strategy; 24] = {
         Episodes(Rotation),
         Episodes(ContestedElection),
         Episodes(InterruptedChange),
+        Episodes(LeaseRace),
         Bursts,
         Episodes(ShortTerms),
         Episodes(LateMessage),
@@ -60,8 +61,9 @@ const TURNS: [Strategy; 24] = {
         Bursts,
         Episodes(Rotation),
         Episodes(LateMessage),
+        Episodes(InterruptedChange),
         Mutation,
-        Episodes(DeposedLeader),
+        Episodes(LeaseRace),
         Crashes,
     ]
 };
@@ -73,6 +75,7 @@ impl Strategy {
             Self::Episodes(Shape::ShortTerms) => "short-terms",
             Self::Episodes(Shape::ContestedElection) => "contested-election",
             Self::Episodes(Shape::DeposedLeader) => "deposed-leader",
+            Self::Episodes(Shape::LeaseRace) => "lease-race",
             Self::Episodes(Shape::LateMessage) => "late-message",
             Self::Episodes(Shape::LaggingNode) => "lagging-node",
             Self::Episodes(Shape::InterruptedChange) => "interrupted-change",
@@ -116,6 +119,9 @@ impl Breeder {
     pub(super) fn next(&mut self, field: &Field, corpus: &mut Corpus, times: Times, left_ms: u64) -> Trial {
         let (mut strategy, load_ms) = (TURNS[self.turn % TURNS.len()], self.next_ms(times));
         self.turn += 1;
+        if matches!(strategy, Strategy::Episodes(Shape::LeaseRace)) && !field.has_leases() {
+            strategy = Strategy::Episodes(Shape::DeposedLeader);
+        }
         let trial = match strategy {
             Strategy::Episodes(shape) => self.episodes(shape, field, corpus, times, (load_ms, left_ms)),
             Strategy::Mutation => self.mutation(field, corpus),
@@ -174,13 +180,13 @@ impl Breeder {
         }
         let random = &mut self.random;
         let mut kinds = vec![Hold, Kill, Pause, Partition];
-        if shape != Shape::DeposedLeader && (shape != Shape::Rotation || random.below(4) > 0) {
+        if !matches!(shape, Shape::DeposedLeader | Shape::LeaseRace)
+            && (shape != Shape::Rotation || random.below(4) > 0)
+        {
             kinds.extend([Power, TornWrite]);
         }
         match shape {
-            Shape::DeposedLeader if field.has_leases() && random.below(2) == 0 => {
-                kinds.extend([Drift, Action]);
-            }
+            Shape::LeaseRace if !field.breaks_leases(&[Drift]) => kinds.push(Drift),
             Shape::InterruptedChange if field.has_kind(Membership) && random.below(4) > 0 => {
                 kinds.push(Membership);
             }
@@ -197,6 +203,10 @@ impl Breeder {
             _ => (field.sizes[0], 0),
         };
         let load = match shape {
+            Shape::LeaseRace => Load::Leases,
+            Shape::DeposedLeader if field.system.properties().has_sessions && random.below(2) == 0 => {
+                Load::Sessions
+            }
             Shape::DeposedLeader => Load::HotKeys,
             Shape::LaggingNode => Load::Flood,
             Shape::Rotation | Shape::LateMessage | Shape::Chain if random.below(5) == 0 => Load::HotKeys,
@@ -312,7 +322,9 @@ mod tests {
     fn every_strategy_generates_valid_runs() {
         let all: SortedSet<_> = TURNS.iter().map(|it| it.name().to_owned()).collect();
         for system in ["raft", "zab", "etcd"] {
-            assert_eq!(strategies(&Field::unrestricted(system), 96), all, "{system}");
+            let (field, mut all) = (Field::unrestricted(system), all.clone());
+            all.retain(|name| name != "lease-race" || field.has_leases());
+            assert_eq!(strategies(&field, 104), all, "{system}");
         }
         for system in ["quorum", "pbft", "postgresql"] {
             assert!(

@@ -25,6 +25,10 @@ pub(super) enum Load {
     Light,
     /// Dense reads of one mode on very few keys, which show a stale value within milliseconds.
     HotKeys,
+    /// Denser reads by lease. A lease outlasts an election by a few milliseconds at most, in which a write and a read must complete.
+    Leases,
+    /// Sessions that move from node to node quickly.
+    Sessions,
     /// Writes to many keys.
     Durability,
     /// The same, faster than the system can sustain.
@@ -43,21 +47,23 @@ impl Load {
     ) -> Vec<(String, String)> {
         let (properties, mut flags) = (field.system.properties(), Vec::new());
         let mut set = |flag: &str, value: &dyn ToString| flags.push((flag.to_owned(), value.to_string()));
-        // A lease outlasts an election by a few milliseconds at most, in which a write and a read must complete.
-        let is_lease_race = self == Self::HotKeys && field.has_leases() && kinds.contains(&FaultKind::Drift);
         set("workload", &workload.name);
         if let Some(mode) = self.read_mode(field, workload, kinds, observers, random) {
             // Quorum reads renew a lease until the very moment at which the leader is cut off.
-            let other = is_lease_race
-                .then(|| self.read_mode(field, workload, &[FaultKind::Clock], observers, random));
+            let mut modes = usable_modes(field, workload, kinds, observers).into_iter();
+            let renews = modes.find(|it| {
+                self == Self::Leases
+                    && it.claim == Consistency::Linearizable.name()
+                    && !it.trusts_clocks
+                    && it.name != mode
+            });
             set(
                 "read-mode",
-                &[mode]
-                    .into_iter()
-                    .chain(other.flatten().filter(|it| *it != mode))
-                    .collect::<Vec<_>>()
-                    .join(","),
+                &renews.map_or(mode.to_owned(), |other| format!("{mode},{}", other.name)),
             );
+        }
+        if self == Self::Sessions {
+            set("move-every", &"100ms");
         }
         if workload.ops.is_some() {
             return flags;
@@ -65,7 +71,8 @@ impl Load {
         let keys = match self {
             Self::Varied => random.choose(&[5, 20, 200, MANY_KEYS]),
             Self::Light => random.choose(&[8, 30, 100]),
-            Self::HotKeys => random.choose(&[1, 1, 1, 3]),
+            Self::HotKeys | Self::Sessions => random.choose(&[1, 1, 1, 3]),
+            Self::Leases => 1,
             Self::Durability | Self::Flood => MANY_KEYS,
         };
         set("keys", &keys);
@@ -75,7 +82,7 @@ impl Load {
         let rate = match self {
             Self::Flood => stated.map_or(FLOOD_RATE, |rate| FLOOD_RATE.min(4.0 * rate)),
             Self::Light => LIGHT_RATE.min(properties.rate_max),
-            _ if is_lease_race || self == Self::Durability && field.system.is_bundled() => {
+            _ if self == Self::Leases || self == Self::Durability && field.system.is_bundled() => {
                 (3.0 * RATE).min(properties.rate_max)
             }
             _ => RATE.min(properties.rate_max),
@@ -83,8 +90,8 @@ impl Load {
         set("rate", &rate);
         let (read, readers, clients) = match self {
             Self::Varied => return flags,
-            Self::Light => (50, 0, "8n"),
-            Self::HotKeys if is_lease_race => (10, 50, "40n"),
+            Self::Light | Self::Sessions => (50, 0, "8n"),
+            Self::Leases => (10, 50, "40n"),
             Self::HotKeys => (10, 50, "20n"),
             Self::Durability => (30, 0, "8n"),
             Self::Flood => (10, 0, "20n"),
@@ -97,8 +104,10 @@ impl Load {
         set("readers", &readers);
         set("concurrency", &clients);
         // Requests to a node that is cut off block their clients, which must be free again before a failover completes.
-        if field.system.is_bundled() && matches!(self, Self::Light | Self::HotKeys) {
-            set("op-timeout", &if is_lease_race { "80ms" } else { "150ms" });
+        if field.system.is_bundled()
+            && matches!(self, Self::Light | Self::HotKeys | Self::Leases | Self::Sessions)
+        {
+            set("op-timeout", &if self == Self::Leases { "80ms" } else { "150ms" });
         }
         flags
     }
@@ -112,34 +121,47 @@ impl Load {
         observers: u16,
         random: &mut Random,
     ) -> Option<&'static str> {
-        let (system, properties) = (field.system, field.system.properties());
-        // A standby is read-only, so no client could write in its mode.
-        let writes_at_observers = observers > 0 && !properties.driver.has_isolation_levels();
-        let breaks_leases = field.breaks_leases(kinds);
-        let mut modes: Vec<&ReadModeInfo> = system.read_modes().iter().collect();
-        modes.retain(|mode| {
-            !properties.unsafe_modes.contains(&mode.name)
-                && (writes_at_observers || mode.asked == Asked::Voters)
-                && !(breaks_leases && mode.trusts_clocks)
-                && !(kinds.contains(&FaultKind::Traitor)
-                    && properties.modes_that_trust_nodes.contains(&mode.name))
-                && claims::judged(system, workload, &[mode], true, None).is_ok()
-        });
+        let mut modes = usable_modes(field, workload, kinds, observers);
         let mut prefer = |is_preferred: fn(&&ReadModeInfo) -> bool| {
             if modes.iter().any(is_preferred) {
                 modes.retain(is_preferred);
             }
         };
-        if self == Self::HotKeys && kinds.contains(&FaultKind::Drift) {
+        if self == Self::Leases {
             prefer(|mode| mode.trusts_clocks);
+        } else if self == Self::Sessions {
+            prefer(|mode| mode.claim == Consistency::OrderedSequential.name());
         } else if self == Self::HotKeys && random.below(5) > 0 {
             prefer(|mode| mode.claim == Consistency::Linearizable.name());
         }
-        let is_alone = properties.driver.has_isolation_levels()
-            || self == Self::HotKeys
+        let is_alone = field.system.properties().driver.has_isolation_levels()
+            || matches!(self, Self::HotKeys | Self::Leases | Self::Sessions)
             || self == Self::Varied && random.below(2) == 0;
         (is_alone && !modes.is_empty()).then(|| random.choose(&modes).name)
     }
+}
+
+/// The read modes whose claims must hold under these types of fault.
+fn usable_modes(
+    field: &Field,
+    workload: &Workload,
+    kinds: &[FaultKind],
+    observers: u16,
+) -> Vec<&'static ReadModeInfo> {
+    let (system, properties) = (field.system, field.system.properties());
+    // A standby is read-only, so no client could write in its mode.
+    let writes_at_observers = observers > 0 && !properties.driver.has_isolation_levels();
+    let breaks_leases = field.breaks_leases(kinds);
+    let mut modes: Vec<&ReadModeInfo> = system.read_modes().iter().collect();
+    modes.retain(|mode| {
+        !properties.unsafe_modes.contains(&mode.name)
+            && (writes_at_observers || mode.asked == Asked::Voters)
+            && !(breaks_leases && mode.trusts_clocks)
+            && !(kinds.contains(&FaultKind::Traitor)
+                && properties.modes_that_trust_nodes.contains(&mode.name))
+            && claims::judged(system, workload, &[mode], true, None).is_ok()
+    });
+    modes
 }
 
 #[cfg(test)]
@@ -168,11 +190,11 @@ mod tests {
     fn leases_are_tested_only_under_the_drift_that_they_tolerate() {
         let mut field = Field::unrestricted("raft");
         assert_eq!(
-            modes(&field, Load::HotKeys, &[FaultKind::Drift]),
+            modes(&field, Load::Leases, &[FaultKind::Drift]),
             SortedSet::from(["lease"])
         );
-        assert!(!modes(&field, Load::HotKeys, &[FaultKind::Clock]).contains("lease"));
+        assert!(!modes(&field, Load::Leases, &[FaultKind::Clock]).contains("lease"));
         field.options.push("clock-drift-bound-ppm=100".to_owned());
-        assert!(!modes(&field, Load::HotKeys, &[FaultKind::Drift]).contains("lease"));
+        assert!(!modes(&field, Load::Leases, &[FaultKind::Drift]).contains("lease"));
     }
 }

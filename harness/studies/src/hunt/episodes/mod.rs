@@ -6,7 +6,7 @@
 mod shapes;
 
 use splitbrain_nemesis::grudge::PartitionShape;
-use splitbrain_nemesis::node::{Node, NodeSet};
+use splitbrain_nemesis::node::NodeSet;
 use splitbrain_nemesis::schedule::{
     EventKind, FaultKind, FaultVariant, FileOp, HoldVariant, Schedule, Trigger,
 };
@@ -43,6 +43,7 @@ pub(super) enum Shape {
     ShortTerms,
     ContestedElection,
     DeposedLeader,
+    LeaseRace,
     LateMessage,
     LaggingNode,
     InterruptedChange,
@@ -57,8 +58,6 @@ pub(super) struct Episodes<'a> {
     nodes: u16,
     /// Whether two nodes are a minority.
     removes_pairs: bool,
-    /// The node that joins in a membership change.
-    spare: Node,
     script: Script,
     random: &'a mut Random,
 }
@@ -110,7 +109,6 @@ impl<'a> Episodes<'a> {
             kinds,
             nodes,
             removes_pairs: nodes >= 5 || observers > 0,
-            spare: Node(nodes + observers + 1),
             script: Script::new(times),
             random,
         }
@@ -129,6 +127,7 @@ impl<'a> Episodes<'a> {
                 Shape::ShortTerms => self.short_terms(),
                 Shape::ContestedElection => self.contested_election(),
                 Shape::DeposedLeader => self.deposed_leader(),
+                Shape::LeaseRace => self.lease_race(),
                 Shape::LateMessage => self.late_message(),
                 Shape::LaggingNode => self.lagging_node(),
                 Shape::InterruptedChange => self.interrupted_change(),
@@ -198,6 +197,14 @@ impl<'a> Episodes<'a> {
         let out = self.remove(HOLD_OUTGOING, now("healthy"));
         self.script.heal(crash);
         out
+    }
+
+    /// Kills a node before a sync, so that it recovers data that is not durable, and crashes it again before it syncs anything new.
+    fn crash_twice_and_remove_peer(&mut self, at: Trigger) -> Handle {
+        let kill = self.inject(&[KILL, POWER], Trigger { target: None, ..at });
+        self.script.heal(kill);
+        let count = 1 + self.random.below(4);
+        self.crash_and_remove_peer(nth(count, BEFORE_SYNC, "previous"))
     }
 
     fn restart(&mut self, nodes: NodeSet, at: Trigger) -> Handle {

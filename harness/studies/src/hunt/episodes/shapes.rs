@@ -6,7 +6,7 @@ use splitbrain_nemesis::schedule::{
 };
 
 use super::{
-    AFTER_SYNC, BEFORE_SYNC, Episodes, HOLD_CONNECTION, HOLD_INCOMING, HOLD_OUTGOING, ISOLATE, KILL, OUTAGES,
+    AFTER_SYNC, BEFORE_SYNC, Episodes, HOLD_CONNECTION, HOLD_INCOMING, HOLD_OUTGOING, ISOLATE, KILL,
     PARTITION, PAUSE, RESPONSE_MS, SETTLE_MS, SLOW_DISK, aimed, now, nth,
 };
 
@@ -41,6 +41,7 @@ impl Episodes<'_> {
                 event => self.any(event, "healthy"),
             };
             let next = match (step.restarts, step.event) {
+                (true, BEFORE_SYNC) if self.one_in(2) => self.crash_twice_and_remove_peer(at),
                 (true, BEFORE_SYNC) => self.crash_and_remove_peer(at),
                 (true, _) => self.remove_and_restart_other(step.outage, at),
                 (false, _) => self.remove(step.outage, at),
@@ -142,11 +143,7 @@ impl Episodes<'_> {
     /// Cuts off or pauses the leader until its successor has acknowledged writes. Old responses may reach it before that news does.
     pub(super) fn deposed_leader(&mut self) -> Option<()> {
         let at = self.served_by(true);
-        if self.kinds.contains(&FaultKind::Drift) && !self.one_in(4) {
-            self.inject(&[FaultVariant::Drift(DriftVariant::LeaderSlow)], at);
-            let out = self.remove(ISOLATE, now("previous"))?;
-            self.heal_when_served(out);
-        } else if !self.one_in(4)
+        if !self.one_in(4)
             && let Some(responses) = self.inject(&[HOLD_INCOMING], at.clone())
         {
             // An action may hand leadership over, and the leader does not learn the outcome.
@@ -163,6 +160,32 @@ impl Episodes<'_> {
             let out = self.remove(outage, at)?;
             self.heal_when_served(out);
         }
+        Some(())
+    }
+
+    /// Elects a new leader as early as possible while the old one is cut off and may still hold its lease.
+    pub(super) fn lease_race(&mut self) -> Option<()> {
+        let out = if self.kinds.contains(&FaultKind::Drift) && !self.one_in(4) {
+            let at = self.served_by(true);
+            self.inject(&[FaultVariant::Drift(DriftVariant::LeaderSlow)], at);
+            self.inject(&[FaultVariant::Drift(DriftVariant::OneFast)], now("others"));
+            self.remove(ISOLATE, now(self.leader()))?
+        } else {
+            // A candidate is waiting when the node that granted the lease restarts.
+            let at = self.served_by(false);
+            let candidate = self.remove(ISOLATE, at)?;
+            self.script.wait(self.script.times.failover_ms);
+            let out = self.remove_and_restart_other(ISOLATE, now(self.leader()));
+            self.script.heal(Some(candidate));
+            out?
+        };
+        // The old leader must stay cut off for some reads after the first new write.
+        self.script.wait(SETTLE_MS);
+        let until = Trigger {
+            count: Some(25),
+            ..self.served()
+        };
+        self.script.heal_at(Some(out), until);
         Some(())
     }
 
@@ -251,21 +274,29 @@ impl Episodes<'_> {
     /// Splits the cluster or crashes a node in the middle of a membership change, an administrative action or an upgrade.
     pub(super) fn interrupted_change(&mut self) -> Option<()> {
         let served = self.served();
-        let out =
-            if self.kinds.contains(&FaultKind::Membership) && self.field.sees_messages && !self.one_in(3) {
-                // The node that joins stays connected only to the leader.
-                self.inject(&[FaultVariant::Membership(MembershipVariant::Replace)], served)?;
-                let at = nth(1 + self.random.below(3), EventKind::Send, &self.spare.to_string());
-                self.inject(&OUTAGES, aimed(at, "pair"))
-            } else {
-                let changes = [FaultKind::Membership, FaultKind::Action, FaultKind::Upgrade];
-                self.inject_any(&|it| changes.contains(&it.kind()), served)?;
-                let (event, outage) = (self.protocol_event(), self.outage());
-                let on = self.random.choose(&["previous", "healthy"]);
-                let at = self.any(event, on);
-                self.remove(outage, at)
-            };
-        self.heal_when_served(out?);
+        if self.kinds.contains(&FaultKind::Membership)
+            && self.kinds.contains(&FaultKind::Hold)
+            && self.one_in(2)
+        {
+            // The leader reaches only the node that joins, and the old members never learn of the change.
+            let leader = self.inject(&[ISOLATE], aimed(served, self.leader()));
+            let members = self.inject(&[ISOLATE], now("others"));
+            self.script.heal(leader);
+            self.inject(
+                &[FaultVariant::Membership(MembershipVariant::Replace)],
+                now("any"),
+            )?;
+            self.script.wait(2 * self.script.times.failover_ms);
+            self.script.heal(members);
+        } else {
+            let changes = [FaultKind::Membership, FaultKind::Action, FaultKind::Upgrade];
+            self.inject_any(&|it| changes.contains(&it.kind()), served)?;
+            let (event, outage) = (self.protocol_event(), self.outage());
+            let on = self.random.choose(&["previous", "healthy"]);
+            let at = self.any(event, on);
+            let out = self.remove(outage, at)?;
+            self.heal_when_served(out);
+        }
         self.script.wait(3 * SETTLE_MS);
         Some(())
     }
