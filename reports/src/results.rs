@@ -148,7 +148,7 @@ pub struct Claim {
 }
 
 /// One fault of the schedule and what shows that it took effect.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Fault {
     /// Its number in the schedule, from 0.
     pub id: u32,

@@ -7,17 +7,27 @@ use splitbrain_reports::results::{Fault, Results};
 const FAULTS_MAX: usize = 12;
 
 /// What happened, such as "n2 lost power after it synced `epoch` and before it synced `log`"; `None` if no trigger fired.
-/// Of a repeated schedule, it describes the last repetition that began before the counterexample ended.
+/// Of a repeated schedule, it describes the last repetition whose faults were all injected before the counterexample ended, or the first.
 #[must_use]
 pub fn scenario(results: &Results, schedule: &Schedule) -> Option<String> {
     if schedule.repeat.is_none() {
         return sentence(&results.faults);
     }
     let len = schedule.once().events.len().max(1) as u32;
-    let round = last_fault_before_failure(results)?.id / len;
+    let last = last_fault_before_failure(results)?.id;
+    let round = ((last + 1) / len).saturating_sub(1);
+    let later = if last / len > round {
+        "; the failure appeared during the next repetition"
+    } else {
+        ""
+    };
     let mut faults = results.faults.clone();
     faults.retain(|fault| fault.id / len == round);
-    Some(format!("in repetition {}, {}", round + 1, sentence(&faults)?))
+    Some(format!(
+        "in repetition {}, {}{later}",
+        round + 1,
+        sentence(&faults)?
+    ))
 }
 
 /// The last fault that was injected before the counterexample ended, or else before the run did.
@@ -68,5 +78,36 @@ fn what(fault: &Fault) -> String {
         }
         (_, []) => format!("{} {variant} was injected", fault.kind),
         _ => format!("{} {variant} was injected at {nodes}", fault.kind),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use splitbrain_nemesis::schedule::{FaultVariant, HoldVariant, ScheduledFault};
+
+    use super::*;
+
+    #[test]
+    fn an_unfinished_repetition_is_not_described() {
+        let hold = |at| ScheduledFault::new(FaultVariant::Hold(HoldVariant::One), at, at + 1, 0);
+        let once = Schedule {
+            events: vec![hold(1), hold(2)],
+            ..Schedule::default()
+        };
+        let fault = |id: u32| Fault {
+            id,
+            start_ns: id.into(),
+            trigger: Some("at once".to_owned()),
+            ..Fault::default()
+        };
+        for (injected, round) in [(1, 1), (3, 1), (4, 2), (5, 2)] {
+            let results = Results {
+                faults: (0..injected).map(fault).collect(),
+                ..Results::default()
+            };
+            let text = scenario(&results, &once.repeated(3.try_into().unwrap())).unwrap();
+            assert!(text.starts_with(&format!("in repetition {round},")), "{text}");
+            assert_eq!(text.ends_with("next repetition"), injected > 2 * round);
+        }
     }
 }
