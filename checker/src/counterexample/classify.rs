@@ -94,12 +94,23 @@ impl<'a> Case<'a> {
         }
     }
 
+    /// Whether an op of the counterexample must have happened: it returned, or nothing else writes the value for which it is needed.
+    fn took_effect(&self, op: &KeyOp) -> bool {
+        let replaces = |other: &KeyOp| {
+            other.op != op.op
+                && other.start <= self.culprit.end
+                && other.effect.writes().is_some()
+                && self.written(other) == self.written(op)
+        };
+        !op.is_optional() || !self.whole.ops.iter().any(replaces)
+    }
+
     /// A value without any write.
     fn unwritten(&self) -> Option<Finding> {
         let observed = |op: &KeyOp| op.effect.observes().filter(|v| *v != NIL);
-        let op = self
-            .ops()
-            .find(|op| observed(op).is_some_and(|v| self.writers(v).next().is_none()))?;
+        let op = self.ops().find(|op| {
+            observed(op).is_some_and(|v| self.writers(v).next().is_none()) && self.took_effect(op)
+        })?;
         let value = self.teller.seen(op.op).flatten()?;
         // One that began later explains nothing.
         let by_then_ns = self.teller.op(op.op).completed_ns.unwrap_or(u64::MAX);

@@ -159,6 +159,17 @@ fn a_cas_of_unknown_outcome_needs_its_expected_value() {
 }
 
 #[test]
+fn an_impossible_cas_of_unknown_outcome_does_not_rename_a_stale_read() {
+    let c = found(vec![
+        write(1, 1, 0, 1),
+        info(cas(2, 3, 1, 2, 3)),
+        write(1, 4, 4, 5),
+        read(3, 1, 6, 7),
+    ]);
+    assert_eq!(c.class, AnomalyClass::StaleRead, "{}", c.reason);
+}
+
+#[test]
 fn reads_of_repeated_values_can_be_non_monotonic() {
     let c = found(vec![
         info(write(1, 4, 0, 1)),
