@@ -122,6 +122,12 @@ impl<'a> Case<'a> {
             };
             other.key == self.whole.key && other.outcome == Outcome::Fail && writes == Some(value)
         });
+        // Shrinking leaves out what began after the culprit had returned.
+        let writes_it =
+            |other: &&KeyOp| other.effect.writes().is_some() && self.written(other) == Some(value);
+        if let (None, Some(write)) = (failed, self.whole.ops.iter().find(writes_it)) {
+            return self.before_write(op, write);
+        }
         let what = self.teller.sentence(op.op);
         Some(match failed {
             Some(failed) => {
@@ -140,22 +146,18 @@ impl<'a> Case<'a> {
 
     /// A value that was seen before any write of it began.
     fn future(&self) -> Option<Finding> {
-        for op in self.ops() {
-            let Some(value) = op.effect.observes().filter(|v| *v != NIL) else {
-                continue;
-            };
-            let Some(first) = self.writers(value).min_by_key(|w| w.start) else {
-                continue;
-            };
-            if op.end < first.start {
-                let (what, write) = (self.teller.sentence(op.op), self.teller.noun(first.op));
-                let gap = self.teller.gap(op.op, first.op);
-                let short = self.teller.short(op.op);
-                let reason = format!("{what}, but {write} was invoked only {gap} after {short} had returned");
-                return Some((AnomalyClass::FutureRead, reason));
-            }
-        }
-        None
+        self.ops()
+            .find_map(|op| self.before_write(op, self.writers(op.effect.observes()?).next()?))
+    }
+
+    /// The finding if `op` returned before `first`, the first write of the value that it saw, began.
+    fn before_write(&self, op: &KeyOp, first: &KeyOp) -> Option<Finding> {
+        (op.end < first.start).then(|| {
+            let (what, write) = (self.teller.sentence(op.op), self.teller.noun(first.op));
+            let (gap, short) = (self.teller.gap(op.op, first.op), self.teller.short(op.op));
+            let reason = format!("{what}, but {write} was invoked only {gap} after {short} had returned");
+            (AnomalyClass::FutureRead, reason)
+        })
     }
 
     fn double_cas(&self) -> Option<Finding> {

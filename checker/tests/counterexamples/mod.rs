@@ -170,6 +170,17 @@ fn an_impossible_cas_of_unknown_outcome_does_not_rename_a_stale_read() {
 }
 
 #[test]
+fn a_value_that_is_written_later_is_no_phantom() {
+    let c = found(vec![
+        write(1, 0, 0, 1),
+        read(1, 1, 2, 3),
+        write(1, 1, 4, 5),
+        write(1, 0, 6, 7),
+    ]);
+    assert_eq!(c.class, AnomalyClass::FutureRead, "{}", c.reason);
+}
+
+#[test]
 fn reads_of_repeated_values_can_be_non_monotonic() {
     let c = found(vec![
         info(write(1, 4, 0, 1)),
