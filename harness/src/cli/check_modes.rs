@@ -56,6 +56,11 @@ impl Claims {
                 claims.own.push((mode.name.clone(), catalog::model(&mode.claim)?));
             }
             claims.modes = test.read_modes;
+        } else if asked.is_none() && by.read_mode().is_none() && test.is_file() {
+            output::note_once(
+                "note: for a witness, every read mode is checked for linearizability, even if the run claims less; \
+                 select one with --read-mode",
+            );
         }
         Ok(claims)
     }
