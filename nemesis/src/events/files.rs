@@ -126,6 +126,7 @@ impl Events {
         let this = describe(op, path);
         let (conjunction, predicate) = match state.files.last.get(&node) {
             _ if is_after => ("after", this),
+            Some((op, path)) if describe(*op, path) == this => ("before", format!("{this} again")),
             Some((op, path)) => ("after", format!("{} and before it {this}", describe(*op, path))),
             None => ("before", this),
         };
