@@ -56,6 +56,7 @@ pub mod ongoing;
 pub mod orders;
 mod parallel;
 mod recent;
+mod restored;
 #[doc(hidden)]
 pub mod sort;
 pub mod staleness;

@@ -10,6 +10,7 @@ use crate::lower::{KeyOps, split};
 use crate::necessary::{self, Access};
 use crate::parallel;
 use crate::recent;
+use crate::restored;
 use crate::sort::SortByInts;
 use crate::zones::{self, Witness};
 
@@ -324,7 +325,8 @@ fn without_search(key: &KeyOps, budget: &Budget) -> Option<(Algorithm, Decision)
         zones::Answer::Linearizable => Some((Algorithm::Zones, Decision::Linearizable)),
         zones::Answer::Violations(witnesses) => Some((Algorithm::Zones, Decision::Witnesses(witnesses))),
         zones::Answer::NotApplicable => {
-            Some((Algorithm::Frontier, Decision::Witnesses(vec![impossible(key)?])))
+            let witness = restored::witness(key, &restored::suspects(key)?).or_else(|| impossible(key))?;
+            Some((Algorithm::Frontier, Decision::Witnesses(vec![witness])))
         }
     }
 }

@@ -14,7 +14,7 @@ pub(super) fn is_evidence(part: &KeyOps, budget: &Budget) -> Result<bool, Spent>
     if let Some(is_linearizable) = is_linearizable(&part.ops) {
         return Ok(!is_linearizable);
     }
-    match decide(part, budget).1 {
+    match decide(&part.clone().compact(), budget).1 {
         Decision::Witnesses(_) | Decision::Culprit(_) => Ok(true),
         Decision::Linearizable => Ok(false),
         Decision::GaveUp(spent) => Err(spent),

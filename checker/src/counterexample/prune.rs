@@ -95,7 +95,7 @@ impl Pruner<'_> {
             return Ok(false);
         }
         // An op of unknown outcome only adds orders, so what remains without it is evidence as well.
-        let is_evidence = gone.is_optional() || is_evidence(&self.part(&rest).compact(), &self.limits)?;
+        let is_evidence = gone.is_optional() || is_evidence(&self.part(&rest), &self.limits)?;
         if is_evidence {
             self.kept = rest;
         }

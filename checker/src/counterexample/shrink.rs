@@ -20,6 +20,8 @@ const MEMORY_BYTES: usize = 256 << 20;
 /// From this length on, the cas of a history with few values tie all of them together, so no value can be left out by itself.
 const FOCUSED_OPS_MIN: usize = 24;
 const FOCUSED_TRIES_MAX: usize = 5;
+/// Up to this many reads and writes are left to pruning, which finds all that they can spare.
+const PRUNED_OPS_MAX: usize = 16;
 
 /// A part of a key that is not linearizable.
 pub(super) struct Shrunk {
@@ -51,21 +53,21 @@ pub(super) fn shrink(ops: KeyOps, limits: &Budget) -> Shrunk {
     if shrinker.ops.ops.len() >= FOCUSED_OPS_MIN {
         shrinker.focus();
     }
-    // One observation with the writes that contradict it has nothing to spare that pruning would not find.
-    let ops = &shrinker.ops.ops;
-    let is_simple = ops.len() <= 3
-        && ops
-            .iter()
-            .filter(|op| matches!(op.effect, Effect::Write(_)))
-            .count()
-            + 1
-            == ops.len()
-        && ops.iter().any(|op| matches!(op.effect, Effect::Read(_)));
-    while !is_simple && shrinker.round() && shrinker.spent.is_none() {}
+    while !needs_only_pruning(&shrinker.ops) && shrinker.round() && shrinker.spent.is_none() {}
     Shrunk {
         spent: shrinker.spent,
         ops: shrinker.ops,
     }
+}
+
+/// Whether pruning suffices for these ops. Among several reads of unique values, ddmin keeps the clearer explanation.
+fn needs_only_pruning(key: &KeyOps) -> bool {
+    let count = |is: fn(&&KeyOp) -> bool| key.ops.iter().filter(is).count();
+    let reads = count(|op| matches!(op.effect, Effect::Read(_)));
+    let writes = count(|op| matches!(op.effect, Effect::Write(_)));
+    reads + writes == key.ops.len()
+        && key.ops.len() <= PRUNED_OPS_MAX
+        && (reads <= 2 || writes > values(key).len())
 }
 
 struct Shrinker {

@@ -27,7 +27,10 @@ pub(crate) fn prove(history: &History, key: &KeyOps, ops: &[u32]) -> Option<Proo
     if let Some(op) = ops.iter().find(is_unwritten) {
         return Some(Proof::UnwrittenValue { op: *op, happened });
     }
-    if ops.len() > OPS_MAX {
+    // Real time alone forms no cycle, and every other edge starts from nil or from a value with a single writer.
+    let gives_edges =
+        |op: &u32| effect(*op).observes() == Some(NIL) || writers.of_seen(effect(*op)).is_some();
+    if ops.len() > OPS_MAX || !ops.iter().any(gives_edges) {
         return None;
     }
     let found = Rounds::new(history, key, &writers, &ops).run()?;

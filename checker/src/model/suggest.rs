@@ -25,7 +25,8 @@ const KNOWN: [(&str, &str); 2] = [
 pub(super) fn model(calls: &Calls) -> Result<BuiltIn, String> {
     let mut functions: Vec<&str> = Vec::new();
     for call in &calls.calls {
-        if !functions.contains(&&*call.f) {
+        // Readers share the names of functions, so comparing addresses is usually enough.
+        if !functions.iter().any(|known| std::ptr::eq(*known, &*call.f)) && !functions.contains(&&*call.f) {
             functions.push(&call.f);
         }
     }
@@ -142,7 +143,7 @@ fn is_collection(value: &Datum) -> bool {
 
 /// A read that returned a collection, where only single values were written: it is of no register.
 fn read_of_singles(calls: &Calls) -> Option<(u32, &Call)> {
-    let is_read = |call: &Call| matches!(&*call.f, "read" | "r") && answer(call).is_some_and(is_collection);
+    let is_read = |call: &Call| answer(call).is_some_and(is_collection) && matches!(&*call.f, "read" | "r");
     let read = (0..).zip(&calls.calls).find(|(_, call)| is_read(call))?;
     let written = |call: &Call| match &*call.f {
         "write" | "w" => is_collection(&call.argument),
