@@ -1,7 +1,6 @@
 //! The register workload: read, write and compare-and-set on many independent keys.
 
-use std::collections::HashMap;
-
+use rustc_hash::FxHashMap;
 use serde_json::{Map, Value as Json};
 use splitbrain_checker::history::{Action, Key, Outcome, Value};
 
@@ -17,7 +16,7 @@ pub struct Register {
     /// The keys in use. A slot keeps its place, and so its popularity, when its key is replaced.
     live: Vec<LiveKey>,
     /// Where each live key is. Only looked up, never iterated.
-    slot_of: HashMap<Key, usize>,
+    slot_of: FxHashMap<Key, usize>,
     /// The summed popularity of slots up to and including each, for a choice by bisection.
     popularity: Vec<f64>,
     next_key: u64,
