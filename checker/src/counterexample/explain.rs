@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::classify::Case;
-use super::prune::prune;
+use super::prune::{is_certifiable, prune};
 use super::shrink::{Shrunk, prefix, shrink};
 use super::{Counterexample, DeadOrder, EvidenceOp, Weakening};
 use crate::budget::Budget;
@@ -19,6 +19,8 @@ use crate::zones::{self, Witness};
 /// What one look at a finished counterexample may cost. They are small: this is seldom felt.
 const VERIFY_TIME: Duration = Duration::from_secs(5);
 const VERIFY_MEMORY_BYTES: usize = 512 << 20;
+/// The longest part that is pruned without having been shrunk.
+const UNSHRUNK_OPS_MAX: usize = 64;
 /// What a reason says besides where no look came to an end.
 const UNVERIFIED: &str = " (not independently confirmed: rechecking these ops took too much time or memory)";
 
@@ -40,7 +42,17 @@ pub(crate) fn explain(
     let mut best: Option<(Counterexample, KeyOps)> = None;
     for (turn, part) in (0..).zip(parts) {
         let shrinking = shrinking.share(1, count - turn);
-        let shrunk = prune(key, shrink(part.compact(), &shrinking), &shrinking);
+        let short = (part.ops.len() <= UNSHRUNK_OPS_MAX).then(|| part.clone());
+        let mut shrunk = shrink(part.compact(), &shrinking);
+        // Shrinking sees only the part, and may remove the write that hides others outside of it.
+        if let Some(part) = short
+            && shrunk.ops.ops.len() < part.ops.len()
+            && !is_certifiable(key, &shrunk.ops)
+            && is_certifiable(key, &part)
+        {
+            shrunk.ops = part;
+        }
+        let shrunk = prune(key, shrunk, &shrinking);
         let counterexample = assess(history, key, &shrunk, budget)?;
         if best
             .as_ref()

@@ -37,6 +37,12 @@ pub(super) fn prune(key: &KeyOps, shrunk: Shrunk, limits: &Budget) -> Shrunk {
     }
 }
 
+/// Whether a certificate may leave out all of `key` but `part`.
+pub(super) fn is_certifiable(key: &KeyOps, part: &KeyOps) -> bool {
+    let kept = as_in(key, part);
+    Rules::of(&kept).allow(key, &kept)
+}
+
 /// The ops of `part`, which counts values on its own, as `key` has them, with what of them counts.
 fn as_in(key: &KeyOps, part: &KeyOps) -> Vec<KeyOp> {
     // A part has the order of its key.

@@ -181,6 +181,20 @@ fn a_value_that_is_written_later_is_no_phantom() {
 }
 
 #[test]
+fn a_write_that_hides_omitted_writes_is_kept() {
+    let c = found(vec![
+        write(1, 1, 0, 10),
+        write(2, 1, 1, 3),
+        write(3, 1, 2, 4),
+        write(4, 3, 5, 6),
+        info(write(5, 2, 11, 12)),
+        read(6, 2, 12, 13),
+        cas(7, 1, 4, 14, 15),
+    ]);
+    assert!(shown(&c).iter().any(|op| op == "write 3"), "{:?}", shown(&c));
+}
+
+#[test]
 fn reads_of_repeated_values_can_be_non_monotonic() {
     let c = found(vec![
         info(write(1, 4, 0, 1)),
