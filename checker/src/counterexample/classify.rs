@@ -128,7 +128,14 @@ impl<'a> Case<'a> {
         if let (None, Some(write)) = (failed, self.whole.ops.iter().find(writes_it)) {
             return self.before_write(op, write);
         }
-        let what = self.teller.sentence(op.op);
+        let what = match op.is_optional() {
+            true => format!(
+                "{}, which requires {}",
+                self.teller.sentence(self.culprit.op),
+                self.teller.noun(op.op)
+            ),
+            false => self.teller.sentence(op.op),
+        };
         Some(match failed {
             Some(failed) => {
                 let reason = format!(

@@ -195,6 +195,15 @@ fn a_write_that_hides_omitted_writes_is_kept() {
 }
 
 #[test]
+fn a_cas_of_unknown_outcome_is_inferred_from_its_reader() {
+    let c = found(vec![info(cas(1, 5, 2, 0, 1)), read(2, 2, 2, 3)]);
+    assert_eq!(
+        c.reason,
+        "process 2 read 2, which requires cas 5 -> 2, but 5 was never written"
+    );
+}
+
+#[test]
 fn reads_of_repeated_values_can_be_non_monotonic() {
     let c = found(vec![
         info(write(1, 4, 0, 1)),
