@@ -166,9 +166,9 @@ impl Record {
             _ if self.complete_runs == 0 && self.incomplete_runs > 0 => self.incomplete(),
             _ if self.only_crash_points && !self.crash_points.iter().any(|point| point.one || point.all) => {
                 Some(match self.crash_points.is_empty() {
- true => "No crash point was covered. Raise --budget, and check that the nodes write to their data directories.",
- false => "No crash point was covered. Raise --budget.",
-}.to_owned())
+                    true => "No crash point was covered. Raise --budget, and check that the nodes write to their data directories.",
+                    false => "No crash point was covered. Raise --budget.",
+                }.to_owned())
             }
             (_, Some(0)) if self.requires_failover => Some(NO_FAILOVER.to_owned()),
             _ => None,
