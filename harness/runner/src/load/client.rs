@@ -14,7 +14,7 @@ use super::errors::Errors;
 use super::response::{interpret, perform};
 use super::{Latencies, NodeSession, Pace, Served};
 use crate::history::{Event, Pen, Response};
-use crate::workload::ops::{Op, OpGenerator};
+use crate::workload::ops::{Effect, Op, OpGenerator};
 use crate::workload::{Placement, Thread};
 
 /// How long a client pauses after its node rejected it or was unreachable. Without a pause, a node that rejects requests in
@@ -206,7 +206,7 @@ impl Client {
         }
         if response.outcome == Outcome::Ok && !op.is_local() {
             load.served.count(op.action(), read_mode, node, invoked_ns);
-            if let Some(events) = load.events.get().filter(|_| op.action() != Action::Read) {
+            if let Some(events) = load.events.get().filter(|_| op.effect != Effect::Reads) {
                 events.acknowledged(Node(node as u16 + 1));
             }
             let read_mode = (op.action() == Action::Read).then_some(read_mode);

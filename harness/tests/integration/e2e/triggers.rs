@@ -50,6 +50,13 @@ fn raft_file(more: &str) -> String {
 }
 
 #[test]
+fn an_update_that_returns_a_value_is_an_acknowledgement() {
+    let workspace = workspace(&[("pause one 1s 1010ms", "at = { event = 'ack' }")]);
+    let (results, _) = play(&workspace, "raft --nodes 3 --workload unique-ids", 0);
+    assert_contains(trigger(&results.faults[0]), &["acknowledged an update"]);
+}
+
+#[test]
 fn a_chain_of_faults_follows_an_election_by_its_events() {
     let workspace = workspace(&[
         (
