@@ -137,13 +137,20 @@ pub(crate) fn rejections(faults: &[Fault]) -> Vec<String> {
         let attempts = || actions().filter(|fault| fault.variant == *name);
         let reasons: Vec<&str> = attempts().filter_map(rejection).collect();
         let (last, rejected, all) = (reasons.last()?, reasons.len(), attempts().count());
-        let untested = if rejected == all {
-            ", so it is untested"
-        } else {
-            ""
+        // A request also fails if its node crashes while performing it.
+        let is_interrupted = |action: &Fault| {
+            let active = action.start_ns..action.stop_ns.unwrap_or(u64::MAX);
+            faults
+                .iter()
+                .any(|it| it.id != action.id && active.contains(&it.start_ns))
+        };
+        let (outcome, untested) = match attempts().any(is_interrupted) {
+            true => ("rejected or interrupted", ""),
+            false if rejected == all => ("rejected", ", so it is untested"),
+            false => ("rejected", ""),
         };
         Some(format!(
-            "the action {name} was rejected in {rejected} of {all} attempts{untested}{last}"
+            "the action {name} was {outcome} in {rejected} of {all} attempts{untested}{last}"
         ))
     };
     names.into_iter().filter_map(note).collect()
