@@ -6,6 +6,7 @@ use splitbrain_systems::{Asked, ReadModeInfo};
 
 use super::field::Field;
 use crate::claims;
+use crate::config::usual_rate;
 use crate::workload::{Random, Workload};
 
 /// Requests per second. A run of episodes mostly waits for elections, so a low rate leaves CPU time for more clusters.
@@ -16,7 +17,7 @@ const FLOOD_RATE: f64 = 2_000.0;
 /// With this many keys, a lost write is seldom overwritten before the final reads.
 const MANY_KEYS: u64 = 2_000;
 
-/// A type of load on registers. Other workloads keep their defaults.
+/// A type of load on registers. For other workloads, it only limits the rate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Load {
     /// Few keys or many.
@@ -66,6 +67,14 @@ impl Load {
             set("move-every", &"100ms");
         }
         if workload.ops.is_some() {
+            let most = match self {
+                Self::Light => LIGHT_RATE,
+                Self::Durability | Self::Flood => FLOOD_RATE,
+                _ => RATE,
+            };
+            if usual_rate(field.system, workload, None) > Some(most) {
+                set("rate", &most);
+            }
             return flags;
         }
         let keys = match self {
