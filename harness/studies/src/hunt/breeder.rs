@@ -35,7 +35,7 @@ enum Strategy {
 }
 
 /// The order in which strategies take turns. A slow system completes few runs, so every prefix is diverse.
-const TURNS: [Strategy; 26] = {
+const TURNS: [Strategy; 29] = {
     use Shape::*;
     use Strategy::*;
     [
@@ -51,10 +51,12 @@ const TURNS: [Strategy; 26] = {
         Bursts,
         Episodes(ShortTerms),
         Episodes(LateMessage),
+        Episodes(ReelectedLeader),
         Episodes(DeposedLeader),
         Episodes(Rotation),
         Bursts,
         Episodes(Chain),
+        Episodes(LeaseRace),
         Episodes(ShortTerms),
         Episodes(LaggingNode),
         Episodes(ContestedElection),
@@ -62,6 +64,7 @@ const TURNS: [Strategy; 26] = {
         Episodes(Rotation),
         Episodes(LateMessage),
         Episodes(InterruptedChange),
+        Episodes(ForgottenLease),
         Mutation,
         Episodes(LeaseRace),
         Crashes,
@@ -76,6 +79,8 @@ impl Strategy {
             Self::Episodes(Shape::ContestedElection) => "contested-election",
             Self::Episodes(Shape::DeposedLeader) => "deposed-leader",
             Self::Episodes(Shape::LeaseRace) => "lease-race",
+            Self::Episodes(Shape::ForgottenLease) => "forgotten-lease",
+            Self::Episodes(Shape::ReelectedLeader) => "reelected-leader",
             Self::Episodes(Shape::LateMessage) => "late-message",
             Self::Episodes(Shape::LaggingNode) => "lagging-node",
             Self::Episodes(Shape::InterruptedChange) => "interrupted-change",
@@ -119,7 +124,11 @@ impl Breeder {
     pub(super) fn next(&mut self, field: &Field, corpus: &mut Corpus, times: Times, left_ms: u64) -> Trial {
         let (mut strategy, load_ms) = (TURNS[self.turn % TURNS.len()], self.next_ms(times));
         self.turn += 1;
-        if matches!(strategy, Strategy::Episodes(Shape::LeaseRace)) && !field.has_leases() {
+        if matches!(
+            strategy,
+            Strategy::Episodes(Shape::LeaseRace | Shape::ForgottenLease)
+        ) && !field.has_leases()
+        {
             strategy = Strategy::Episodes(Shape::DeposedLeader);
         }
         let trial = match strategy {
@@ -180,8 +189,10 @@ impl Breeder {
         }
         let random = &mut self.random;
         let mut kinds = vec![Hold, Kill, Pause, Partition];
-        if !matches!(shape, Shape::DeposedLeader | Shape::LeaseRace)
-            && (shape != Shape::Rotation || random.below(4) > 0)
+        if !matches!(
+            shape,
+            Shape::DeposedLeader | Shape::LeaseRace | Shape::ForgottenLease | Shape::ReelectedLeader
+        ) && (shape != Shape::Rotation || random.below(4) > 0)
         {
             kinds.extend([Power, TornWrite]);
         }
@@ -207,14 +218,15 @@ impl Breeder {
             Shape::DeposedLeader if field.system.properties().has_sessions && random.below(2) == 0 => {
                 Load::Sessions
             }
-            Shape::DeposedLeader => Load::HotKeys,
+            Shape::ForgottenLease => Load::IdleLeases,
+            Shape::DeposedLeader | Shape::ReelectedLeader => Load::HotKeys,
             Shape::LaggingNode => Load::Flood,
             Shape::Rotation | Shape::LateMessage | Shape::Chain if random.below(5) == 0 => Load::HotKeys,
             _ => Load::Light,
         };
         // A light load costs little more than starting and checking its cluster, so it lasts longer once most strategies had a turn.
         let load_ms = load_ms
-            * if load == Load::Light && self.turn > TURNS.len() / 3 {
+            * if matches!(load, Load::Light | Load::IdleLeases) && self.turn > TURNS.len() / 3 {
                 3
             } else {
                 1
@@ -323,7 +335,7 @@ mod tests {
         let all: SortedSet<_> = TURNS.iter().map(|it| it.name().to_owned()).collect();
         for system in ["raft", "zab", "etcd"] {
             let (field, mut all) = (Field::unrestricted(system), all.clone());
-            all.retain(|name| name != "lease-race" || field.has_leases());
+            all.retain(|name| !name.contains("lease") || field.has_leases());
             assert_eq!(strategies(&field, 104), all, "{system}");
         }
         for system in ["quorum", "pbft", "postgresql"] {

@@ -28,6 +28,8 @@ pub(super) enum Load {
     HotKeys,
     /// Denser reads by lease. A lease outlasts an election by a few milliseconds at most, in which a write and a read must complete.
     Leases,
+    /// Reads by lease, and so few writes that a node which was briefly cut off can still win an election.
+    IdleLeases,
     /// Sessions that move from node to node quickly.
     Sessions,
     /// Writes to many keys.
@@ -81,7 +83,7 @@ impl Load {
             Self::Varied => random.choose(&[5, 20, 200, MANY_KEYS]),
             Self::Light => random.choose(&[8, 30, 100]),
             Self::HotKeys | Self::Sessions => random.choose(&[1, 1, 1, 3]),
-            Self::Leases => 1,
+            Self::Leases | Self::IdleLeases => 1,
             Self::Durability | Self::Flood => MANY_KEYS,
         };
         set("keys", &keys);
@@ -101,11 +103,16 @@ impl Load {
             Self::Varied => return flags,
             Self::Light | Self::Sessions => (50, 0, "8n"),
             Self::Leases => (10, 50, "40n"),
+            Self::IdleLeases => (97, 50, "20n"),
             Self::HotKeys => (10, 50, "20n"),
             Self::Durability => (30, 0, "8n"),
             Self::Flood => (10, 0, "20n"),
         };
-        let cas = if properties.has_cas { 15 } else { 0 };
+        let cas = if properties.has_cas && self != Self::IdleLeases {
+            15
+        } else {
+            0
+        };
         set(
             "mix",
             &format!("read={read},write={},cas={cas}", 100 - read - cas),
@@ -114,7 +121,10 @@ impl Load {
         set("concurrency", &clients);
         // Requests to a node that is cut off block their clients, which must be free again before a failover completes.
         if field.system.is_bundled()
-            && matches!(self, Self::Light | Self::HotKeys | Self::Leases | Self::Sessions)
+            && matches!(
+                self,
+                Self::Light | Self::HotKeys | Self::Leases | Self::IdleLeases | Self::Sessions
+            )
         {
             set("op-timeout", &if self == Self::Leases { "80ms" } else { "150ms" });
         }
@@ -136,7 +146,7 @@ impl Load {
                 modes.retain(is_preferred);
             }
         };
-        if self == Self::Leases {
+        if matches!(self, Self::Leases | Self::IdleLeases) {
             prefer(|mode| mode.trusts_clocks);
         } else if self == Self::Sessions {
             prefer(|mode| mode.claim == Consistency::OrderedSequential.name());
@@ -144,7 +154,10 @@ impl Load {
             prefer(|mode| mode.claim == Consistency::Linearizable.name());
         }
         let is_alone = field.system.properties().driver.has_isolation_levels()
-            || matches!(self, Self::HotKeys | Self::Leases | Self::Sessions)
+            || matches!(
+                self,
+                Self::HotKeys | Self::Leases | Self::IdleLeases | Self::Sessions
+            )
             || self == Self::Varied && random.below(2) == 0;
         (is_alone && !modes.is_empty()).then(|| random.choose(&modes).name)
     }

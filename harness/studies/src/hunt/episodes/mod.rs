@@ -44,7 +44,9 @@ pub(super) enum Shape {
     ContestedElection,
     DeposedLeader,
     LeaseRace,
+    ForgottenLease,
     LateMessage,
+    ReelectedLeader,
     LaggingNode,
     InterruptedChange,
     Chain,
@@ -128,6 +130,8 @@ impl<'a> Episodes<'a> {
                 Shape::ContestedElection => self.contested_election(),
                 Shape::DeposedLeader => self.deposed_leader(),
                 Shape::LeaseRace => self.lease_race(),
+                Shape::ForgottenLease => self.forgotten_lease(),
+                Shape::ReelectedLeader => self.reelected_leader(),
                 Shape::LateMessage => self.late_message(),
                 Shape::LaggingNode => self.lagging_node(),
                 Shape::InterruptedChange => self.interrupted_change(),
@@ -160,6 +164,13 @@ impl<'a> Episodes<'a> {
         });
         let until = self.served();
         self.script.heal_at(Some(fault), until);
+    }
+
+    /// Keeps a former leader cut off for some reads after the first writes of its successor.
+    fn heal_after_reads(&mut self, out: usize) {
+        self.script.wait(SETTLE_MS);
+        let until = nth(25, self.served().event, "healthy");
+        self.script.heal_at(Some(out), until);
     }
 
     /// Takes a node out of the cluster, or two if they are a minority. After `HOLD_OUTGOING` it still receives the responses in flight.

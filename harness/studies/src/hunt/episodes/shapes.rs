@@ -165,27 +165,44 @@ impl Episodes<'_> {
 
     /// Elects a new leader as early as possible while the old one is cut off and may still hold its lease.
     pub(super) fn lease_race(&mut self) -> Option<()> {
-        let out = if self.kinds.contains(&FaultKind::Drift) && !self.one_in(4) {
-            let at = self.served_by(true);
-            self.inject(&[FaultVariant::Drift(DriftVariant::LeaderSlow)], at);
-            self.inject(&[FaultVariant::Drift(DriftVariant::OneFast)], now("others"));
-            self.remove(ISOLATE, now(self.leader()))?
-        } else {
-            // A candidate is waiting when the node that granted the lease restarts.
-            let at = self.served_by(false);
-            let candidate = self.remove(ISOLATE, at)?;
-            self.script.wait(self.script.times.failover_ms);
-            let out = self.remove_and_restart_other(ISOLATE, now(self.leader()));
-            self.script.heal(Some(candidate));
-            out?
-        };
-        // The old leader must stay cut off for some reads after the first new write.
+        let at = self.served_by(true);
+        self.inject(&[FaultVariant::Drift(DriftVariant::LeaderSlow)], at)?;
+        self.inject(&[FaultVariant::Drift(DriftVariant::OneFast)], now("others"));
+        let out = self.remove(ISOLATE, now(self.leader()))?;
+        self.heal_after_reads(out);
+        Some(())
+    }
+
+    /// Restarts the node that granted the lease of an isolated leader, just before another node asks for its vote.
+    pub(super) fn forgotten_lease(&mut self) -> Option<()> {
+        let failover_ms = self.script.times.failover_ms;
+        let candidate = self.remove(ISOLATE, now("healthy follower"))?;
+        self.wait_one_of(&[failover_ms * 3 / 8, failover_ms / 2]);
+        self.remove_and_restart_other(ISOLATE, now(self.leader()))?;
+        self.script.heal(Some(candidate));
+        self.script.wait(failover_ms);
+        Some(())
+    }
+
+    /// Holds a response to the leader until that node may lead again, and then cuts it off, so that only this response supports it.
+    pub(super) fn reelected_leader(&mut self) -> Option<()> {
+        // The longer the first term, the more its counters exceed those of the later one.
+        self.script.wait(self.script.times.failover_ms);
+        let at = self.any(EventKind::Receive, self.leader());
+        let response = self.inject(&[HOLD_CONNECTION], at)?;
         self.script.wait(SETTLE_MS);
-        let until = Trigger {
-            count: Some(25),
-            ..self.served()
-        };
-        self.script.heal_at(Some(out), until);
+        let out = self.remove(ISOLATE, now("receiver"))?;
+        self.heal_when_served(out);
+        self.script.wait(2 * SETTLE_MS);
+        // Unlike an isolated successor, a restarted one can vote in place of the node whose connection is held.
+        self.restart(NodeSet::One, now(self.leader()))?;
+        self.script.wait(SETTLE_MS);
+        let at = aimed(self.served(), "receiver");
+        self.inject(&[HOLD_OUTGOING], at);
+        self.script.heal(Some(response));
+        self.script.wait(RESPONSE_MS);
+        let out = self.inject(&[ISOLATE], now("previous"))?;
+        self.heal_after_reads(out);
         Some(())
     }
 
