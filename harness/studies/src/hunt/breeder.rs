@@ -142,6 +142,8 @@ impl Breeder {
             self.bursts(field, corpus, times, load_ms)
         });
         Trial {
+            // An election and a write must fit into the last milliseconds of a lease, which a busy machine prevents.
+            yields: field.has_leases() && !matches!(strategy, Strategy::Episodes(Shape::LeaseRace)),
             strategy: strategy.name().to_owned(),
             seed: self.random.below(u64::from(u32::MAX)),
             ..trial

@@ -218,6 +218,7 @@ impl CrashPoints {
             schedule,
             seed,
             strategy: "crash-points".to_owned(),
+            yields: field.has_leases(),
         };
         (!trial.schedule.events.is_empty()).then_some(trial)
     }

@@ -6,6 +6,7 @@ use std::process::Output;
 use std::thread::available_parallelism;
 use std::time::{Duration, Instant};
 
+use rustix::process::{Pid, getpriority_process, setpriority_process};
 use splitbrain_nemesis::process::cpu_ticks;
 use tokio::process::Command;
 use tokio::sync::watch;
@@ -27,6 +28,9 @@ const SLOW_START: Duration = Duration::from_secs(3);
 /// How long the processors are measured after a run has begun: by then its nodes have started.
 const LOOK: Duration = Duration::from_millis(700);
 const LOOK_BUNDLED: Duration = Duration::from_millis(250);
+
+/// How much a run yields to those that need a low latency, as `nice` counts.
+const YIELD: i32 = 8;
 
 /// A run that has ended.
 pub(super) struct Ended {
@@ -109,6 +113,13 @@ impl Crew {
         command.process_group(0).kill_on_drop(true);
         let child = command.spawn();
         let child = child.map_err(|error| Failure::host(format!("cannot start a run: {error}")))?;
+        if trial.yields
+            && self.jobs.is_none()
+            && let Some(pid) = child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?))
+        {
+            // Its nodes inherit this. If it fails, the other runs are only slower.
+            let _ = getpriority_process(None).and_then(|own| setpriority_process(Some(pid), own + YIELD));
+        }
         let interrupts = interrupts.clone();
         self.looked = None;
         self.running.spawn(async move {

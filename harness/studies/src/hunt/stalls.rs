@@ -45,7 +45,10 @@ impl Stalls {
             .take()
             .filter(|(_, seconds)| *seconds <= left.as_secs_f64());
         self.is_running = fitting.is_some();
-        fitting.map(|(trial, _)| trial)
+        fitting.map(|(trial, _)| Trial {
+            yields: false,
+            ..trial
+        })
     }
 }
 

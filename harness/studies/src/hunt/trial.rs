@@ -27,6 +27,9 @@ pub(super) struct Trial {
     /// How it was generated.
     #[serde(skip)]
     pub(super) strategy: String,
+    /// Whether it has a lower CPU priority than other runs.
+    #[serde(skip)]
+    pub(super) yields: bool,
 }
 
 impl Trial {
