@@ -4,8 +4,6 @@
 //! catches up, and a run with a fault every two seconds hardly meets them. A burst is such a group of faults. Between two of
 //! them it is quiet for long enough that a leader is elected, and clients write what the next burst may lose.
 
-use std::fmt;
-
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::Rng as _;
 use splitbrain_collections::{SortIndirect as _, SortedMap};
@@ -22,47 +20,17 @@ const HEAD_MS: u64 = 500;
 const TAIL_MS: u64 = 700;
 /// A fault that other faults leave less time than this is left out, in milliseconds.
 const SHORTEST_MS: u64 = 10;
-/// How long faults last, at least, and less than twice as long, in milliseconds.
-const LENGTHS_MS: [u64; 7] = [20, 40, 80, 160, 320, 640, 1280];
+/// How long faults last, at least, and less than twice as long, in milliseconds. The weights favor the length of an election.
+const LENGTHS_MS: [(u64, u64); 7] = [(20, 1), (40, 2), (80, 3), (160, 3), (320, 3), (640, 2), (1280, 1)];
 /// How long it is quiet between two bursts, likewise.
-const LULLS_MS: [u64; 5] = [50, 100, 200, 400, 800];
+const LULLS_MS: [(u64, u64); 5] = [(50, 1), (100, 3), (200, 3), (400, 2), (800, 1)];
 /// How many faults a burst has at most.
 const FAULTS_MAX: u64 = 5;
-
-/// Something that a fault of a search has, and others may have as well: what a search learns is how often each is worth it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Feature {
-    /// What strikes.
-    Kind(FaultKind),
-    /// Whom, or in which shape.
-    Aim(FaultVariant),
-    /// The moment that it waits for, if any.
-    Moment(Option<Moment>),
-    /// It lasts for at least so many milliseconds, and less than twice as many.
-    Length(u64),
-    /// No other fault was in force for so many milliseconds before it, likewise.
-    Quiet(u64),
-}
-
-impl fmt::Display for Feature {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Kind(kind) => write!(f, "{kind}"),
-            Self::Aim(variant) => write!(f, "{variant}"),
-            Self::Moment(None) => f.write_str("at any moment"),
-            Self::Moment(Some(moment)) => write!(f, "{moment}"),
-            Self::Length(ms) => write!(f, "for {ms} ms or more"),
-            Self::Quiet(ms) => write!(f, "after {ms} ms of quiet or more"),
-        }
-    }
-}
 
 /// Draws bursts.
 pub struct Bursts<'a> {
     /// The kinds of fault. Those that a cluster is too small for are left out.
     pub kinds: &'a [FaultKind],
-    /// How often a fault is drawn that has a feature, relative to those with others of its sort.
-    pub weigh: &'a dyn Fn(Feature) -> u32,
     /// How much longer it is quiet after a burst that ended processes, in milliseconds: a node that is killed before it has started
     /// shows nothing.
     pub restart_ms: u64,
@@ -102,7 +70,7 @@ impl Bursts<'_> {
                 0
             };
             events.extend(burst);
-            next_ms = over_ms + restart_ms + self.length(&LULLS_MS, Feature::Quiet, &mut rng);
+            next_ms = over_ms + restart_ms + length(&LULLS_MS, &mut rng);
         }
         Schedule::fitted(events, time_limit_ms, count)
     }
@@ -127,7 +95,7 @@ impl Bursts<'_> {
             let Some(variant) = variant.or_else(|| self.variant(count, rng)) else {
                 break;
             };
-            faults.push(self.fault(variant, start_ms, rng));
+            faults.push(Self::fault(variant, start_ms, rng));
         }
         faults
     }
@@ -145,20 +113,19 @@ impl Bursts<'_> {
             .copied()
             .filter(|kind| !exist(*kind).is_empty())
             .collect();
-        let kind = self.pick(&kinds, Feature::Kind, rng)?;
-        self.pick(&exist(kind), Feature::Aim, rng)
+        let kind = rng::pick(&kinds, |_| 1, rng)?;
+        rng::pick(&exist(kind), |_| 1, rng)
     }
 
-    fn fault(&self, variant: FaultVariant, start_ms: u64, rng: &mut ChaCha8Rng) -> ScheduledFault {
+    fn fault(variant: FaultVariant, start_ms: u64, rng: &mut ChaCha8Rng) -> ScheduledFault {
         // Two in three do not wait for a moment: it may hurt most when nobody would think so.
         let waits = rng::below(3, rng) == 0;
-        let moments = Moment::ALL.map(Some);
-        let when = waits.then(|| self.pick(&moments, Feature::Moment, rng).flatten());
+        let when = waits.then(|| rng::pick(&Moment::ALL, |_| 1, rng));
         ScheduledFault {
             id: 0,
             variant,
             start_ms,
-            stop_ms: start_ms + self.length(&LENGTHS_MS, Feature::Length, rng),
+            stop_ms: start_ms + length(&LENGTHS_MS, rng),
             when: when.flatten(),
             at: None,
             until: None,
@@ -167,17 +134,12 @@ impl Bursts<'_> {
             seed: rng.next_u64(),
         }
     }
+}
 
-    /// A length of one of these classes.
-    fn length(&self, classes: &[u64], feature: fn(u64) -> Feature, rng: &mut ChaCha8Rng) -> u64 {
-        let least_ms = self.pick(classes, feature, rng).unwrap_or(classes[0]);
-        rng::between(least_ms, 2 * least_ms - 1, rng)
-    }
-
-    /// One of these, by the weights of what it has. `None` if there is none, or none weighs anything.
-    fn pick<T: Copy>(&self, items: &[T], feature: fn(T) -> Feature, rng: &mut ChaCha8Rng) -> Option<T> {
-        rng::pick(items, |item| u64::from((self.weigh)(feature(item))), rng)
-    }
+/// A length of one of these weighted classes.
+fn length(classes: &[(u64, u64)], rng: &mut ChaCha8Rng) -> u64 {
+    let (least_ms, _) = rng::pick(classes, |(_, weight)| weight, rng).unwrap_or(classes[0]);
+    rng::between(least_ms, 2 * least_ms - 1, rng)
 }
 
 /// When the next fault of a burst begins, after its `first` and `last` so far.
@@ -192,12 +154,6 @@ fn next_ms(motif: Motif, first: &ScheduledFault, last: &ScheduledFault, rng: &mu
         Motif::Again => last.stop_ms + rng::between(20, 300, rng),
         Motif::AtOnce => first.start_ms + rng::between(0, 30, rng),
     }
-}
-
-/// The greatest class that is no longer than this; the first, if it is shorter than all.
-fn class(classes: &[u64], ms: u64) -> u64 {
-    let fitting = classes.iter().copied().filter(|least_ms| *least_ms <= ms);
-    fitting.max().unwrap_or(classes[0])
 }
 
 impl Schedule {
@@ -227,27 +183,6 @@ impl Schedule {
         });
         finish(events, count)
     }
-
-    /// What each of its faults has, by their numbers.
-    #[must_use]
-    pub fn features(&self) -> SortedMap<u32, Vec<Feature>> {
-        let mut over_ms = 0;
-        let mut features = SortedMap::new();
-        for fault in &self.events {
-            let mut of_fault = vec![
-                Feature::Kind(fault.variant.kind()),
-                Feature::Aim(fault.variant),
-                Feature::Moment(fault.when),
-                Feature::Length(class(&LENGTHS_MS, fault.stop_ms - fault.start_ms)),
-            ];
-            if fault.start_ms > over_ms {
-                of_fault.push(Feature::Quiet(class(&LULLS_MS, fault.start_ms - over_ms)));
-            }
-            over_ms = over_ms.max(fault.stop_ms);
-            features.insert(fault.id, of_fault);
-        }
-        features
-    }
 }
 
 #[cfg(test)]
@@ -258,16 +193,8 @@ mod tests {
 
     const KINDS: [FaultKind; 3] = [FaultKind::Partition, FaultKind::Kill, FaultKind::Pause];
 
-    fn alike(_: Feature) -> u32 {
-        1
-    }
-
     fn bursts(kinds: &[FaultKind]) -> Bursts<'_> {
-        Bursts {
-            kinds,
-            weigh: &alike,
-            restart_ms: 0,
-        }
+        Bursts { kinds, restart_ms: 0 }
     }
 
     #[test]
@@ -286,27 +213,6 @@ mod tests {
             short > faults / 4 && long > faults / 20,
             "{short} and {long} of {faults}"
         );
-    }
-
-    #[test]
-    fn what_was_found_worth_it_comes_more_often() {
-        let weigh = |feature| match feature {
-            Feature::Kind(FaultKind::Partition) | Feature::Length(20) => 8,
-            Feature::Kind(FaultKind::Pause) => 0,
-            _ => 1,
-        };
-        let preferring = Bursts {
-            kinds: &KINDS,
-            weigh: &weigh,
-            restart_ms: 0,
-        };
-        let drawn = (0..50).flat_map(|seed| preferring.draw(seed, 10_000, 5).features().into_values());
-        let features: Vec<Feature> = drawn.flatten().collect();
-        let count = |feature| features.iter().filter(|drawn| **drawn == feature).count();
-        let of_kind = |kind| count(Feature::Kind(kind));
-        assert!(of_kind(FaultKind::Partition) > 3 * of_kind(FaultKind::Kill) && of_kind(FaultKind::Kill) > 0);
-        assert_eq!(of_kind(FaultKind::Pause), 0);
-        assert!(count(Feature::Length(20)) > 3 * count(Feature::Length(160)));
     }
 
     #[test]

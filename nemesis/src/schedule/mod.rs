@@ -26,7 +26,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use splitbrain_collections::{SortIndirect as _, SortedMap, SortedSet};
 
-pub use bursts::{Bursts, Feature};
+pub use bursts::Bursts;
 pub use control::{ANY_ACTION, ActionName, HoldVariant, UpgradeVariant, action_name};
 pub use custom::CustomFault;
 pub use generate::Intervals;

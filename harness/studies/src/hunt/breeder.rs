@@ -1,6 +1,6 @@
 //! Generating the runs of a hunt, by each strategy in turn.
 
-use splitbrain_nemesis::schedule::{Bursts, FaultKind, Feature, Intervals, Moment, Schedule};
+use splitbrain_nemesis::schedule::{Bursts, FaultKind, Intervals, Moment, Schedule};
 
 use super::corpus::Corpus;
 use super::crashes;
@@ -35,7 +35,7 @@ enum Strategy {
 }
 
 /// The order in which strategies take turns. A slow system completes few runs, so every prefix is diverse.
-const TURNS: [Strategy; 29] = {
+const TURNS: [Strategy; 30] = {
     use Shape::*;
     use Strategy::*;
     [
@@ -68,6 +68,7 @@ const TURNS: [Strategy; 29] = {
         Mutation,
         Episodes(LeaseRace),
         Crashes,
+        Mutation,
     ]
 };
 
@@ -132,14 +133,14 @@ impl Breeder {
             strategy = Strategy::Episodes(Shape::DeposedLeader);
         }
         let trial = match strategy {
-            Strategy::Episodes(shape) => self.episodes(shape, field, corpus, times, (load_ms, left_ms)),
+            Strategy::Episodes(shape) => self.episodes(shape, field, times, (load_ms, left_ms)),
             Strategy::Mutation => self.mutation(field, corpus),
             Strategy::Crashes => self.crashes(field, times, load_ms),
             Strategy::Bursts => None,
         };
         let trial = trial.unwrap_or_else(|| {
             strategy = Strategy::Bursts;
-            self.bursts(field, corpus, times, load_ms)
+            self.bursts(field, times, load_ms)
         });
         Trial {
             // An election and a write must fit into the last milliseconds of a lease, which a busy machine prevents.
@@ -150,10 +151,10 @@ impl Breeder {
         }
     }
 
-    fn bursts(&mut self, field: &Field, corpus: &Corpus, times: Times, load_ms: u64) -> Trial {
+    fn bursts(&mut self, field: &Field, times: Times, load_ms: u64) -> Trial {
         let random = &mut self.random;
         let workload = self.first.pop().unwrap_or_else(|| field.workload(random));
-        let kinds = field.swarm(&corpus.worth, random);
+        let kinds = field.swarm(random);
         let (nodes, observers) = field.cluster(&kinds, random);
         let seed = random.below(u64::MAX);
         let as_run = || {
@@ -162,7 +163,6 @@ impl Breeder {
         };
         let bursts = Bursts {
             kinds: &kinds,
-            weigh: &|feature| corpus.worth.weight(feature) * usual_weight(feature),
             restart_ms: times.start_ms.saturating_sub(QUICK_START_MS),
         };
         // One in four has the long faults of `run`.
@@ -181,7 +181,6 @@ impl Breeder {
         &mut self,
         shape: Shape,
         field: &Field,
-        corpus: &Corpus,
         times: Times,
         (load_ms, left_ms): (u64, u64),
     ) -> Option<Trial> {
@@ -205,7 +204,7 @@ impl Breeder {
             }
             Shape::DeposedLeader | Shape::InterruptedChange => kinds.extend([Action, Upgrade]),
             Shape::ContestedElection if kinds.contains(&Power) => kinds.push(FaultKind::SlowDisk),
-            Shape::Chain => kinds.extend(field.swarm(&corpus.worth, random)),
+            Shape::Chain => kinds.extend(field.swarm(random)),
             _ => {}
         }
         kinds.retain(|kind| field.has_kind(*kind));
@@ -285,15 +284,6 @@ impl Breeder {
             trial.schedule = Schedule::fitted(trial.schedule.events, trial.load_ms, trial.nodes.into());
         }
         Some(trial)
-    }
-}
-
-/// How often a feature comes at first: mostly faults of about the length of an election, soon after one another.
-fn usual_weight(feature: Feature) -> u32 {
-    match feature {
-        Feature::Length(80..=320) | Feature::Quiet(100..=200) => 3,
-        Feature::Length(40 | 640) | Feature::Quiet(400) => 2,
-        _ => 1,
     }
 }
 

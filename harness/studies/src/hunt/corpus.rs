@@ -8,7 +8,6 @@ use serde::{Deserialize, Serialize};
 use super::promising::Promising;
 use super::seen::Seen;
 use super::trial::Trial;
-use super::worth::Worth;
 use crate::failure::{Failure, Result};
 use crate::report::coverage::Sight;
 use crate::store::RunFolder;
@@ -27,8 +26,9 @@ pub(super) struct Corpus {
     pub(super) runs: u64,
     /// All that was ever seen.
     pub(super) seen: Seen,
-    /// What faults were worth.
-    pub(super) worth: Worth,
+    /// The fault weights of earlier releases. They are preserved, but not used.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    worth: Option<serde_json::Value>,
     kept: Promising,
 }
 
@@ -46,7 +46,7 @@ impl Corpus {
             subject: subject.to_owned(),
             runs: 0,
             seen: Seen::default(),
-            worth: Worth::default(),
+            worth: None,
             kept: Promising::default(),
         }
     }
@@ -107,18 +107,11 @@ impl Corpus {
     /// Takes into account what a run showed. Returns how much of it was new.
     pub(super) fn learn(&mut self, trial: &Trial, sights: &[Sight]) -> usize {
         self.runs += 1;
-        let new: Vec<&Sight> = sights.iter().filter(|sight| self.seen.add(sight)).collect();
-        let is_fruitful = |fault: u32| new.iter().any(|sight| sight.fault == Some(fault));
-        // A run without sights has shown nothing of its faults, for or against them.
-        if !sights.is_empty() {
-            let features = trial.schedule.features().into_iter();
-            self.worth
-                .learn(features.map(|(fault, features)| (features, is_fruitful(fault))));
+        let new = sights.iter().filter(|sight| self.seen.add(sight)).count();
+        if new > 0 && !trial.schedule.events.is_empty() {
+            self.kept.keep(trial.clone(), new);
         }
-        if !new.is_empty() && !trial.schedule.events.is_empty() {
-            self.kept.keep(trial.clone(), new.len());
-        }
-        new.len()
+        new
     }
 
     /// One of the runs that showed something new, of those that `fit` this search: the more it showed, and the fewer were made of it,

@@ -3,11 +3,10 @@
 use splitbrain_nemesis::facility::Facility;
 use splitbrain_nemesis::process::find_faketime;
 use splitbrain_nemesis::sandbox::{self, Probe};
-use splitbrain_nemesis::schedule::{ANY_ACTION, FaultKind, FaultVariant, Feature};
+use splitbrain_nemesis::schedule::{ANY_ACTION, FaultKind, FaultVariant};
 use splitbrain_systems::{Clocks, MembershipChanges, System};
 
 use super::trial::Trial;
-use super::worth::Worth;
 use crate::catalog;
 use crate::claims;
 use crate::config::voids_trust_in_clocks;
@@ -25,7 +24,7 @@ pub(super) struct Field {
     pub(super) system: &'static dyn System,
     /// The options of the system, as `NAME=VALUE`.
     pub(super) options: Vec<String>,
-    /// The kinds of fault, and how often each is drawn at first.
+    /// The kinds of fault, and how often each is drawn.
     pub(super) kinds: Vec<(FaultKind, u32)>,
     pub(super) workloads: Vec<&'static Workload>,
     /// How many nodes have a vote, one choice as likely as another, the smallest first.
@@ -128,35 +127,14 @@ impl Field {
             && asked.all(|(_, workload)| is_served(workload))
     }
 
-    /// Some kinds of fault that a run is to have, by what they were worth so far.
-    pub(super) fn swarm(&self, worth: &Worth, random: &mut Random) -> Vec<FaultKind> {
-        let mut left: Vec<(FaultKind, u64)> = self
-            .kinds
-            .iter()
-            .map(|(kind, usual)| {
-                (
-                    *kind,
-                    u64::from(*usual) * u64::from(worth.weight(Feature::Kind(*kind))),
-                )
-            })
-            .collect();
+    /// A few types of fault for one run, drawn by their weights.
+    pub(super) fn swarm(&self, random: &mut Random) -> Vec<FaultKind> {
+        let repeated = |(kind, weight): &(FaultKind, u32)| std::iter::repeat_n(*kind, *weight as usize);
+        let mut left: Vec<FaultKind> = self.kinds.iter().flat_map(repeated).collect();
         let mut swarm = Vec::new();
         for _ in 0..=random.below(KINDS_MAX) {
-            let all: u64 = left.iter().map(|(_, weight)| weight).sum();
-            if all == 0 {
-                break;
-            }
-            let mut point = random.below(all);
-            let place = left
-                .iter()
-                .position(|(_, weight)| match point.checked_sub(*weight) {
-                    Some(rest) => {
-                        point = rest;
-                        false
-                    }
-                    None => true,
-                });
-            swarm.extend(place.map(|place| left.remove(place).0));
+            swarm.extend((!left.is_empty()).then(|| random.choose(&left)));
+            left.retain(|kind| !swarm.contains(kind));
         }
         swarm
     }
@@ -245,7 +223,7 @@ pub(super) fn suits(kind: FaultKind, system: &dyn System) -> bool {
     of_system && (system.properties().needs_real_disks.is_none() || !kind.needs().contains(&Facility::Disks))
 }
 
-/// How often a kind is drawn at first. 0 for what no system need bear, such as a damaged log, or what only makes it stop.
+/// How often a kind is drawn. 0 for what no system need bear, such as a damaged log, or what only makes it stop.
 fn usual_weight(kind: FaultKind) -> u32 {
     match kind {
         FaultKind::Partition => 8,

@@ -1,7 +1,7 @@
 //! `hunt`: searches for a violation without a recipe.
 //!
 //! ```text
-//!    ┌──────────────────── corpus: runs and faults that reached new coverage ◀──┐
+//!    ┌─────────────────────────────── corpus: runs that reached new coverage ◀──┐
 //!    ▼                                                                          │ no
 //! breeder: each strategy in turn ─▶ crew: runs in parallel ─────────────▶ a violation? ─ yes ─▶ shrink
 //! ```
@@ -28,7 +28,6 @@ mod seen;
 mod simulator;
 mod stalls;
 mod trial;
-mod worth;
 
 use std::path::{Path, PathBuf};
 
