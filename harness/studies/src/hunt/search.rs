@@ -49,8 +49,9 @@ const LAST_WRITES: Duration = Duration::from_secs(1);
 /// How many runs are kept that failed by themselves, each in another way.
 const FAILED_MAX: usize = 5;
 
-/// Every so many runs test crash points, while any remain.
-const CRASH_POINTS_EVERY: u64 = 12;
+/// Every so many runs test crash points, while any remain. A hunt of an external system completes far fewer runs.
+const CRASH_POINTS_EVERY_BUNDLED: u64 = 12;
+const CRASH_POINTS_EVERY: u64 = 4;
 /// How long the search for a violation continues after a node of a bundled system has crashed.
 const AFTER_CRASH: Duration = Duration::from_secs(15);
 
@@ -313,8 +314,11 @@ impl<'a> Search<'a> {
 
     /// A run for crash points, if it is their turn. They need the system's time scale, and are not stretched afterwards.
     fn crash_point_trial(&mut self, left: Duration) -> Option<Trial> {
-        let is_due =
-            self.record.only_crash_points || self.started % CRASH_POINTS_EVERY == CRASH_POINTS_EVERY - 1;
+        let every = match self.field.system.is_bundled() {
+            true => CRASH_POINTS_EVERY_BUNDLED,
+            false => CRASH_POINTS_EVERY,
+        };
+        let is_due = self.record.only_crash_points || self.started % every == every - 1;
         let times = self.pacing.times();
         let fits = self.started == 0 || crash_points::run_ms(times) <= left.as_millis() as u64;
         (is_due && fits && !self.pacing.is_probing()).then(|| self.crash_points.next(&self.field, times))?
