@@ -3,22 +3,22 @@
 //! ```text
 //!    ┌─────────────────────────────── corpus: runs that reached new coverage ◀──┐
 //!    ▼                                                                          │ no
-//! breeder: each strategy in turn ─▶ crew: runs in parallel ─────────────▶ a violation? ─ yes ─▶ shrink
+//! generator: each strategy in turn ─▶ pool: runs in parallel ───────────▶ a violation? ─ yes ─▶ shrink
 //! ```
 //!
 //! Most runs are episodes of faults at events (`episodes/`). The others have bursts of timed faults, or test `crash_points.rs`.
 //! Coverage is the traffic between nodes around a fault, as `run --coverage` records it (Mallory: Meng et al., CCS 2023).
 //! The bundled protocols are simulated at the same time, with the CPU time that is left (`simulator.rs`).
 
-mod breeder;
 mod corpus;
 mod crash_points;
 mod crashes;
-mod crew;
 mod episodes;
 mod field;
+mod generator;
 mod loads;
 mod pacing;
+mod pool;
 mod progress;
 mod promising;
 mod record;

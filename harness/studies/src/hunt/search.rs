@@ -12,12 +12,12 @@ use tokio::runtime;
 use tokio::sync::watch;
 
 use super::HuntOptions;
-use super::breeder::Breeder;
 use super::corpus::Corpus;
 use super::crash_points::{self, CrashPoints};
-use super::crew::{Crew, Ended};
 use super::field::Field;
+use super::generator::Generator;
 use super::pacing::Pacing;
+use super::pool::{Ended, Pool};
 use super::progress::Progress;
 use super::record::{Failed, Found, Record, Seen, beginning};
 use super::seen::sights_of;
@@ -95,12 +95,12 @@ pub(super) struct Search<'a> {
     crashed: Option<(Stored, String, Instant)>,
     /// Whether what was seen decides what is tried.
     is_guided: bool,
-    breeder: Breeder,
+    generator: Generator,
     crash_points: CrashPoints,
     stalls: Stalls,
     /// The number of runs that were started.
     started: u64,
-    crew: Crew,
+    pool: Pool,
     /// What is simulated on the side, if anything is to be.
     simulated: Option<String>,
     simulators: Vec<Simulator>,
@@ -128,11 +128,11 @@ impl<'a> Search<'a> {
             folder,
             arguments,
             budget: options.budget.0,
-            breeder: Breeder::new(seed, &field),
+            generator: Generator::new(seed, &field),
             crash_points: CrashPoints::new(&field, seed),
             stalls: Stalls::default(),
             started: 0,
-            crew: Crew::new(options.jobs, field.system.is_bundled()),
+            pool: Pool::new(options.jobs, field.system.is_bundled()),
             field,
             corpus,
             memory,
@@ -176,7 +176,7 @@ impl<'a> Search<'a> {
             let ended = self.play(&interrupts).await;
             self.record.simulated = !self.simulators.is_empty();
             self.simulators.clear();
-            self.crew.dismiss().await;
+            self.pool.dismiss().await;
             ended
         });
         if let Some((Stored { results, folder }, strategy, _)) =
@@ -224,13 +224,13 @@ impl<'a> Search<'a> {
                 .filter_map(|simulator| simulator.pid)
                 .collect();
             let has_room = match self.stalls.is_exclusive() {
-                true => self.crew.len() == 0,
-                false => self.crew.has_room(start, &simulators),
+                true => self.pool.len() == 0,
+                false => self.pool.has_room(start, &simulators),
             };
-            if has_room && !self.begin(interrupts)? && self.crew.len() == 0 {
+            if has_room && !self.begin(interrupts)? && self.pool.len() == 0 {
                 return Ok(Stop::Budget);
             }
-            if let Some(ended) = self.crew.next(LOOK).await?
+            if let Some(ended) = self.pool.next(LOOK).await?
                 && self.take(ended)?
             {
                 return Ok(Stop::Found);
@@ -253,14 +253,14 @@ impl<'a> Search<'a> {
             }
             let left = self.budget.saturating_sub(self.begun.elapsed());
             self.progress
-                .show(&self.record, self.corpus.seen.count(), self.crew.len(), left);
+                .show(&self.record, self.corpus.seen.count(), self.pool.len(), left);
         }
     }
 
     /// Begins another run, if it would end in time.
     fn begin(&mut self, interrupts: &watch::Receiver<Option<Exit>>) -> Result<bool> {
         let times = self.pacing.times();
-        let takes = Duration::from_millis(self.breeder.next_ms(times)) + BEYOND_LOAD;
+        let takes = Duration::from_millis(self.generator.next_ms(times)) + BEYOND_LOAD;
         if self.begun.elapsed() + takes > self.budget {
             if self.first.is_some() {
                 return Ok(false);
@@ -279,9 +279,9 @@ impl<'a> Search<'a> {
             Some(trial) => (trial.clone(), trial),
             None if self.record.only_crash_points => return Ok(false),
             None => {
-                let trial = self
-                    .breeder
-                    .next(&self.field, &mut self.corpus, times, left.as_millis() as u64);
+                let trial =
+                    self.generator
+                        .next(&self.field, &mut self.corpus, times, left.as_millis() as u64);
                 let fitted = self.pacing.fit(&trial, left);
                 (trial, fitted)
             }
@@ -307,7 +307,7 @@ impl<'a> Search<'a> {
                     .map(|time| format!("--failover-time={time}")),
             )
             .arg(format!("--store={}", store.display()));
-        self.crew
+        self.pool
             .begin([trial, fitted], Command::from(command), interrupts)?;
         Ok(true)
     }

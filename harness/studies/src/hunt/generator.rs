@@ -94,7 +94,7 @@ impl Strategy {
 }
 
 /// Generates one run after the other.
-pub(super) struct Breeder {
+pub(super) struct Generator {
     random: Random,
     /// The workloads that are still to have their first run.
     first: Vec<&'static Workload>,
@@ -102,7 +102,7 @@ pub(super) struct Breeder {
     turn: usize,
 }
 
-impl Breeder {
+impl Generator {
     pub(super) fn new(seed: u64, field: &Field) -> Self {
         let mut first = field.workloads.clone();
         first.reverse();
@@ -299,14 +299,14 @@ mod tests {
     /// Checks that `run` accepts each generated run, and returns their strategies.
     fn strategies(field: &Field, turns: u64) -> SortedSet<String> {
         let directory = tempfile::tempdir().unwrap();
-        let (mut breeder, mut corpus) = (Breeder::new(1, field), Corpus::new("test"));
+        let (mut generator, mut corpus) = (Generator::new(1, field), Corpus::new("test"));
         let times = Times {
             start_ms: 300,
             failover_ms: 400,
             fails_over: true,
         };
         let mut check = |turn| {
-            let trial = breeder.next(field, &mut corpus, times, 3_000);
+            let trial = generator.next(field, &mut corpus, times, 3_000);
             let arguments = trial
                 .arguments(&directory.path().join("faults.toml"), 1)
                 .unwrap()

@@ -43,7 +43,7 @@ pub(super) struct Ended {
 }
 
 /// The runs that go on.
-pub(super) struct Crew {
+pub(super) struct Pool {
     running: JoinSet<Ended>,
     /// How many there are to be; as many as the machine bears, where nobody says.
     jobs: Option<usize>,
@@ -53,7 +53,7 @@ pub(super) struct Crew {
     looked: Option<(Instant, Processors)>,
 }
 
-impl Crew {
+impl Pool {
     pub(super) fn new(jobs: Option<usize>, is_bundled: bool) -> Self {
         Self {
             running: JoinSet::new(),
@@ -214,15 +214,15 @@ mod tests {
 
     #[tokio::test]
     async fn no_more_run_than_were_asked_for() {
-        let mut crew = Crew::new(Some(1), true);
-        assert!(crew.has_room(Duration::ZERO, &[]));
+        let mut pool = Pool::new(Some(1), true);
+        assert!(pool.has_room(Duration::ZERO, &[]));
         let (_signal, interrupts) = watch::channel(None);
         let mut sleeping = Command::new("sleep");
         sleeping.arg("60");
-        crew.begin(Default::default(), sleeping, &interrupts).unwrap();
-        assert!(!crew.has_room(Duration::ZERO, &[]));
-        assert!(crew.next(Duration::from_millis(10)).await.unwrap().is_none());
-        crew.dismiss().await;
-        assert_eq!(crew.len(), 0);
+        pool.begin(Default::default(), sleeping, &interrupts).unwrap();
+        assert!(!pool.has_room(Duration::ZERO, &[]));
+        assert!(pool.next(Duration::from_millis(10)).await.unwrap().is_none());
+        pool.dismiss().await;
+        assert_eq!(pool.len(), 0);
     }
 }
