@@ -102,9 +102,9 @@ impl Load {
         let (read, readers, clients) = match self {
             Self::Varied => return flags,
             Self::Light | Self::Sessions => (50, 0, "8n"),
-            Self::Leases => (10, 50, "40n"),
             Self::IdleLeases => (97, 50, "20n"),
-            Self::HotKeys => (10, 50, "20n"),
+            // So few that, while most are blocked, the readers at the old leader send the remaining requests.
+            Self::HotKeys | Self::Leases => (10, 50, "20n"),
             Self::Durability => (30, 0, "8n"),
             Self::Flood => (10, 0, "20n"),
         };
