@@ -250,7 +250,14 @@ impl CrashPoints {
     }
 
     /// Takes a finished run into account, with the faults that it injected if it could be checked. Returns whether it was one of these.
-    pub(super) fn learn(&mut self, seed: u64, faults: &[Fault], events: &[FileEvent]) -> bool {
+    /// A crash is covered only if its run `is_complete`: the cluster recovered, and its data was read back.
+    pub(super) fn learn(
+        &mut self,
+        seed: u64,
+        faults: &[Fault],
+        events: &[FileEvent],
+        is_complete: bool,
+    ) -> bool {
         if self.surveying.take_if(|surveying| *surveying == seed).is_some() {
             self.points = points(&self.phases, faults, events);
             let crashes = |point| {
@@ -271,7 +278,7 @@ impl CrashPoints {
                     .any(|fault| fault.id as usize == id && fault.proven && fault.trigger.is_some())
             };
             let point = &mut self.points[crash.point];
-            if ids.clone().all(is_injected) {
+            if is_complete && ids.clone().all(is_injected) {
                 *(if crash.of_all {
                     &mut point.all
                 } else {
@@ -398,6 +405,43 @@ mod tests {
 
     use super::*;
 
+    fn fault(id: u32) -> Fault {
+        let json = serde_json::json!({
+            "id": id, "kind": "power", "variant": "one", "nodes": ["n2"], "start_ns": 0, "stop_ns": 1, "proven": true, "evidence": [],
+            "trigger": "after n2 wrote to `wal`",
+        });
+        serde_json::from_value(json).unwrap()
+    }
+
+    fn event(fault: Option<u32>, node: u16, op: FileOp, path: &str, count: u64) -> FileEvent {
+        FileEvent {
+            fault,
+            healed: fault.is_some(),
+            node: Node(node),
+            op,
+            path: path.to_owned(),
+            count,
+        }
+    }
+
+    #[test]
+    fn a_crash_is_covered_only_by_a_complete_run() {
+        let field = Field::unrestricted("raft");
+        let times = Times {
+            start_ms: 300,
+            failover_ms: 400,
+            fails_over: true,
+        };
+        let mut crashes = CrashPoints::new(&field, 1);
+        let survey = crashes.next(&field, times).unwrap();
+        crashes.learn(survey.seed, &[], &[event(None, 2, FileOp::Write, "wal", 1)], true);
+        for is_complete in [false, true] {
+            let trial = crashes.next(&field, times).unwrap();
+            crashes.learn(trial.seed, &[fault(0), fault(1)], &[], is_complete);
+            assert_eq!([crashes.points[0].one, crashes.points[0].all], [is_complete; 2]);
+        }
+    }
+
     #[test]
     fn points_are_the_distinct_operations_of_each_phase_at_its_nodes() {
         let restart = Phase {
@@ -405,20 +449,6 @@ mod tests {
             variant: FaultVariant::Power(NodeSet::One),
             target: Some("follower"),
             outage_ms: Some(1),
-        };
-        let fault = |id: u32| {
-            let json = serde_json::json!({
-                "id": id, "kind": "power", "variant": "one", "nodes": ["n2"], "start_ns": 0, "stop_ns": 1, "proven": true, "evidence": [],
-            });
-            serde_json::from_value::<Fault>(json).unwrap()
-        };
-        let event = |fault: Option<u32>, node, op, path: &str, count| FileEvent {
-            fault,
-            healed: fault.is_some(),
-            node: Node(node),
-            op,
-            path: path.to_owned(),
-            count,
         };
         let events = [
             event(None, 1, FileOp::Write, "wal", 50),

@@ -136,7 +136,8 @@ impl Record {
     }
 
     /// Counts a run as complete or incomplete. Its faults need not all have taken effect: those of a hunt often hide each other.
-    pub(super) fn weigh_evidence(&mut self, results: &Results) {
+    /// Returns whether it is complete.
+    pub(super) fn weigh_evidence(&mut self, results: &Results) -> bool {
         for assertion in &results.assertions {
             *self.assertions.entry(assertion.title()).or_insert(false) |= assertion.status == Status::Passed;
         }
@@ -146,16 +147,14 @@ impl Record {
                 .iter()
                 .filter(|it| AT_THE_END.contains(&it.name.as_str()))
         };
-        match at_end().find(|condition| !condition.met) {
-            Some(unmet) => {
-                self.incomplete_runs += 1;
-                self.last_unmet = Some(unmet.detail.clone());
-            }
-            None => {
-                self.complete_runs +=
-                    u64::from(at_end().any(|it| [FINAL_READS, SUITE].contains(&it.name.as_str())));
-            }
+        if let Some(unmet) = at_end().find(|condition| !condition.met) {
+            self.incomplete_runs += 1;
+            self.last_unmet = Some(unmet.detail.clone());
+            return false;
         }
+        let is_complete = at_end().any(|it| [FINAL_READS, SUITE].contains(&it.name.as_str()));
+        self.complete_runs += u64::from(is_complete);
+        is_complete
     }
 
     /// Why a hunt that found nothing has not passed, if it has not.

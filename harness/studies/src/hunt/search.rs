@@ -340,7 +340,7 @@ impl<'a> Search<'a> {
         self.pacing
             .learn(&ended.trial, stored.as_ref().map(|stored| &stored.results));
         let Some(Stored { results, folder }) = stored else {
-            self.crash_points.learn(ended.trial.seed, &[], &[]);
+            self.crash_points.learn(ended.trial.seed, &[], &[], false);
             if ended.was_cut_short {
                 return Ok(false);
             }
@@ -369,13 +369,15 @@ impl<'a> Search<'a> {
         if let Some(failovers) = &mut self.record.failovers {
             *failovers += results.failovers.unwrap_or(0);
         }
-        self.record.weigh_evidence(&results);
+        let is_complete = self.record.weigh_evidence(&results);
         self.stalls.learn(&ended.fitted, &results);
         let (sights, file_events) = RunFolder::open(&folder)
             .map(|run| sights_of(&run))
             .unwrap_or_default();
         let faults = if is_checked { &results.faults[..] } else { &[] };
-        let is_systematic = self.crash_points.learn(ended.trial.seed, faults, &file_events);
+        let is_systematic = self
+            .crash_points
+            .learn(ended.trial.seed, faults, &file_events, is_complete);
         if self.is_guided && !is_systematic {
             self.corpus.learn(&ended.trial, &sights);
             self.save_corpus();
