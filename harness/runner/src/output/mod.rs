@@ -16,6 +16,7 @@ pub(crate) use escape::is_unprintable;
 pub use escape::{markdown_block, markdown_code, markdown_text, printable};
 pub use prose::{breaks, broken, counterexample};
 pub use style::{badge, claim_badge, claim_glyph, run_badge};
+pub use summary::rejection;
 pub use summary::summary;
 pub use table::Table;
 pub use wrap::{paragraph, wrap};

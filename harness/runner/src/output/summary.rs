@@ -188,7 +188,8 @@ fn load(results: &Results, width: usize) -> String {
 }
 
 /// The reason, after a colon, if this fault is an action that the system rejected.
-pub(crate) fn rejection(fault: &Fault) -> Option<&str> {
+#[must_use]
+pub fn rejection(fault: &Fault) -> Option<&str> {
     fault.evidence.iter().find_map(|it| it.strip_prefix(REJECTED))
 }
 

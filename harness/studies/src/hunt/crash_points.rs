@@ -19,6 +19,7 @@ use super::field::Field;
 use super::loads::Load;
 use super::pacing::Times;
 use super::trial::Trial;
+use crate::output::rejection;
 use crate::workload::Random;
 
 const STEADY: &str = "steady";
@@ -308,7 +309,10 @@ fn points(phases: &[Phase], faults: &[Fault], events: &[FileEvent]) -> Vec<Crash
             .collect::<Vec<_>>(),
     )];
     for (id, phase) in (0..).zip(phases) {
-        let Some(fault) = faults.iter().find(|fault| fault.id == id) else {
+        let Some(fault) = faults
+            .iter()
+            .find(|fault| fault.id == id && rejection(fault).is_none())
+        else {
             continue;
         };
         groups.push((

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 use splitbrain_collections::SortedMap;
+use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_reports::assertions::Status;
 use splitbrain_reports::results::{Results, SystemError};
 
@@ -61,6 +62,9 @@ pub struct Record {
     /// The assertions and test commands of all runs, each with whether it passed in any.
     #[serde(default, skip_serializing_if = "SortedMap::is_empty")]
     pub assertions: SortedMap<String, bool>,
+    /// The administrative actions that were requested, each with whether it succeeded in any run.
+    #[serde(default, skip_serializing_if = "SortedMap::is_empty")]
+    pub actions: SortedMap<String, bool>,
     /// How much of the behaviour was seen, in this search and the earlier ones that it goes on from.
     pub seen: Seen,
     /// The crash points that were recorded, and which of them were covered.
@@ -141,6 +145,14 @@ impl Record {
         for assertion in &results.assertions {
             *self.assertions.entry(assertion.title()).or_insert(false) |= assertion.status == Status::Passed;
         }
+        for action in results
+            .faults
+            .iter()
+            .filter(|it| it.kind == FaultKind::Action.name())
+        {
+            *self.actions.entry(action.variant.clone()).or_insert(false) |=
+                action.proven && output::rejection(action).is_none();
+        }
         let at_end = || {
             results
                 .evidence
@@ -217,6 +229,12 @@ impl Record {
                 paragraphs.extend(
                     missed.map(|(title, _)| format!("? {title} was not reached or not true in any run")),
                 );
+                let failed = self.actions.iter().filter(|(_, has_succeeded)| !**has_succeeded);
+                paragraphs.extend(failed.map(|(name, _)| {
+                    format!(
+                        "? The action {name} never succeeded; check it with `run --nemesis action:{name}`."
+                    )
+                }));
                 if self.failovers == Some(0) {
                     paragraphs.push(format!(
                         "{NO_FAILOVER} If the leader is fixed, set `failover = false` in the system file."
@@ -280,7 +298,34 @@ impl Seen {
 
 #[cfg(test)]
 mod tests {
+    use splitbrain_nemesis::actions::REJECTED;
+
     use super::*;
+
+    #[test]
+    fn an_action_that_is_always_rejected_is_reported() {
+        let action = |(name, response): (&str, &str)| {
+            let json = serde_json::json!({
+                "id": 0, "kind": "action", "variant": name, "nodes": [], "start_ns": 0, "proven": true, "evidence": [response],
+            });
+            serde_json::from_value(json).unwrap()
+        };
+        let mut record = Record {
+            runs: 1,
+            ..Record::default()
+        };
+        record.weigh_evidence(&Results {
+            faults: [("drain", "done"), ("drain", REJECTED), ("compact", REJECTED)]
+                .map(action)
+                .into(),
+            ..Results::default()
+        });
+        let text = record.text(1_000);
+        assert!(
+            text.contains("compact never succeeded") && !text.contains("drain"),
+            "{text}"
+        );
+    }
 
     #[test]
     fn a_search_that_found_nothing_tells_how_much_is_new_and_who_searched() {
