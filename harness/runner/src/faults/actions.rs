@@ -140,9 +140,13 @@ pub(crate) fn rejections(faults: &[Fault]) -> Vec<String> {
         // A request also fails if its node crashes while performing it.
         let is_interrupted = |action: &Fault| {
             let active = action.start_ns..action.stop_ns.unwrap_or(u64::MAX);
-            faults
-                .iter()
-                .any(|it| it.id != action.id && active.contains(&it.start_ns))
+            let crashes = [FaultKind::Kill, FaultKind::Power, FaultKind::TornWrite].map(FaultKind::name);
+            let interrupts = |it: &Fault| {
+                crashes.contains(&it.kind.as_str())
+                    && active.contains(&it.start_ns)
+                    && it.nodes.iter().any(|node| action.nodes.contains(node))
+            };
+            rejection(action).is_some() && faults.iter().any(interrupts)
         };
         let (outcome, untested) = match attempts().any(is_interrupted) {
             true => ("rejected or interrupted", ""),
@@ -154,4 +158,29 @@ pub(crate) fn rejections(faults: &[Fault]) -> Vec<String> {
         ))
     };
     names.into_iter().filter_map(note).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use splitbrain_nemesis::actions::REJECTED;
+
+    use super::*;
+
+    #[test]
+    fn only_a_crash_of_its_node_interrupts_an_action() {
+        let fault = |kind: &str, node: &str| {
+            let json = serde_json::json!({
+                "id": 0, "kind": kind, "variant": "x", "nodes": [node], "start_ns": 0, "proven": true, "evidence": [REJECTED],
+            });
+            serde_json::from_value(json).unwrap()
+        };
+        for (kind, node, note) in [
+            ("kill", "n1", "interrupted"),
+            ("kill", "n2", "untested"),
+            ("delay", "n1", "untested"),
+        ] {
+            let notes = rejections(&[fault("action", "n1"), fault(kind, node)]);
+            assert!(notes[0].contains(note), "{notes:?}");
+        }
+    }
 }
