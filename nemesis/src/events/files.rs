@@ -1,7 +1,7 @@
 //! File operations as events: holding the one that fires a trigger, and recording which ones a system performs.
 
 use std::sync::atomic::Ordering;
-use std::sync::mpsc::{self, RecvTimeoutError};
+use std::sync::mpsc::{self, TryRecvError};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -134,10 +134,13 @@ impl Events {
         state.files.held = Some((node, release));
         self.fire(&mut state, node, conjunction, predicate);
         drop(state);
-        let outcome = released.recv_timeout(HOLD_MAX);
-        if outcome == Err(RecvTimeoutError::Timeout) {
-            self.state().files.has_expired = true;
-        }
+        let outcome = released.recv_timeout(HOLD_MAX).or_else(|_| {
+            // A release may have come between the timeout and this lock.
+            let mut state = self.state();
+            let outcome = released.try_recv();
+            state.files.has_expired |= outcome == Err(TryRecvError::Empty);
+            outcome
+        });
         outcome.unwrap_or(true)
     }
 
