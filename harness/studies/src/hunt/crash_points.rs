@@ -219,7 +219,7 @@ impl CrashPoints {
             schedule,
             seed,
             strategy: "crash-points".to_owned(),
-            yields: field.has_leases(),
+            is_urgent: false,
         };
         (!trial.schedule.events.is_empty()).then_some(trial)
     }

@@ -125,12 +125,12 @@ impl Generator {
     pub(super) fn next(&mut self, field: &Field, corpus: &mut Corpus, times: Times, left_ms: u64) -> Trial {
         let (mut strategy, load_ms) = (TURNS[self.turn % TURNS.len()], self.next_ms(times));
         self.turn += 1;
-        if matches!(
-            strategy,
-            Strategy::Episodes(Shape::LeaseRace | Shape::ForgottenLease)
-        ) && !field.has_leases()
-        {
-            strategy = Strategy::Episodes(Shape::DeposedLeader);
+        if let Strategy::Episodes(shape @ (Shape::LeaseRace | Shape::ForgottenLease)) = &mut strategy {
+            if !field.has_leases() {
+                *shape = Shape::DeposedLeader;
+            } else if !field.has_kind(FaultKind::Drift) || field.breaks_leases(&[FaultKind::Drift]) {
+                *shape = Shape::ForgottenLease;
+            }
         }
         let trial = match strategy {
             Strategy::Episodes(shape) => self.episodes(shape, field, times, (load_ms, left_ms)),
@@ -143,8 +143,6 @@ impl Generator {
             self.bursts(field, times, load_ms)
         });
         Trial {
-            // An election and a write must fit into the last milliseconds of a lease, which a busy machine prevents.
-            yields: field.has_leases() && !matches!(strategy, Strategy::Episodes(Shape::LeaseRace)),
             strategy: strategy.name().to_owned(),
             seed: self.random.below(u64::from(u32::MAX)),
             ..trial
@@ -198,7 +196,7 @@ impl Generator {
             kinds.extend([Power, TornWrite]);
         }
         match shape {
-            Shape::LeaseRace if !field.breaks_leases(&[Drift]) => kinds.push(Drift),
+            Shape::LeaseRace => kinds.push(Drift),
             Shape::InterruptedChange if field.has_kind(Membership) && random.below(4) > 0 => {
                 kinds.push(Membership);
             }
@@ -245,6 +243,8 @@ impl Generator {
             load: load.flags(field, workload, &schedule.kinds(), observers, random),
             load_ms,
             schedule,
+            // An election and a write must fit into the rest of a lease.
+            is_urgent: matches!(load, Load::Leases | Load::IdleLeases),
             ..Trial::default()
         })
     }

@@ -132,7 +132,7 @@ impl Pacing {
             schedule: calibrate::schedule(variant, wait.min(left / 3)),
             seed: *self.probing.insert(random.below(u64::from(u32::MAX))),
             strategy: "failover".to_owned(),
-            yields: false,
+            is_urgent: false,
         })
     }
 

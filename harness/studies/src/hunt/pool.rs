@@ -99,7 +99,7 @@ impl Pool {
         is_idle && self.running.len() < most * processors
     }
 
-    /// Begins a run.
+    /// Begins a run. If the pool fills the machine, one that `yields` has a lower priority.
     ///
     /// # Errors
     /// [`Failure::Host`] if it cannot be started.
@@ -107,13 +107,14 @@ impl Pool {
         &mut self,
         [trial, fitted]: [Trial; 2],
         mut command: Command,
+        yields: bool,
         interrupts: &watch::Receiver<Option<Exit>>,
     ) -> Result<()> {
         // A group of its own: Ctrl-C would else reach the run twice, which is to stop hard.
         command.process_group(0).kill_on_drop(true);
         let child = command.spawn();
         let child = child.map_err(|error| Failure::host(format!("cannot start a run: {error}")))?;
-        if trial.yields
+        if yields
             && self.jobs.is_none()
             && let Some(pid) = child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?))
         {
@@ -219,7 +220,8 @@ mod tests {
         let (_signal, interrupts) = watch::channel(None);
         let mut sleeping = Command::new("sleep");
         sleeping.arg("60");
-        pool.begin(Default::default(), sleeping, &interrupts).unwrap();
+        pool.begin(Default::default(), sleeping, false, &interrupts)
+            .unwrap();
         assert!(!pool.has_room(Duration::ZERO, &[]));
         assert!(pool.next(Duration::from_millis(10)).await.unwrap().is_none());
         pool.dismiss().await;

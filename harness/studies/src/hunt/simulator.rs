@@ -20,7 +20,7 @@ use crate::run::interrupt;
 use crate::simulate::{RATE_DEFAULT, simulated_systems};
 
 /// How nice it is to the real clusters.
-const NICE: i32 = 10;
+const NICE: i32 = 19;
 /// More seeds than any search has the time for.
 const SEEDS: u64 = 1_000_000_000;
 

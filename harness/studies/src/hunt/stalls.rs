@@ -45,10 +45,7 @@ impl Stalls {
             .take()
             .filter(|(_, seconds)| *seconds <= left.as_secs_f64());
         self.is_running = fitting.is_some();
-        fitting.map(|(trial, _)| Trial {
-            yields: false,
-            ..trial
-        })
+        fitting.map(|(trial, _)| trial)
     }
 }
 

@@ -27,9 +27,9 @@ pub(super) struct Trial {
     /// How it was generated.
     #[serde(skip)]
     pub(super) strategy: String,
-    /// Whether it has a lower CPU priority than other runs.
+    /// Whether it needs a low latency, so that other runs must yield the CPU to it.
     #[serde(skip)]
-    pub(super) yields: bool,
+    pub(super) is_urgent: bool,
 }
 
 impl Trial {

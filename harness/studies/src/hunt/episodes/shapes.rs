@@ -176,9 +176,11 @@ impl Episodes<'_> {
     /// Restarts the node that granted the lease of an isolated leader, just before another node asks for its vote.
     pub(super) fn forgotten_lease(&mut self) -> Option<()> {
         let failover_ms = self.script.times.failover_ms;
+        // Its load has too few writes to wait for an acknowledgement.
         let candidate = self.remove(ISOLATE, now("healthy follower"))?;
         self.wait_one_of(&[failover_ms * 3 / 8, failover_ms / 2]);
-        self.remove_and_restart_other(ISOLATE, now(self.leader()))?;
+        self.remove(ISOLATE, now(self.leader()))?;
+        self.restart(NodeSet::One, now("healthy"))?;
         self.script.heal(Some(candidate));
         self.script.wait(failover_ms);
         Some(())
