@@ -35,7 +35,7 @@ enum Strategy {
 }
 
 /// The order in which strategies take turns. A slow system completes few runs, so every prefix is diverse.
-const TURNS: [Strategy; 30] = {
+const TURNS: [Strategy; 32] = {
     use Shape::*;
     use Strategy::*;
     [
@@ -67,7 +67,9 @@ const TURNS: [Strategy; 30] = {
         Episodes(ForgottenLease),
         Mutation,
         Episodes(LeaseRace),
+        Episodes(ReelectedLeader),
         Crashes,
+        Episodes(LateMessage),
         Mutation,
     ]
 };

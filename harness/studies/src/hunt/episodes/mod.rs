@@ -19,6 +19,7 @@ use crate::workload::Random;
 const ISOLATE: FaultVariant = FaultVariant::Hold(HoldVariant::One);
 const HOLD_OUTGOING: FaultVariant = FaultVariant::Hold(HoldVariant::FromOne);
 const HOLD_INCOMING: FaultVariant = FaultVariant::Hold(HoldVariant::ToOne);
+const HOLD_LINK: FaultVariant = FaultVariant::Hold(HoldVariant::Link);
 const HOLD_CONNECTION: FaultVariant = FaultVariant::Hold(HoldVariant::Connection);
 const PARTITION: FaultVariant = FaultVariant::Partition(PartitionShape::One);
 const PAUSE: FaultVariant = FaultVariant::Pause(NodeSet::One);

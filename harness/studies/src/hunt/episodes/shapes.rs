@@ -6,8 +6,8 @@ use splitbrain_nemesis::schedule::{
 };
 
 use super::{
-    AFTER_SYNC, BEFORE_SYNC, Episodes, HOLD_CONNECTION, HOLD_INCOMING, HOLD_OUTGOING, ISOLATE, KILL,
-    PARTITION, PAUSE, RESPONSE_MS, SETTLE_MS, SLOW_DISK, aimed, now, nth,
+    AFTER_SYNC, BEFORE_SYNC, Episodes, HOLD_CONNECTION, HOLD_INCOMING, HOLD_LINK, HOLD_OUTGOING, ISOLATE,
+    KILL, PARTITION, PAUSE, RESPONSE_MS, SETTLE_MS, SLOW_DISK, aimed, now, nth,
 };
 
 /// How the node that is out of the cluster changes in a rotation.
@@ -191,12 +191,13 @@ impl Episodes<'_> {
         // The longer the first term, the more its counters exceed those of the later one.
         self.script.wait(self.script.times.failover_ms);
         let at = self.any(EventKind::Receive, self.leader());
-        let response = self.inject(&[HOLD_CONNECTION], at)?;
+        // Holding only its connection would let a new one replace it.
+        let response = self.inject(&[HOLD_LINK], at)?;
         self.script.wait(SETTLE_MS);
         let out = self.remove(ISOLATE, now("receiver"))?;
         self.heal_when_served(out);
         self.script.wait(2 * SETTLE_MS);
-        // Unlike an isolated successor, a restarted one can vote in place of the node whose connection is held.
+        // Unlike an isolated successor, a restarted one can vote in place of the node whose messages are held.
         self.restart(NodeSet::One, now(self.leader()))?;
         self.script.wait(SETTLE_MS);
         let at = aimed(self.served(), "receiver");
@@ -211,7 +212,7 @@ impl Episodes<'_> {
     /// Holds one message until a later election, and then cuts off its receiver, so that only this message supports it.
     pub(super) fn late_message(&mut self) -> Option<()> {
         let served = self.served();
-        let (message, out, at) = if self.one_in(2) && self.restart(NodeSet::All, served).is_some() {
+        let (message, out, at) = if !self.one_in(3) && self.restart(NodeSet::All, served).is_some() {
             // A candidate gets no responses until it tries again. One of them waits for the same step of that attempt.
             self.script.wait(2 * SETTLE_MS);
             let event = self.event_or_message(AFTER_SYNC);
