@@ -217,11 +217,17 @@ impl Episodes<'_> {
             self.script.wait(2 * SETTLE_MS);
             let event = self.event_or_message(AFTER_SYNC);
             let at = self.mostly_nth_sync(1, event, "healthy");
-            let responses = self.inject(&[HOLD_INCOMING], at);
+            // Its requests wait until the next trigger is armed, because a response takes less time than that.
+            let requests = self.inject(&[HOLD_OUTGOING], at);
+            let responses = self.inject(&[HOLD_INCOMING], now("previous"));
+            self.script.heal(requests);
             let message = self.inject(&[HOLD_CONNECTION], nth(1, EventKind::Receive, "previous"))?;
+            // The voters must not elect each other meanwhile.
+            let rivals = self.inject(&[HOLD_OUTGOING], now("others"));
             self.script.wait(2 * SETTLE_MS);
             self.script
                 .heal_at(responses, nth(1, EventKind::Send, "receiver"));
+            self.script.heal(rivals);
             (message, None, self.mostly_nth_sync(1, event, "receiver"))
         } else {
             let event = self
