@@ -40,7 +40,10 @@ const OPTIONS: &[ForeignOption] = &[
     option("heartbeat-interval", 50, 1..=60_000),
     option("election-timeout", 500, 10..=50_000),
     option("snapshot-count", 10_000, 1..=1_000_000_000),
+    option(BATCH_LIMIT, 1_000, 1..=1_000_000),
 ];
+/// It is passed only on request, because later releases rename it.
+const BATCH_LIMIT: &str = "experimental-compaction-batch-limit";
 
 const fn of_conda(version: &'static str) -> Release {
     Release {
@@ -153,7 +156,11 @@ impl System for Etcd {
             ])
             .arg(format!("--max-txn-ops={TXN_OPS_MAX}"))
             .args(["--logger=zap", "--log-outputs=stderr"]);
-        for setting in OPTIONS {
+        let has_batch_limit = spec.options.iter().any(|(name, _)| name == BATCH_LIMIT);
+        for setting in OPTIONS
+            .iter()
+            .filter(|it| it.name != BATCH_LIMIT || has_batch_limit)
+        {
             command.arg(format!("--{}={}", setting.name, setting.value(spec.options)));
         }
         command
