@@ -54,6 +54,18 @@ pub(super) fn run_ms(times: Times) -> u64 {
     SNAPSHOT_MS + CRASHES_PER_RUN as u64 * times.phase_ms()
 }
 
+/// The time scale for a run in a hunt with `left_ms` to go. Bootstrapping a cluster can take much longer than restarting a node, so
+/// it counts only if there is time for it.
+pub(super) fn affordable(times: Times, left_ms: u64) -> Times {
+    match 3 * run_ms(times) <= left_ms {
+        true => times,
+        false => Times {
+            start_ms: times.start_ms.min(times.failover_ms),
+            ..times
+        },
+    }
+}
+
 /// A phase, and the fault that provokes it.
 #[derive(Clone, Copy)]
 struct Phase {
@@ -162,6 +174,11 @@ impl CrashPoints {
             running: Vec::new(),
             random: Random::new(seed, "crash points"),
         }
+    }
+
+    /// Whether points remain to be recorded or tested.
+    pub(super) fn has_more(&self) -> bool {
+        !self.waiting.is_empty() || self.points.is_empty() && self.surveys < ATTEMPTS_MAX
     }
 
     /// The next run; `None` if there is none now.
@@ -426,6 +443,17 @@ mod tests {
             path: path.to_owned(),
             count,
         }
+    }
+
+    #[test]
+    fn a_slow_bootstrap_does_not_use_up_a_short_budget() {
+        let times = Times {
+            start_ms: 30_000,
+            failover_ms: 8_000,
+            fails_over: true,
+        };
+        assert!(run_ms(affordable(times, 240_000)) < 120_000);
+        assert_eq!(run_ms(affordable(times, 3_600_000)), run_ms(times));
     }
 
     #[test]

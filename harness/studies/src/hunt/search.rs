@@ -322,8 +322,17 @@ impl<'a> Search<'a> {
             false => CRASH_POINTS_EVERY,
         };
         let is_due = self.record.only_crash_points || self.started % every == every - 1;
-        let times = self.pacing.times();
-        let fits = self.started == 0 || crash_points::run_ms(times) <= left.as_millis() as u64;
+        let left_ms = left.as_millis() as u64;
+        let times = crash_points::affordable(self.pacing.times(), left_ms);
+        let needs_ms = crash_points::run_ms(times);
+        let fits = self.started == 0 || needs_ms <= left_ms;
+        if !fits && self.record.only_crash_points && self.pool.len() == 0 && self.crash_points.has_more() {
+            self.progress.say(&format!(
+                "note: the next run needs about {} s, but {} s are left; raise --budget",
+                needs_ms / 1_000,
+                left.as_secs()
+            ));
+        }
         (is_due && fits && !self.pacing.is_probing()).then(|| self.crash_points.next(&self.field, times))?
     }
 
