@@ -24,7 +24,7 @@ use splitbrain_systems::{
 use super::{container, exec, host_names, maelstrom, sdk, supervisor};
 use crate::config::catalog;
 use crate::config::test_file::Test;
-use crate::config::upgrade::upgraded;
+use crate::config::upgrade::{check_programs, upgraded};
 use crate::failure::{Failure, Result, host};
 use crate::fetch;
 use crate::store::RunFolder;
@@ -128,6 +128,7 @@ impl Cluster {
             let mut nodes = plan(file, new, folder, &data_of)?.nodes;
             container::prepare(&mut nodes, count.into(), true)?;
             for (id, node) in (1..).map(NodeId).zip(&nodes) {
+                check_programs(node)?;
                 supervisor::prepare_upgrade(id, node).map_err(|error| host("preparing a node", &error))?;
             }
         }

@@ -1,7 +1,9 @@
 //! The second version of a system, to which the fault `upgrade` restarts its nodes.
 
+use std::path::Path;
+
 use splitbrain_nemesis::schedule::FaultKind;
-use splitbrain_systems::System;
+use splitbrain_systems::{NodePlan, System};
 
 use super::catalog;
 use super::resolve::system_options;
@@ -60,6 +62,25 @@ pub(crate) fn upgraded(test: &Test) -> Result<Option<Test>> {
     new.name().clone_into(&mut upgraded.system);
     (upgraded.own_system, upgraded.resolved) = (new.properties().file.cloned(), Resolved::default());
     Ok(Some(upgraded))
+}
+
+/// Rejects an upgraded node whose program is missing, which would otherwise look like a crash of the new version.
+pub(crate) fn check_programs(node: &NodePlan) -> Result<()> {
+    // The program may be in the image, or the node may create it.
+    if node.container.is_some() || !node.before_start.is_empty() {
+        return Ok(());
+    }
+    let mut programs = node
+        .processes
+        .iter()
+        .filter_map(|task| task.words.first().map(Path::new));
+    match programs.find(|path| path.is_absolute() && !path.starts_with(&node.data) && !path.exists()) {
+        Some(path) => Err(contradiction(format!(
+            "the upgraded nodes would run {}, which does not exist; correct --upgrade-to",
+            path.display()
+        ))),
+        None => Ok(()),
+    }
 }
 
 /// What both versions must have in common.

@@ -174,6 +174,15 @@ fn a_target_that_selects_no_node_makes_the_run_unknown() {
 }
 
 #[test]
+fn a_missing_program_of_an_upgrade_is_not_a_crash() {
+    let workspace = Workspace::new();
+    let file = raft_file("").replacen("\"sh\"", "\"{{ release }}\"", 1);
+    workspace.write("system.toml", &file);
+    let run = "run system.toml --option release=sh --nemesis upgrade --upgrade-to release=/missing";
+    assert_contains(&workspace.expect(run, 2), &["/missing", "--upgrade-to"]);
+}
+
+#[test]
 fn invalid_triggers_actions_and_upgrades_start_no_cluster() {
     for (fault, keys, cause) in [
         (
