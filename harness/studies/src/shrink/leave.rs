@@ -78,7 +78,10 @@ fn record(stored: &Stored, found: &Found, run: &RunFolder, test: &Test) -> Shrun
         times: trials.times,
         miss: rule::miss(trials.whole.rate(), trials.times),
         again: trials.fresh.unwrap_or(trials.whole),
-        is_smaller: Some(trials.fresh.is_some()),
+        is_smaller: Some(
+            trials.fresh.is_some()
+                || test.schedule.once().events.len() < stored.test.schedule.once().events.len(),
+        ),
         end: found.end,
         runs: trials.bench.player.runs(),
         seconds: trials.bench.player.elapsed().as_secs_f64(),
