@@ -377,7 +377,7 @@ impl Trigger {
         require(
             path == "." || path.split('/').all(|part| !["", ".", ".."].contains(&part)),
             &format_args!(
-                "the path pattern `{path}` can never match; write it relative to the data directory, such as `wal/*.log`"
+                "the path pattern `{path}` can never match; write it relative to the data directory and without `./`, such as `wal/*.log`"
             ),
         )
     }

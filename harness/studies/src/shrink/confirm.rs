@@ -66,8 +66,8 @@ impl Trials {
         let mut smallest: Option<Confirmed> = None;
         while firm < weak {
             let what = match place + 1 == taken.len() {
-                true => "confirming the smallest run so far",
-                false => "confirming the previously accepted run",
+                true => "the smallest run again",
+                false => "the previously accepted run again",
             };
             match self.stands(what, &taken[place]) {
                 Ok(Some(confirmed)) => {

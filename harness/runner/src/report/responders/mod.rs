@@ -95,6 +95,8 @@ impl<'a> Scene<'a> {
         let term = op.term.or(seen.map(|seen| seen.term));
         let role = seen.map(|seen| seen.role.as_str());
         let faults = self.strikes.in_force(node, &when);
+        let mut effects: Vec<_> = faults.iter().map(|(_, effect)| *effect).collect();
+        effects.dedup();
         let state = State {
             node,
             role,
@@ -102,7 +104,7 @@ impl<'a> Scene<'a> {
             is_deposed: term.is_some_and(|term| self.is_over(term, op.invoked_ns)),
             through: self.through(node, term, op),
             may_have_forwarded: op.served_by.is_none(),
-            effects: faults.iter().map(|(_, effect)| *effect).collect(),
+            effects,
         };
         Some(Answered {
             op: index,
