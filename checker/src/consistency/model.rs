@@ -121,6 +121,13 @@ impl Consistency {
         }
     }
 
+    /// Whether it constrains only what each client sees over time. A client that stays on one node tests such a model only per
+    /// connection.
+    #[must_use]
+    pub fn is_session_model(self) -> bool {
+        self != Self::Legal && Self::OrderedSequential.implies(self)
+    }
+
     /// The models that are the next weaker ones.
     fn next_weaker(self) -> &'static [Self] {
         match self {

@@ -23,6 +23,7 @@ pub mod registers;
 pub mod results;
 pub mod rules;
 mod run_history;
+pub mod sessions;
 pub mod shared_versions;
 mod stable_latency;
 mod streamed;

@@ -9,6 +9,7 @@ use splitbrain_reports::results::{Claim, ClaimVerdict, Counterexample};
 use super::anomaly_names::Naming;
 use super::claim_checker::{ClaimChecker, Context, Finding};
 use super::invariants::judge_numbering;
+use super::sessions::{clients_moved, is_reportable};
 use super::shared_versions::Ordered;
 use super::{JudgeOptions, results};
 use crate::config::catalog;
@@ -89,7 +90,7 @@ impl ClaimChecker for RegisterClaims<'_> {
             claim.reason = results::reason(&Verdict::Valid, &part);
         }
         if has_enough_reads {
-            let strongest = strongest(&self.models(&part, limits), claim);
+            let strongest = strongest(&self.models(&part, limits), claim, clients_moved(&part, modes));
             claim.strongest_model = strongest.map(|model| model.name().to_owned());
         }
         claim.staleness = results::figures(&staleness(&part));
@@ -109,8 +110,9 @@ impl ClaimChecker for RegisterClaims<'_> {
 }
 
 /// The strongest model that holds. It is unknown if a stronger one cannot be decided.
-fn strongest(models: &Models<'_>, checked: &Claim) -> Option<Consistency> {
-    for candidate in Consistency::ALL {
+fn strongest(models: &Models<'_>, checked: &Claim, have_moved: bool) -> Option<Consistency> {
+    let candidates = Consistency::ALL.into_iter();
+    for candidate in candidates.filter(|model| is_reportable(*model, &checked.claim, have_moved)) {
         let holds = match checked.verdict {
             _ if candidate.name() != checked.claim => models.holds(candidate)?,
             ClaimVerdict::Valid => true,

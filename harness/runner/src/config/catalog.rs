@@ -147,7 +147,8 @@ fn own_system(file: &Path) -> Result<&'static dyn System> {
     };
     for (index, mode) in own.read_modes.iter().enumerate() {
         if let Some(claim) = mode.claim.as_deref().filter(|claim| !is_shown(claim)) {
-            model(claim).map_err(|error| invalid(&["read-mode", &index.to_string(), "claim"], &error))?;
+            model(super::claims::split(claim).0)
+                .map_err(|error| invalid(&["read-mode", &index.to_string(), "claim"], &error))?;
         }
     }
     if let Some(versions) = &own.versions {

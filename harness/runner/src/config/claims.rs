@@ -10,6 +10,17 @@ use crate::names;
 use crate::output;
 use crate::workload::{Operations, Workload};
 
+/// The suffix that limits the claim of a session model to one connection.
+pub const PER_CONNECTION: &str = "-per-connection";
+
+/// The name of the model in a claim, and whether the claim is limited to one connection.
+pub(super) fn split(claim: &str) -> (&str, bool) {
+    match claim.strip_suffix(PER_CONNECTION) {
+        Some(model) if model.parse().is_ok_and(Consistency::is_session_model) => (model, true),
+        _ => (claim, false),
+    }
+}
+
 /// The read modes with their claims; `claim` is one of the user's, in place of all. A mode whose claim the workload says nothing
 /// of is left out, unless it `was_asked_for`.
 ///
@@ -23,6 +34,7 @@ pub fn judged(
     claim: Option<&str>,
 ) -> Result<Vec<JudgedMode>> {
     let overriding = claim.map(|name| named(workload, name)).transpose()?;
+    let overriding_scope = claim.map(|name| split(name).1);
     let (mut judged, mut left_out) = (Vec::new(), Vec::new());
     for mode in modes {
         if !is_usable(system, mode, workload) {
@@ -44,12 +56,15 @@ pub fn judged(
             left_out.push(*mode);
             continue;
         };
+        let own_scope = split(mode.claim).1;
+        let per_connection = overriding_scope.unwrap_or(own_scope);
         judged.push(JudgedMode {
             name: mode.name.to_owned(),
             claim: claim.to_owned(),
-            claim_overridden: overriding.is_some() && own != overriding,
+            claim_overridden: overriding.is_some() && (own, own_scope) != (overriding, per_connection),
             promise: mode.promise.to_owned(),
             on_observers: mode.asked == Asked::Observers,
+            per_connection,
         });
     }
     let Some(first) = left_out.first() else {
@@ -84,7 +99,7 @@ pub fn judged(
 /// [`Failure::Usage`] if there is none.
 pub fn named(workload: &Workload, name: &str) -> Result<&'static str> {
     match workload.ops {
-        None => catalog::model(name).map(|model| model.name()),
+        None => catalog::model(split(name).0).map(|model| model.name()),
         Some(ops) => {
             let what = format!("claim for the workload {}", workload.name);
             names::find(&what, name, &ops.claims(), |claim| claim).copied()
@@ -118,7 +133,7 @@ fn is_usable(system: &dyn System, mode: &ReadModeInfo, workload: &Workload) -> b
 
 fn of_workload(system: &dyn System, mode: &ReadModeInfo, workload: &Workload) -> Option<&'static str> {
     match workload.ops {
-        None => catalog::model(mode.claim).ok().map(|model| model.name()),
+        None => catalog::model(split(mode.claim).0).ok().map(|model| model.name()),
         Some(ops) => of_ops(system, mode, ops),
     }
 }

@@ -81,7 +81,7 @@ pub fn arguments(test: &Test, all_read_modes: bool) -> Vec<(&'static str, String
         add("read-mode", modes.join(","));
     }
     if let Some(mode) = test.read_modes.iter().find(|mode| mode.claim_overridden) {
-        add("claim", mode.claim.clone());
+        add("claim", mode.full_claim());
     }
     if let Some(availability) = test.availability {
         add("availability", availability.to_string());
@@ -225,6 +225,7 @@ mod tests {
             "splitbrain run --nemesis kill,partition:isolated-leader,partition:halves --mutant ack-before-sync --seed 9",
             "splitbrain run --mix read=1,write=2 --keys 3 --ops-per-key 7 --key-distribution zipf --concurrency 2n",
             "splitbrain run --stop-on-violation --nodes 3 --seed 4",
+            "splitbrain run --system zab --read-mode local --consistency ordered-sequential-per-connection",
             "splitbrain run --writers 2 --op-timeout 500ms --check-time-limit 5s --name mine",
         ];
         for line in lines {

@@ -6,6 +6,7 @@ use std::sync::OnceLock;
 use std::{fmt, fs};
 
 use serde::{Deserialize, Serialize};
+use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::{DataModel, Header, VersionScope};
 use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::schedule::{FaultKind, FaultVariant, Schedule};
@@ -13,6 +14,7 @@ use splitbrain_systems::{Maelstrom, PROGRAM, System, SystemFile};
 
 use super::availability::Availability;
 use super::catalog;
+use super::claims::PER_CONNECTION;
 use super::defaults::OK_OPS_MIN;
 use super::fault_weights::FaultWeights;
 use super::registry::registry;
@@ -180,6 +182,24 @@ pub struct JudgedMode {
     /// Whether its clients ask observers.
     #[serde(default)]
     pub on_observers: bool,
+    /// Whether the claim holds only within a connection, so that a client is a new process after each reconnect or move.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub per_connection: bool,
+}
+
+impl JudgedMode {
+    /// Whether it claims a session guarantee that a client keeps when it changes servers.
+    #[must_use]
+    pub fn claims_sessions(&self) -> bool {
+        !self.per_connection && self.claim.parse().is_ok_and(Consistency::is_session_model)
+    }
+
+    /// Its claim as `--consistency` takes it.
+    #[must_use]
+    pub fn full_claim(&self) -> String {
+        let suffix = if self.per_connection { PER_CONNECTION } else { "" };
+        format!("{}{suffix}", self.claim)
+    }
 }
 
 /// Where one thread is, by names.

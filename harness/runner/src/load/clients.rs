@@ -4,7 +4,6 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::VersionScope;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -18,8 +17,8 @@ use crate::failure::{Failure, Result};
 use crate::history::Pen;
 use crate::workload::{Arrivals, Thread};
 
-/// How long clients that go from node to node stay with each, where nothing else is asked for.
-const WANDER_INTERVAL: Duration = Duration::from_millis(500);
+/// How long a client with a session stays on a node by default.
+const MOVE_INTERVAL: Duration = Duration::from_millis(500);
 /// How long, beyond its op timeouts, a client may take to come to its end.
 const DRAIN_GRACE: Duration = Duration::from_secs(1);
 
@@ -58,24 +57,23 @@ impl Clients {
         let system = test.system()?;
         for (thread, place) in test.placements().into_iter().enumerate() {
             let asked = test.layout().nodes_asked(place.read_mode);
-            // What is promised to a session wherever it goes is put to the test only by one that goes somewhere. Clients that
-            // only read stay, and hear what a node says that was cut off.
-            let claims_order =
-                test.read_modes[place.read_mode].claim == Consistency::OrderedSequential.name();
-            let wanders = system.has_sessions() && claims_order && !place.reader;
-            let every = (test.move_every.map(|every| every.0)).or(wanders.then_some(WANDER_INTERVAL));
+            let mode = &test.read_modes[place.read_mode];
+            // Only a client that moves tests its session across servers. Read-only clients stay, to observe an isolated node.
+            let moves = system.has_sessions() && mode.claims_sessions() && !place.reader;
+            let every = (test.move_every.map(|every| every.0)).or(moves.then_some(MOVE_INTERVAL));
             let session = NodeSession::new(SessionSetup {
                 client: format!("c{thread}"),
                 nodes: cluster.addrs().iter().map(|at| (at.id, at.client)).collect(),
                 first: place.node,
                 movement: every.map(|every| Movement { every, among: asked }),
-                read_mode: test.read_modes[place.read_mode].name.clone(),
+                read_mode: mode.name.clone(),
                 timeout: test.op_timeout.0,
                 driver: cluster.driver(),
                 has_sessions: system.has_sessions(),
                 has_versions: catalog::versions(system) != Some(VersionScope::None),
                 greeting: test.greeting(),
-            });
+            })
+            .per_connection(mode.per_connection);
             let client = Client::new(Thread(thread), place, session, Arc::clone(&load));
             tasks.spawn(client.run(stopped.clone()));
         }

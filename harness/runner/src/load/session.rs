@@ -64,7 +64,7 @@ pub struct Exchanged {
     pub completion: Completion,
     /// Whether the node rejected the request or was unreachable, so that the client should pause.
     pub refused: bool,
-    /// Whether the session has ended. A node's guarantees hold within a session, so the next operation needs a new process.
+    /// Whether the client's guarantees ended with its connection, so that the next operation needs a new process.
     pub session_over: bool,
 }
 
@@ -76,6 +76,8 @@ pub struct NodeSession {
     conn: Option<Box<dyn Connection>>,
     /// The highest version that the client has seen.
     last_seen: WireVersion,
+    /// Whether the client remains the same process on a new connection.
+    keeps_identity: bool,
 }
 
 impl NodeSession {
@@ -87,8 +89,16 @@ impl NodeSession {
             arrived: Instant::now(),
             conn: None,
             last_seen: WireVersion(0),
+            keeps_identity: setup.has_sessions || setup.movement.is_some(),
             setup,
         }
+    }
+
+    /// Ends the session with each connection, if its claim is limited to one.
+    #[must_use]
+    pub(super) fn per_connection(mut self, is_limited: bool) -> Self {
+        self.keeps_identity &= !is_limited;
+        self
     }
 
     /// The node that the next call goes to, as an index into the run's nodes.
@@ -111,8 +121,8 @@ impl NodeSession {
 
     /// Sends the request of `op`. Then drops a broken connection, and moves to another node if that is due.
     pub async fn call(&mut self, op: &Op) -> Exchanged {
-        // Only the responses for registers have versions, without which a session cannot continue at another node.
-        let goes_on = self.setup.has_sessions && op.as_register().is_some();
+        // Only registers have session models. The state of other workloads, such as a watch, belongs to a connection.
+        let goes_on = self.keeps_identity && op.as_register().is_some();
         let completion = self.complete(op).await;
         let out = self.conn.is_none();
         let refused = out || completion.error.is_some_and(|code| REFUSALS.contains(&code));
@@ -332,11 +342,17 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn without_sessions_a_client_that_moves_is_another_process() {
+    async fn a_client_that_moves_keeps_its_identity_unless_its_claim_is_per_connection() {
         let addrs = [serves_up_to(1, 7).await, serves_up_to(2, 5).await];
-        let mut session = session(&addrs, Duration::from_secs(20), Some(Duration::ZERO), false);
-        assert!(call(&mut session, Action::Read).await.2.session_over);
-        assert_eq!(call(&mut session, Action::Read).await.1, Some(5));
+        for per_connection in [false, true] {
+            let mut session = session(&addrs, Duration::from_secs(20), Some(Duration::ZERO), false)
+                .per_connection(per_connection);
+            assert_eq!(
+                call(&mut session, Action::Read).await.2.session_over,
+                per_connection
+            );
+            assert_eq!(call(&mut session, Action::Read).await.1, Some(5));
+        }
     }
 
     /// A server that answers the first request of each connection, and closes on the second.

@@ -28,7 +28,7 @@ use crate::report::scenario::scenario;
 use crate::report::write;
 use crate::store::RunFolder;
 use crate::verdict::decision::{self, Stakes};
-use crate::verdict::evidence::{self, FAILOVER, Observed};
+use crate::verdict::evidence::{self, CLIENTS_MOVED, FAILOVER, Observed};
 use crate::verdict::suite;
 
 /// Checks what was recorded and writes the files of the run. Errors in writing are returned beside the results: they keep a run
@@ -125,6 +125,10 @@ pub(super) fn conclude(
     }
     if verdict == RunVerdict::Pass && evidence.iter().any(|it| it.name == FAILOVER && !it.met) {
         reason += "; but no failover happened, so failover is untested";
+    }
+    let stationary = evidence.iter().find(|it| it.name == CLIENTS_MOVED && !it.met);
+    if let (RunVerdict::Pass, Some(condition)) = (verdict, stationary) {
+        reason += &format!("; but {}", condition.detail);
     }
     if verdict == RunVerdict::Violation && test.ops().is_none() {
         reason.insert_str(0, &examined.lost_writes(test)?);

@@ -28,6 +28,7 @@ use super::claims::{Checked, check_claims_with, context};
 use super::long;
 use super::register_claims::too_few_reads;
 use super::results::stale_reads;
+use super::sessions::{clients_moved, is_reportable};
 use super::shared_versions::Ordered;
 use super::{JudgeOptions, RunHistory, memory, run_history};
 use crate::config::catalog;
@@ -141,17 +142,18 @@ impl<'a> Parts<'a> {
         };
         progress.conclude(gap.as_deref());
         drop(progress.spill);
+        let (history, stale) = sample.finish(empty(test));
         for (mode, claim) in (0..test.read_modes.len()).zip(&mut progress.checked.claims) {
             let on_each_part = claim.strongest_model.as_ref().and_then(|name| name.parse().ok());
             if !matches!(
                 on_each_part,
                 None | Some(Consistency::Linearizable | Consistency::Regular)
             ) {
-                let strongest = limits.and_then(|limits| self.strongest(mode, limits));
+                let strongest =
+                    limits.and_then(|limits| self.strongest(mode, clients_moved(&history, &[mode]), limits));
                 claim.strongest_model = strongest.map(|model| model.name().to_owned());
             }
         }
-        let (history, stale) = sample.finish(empty(test));
         let mut run = RunHistory::of_registers(history);
         (run.warnings, run.stale_reads) = (warnings, Some(stale));
         Ok(long::Outcome {
@@ -181,7 +183,7 @@ impl<'a> Parts<'a> {
 
     /// The strongest model that holds for a read mode across keys, if that can be determined. It takes another pass,
     /// which computes the floors of every model.
-    fn strongest(&self, mode: usize, limits: &JudgeOptions) -> Option<Consistency> {
+    fn strongest(&self, mode: usize, have_moved: bool, limits: &JudgeOptions) -> Option<Consistency> {
         has_floors(self.test).then_some(())?;
         // The floors double the memory of an op.
         let mut progress = Self {
@@ -210,7 +212,9 @@ impl<'a> Parts<'a> {
                 held.retain(|stronger| !stronger.implies(*model));
             }
         }
-        held.first().copied()
+        let claim = &self.test.read_modes[mode].claim;
+        held.into_iter()
+            .find(|model| is_reportable(*model, claim, have_moved))
     }
 
     /// Checks each part, and then the pairs of keys that may violate a claim together.

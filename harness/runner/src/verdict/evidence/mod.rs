@@ -3,6 +3,7 @@
 //! Each [`Condition`] is reported in `results.json`. A required one that is not met makes the verdict `unknown`, and its advice names
 //! the option that helps. Operations during a fault are not required, because a correct system may be unavailable then.
 
+mod moves;
 mod observed;
 mod service;
 
@@ -14,6 +15,7 @@ use splitbrain_reports::results::{Condition, Fault};
 use crate::config::time_scale::{FAILOVER_WAIT, Failover};
 use crate::output::summary::rejection;
 use crate::units::Span;
+pub use moves::CLIENTS_MOVED;
 use observed::SEE_LOGS;
 pub(crate) use observed::{Observed, condition};
 pub use service::{note, quiet_ops};
@@ -38,6 +40,7 @@ pub(crate) fn conditions(run: &Observed<'_>) -> Vec<Condition> {
     let last = [run.recovered(), run.final_reads(), run.read_back()];
     others
         .chain(service::conditions(run))
+        .chain(moves::clients_moved(run))
         .chain(last.into_iter().flatten())
         .collect()
 }

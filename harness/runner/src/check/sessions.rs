@@ -1,0 +1,84 @@
+//! Whether a history tests session guarantees across servers.
+//!
+//! A client that stays on one node gets these guarantees from any node that never goes back in time. Such a history therefore shows
+//! them only per connection.
+
+use std::collections::HashMap;
+
+use splitbrain_checker::consistency::Consistency;
+use splitbrain_checker::history::{Action, History, Op, Outcome, ProcessId};
+
+/// Whether a client read by one of these read modes at another node than that of its previous successful operation.
+#[must_use]
+pub fn clients_moved(history: &History, modes: &[usize]) -> bool {
+    let mut previous: HashMap<ProcessId, &Op> = HashMap::new();
+    let is_selected = |op: &&Op| op.read_mode.is_some_and(|mode| modes.contains(&mode.0.into()));
+    let mut served = (history.ops.iter().filter(is_selected)).filter(|op| op.outcome == Outcome::Ok);
+    served.any(|op| {
+        let before = previous.insert(op.process, op);
+        before.is_some_and(|before| op.action == Action::Read && op.node != before.node)
+    })
+}
+
+/// Whether `model` may be named as the strongest that a read mode satisfied. Unless its clients moved, that excludes session models
+/// beyond its `claim`.
+#[must_use]
+pub fn is_reportable(model: Consistency, claim: &str, have_moved: bool) -> bool {
+    let is_claimed = || {
+        let claim = claim.parse::<Consistency>();
+        claim.is_ok_and(|claim| claim.is_session_model() && claim.implies(model))
+    };
+    have_moved || !model.is_session_model() || is_claimed()
+}
+
+#[cfg(test)]
+mod tests {
+    use splitbrain_checker::history::{Key, NodeName, ReadModeId};
+
+    use super::*;
+
+    /// Successful reads, each with its process and its node.
+    fn reads(reads: &[(u64, u16)]) -> History {
+        let read = |&(process, node): &(u64, u16)| Op {
+            process: ProcessId(process),
+            key: Key(0),
+            action: Action::Read,
+            outcome: Outcome::Ok,
+            invoked_ns: 0,
+            completed_ns: Some(1),
+            observed: Some(None),
+            version: None,
+            read_mode: Some(ReadModeId(0)),
+            node: Some(NodeName(node)),
+            served_by: None,
+            term: None,
+            error: None,
+        };
+        History {
+            ops: reads.iter().map(read).collect(),
+            ..History::default()
+        }
+    }
+
+    #[test]
+    fn a_client_has_moved_if_one_process_was_served_by_two_servers() {
+        let mut moved = reads(&[(1, 0), (2, 2), (1, 1)]);
+        assert!(clients_moved(&moved, &[0]));
+        assert!(!clients_moved(&moved, &[1]), "another read mode");
+        assert!(!clients_moved(&reads(&[(1, 0), (2, 1), (1, 0)]), &[0]));
+        moved.ops[2].outcome = Outcome::Fail;
+        assert!(!clients_moved(&moved, &[0]));
+    }
+
+    #[test]
+    fn without_a_move_only_the_claimed_session_model_is_reported() {
+        let strongest = |claim, have_moved| {
+            let mut weaker = Consistency::ALL[2..].iter();
+            *weaker.find(|it| is_reportable(**it, claim, have_moved)).unwrap()
+        };
+        assert_eq!(strongest("legal", true), Consistency::OrderedSequential);
+        assert_eq!(strongest("legal", false), Consistency::MonotonicPerNode);
+        assert_eq!(strongest("linearizable", false), Consistency::MonotonicPerNode);
+        assert_eq!(strongest("sequential", false), Consistency::Sequential);
+    }
+}
