@@ -166,11 +166,14 @@ impl PartitionShape {
     /// Whether a schedule may name whom it cuts off.
     #[must_use]
     pub fn takes_names(self) -> bool {
-        matches!(self, Self::One | Self::Halves | Self::IsolatedLeader)
+        matches!(
+            self,
+            Self::One | Self::Halves | Self::IsolatedLeader | Self::OneWay
+        )
     }
 
     /// A grudge of this shape against the nodes `named`: each of them alone, or all together against the rest, as the
-    /// two halves of a cluster are. Empty for shapes that take no names.
+    /// two halves of a cluster are. Under `OneWay`, they receive nothing from the rest. Empty for shapes that take no names.
     #[must_use]
     pub fn grudge_against(self, named: &[Node], nodes: &[Node]) -> Grudge {
         match self {
@@ -179,7 +182,15 @@ impl PartitionShape {
                 let rest = nodes.iter().copied().filter(|node| !named.contains(node));
                 Grudge::between(&[named.to_vec(), rest.collect()])
             }
-            Self::MajoritiesRing | Self::Bridge | Self::OneWay => Grudge::default(),
+            Self::OneWay => {
+                let rest: Vec<Node> = nodes
+                    .iter()
+                    .copied()
+                    .filter(|node| !named.contains(node))
+                    .collect();
+                blocking(&rest, named)
+            }
+            Self::MajoritiesRing | Self::Bridge => Grudge::default(),
         }
     }
 
@@ -235,9 +246,14 @@ fn halves(nodes: &[Node]) -> (Vec<Node>, Vec<Node>) {
 fn one_way(shuffled: &[Node], rng: &mut ChaCha8Rng) -> Grudge {
     let (a, b) = halves(shuffled);
     let (senders, receivers) = if rng::below(2, rng) == 0 { (a, b) } else { (b, a) };
+    blocking(&senders, &receivers)
+}
+
+/// Drops the packets from `senders` to `receivers`.
+fn blocking(senders: &[Node], receivers: &[Node]) -> Grudge {
     let mut grudge = Grudge::default();
-    for by in &receivers {
-        for from in &senders {
+    for by in receivers {
+        for from in senders {
             grudge.drop_packets(*by, *from);
         }
     }
@@ -354,13 +370,15 @@ mod tests {
                 let grudge = shape.grudge_against(&named, &nodes);
                 for node in &nodes {
                     let expected = match named.contains(node) {
-                        true if shape == PartitionShape::Halves => named.len(),
+                        true if matches!(shape, PartitionShape::Halves | PartitionShape::OneWay) => named.len(),
                         true => 1,
                         false => nodes.len() - named.len(),
                     };
                     prop_assert_eq!(grudge.visible(*node, &nodes).len(), expected);
                 }
             }
+            let one_way = PartitionShape::OneWay.grudge_against(&named, &nodes);
+            prop_assert!(one_way.pairs().all(|(by, from)| named.contains(&by) && !named.contains(&from)));
         }
 
         #[test]

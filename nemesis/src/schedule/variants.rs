@@ -299,7 +299,7 @@ impl FaultVariant {
     /// Whether it cuts off nodes that are to be left alone then, where the schedule is drawn: those of a shape that leaves the
     /// others together.
     pub(super) fn leaves_alone(self) -> bool {
-        matches!(self, Self::Partition(shape) if shape.takes_names())
+        matches!(self, Self::Partition(shape) if shape.takes_names() && shape != PartitionShape::OneWay)
     }
 
     /// Whether it strikes only where somebody has asked for this very variant: a correct system need not tolerate it.

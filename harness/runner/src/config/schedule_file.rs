@@ -173,6 +173,7 @@ fn check(fault: &ScheduledFault, nodes: usize, first_node: u16) -> std::result::
     let variant = fault.variant;
     let takes_target = variant.targets_one()
         || variant.takes_names() == Naming::Must
+        || variant.kind().parts_nodes() && variant.takes_names() == Naming::May && !variant.aims_at_leader()
         || matches!(
             variant.kind(),
             FaultKind::Action | FaultKind::Upgrade | FaultKind::Membership
