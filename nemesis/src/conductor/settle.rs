@@ -20,6 +20,14 @@ const OVER_POLL: Duration = Duration::from_millis(20);
 impl Conductor<'_> {
     /// Starts a fault, unless an earlier one of its kind is not over yet: then as soon as that is.
     pub(super) fn start_fault(&mut self, index: usize) -> Result<(), ConductError> {
+        let events = self.arena.network.events();
+        events.set_injecting(true);
+        let started = self.inject(index);
+        events.set_injecting(false);
+        started
+    }
+
+    fn inject(&mut self, index: usize) -> Result<(), ConductError> {
         let kind = self.parts[index].event.variant.kind();
         let is_busy = |part: &Part<'_>| {
             let at_work = matches!(

@@ -30,6 +30,7 @@ struct Shared {
     /// These spare frequent events the lock.
     awaits_ack: AtomicBool,
     watches_files: AtomicBool,
+    is_injecting: AtomicBool,
 }
 
 #[derive(Debug, Default)]
@@ -153,6 +154,16 @@ impl Events {
         let mut state = self.state();
         state.holds.release_trigger();
         state.files.release()
+    }
+
+    pub(crate) fn set_injecting(&self, is_injecting: bool) {
+        self.0.is_injecting.store(is_injecting, Ordering::SeqCst);
+    }
+
+    /// Whether a fault is being injected. It may already be in effect, but its nodes have not been reported yet.
+    #[must_use]
+    pub fn is_injecting(&self) -> bool {
+        self.0.is_injecting.load(Ordering::SeqCst)
     }
 
     /// Reports that a node has a new role, or a new term.

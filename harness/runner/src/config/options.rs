@@ -228,6 +228,19 @@ pub struct RunOptions {
         help_heading = "Load"
     )]
     pub move_every: Option<Span>,
+    /// Send only reads to the nodes that a fault targets, so that an isolated leader stays idle (register workload)
+    #[arg(
+        long,
+        value_name = "true|false",
+        env = "SPLITBRAIN_WRITES_AVOID_FAULTS",
+        hide_env = true,
+        num_args = 0..=1,
+        require_equals = true,
+        default_missing_value = "true",
+        value_parser = BoolishValueParser::new(),
+        help_heading = "Load"
+    )]
+    pub writes_avoid_faults: Option<bool>,
     /// Request timeout; an operation that times out has an unknown outcome [default: 500ms]
     #[arg(
         long,
@@ -475,6 +488,7 @@ impl RunOptions {
             ops_per_key: self.ops_per_key.or(lower.ops_per_key),
             key_distribution: self.key_distribution.or(lower.key_distribution),
             move_every: self.move_every.or(lower.move_every),
+            writes_avoid_faults: self.writes_avoid_faults.or(lower.writes_avoid_faults),
             op_timeout: self.op_timeout.or(lower.op_timeout),
             nemesis: list(self.nemesis, lower.nemesis),
             fault_time: self.fault_time.or(lower.fault_time),

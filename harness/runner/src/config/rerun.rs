@@ -20,8 +20,9 @@ const CLIENT_FLAGS: [&str; 7] = [
     "readers",
     "key-distribution",
 ];
-/// A flag that may stand alone.
+/// The flags that may stand alone.
 const STOP_ON_VIOLATION: &str = "stop-on-violation";
+const WRITES_AVOID_FAULTS: &str = "writes-avoid-faults";
 
 /// The command line of `test`, with everything that shapes the run and is not a fixed default.
 #[must_use]
@@ -49,7 +50,7 @@ pub fn line(command: &str, arguments: &[(&'static str, String)]) -> String {
         // The released name stays in `arguments`, from which a campaign derives the ids of its units.
         let flag = if *flag == "claim" { "consistency" } else { flag };
         // Otherwise the value would be parsed as a positional argument, or as another flag.
-        let is_attached = flag == STOP_ON_VIOLATION || value.starts_with('-');
+        let is_attached = [STOP_ON_VIOLATION, WRITES_AVOID_FAULTS].contains(&flag) || value.starts_with('-');
         let separator = if is_attached { '=' } else { ' ' };
         line += &format!(" --{flag}{separator}{}", quoted(value));
     }
@@ -118,6 +119,9 @@ pub fn arguments(test: &Test, all_read_modes: bool) -> Vec<(&'static str, String
     }
     if let Some(every) = test.move_every {
         add("move-every", every.to_string());
+    }
+    if test.writes_avoid_faults {
+        add(WRITES_AVOID_FAULTS, "true".to_owned());
     }
     if let Some(path) = &test.schedule_file {
         add("schedule", path.display().to_string());
@@ -224,7 +228,7 @@ mod tests {
             "splitbrain run --nemesis kill,partition,loss --fault-weights partition=3 --fault-overlap 2 --seed 9",
             "splitbrain run --nemesis kill,partition:isolated-leader,partition:halves --mutant ack-before-sync --seed 9",
             "splitbrain run --mix read=1,write=2 --keys 3 --ops-per-key 7 --key-distribution zipf --concurrency 2n",
-            "splitbrain run --stop-on-violation --nodes 3 --seed 4",
+            "splitbrain run --stop-on-violation --writes-avoid-faults --nodes 3 --seed 4",
             "splitbrain run --system zab --read-mode local --consistency ordered-sequential-per-connection",
             "splitbrain run --writers 2 --op-timeout 500ms --check-time-limit 5s --name mine",
         ];

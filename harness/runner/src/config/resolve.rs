@@ -166,6 +166,7 @@ pub fn resolve(options: RunOptions) -> Result<Test> {
         rate,
         arrivals,
         move_every,
+        writes_avoid_faults: options.writes_avoid_faults.unwrap_or_default(),
         op_timeout,
         time_limit,
         has_derived_time_limit: false,
@@ -406,6 +407,12 @@ fn mix(options: &RunOptions, system: &dyn System, workload: &Workload) -> Result
                 "the workload {name} has no cas; omit it from --mix"
             )));
         }
+    }
+    if options.writes_avoid_faults == Some(true) && workload.ops.is_some() {
+        return Err(contradiction(format!(
+            "--writes-avoid-faults applies only to the workload register, not to {}; omit it",
+            workload.name
+        )));
     }
     if let Some(keys) = options
         .keys

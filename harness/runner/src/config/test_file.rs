@@ -71,6 +71,9 @@ pub struct Test {
     /// After how long clients move on to another node, whenever they do; none if they stay with theirs.
     #[serde(default)]
     pub move_every: Option<Span>,
+    /// Whether the nodes that a fault targets receive only reads.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub writes_avoid_faults: bool,
     /// When clients give up.
     pub op_timeout: Span,
     /// How long load runs.

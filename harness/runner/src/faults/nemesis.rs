@@ -86,6 +86,9 @@ impl Context {
         };
         let events = arena.network.events();
         self.load.events.get_or_init(|| events.clone());
+        if self.test.writes_avoid_faults {
+            self.load.avoided.get_or_init(|| Arc::clone(&self.log));
+        }
         if self.test.sights
             || self
                 .test

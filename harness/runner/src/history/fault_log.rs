@@ -150,6 +150,14 @@ impl NemesisLog {
         }
     }
 
+    /// Whether an active fault targets the node of this name.
+    pub(crate) fn targets(&self, node: &str) -> bool {
+        let state = self.state();
+        state
+            .active()
+            .any(|fault| fault.nodes.iter().any(|it| it == node))
+    }
+
     /// The faults so far, by their numbers.
     #[must_use]
     pub(crate) fn faults(&self) -> Vec<Fault> {

@@ -13,7 +13,7 @@ use tokio::time;
 use super::errors::Errors;
 use super::response::{interpret, perform};
 use super::{Latencies, NodeSession, Pace, Served};
-use crate::history::{Event, Pen, Response};
+use crate::history::{Event, NemesisLog, Pen, Response};
 use crate::workload::ops::{Effect, Op, OpGenerator};
 use crate::workload::{Placement, Thread};
 
@@ -41,6 +41,8 @@ pub struct Load {
     pub(crate) errors: Errors,
     /// Where acknowledgements are reported to triggers.
     pub(crate) events: OnceLock<Events>,
+    /// The faults, if writes avoid their nodes.
+    pub(crate) avoided: OnceLock<Arc<NemesisLog>>,
 }
 
 impl Load {
@@ -62,11 +64,20 @@ impl Load {
             malformed: OnceLock::new(),
             errors: Errors::default(),
             events: OnceLock::new(),
+            avoided: OnceLock::new(),
             nodes,
             concurrency,
             pen,
             pace,
         }
+    }
+
+    /// Whether the clients of this node must only read now. That applies to all nodes while a fault is being injected, because its
+    /// nodes are not known yet, and a forwarded write could reach them.
+    fn is_read_only(&self, node: usize) -> bool {
+        self.avoided.get().is_some_and(|faults| {
+            self.events.get().is_some_and(Events::is_injecting) || faults.targets(&self.nodes[node])
+        })
     }
 
     /// The generator.
@@ -136,7 +147,8 @@ impl Client {
                 },
             }
             let refused = loop {
-                let op = self.load.generator().next(self.thread, self.placement.reader);
+                let is_reader = self.placement.reader || self.load.is_read_only(self.node());
+                let op = self.load.generator().next(self.thread, is_reader);
                 let invoked = self.invoke(&op, due_ns.take()).await?;
                 if !invoked.continues {
                     break invoked.refused;
