@@ -59,7 +59,9 @@ impl Clients {
             let asked = test.layout().nodes_asked(place.read_mode);
             let mode = &test.read_modes[place.read_mode];
             // Only a client that moves tests its session across servers. Read-only clients stay, to observe an isolated node.
-            let moves = system.has_sessions() && mode.claims_sessions() && !place.reader;
+            // If that node must stay idle, all clients stay, because opening a session is a write.
+            let moves =
+                system.has_sessions() && mode.claims_sessions() && !place.reader && !test.writes_avoid_faults;
             let every = (test.move_every.map(|every| every.0)).or(moves.then_some(MOVE_INTERVAL));
             let session = NodeSession::new(SessionSetup {
                 client: format!("c{thread}"),

@@ -17,6 +17,7 @@ mod membership;
 mod processes;
 mod robustness;
 mod runs;
+mod sessions;
 mod shrink;
 mod suites;
 mod system_files;
