@@ -1,4 +1,4 @@
-//! `campaign`: plan, run, status and merge.
+//! `campaign`: plan, run, status and merge, and `nightly`, which does all four.
 
 use std::io::Write as _;
 use std::num::NonZeroUsize;
@@ -10,6 +10,7 @@ use crate::campaign::file::CampaignFile;
 use crate::campaign::findings::{FailOn, Findings};
 use crate::campaign::folder::CampaignFolder;
 use crate::campaign::night::Night;
+use crate::campaign::nightly::{self, Nightly};
 use crate::campaign::nights::Nights;
 use crate::campaign::outputs::{self, STEP_SUMMARY_MAX};
 use crate::campaign::page;
@@ -26,6 +27,8 @@ use crate::utc::Utc;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum CampaignCommand {
+    /// Plan or resume tonight's run, execute it, and report what is new
+    Nightly(NightlyArgs),
     /// Expand a campaign file into the plan of one nightly run
     Plan(PlanArgs),
     /// Execute the remaining units of a plan
@@ -39,11 +42,83 @@ pub(super) enum CampaignCommand {
 /// Plans, runs, shows or merges.
 pub(super) fn campaign(command: &CampaignCommand) -> Result<Exit> {
     match command {
+        CampaignCommand::Nightly(args) => nightly(args),
         CampaignCommand::Plan(args) => plan(args),
         CampaignCommand::Run(args) => run(args),
         CampaignCommand::Status(args) => status(args),
         CampaignCommand::Merge(args) => merge(args),
     }
+}
+
+/// The arguments of `campaign nightly`.
+#[derive(Args, Debug)]
+pub(super) struct NightlyArgs {
+    /// Campaign file, such as campaigns/nightly.toml
+    file: PathBuf,
+    /// Directory for the campaign's runs, database and report [default: nights/NAME]
+    #[arg(long, short, value_name = "DIR")]
+    output: Option<PathBuf>,
+    /// Plan another run, even if today has one
+    #[arg(long)]
+    new: bool,
+    #[command(flatten)]
+    execution: Execution,
+    #[command(flatten)]
+    reporting: Reporting,
+}
+
+fn nightly(args: &NightlyArgs) -> Result<Exit> {
+    let file = CampaignFile::read(&args.file)?;
+    let default = || Path::new("nights").join(&file.name);
+    let directory = Nightly::open(&args.output.clone().unwrap_or_else(default))?;
+    let (tonight, plan) = directory.tonight(&file, args.new)?;
+    let label = &plan.header.night;
+    if nightly::is_merged(&tonight) && !args.execution.retry_harness_errors {
+        output::note(&format!("the run {label} has finished; --new starts another"));
+    } else {
+        let units = output::plural(plan.units.len() as u64, "unit");
+        output::note(&format!(
+            "campaign run {label}: {units} in {}",
+            tonight.path().display()
+        ));
+        if let Some(interrupted) = args.execution.run(&tonight, &plan, Partition::WHOLE)? {
+            let has_violation = Night::of_folder(&tonight)?.violations().next().is_some();
+            return Ok(if has_violation {
+                Exit::Violation
+            } else {
+                interrupted
+            });
+        }
+    }
+    let mut runs = directory.unmerged()?;
+    runs.retain(|run| run.path() != tonight.path());
+    // Nobody has seen the results of a run that was interrupted and never resumed.
+    let mut exit = Exit::Pass;
+    for run in &runs {
+        let violations = Night::of_folder(run)?.violations().count() as u64;
+        output::note(&format!(
+            "merging the interrupted run {}, which found {}",
+            run.path().display(),
+            output::plural(violations, "violation")
+        ));
+        exit = if violations > 0 { Exit::Violation } else { exit };
+    }
+    runs.push(tonight);
+    directory.merge(&runs)?;
+    let database = directory.database();
+    let findings = findings(&database, Some(&file.name), Some(label), None)?;
+    exit = exit.worst(args.reporting.report(&findings)?);
+    match page::of_nights(&database) {
+        Ok(_) if args.reporting.outputs.json => {}
+        Ok(pages) => pages
+            .iter()
+            .for_each(|page| output::print(&format!("\nreport: {}\n", page.display()))),
+        Err(failure) => {
+            output::note(&format!("error: {failure}"));
+            exit = exit.worst(failure.exit());
+        }
+    }
+    Ok(exit)
 }
 
 /// The arguments of `campaign plan`.
@@ -86,6 +161,13 @@ pub(super) struct RunArgs {
     /// Run one shard of the plan; slice:2/5 is the second of five [default: set by the job scheduler, else all]
     #[arg(long, value_name = "slice:I/N")]
     partition: Option<Partition>,
+    #[command(flatten)]
+    execution: Execution,
+}
+
+/// How the units of a plan are executed.
+#[derive(Args, Debug)]
+struct Execution {
     /// Number of runs to execute in parallel. Overloading the machine distorts the results
     #[arg(long, value_name = "N", default_value_t = NonZeroUsize::MIN)]
     jobs: NonZeroUsize,
@@ -101,6 +183,24 @@ pub(super) struct RunArgs {
     retry_harness_errors: bool,
 }
 
+impl Execution {
+    /// Executes the remaining units. Returns the exit code of the signal that interrupted them, if one did.
+    fn run(&self, folder: &CampaignFolder, plan: &Plan, partition: Partition) -> Result<Option<Exit>> {
+        let options = RunOptions {
+            partition,
+            jobs: self.jobs.get(),
+            budget: self.budget.map(|budget| budget.0),
+            keep: self.keep,
+            retries_harness_errors: self.retry_harness_errors,
+        };
+        let interrupted = run::run(folder, plan, &options)?;
+        if interrupted.is_some() {
+            output::note("interrupted; rerun the same command to continue");
+        }
+        Ok(interrupted)
+    }
+}
+
 fn run(args: &RunArgs) -> Result<Exit> {
     let folder = CampaignFolder::open(&args.dir)?;
     let plan = Plan::read(&folder.plan_file())?;
@@ -114,17 +214,7 @@ fn run(args: &RunArgs) -> Result<Exit> {
             None => Partition::WHOLE,
         },
     };
-    let options = RunOptions {
-        partition,
-        jobs: args.jobs.get(),
-        budget: args.budget.map(|budget| budget.0),
-        keep: args.keep,
-        retries_harness_errors: args.retry_harness_errors,
-    };
-    let interrupted = run::run(&folder, &plan, &options)?;
-    if interrupted.is_some() {
-        output::note("interrupted; rerun the same command to continue");
-    }
+    let interrupted = args.execution.run(&folder, &plan, partition)?;
     let night = Night::of_folder(&folder)?.part(partition);
     let exit = night.exit().worst(interrupted.unwrap_or(Exit::Pass));
     output::print(&outputs::text(
@@ -158,6 +248,13 @@ pub(super) struct StatusArgs {
     /// Report a failure as new if it did not occur on this date [default: on any earlier date]
     #[arg(long, value_name = "DATE")]
     baseline: Option<String>,
+    #[command(flatten)]
+    reporting: Reporting,
+}
+
+/// How findings are reported.
+#[derive(Args, Debug)]
+struct Reporting {
     /// Results that cause a nonzero exit code. A host failure always does
     #[arg(long, value_name = "WHAT", value_enum, default_value_t)]
     fail_on: FailOn,
@@ -198,29 +295,46 @@ fn status(args: &StatusArgs) -> Result<Exit> {
             Some(&args.from),
         )
     } else {
-        let file = Nights::open(&args.from)?;
-        let nights = file.of_campaign(args.campaign.as_deref())?;
-        let mut findings = Findings::of_nights(nights, args.night.as_deref(), args.baseline.as_deref())?;
-        let header = &findings.night.plan.header;
-        let folders = file.folders(&header.campaign, &header.night)?;
-        let here = args.from.parent().unwrap_or(Path::new(""));
-        findings.folders = folders.iter().map(|folder| here.join(folder)).collect();
-        findings
+        let [campaign, night, baseline] = [&args.campaign, &args.night, &args.baseline].map(Option::as_deref);
+        findings(&args.from, campaign, night, baseline)?
     };
-    let exit = findings.exit(args.fail_on)?;
-    write(&findings, &args.outputs)?;
-    if args.outputs.json {
-        output::print(&findings.json());
-    } else {
-        output::print(&outputs::text(&findings, output::width()));
+    args.reporting.report(&findings)
+}
+
+/// The findings of one run in a database.
+fn findings(
+    database: &Path,
+    campaign: Option<&str>,
+    night: Option<&str>,
+    baseline: Option<&str>,
+) -> Result<Findings> {
+    let file = Nights::open(database)?;
+    let mut findings = Findings::of_nights(file.of_campaign(campaign)?, night, baseline)?;
+    let header = &findings.night.plan.header;
+    let folders = file.folders(&header.campaign, &header.night)?;
+    let here = database.parent().unwrap_or(Path::new(""));
+    findings.folders = folders.iter().map(|folder| here.join(folder)).collect();
+    Ok(findings)
+}
+
+impl Reporting {
+    /// Prints and writes the findings, and returns their exit code.
+    fn report(&self, findings: &Findings) -> Result<Exit> {
+        let exit = findings.exit(self.fail_on)?;
+        write(findings, &self.outputs)?;
+        if self.outputs.json {
+            output::print(&findings.json());
+        } else {
+            output::print(&outputs::text(findings, output::width()));
+        }
+        let strict = findings.night.exit();
+        if exit != strict {
+            // Otherwise a failing verdict and an exit code of 0 would contradict each other.
+            let (code, strict) = (exit.code(), strict.code());
+            output::note(&format!("exit code {code} by --fail-on; without it, {strict}"));
+        }
+        Ok(exit)
     }
-    let strict = findings.night.exit();
-    if exit != strict {
-        // Else a red verdict and an exit code of 0 would contradict each other.
-        let (code, strict) = (exit.code(), strict.code());
-        output::note(&format!("exit code {code} by --fail-on; without it, {strict}"));
-    }
-    Ok(exit)
 }
 
 fn write(findings: &Findings, outputs: &Outputs) -> Result<()> {

@@ -16,6 +16,7 @@ pub mod findings;
 pub mod folder;
 mod matrix;
 pub mod night;
+pub mod nightly;
 pub mod nights;
 pub mod outputs;
 pub mod page;

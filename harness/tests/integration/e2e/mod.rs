@@ -14,6 +14,7 @@ mod long_runs;
 mod maelstrom;
 mod maelstrom_test;
 mod membership;
+mod nightly;
 mod processes;
 mod robustness;
 mod runs;

@@ -1,0 +1,217 @@
+//! The directory of `campaign nightly`, which decides whether to plan a run or to resume one.
+//!
+//! ```text
+//! DIR/2026-01-31/         a nightly run, as `campaign plan` creates it
+//! DIR/2026-01-31/merged   present once it is in the database
+//! DIR/nights.sqlite       the database, with campaign.html next to it
+//! DIR/nightly.lock        locked while the command runs
+//! ```
+
+use std::fs::{self, File, TryLockError};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use super::file::CampaignFile;
+use super::folder::CampaignFolder;
+use super::nights::Nights;
+use super::plan::Plan;
+use crate::config::draw_seed;
+use crate::failure::{Failure, Result};
+use crate::output;
+use crate::utc::Utc;
+
+/// An interrupted run is resumed if it was planned this recently, even after midnight. The next daily start plans a new one.
+const RESUMABLE_FOR: Duration = Duration::from_secs(20 * 3600);
+const MERGED: &str = "merged";
+
+/// The nightly runs of one campaign. Only one process has them open at a time.
+#[derive(Debug)]
+pub struct Nightly {
+    path: PathBuf,
+    /// When the command started, which may be long before it got the lock.
+    started: Utc,
+    _lock: File,
+}
+
+impl Nightly {
+    /// Opens or creates the directory. If another process has it open, this waits until that one has finished.
+    ///
+    /// # Errors
+    /// [`Failure::Host`] if the directory cannot be written or locked.
+    pub fn open(path: &Path) -> Result<Self> {
+        let started = Utc::now();
+        let fail = |error: io::Error| Failure::not_writable(path, &error);
+        fs::create_dir_all(path).map_err(fail)?;
+        let lock = File::create(path.join("nightly.lock")).map_err(fail)?;
+        match lock.try_lock() {
+            Ok(()) => {}
+            Err(TryLockError::WouldBlock) => {
+                output::note(&format!(
+                    "waiting for the other `campaign nightly` in {}",
+                    path.display()
+                ));
+                lock.lock().map_err(fail)?;
+            }
+            Err(TryLockError::Error(error)) => return Err(fail(error)),
+        }
+        Ok(Self {
+            path: path.to_owned(),
+            started,
+            _lock: lock,
+        })
+    }
+
+    /// The database of all its runs.
+    #[must_use]
+    pub fn database(&self) -> PathBuf {
+        self.path.join("nights.sqlite")
+    }
+
+    /// Tonight's run. It is planned with fresh seeds unless one exists, or if `is_extra` asks for another.
+    ///
+    /// # Errors
+    /// [`Failure::Usage`] if the file is invalid, or the directory belongs to another campaign.
+    pub fn tonight(&self, file: &CampaignFile, is_extra: bool) -> Result<(CampaignFolder, Plan)> {
+        let (runs, date) = (self.runs()?, self.started.date());
+        if let Some(latest) = runs.last() {
+            let plan = Plan::read(&latest.plan_file())?;
+            if plan.header.campaign != file.name {
+                return Err(Failure::Usage(format!(
+                    "{} holds the campaign {}, not {}; choose another directory with -o DIR",
+                    self.path.display(),
+                    plan.header.campaign,
+                    file.name
+                )));
+            }
+            // A later date means that the process that held the lock was started after this one.
+            let is_of_today = plan.header.night >= date;
+            if !is_extra && (is_of_today || !is_merged(latest) && is_recent(latest)) {
+                return Ok((latest.clone(), plan));
+            }
+        }
+        let label = self.free_label(&date)?;
+        let plan = Plan::make(file, &label, Some(draw_seed()))?;
+        Ok((CampaignFolder::plan(&self.path.join(&label), &plan)?, plan))
+    }
+
+    /// The runs that are not in the database: they are in progress, or were interrupted.
+    ///
+    /// # Errors
+    /// [`Failure::Host`] if the directory cannot be read.
+    pub fn unmerged(&self) -> Result<Vec<CampaignFolder>> {
+        Ok(self.runs()?.into_iter().filter(|run| !is_merged(run)).collect())
+    }
+
+    /// Adds these runs to the database.
+    ///
+    /// # Errors
+    /// As [`Nights::merge`].
+    pub fn merge(&self, runs: &[CampaignFolder]) -> Result<()> {
+        Nights::create(&self.database())?.merge(runs)?;
+        runs.iter().try_for_each(|run| {
+            let marker = run.path().join(MERGED);
+            fs::write(&marker, "").map_err(|error| Failure::not_writable(&marker, &error))
+        })
+    }
+
+    /// The planned runs, oldest first.
+    fn runs(&self) -> Result<Vec<CampaignFolder>> {
+        let entries = fs::read_dir(&self.path).and_then(Iterator::collect::<io::Result<Vec<_>>>);
+        let entries = entries.map_err(|error| Failure::host(format!("{}: {error}", self.path.display())))?;
+        let mut paths: Vec<PathBuf> = entries.iter().map(fs::DirEntry::path).collect();
+        paths.sort();
+        Ok(paths
+            .iter()
+            .filter_map(|path| CampaignFolder::open(path).ok())
+            .collect())
+    }
+
+    /// The label of a new run on this date: the date itself, then `DATE.2` to `DATE.9`.
+    fn free_label(&self, date: &str) -> Result<String> {
+        let labels = [date.to_owned()]
+            .into_iter()
+            .chain((2..=9).map(|number| format!("{date}.{number}")));
+        let is_free = |label: &String| CampaignFolder::open(&self.path.join(label)).is_err();
+        // Labels must sort in the order of the runs, even if an earlier one was removed.
+        labels.rev().take_while(is_free).last().ok_or_else(|| {
+            Failure::Usage(format!(
+                "{} already has nine runs on {date}; for more, use `splitbrain campaign plan --night {date}.HHMM`",
+                self.path.display()
+            ))
+        })
+    }
+}
+
+/// Whether the run has ended and is in the database.
+#[must_use]
+pub fn is_merged(run: &CampaignFolder) -> bool {
+    run.path().join(MERGED).exists()
+}
+
+fn is_recent(run: &CampaignFolder) -> bool {
+    let planned = fs::metadata(run.plan_file()).and_then(|file| file.modified());
+    planned.is_ok_and(|planned| planned.elapsed().is_ok_and(|age| age < RESUMABLE_FOR))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::SystemTime;
+
+    use super::*;
+
+    fn file(name: &str) -> CampaignFile {
+        CampaignFile::parse(&format!(
+            "name = '{name}'\n[[matrix]]\nsystems = ['raft']\nfirst-seed = 1\nrepeats = 1"
+        ))
+        .unwrap()
+    }
+
+    /// A directory with a run of an earlier date that was planned so many hours ago.
+    fn with_earlier_run(hours: u64) -> (tempfile::TempDir, Nightly, CampaignFolder) {
+        let directory = tempfile::tempdir().unwrap();
+        let plan = Plan::make(&file("x"), "2020-01-31", None).unwrap();
+        let run = CampaignFolder::plan(&directory.path().join("2020-01-31"), &plan).unwrap();
+        let planned = SystemTime::now() - Duration::from_secs(hours * 3600);
+        File::open(run.plan_file())
+            .unwrap()
+            .set_modified(planned)
+            .unwrap();
+        let nightly = Nightly::open(directory.path()).unwrap();
+        (directory, nightly, run)
+    }
+
+    fn label(nightly: &Nightly, is_extra: bool) -> String {
+        nightly.tonight(&file("x"), is_extra).unwrap().1.header.night
+    }
+
+    #[test]
+    fn an_interrupted_run_is_resumed_after_midnight_but_not_a_day_later() {
+        let (_directory, nightly, run) = with_earlier_run(5);
+        assert_eq!(label(&nightly, false), "2020-01-31");
+        nightly.merge(&[run]).unwrap();
+        assert_eq!(label(&nightly, false), nightly.started.date());
+
+        let (_directory, nightly, _) = with_earlier_run(24);
+        assert_eq!(label(&nightly, false), nightly.started.date());
+        assert_eq!(nightly.unmerged().unwrap().len(), 2);
+    }
+
+    #[test]
+    fn a_date_has_one_plan_unless_another_is_requested() {
+        let (_directory, nightly, _) = with_earlier_run(24);
+        let tonight = |is_extra| nightly.tonight(&file("x"), is_extra).unwrap().1;
+        let first = tonight(false);
+        assert_eq!(tonight(false), first);
+        let second = tonight(true);
+        assert_eq!(second.header.night, format!("{}.2", first.header.night));
+        assert_eq!(tonight(false), second);
+    }
+
+    #[test]
+    fn the_directory_of_another_campaign_is_rejected() {
+        let (_directory, nightly, _) = with_earlier_run(24);
+        let failure = nightly.tonight(&file("y"), false).unwrap_err().to_string();
+        assert!(failure.contains("holds the campaign x, not y"), "{failure}");
+    }
+}
