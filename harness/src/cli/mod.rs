@@ -82,7 +82,8 @@ Options other than --json and --junit can also be set by an environment variable
 for --consistency and --coverage are SPLITBRAIN_CLAIM and SPLITBRAIN_SIGHTS.";
 
 const COMPARISON: &str = "\
-The runs are stored in the comparison's directory. The exit code is that of the worst run.";
+After the runs under the shared faults, short scenarios try to refute the next stronger model of each read mode. The runs \
+are stored in the comparison's directory. The exit code is that of the worst run.";
 
 const HUNTING: &str = "\
 Executes short runs with many faults in parallel, and mutates the schedules that reach new coverage. The search stops at \

@@ -1,13 +1,19 @@
 //! Comparisons: systems and read modes side by side, under the same load and the same faults.
 
 mod cap;
+mod findings;
+mod matrix;
 mod overall;
 mod page;
 mod results;
+mod scenarios;
 mod summary;
 
+pub use matrix::model_held;
 pub use page::comparison_page;
 pub use results::{
     AroundCut, Availability, Comparison, Contestant, Example, Row, Run, SLOT_MS, SLOTS_MIN, Setting, Slots,
     Updates,
 };
+pub use scenarios::{Cell, Outcome, Scenario};
+pub use summary::findings;

@@ -11,10 +11,12 @@ pub(super) struct Mode<'a> {
     pub(super) contestant: &'a str,
     pub(super) read_mode: &'a str,
     pub(super) claim: &'a str,
+    pub(super) promise: &'a str,
     /// The worst of all clusters.
     pub(super) verdict: ClaimVerdict,
     /// The strongest model that held in all of them.
     pub(super) held: Option<String>,
+    pub(super) clients_moved: bool,
     pub(super) reads: u64,
     pub(super) stale_reads: u64,
     /// How old a value was at most.
@@ -31,6 +33,8 @@ impl<'a> Mode<'a> {
             contestant: &row.contestant,
             read_mode: &row.read_mode,
             claim: &row.claim,
+            promise: &row.promise,
+            clients_moved: row.clients_moved,
             verdict: row.verdict,
             held: row.strongest_model.clone(),
             reads: row.ok_reads(),
@@ -52,6 +56,7 @@ impl<'a> Mode<'a> {
     fn add(&mut self, other: Self) {
         self.verdict = worse(self.verdict, other.verdict);
         self.held = both(self.held.take(), other.held);
+        self.clients_moved |= other.clients_moved;
         self.reads += other.reads;
         self.stale_reads += other.stale_reads;
         self.oldest_ms = self.oldest_ms.max(other.oldest_ms);

@@ -4,6 +4,7 @@ use askama::Template;
 use splitbrain_checker::consistency::Consistency;
 
 use super::cap::Cap;
+use super::matrix::model_held;
 use super::results::{Availability, Comparison, Example, Row, Run, Setting, Slots, Updates};
 use super::summary::Summary;
 use crate::assets;
@@ -35,7 +36,11 @@ pub fn comparison_page(comparison: &Comparison) -> String {
             .enumerate()
             .map(SettingView::new)
             .collect(),
-        runs: comparison.runs.iter().map(RunRow::new).collect(),
+        untested: comparison.untested(),
+        runs: (comparison.runs.iter())
+            .chain(comparison.scenarios.iter().flat_map(|scenario| &scenario.runs))
+            .map(RunRow::new)
+            .collect(),
     };
     page.render().expect("rendering into a String cannot fail")
 }
@@ -53,6 +58,7 @@ struct Page<'a> {
     cap: Option<Cap>,
     facts: Vec<Fact>,
     settings: Vec<SettingView<'a>>,
+    untested: Vec<String>,
     runs: Vec<RunRow<'a>>,
 }
 
@@ -145,7 +151,7 @@ impl<'a> SettingView<'a> {
 struct RowView<'a> {
     row: &'a Row,
     badge: Badge,
-    strongest: &'a str,
+    strongest: String,
     is_stale: bool,
     stale: String,
     worst: [String; 2],
@@ -186,9 +192,9 @@ impl<'a> RowView<'a> {
             row,
             badge: claim_badge(row.verdict),
             strongest: match (&row.strongest_model, row.verdict) {
-                (Some(model), _) => model,
-                (None, ClaimVerdict::Invalid) => "none",
-                (None, _) => "unknown",
+                (Some(model), _) => model_held(model, row.clients_moved),
+                (None, ClaimVerdict::Invalid) => "none".to_owned(),
+                (None, _) => "unknown".to_owned(),
             },
             is_stale: staleness.stale_reads > 0,
             stale: quantity(staleness.stale_per_million),

@@ -4,6 +4,7 @@ use std::ops::Add;
 
 use serde::{Deserialize, Serialize};
 
+use super::scenarios::Scenario;
 use crate::format::plural;
 use crate::results::{ClaimVerdict, Counterexample, LatencyMs, RunVerdict, StalenessFigures};
 
@@ -38,8 +39,11 @@ pub struct Comparison {
     pub contestants: Vec<Contestant>,
     /// The figures, by the shape of the cluster.
     pub settings: Vec<Setting>,
-    /// Every run.
+    /// Every run under the shared faults.
     pub runs: Vec<Run>,
+    /// The matrix of read modes by scenarios, column by column. It is empty if no scenario was selected.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub scenarios: Vec<Scenario>,
     /// The configuration, name and value, in the order to be shown.
     pub configuration: Vec<(String, String)>,
     /// What a reader should know besides.
@@ -129,8 +133,14 @@ pub struct Row {
     pub verdict: ClaimVerdict,
     /// Why, in a sentence.
     pub reason: String,
-    /// The strongest model that held in every run, if any.
+    /// The name of the anomaly, if a run under the shared faults violated the claim.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub anomaly: Option<String>,
+    /// The strongest model that held in every run, including the scenarios, if any.
     pub strongest_model: Option<String>,
+    /// Whether a client read at another node than before. If not, a session model held only per connection.
+    #[serde(default)]
+    pub clients_moved: bool,
     /// Staleness of its reads.
     pub staleness: StalenessFigures,
     /// How many ok reads there were, where the workload does not tell how stale they were.

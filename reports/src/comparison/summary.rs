@@ -3,6 +3,7 @@
 
 use splitbrain_collections::SortIndirect as _;
 
+use super::matrix::{self, CellView, model_held};
 use super::overall::{Mode, modes};
 use super::results::{Comparison, SLOTS_MIN, Slots};
 use crate::format::{count, duration_ms};
@@ -33,6 +34,8 @@ pub(super) struct Line<'a> {
     pub(super) oldest: String,
     pub(super) median: String,
     pub(super) cut_off: String,
+    /// Its row of the matrix.
+    pub(super) cells: Vec<CellView<'a>>,
 }
 
 impl<'a> Summary<'a> {
@@ -41,24 +44,28 @@ impl<'a> Summary<'a> {
         Self {
             tells_staleness: comparison.tells_staleness(),
             sentences: sentences(comparison, &modes),
-            lines: modes.into_iter().map(Line::new).collect(),
+            lines: (modes.into_iter().enumerate())
+                .map(|(row, mode)| Line::new(comparison, row, mode))
+                .collect(),
         }
     }
 }
 
 impl<'a> Line<'a> {
-    fn new(mode: Mode<'a>) -> Self {
+    fn new(comparison: &'a Comparison, row: usize, mode: Mode<'a>) -> Self {
+        let cells = matrix::cells(comparison, row, &mode);
         Self {
             badge: claim_badge(mode.verdict),
             held: match (&mode.held, mode.verdict) {
                 (held, ClaimVerdict::Invalid) => {
                     format!("{}, claimed {}", held.as_deref().unwrap_or("nothing"), mode.claim)
                 }
-                (Some(model), _) => model.clone(),
+                (Some(model), _) => model_held(model, mode.clients_moved),
                 (None, _) => "unknown".into(),
             },
             oldest: match (mode.reads, mode.stale_reads) {
                 (0, _) => "–".into(),
+                (_, 0) if cells.iter().any(|view| view.cell.refuted.is_some()) => "only in scenarios".into(),
                 (_, 0) => "none".into(),
                 _ => format!("up to {}", whole(&duration_ms(mode.oldest_ms))),
             },
@@ -69,8 +76,18 @@ impl<'a> Line<'a> {
                 _ => whole_percent(mode.without_quorum),
             },
             mode,
+            cells,
         }
     }
+}
+
+/// How the read modes differ and what each guarantee costs, in a few sentences of plain text.
+#[must_use]
+pub fn findings(comparison: &Comparison) -> Vec<String> {
+    let sentences = sentences(comparison, &modes(comparison)).into_iter();
+    sentences
+        .map(|Sentence { lead, text }| format!("{lead} {text}"))
+        .collect()
 }
 
 fn sentences(comparison: &Comparison, modes: &[Mode<'_>]) -> Vec<Sentence> {
@@ -99,6 +116,11 @@ fn sentences(comparison: &Comparison, modes: &[Mode<'_>]) -> Vec<Sentence> {
         let all = kept(|_| true);
         say("Claims satisfied:", &all, "");
         sentences.extend(cut_off(comparison, &[("reads", &all)]));
+        return sentences;
+    }
+    if !comparison.scenarios.is_empty() {
+        sentences.extend(super::findings::sentences(comparison, &kept(|_| true)));
+        sentences.extend(writes(comparison));
         return sentences;
     }
     say("Linearizable in these runs:", &newest, "");
@@ -164,7 +186,7 @@ pub(super) fn names(modes: &[&Mode<'_>]) -> String {
 }
 
 /// `a, b and c`.
-fn list(items: &[String]) -> String {
+pub(super) fn list(items: &[String]) -> String {
     match items {
         [] => String::new(),
         [one] => one.clone(),
@@ -173,14 +195,14 @@ fn list(items: &[String]) -> String {
 }
 
 /// The median latencies of these read modes; none where there was no read.
-fn median<'a>(modes: impl Iterator<Item = &'a Mode<'a>>) -> Option<String> {
+pub(super) fn median<'a>(modes: impl Iterator<Item = &'a Mode<'a>>) -> Option<String> {
     let medians = modes.filter(|mode| mode.reads > 0).map(|mode| mode.median_ms);
     let (least, most) = medians.reduce(|a, b| (a.0.min(b.0), a.1.max(b.1)))?;
     Some(between(&duration_ms(least), &duration_ms(most)))
 }
 
 /// The shares of time, from the least to the greatest; none where there is too little to tell by.
-fn range(slots: impl Iterator<Item = Slots>) -> Option<String> {
+pub(super) fn range(slots: impl Iterator<Item = Slots>) -> Option<String> {
     let mut told: Vec<Slots> = slots.filter(|slots| slots.total >= SLOTS_MIN).collect();
     told.sort_indirect_by(|a, b| a.share().partial_cmp(&b.share()).expect("shares are numbers"));
     Some(between(

@@ -1,8 +1,8 @@
 //! What holds for every comparison page.
 
 use splitbrain_reports::comparison::{
-    AroundCut, Availability, Comparison, Contestant, Example, Row, Run, Setting, Slots, Updates,
-    comparison_page,
+    AroundCut, Availability, Cell, Comparison, Contestant, Example, Outcome, Row, Run, Scenario, Setting,
+    Slots, Updates, comparison_page,
 };
 use splitbrain_reports::results::{
     ClaimVerdict, Counterexample, CounterexampleOp, LatencyMs, RunVerdict, StalenessFigures,
@@ -77,7 +77,9 @@ fn row(read_mode: &str, claim: &str, stale: u64) -> Row {
         promise: "a prefix of the log, arbitrarily stale".into(),
         verdict: ClaimVerdict::Valid,
         reason: "held in each of 2 runs, over 20000 reads".into(),
+        anomaly: None,
         strongest_model: Some(claim.into()),
+        clients_moved: true,
         staleness: StalenessFigures {
             reads: 20_000,
             stale_reads: stale,
@@ -153,6 +155,7 @@ fn comparison() -> Comparison {
             }],
         }],
         runs: vec![run(7), run(8)],
+        scenarios: Vec::new(),
         configuration: vec![("nemesis".into(), "partition".into())],
         notes: Vec::new(),
     }
@@ -242,6 +245,63 @@ fn nothing_to_show_is_said_in_words() {
     empty.settings[0].rows.clear();
     empty.runs.clear();
     assert!(comparison_page(&empty).contains("No run produced results to compare."));
+}
+
+/// The comparison with one scenario, in which `read-index` has this outcome and `follower-local` goes back in time.
+fn with_scenario(outcome: Outcome, title: &str) -> Comparison {
+    let mut comparison = comparison();
+    let rows = &comparison.settings[0].rows;
+    let cell = |row: &Row, outcome, refuted: &str, anomaly: &str| Cell {
+        outcome,
+        refuted: Some(refuted.into()),
+        anomaly: Some(anomaly.into()),
+        example: rows[1].stale_example.clone(),
+        clients_moved: refuted == "session",
+        ..Cell::not_tested(&row.contestant, &row.read_mode, title)
+    };
+    let first = match outcome {
+        Outcome::NotTested => Cell::not_tested("raft", "read-index", title),
+        _ => cell(&rows[0], outcome, "linearizable", "stale-read"),
+    };
+    comparison.scenarios = vec![Scenario {
+        name: "stalled-clock".into(),
+        title: title.into(),
+        description: title.into(),
+        cells: vec![
+            first,
+            cell(&rows[1], Outcome::Allowed, "session", "non-monotonic-reads"),
+        ],
+        runs: Vec::new(),
+    }];
+    comparison
+}
+
+#[test]
+fn the_matrix_leads_and_links_each_anomaly_to_its_counterexample() {
+    let comparison = with_scenario(Outcome::AssumptionBroken, "Stalled clock");
+    let page = comparison_page(&comparison);
+    assert!(page.find("<table class=\"matrix\">") < page.find("<ul class=\"sentences\">"));
+    for (row, anomaly) in [(1, "stale read"), (2, "non-monotonic reads")] {
+        assert!(page.contains(&format!("<a href=\"#counterexample-{row}-1\">{anomaly}</a>")));
+        assert!(page.contains(&format!("<div id=\"counterexample-{row}-1\"")));
+    }
+    assert!(page.contains("if drift is bounded"), "the CAP chart");
+    assert_eq!(
+        said(&comparison)[..2],
+        [
+            "Linearizable only while clock drift is bounded: raft (read-index). Stale in the stalled clock scenario. \
+             Median read: 2.1 ms. Available in a minority: 0 %.",
+            "Stale, and clients went back in time: raft (follower-local). A client that changes servers can see less \
+             than it saw or wrote before. Median read: 300 µs. Available in a minority: 100 %.",
+        ]
+    );
+}
+
+#[test]
+fn a_scenario_that_did_not_run_is_shown_with_its_reason_as_text() {
+    let page = comparison_page(&with_scenario(Outcome::NotTested, HOSTILE));
+    assert!(page.contains(">not tested<") && page.contains("<h3>Not tested</h3>"));
+    assert!(!page.contains("<script>alert") && !page.contains("<img"));
 }
 
 /// What is said at the top, without markup.

@@ -6,30 +6,37 @@
 //! ```
 //!
 //! Runs are paired: those of one seed and shape have the same schedule of faults, the same mix of requests, and the
-//! same number of clients. A comparison decides no verdict: the worst of its runs is its own.
+//! same number of clients. The scenarios follow in runs of their own. A comparison decides no verdict: the worst of its runs is its own.
 
 mod available;
 mod contestants;
 mod example;
+mod matrix;
 mod options;
 mod pacing;
 mod plan;
 mod play;
 mod pool;
+mod scenarios;
 mod table;
 
 pub use options::CompareOptions;
+pub use scenarios::Scenario;
+
+use std::time::Duration;
 
 use splitbrain_reports::comparison::{Comparison, Run, Setting, comparison_page};
-use splitbrain_reports::results::{ClaimVerdict, Results, RunVerdict};
+use splitbrain_reports::results::{ClaimVerdict, RunVerdict};
 
 use self::contestants::Entrant;
 use self::plan::{Plan, PlannedRun, Shape};
 use self::play::{Played, Player};
 use self::pool::Pool;
+use self::scenarios::{Column, Selection, Subject};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output;
+use crate::program::Stored;
 use crate::run;
 use crate::store::{self, ComparisonFolder, RunFolder};
 use crate::test_file::Test;
@@ -45,6 +52,7 @@ pub fn compare(options: &CompareOptions) -> Result<Exit> {
     output::note(&format!("seed {}", plan.seed));
     let started = Utc::now();
     let folder = ComparisonFolder::create(&plan.store, &plan.name, &started.compact(), plan.seed)?;
+    let selection = Selection::probe(&plan.scenarios)?;
     let player = Player::new()?;
     if let Some(time) = pacing::slowest(&plan, &player, &folder)? {
         output::note(&format!("faults are scaled to a failover time of {time}"));
@@ -66,9 +74,10 @@ pub fn compare(options: &CompareOptions) -> Result<Exit> {
             field.describe(planned)
         ));
         let played = player.play(planned, &folder.runs())?;
-        field.take(planned, played)?;
+        field.take(planned, &played)?;
     }
-    let comparison = field.finish(&started.readable())?;
+    let columns = selection.run(&field.subjects(), &player, &folder)?;
+    let comparison = field.finish(&started.readable(), columns)?;
     let json = serde_json::to_string(&comparison).expect("results are plain data") + "\n";
     RunFolder::write(&folder.json(), json.as_bytes())?;
     draw(&folder, &comparison)?;
@@ -90,6 +99,13 @@ fn draw(folder: &ComparisonFolder, comparison: &Comparison) -> Result<()> {
     let mut comparison = comparison.clone();
     for run in &mut comparison.runs {
         run.report = run.report.take().filter(is_there);
+    }
+    for scenario in &mut comparison.scenarios {
+        let examples = scenario.cells.iter_mut().flat_map(|cell| &mut cell.example);
+        let runs = scenario.runs.iter_mut().map(|run| &mut run.report);
+        for report in examples.map(|example| &mut example.report).chain(runs) {
+            *report = report.take().filter(is_there);
+        }
     }
     for row in comparison
         .settings
@@ -158,42 +174,29 @@ impl<'a> Field<'a> {
         )
     }
 
-    /// Takes a run into account that is over. One without results is told of, unless it is the first: then the host
-    /// allows none.
-    fn take(&mut self, planned: &PlannedRun, played: Played) -> Result<()> {
-        let Shape { voters, observers } = self.plan.shapes[planned.shape];
-        let mut run = Run {
-            contestant: self.plan.entrants[planned.entrant].label(),
-            voters: u64::from(voters),
-            observers: u64::from(observers),
-            seed: planned.test.seed,
-            verdict: RunVerdict::HarnessError,
-            reason: format!("the run produced no results; its output: {}", played.said),
-            report: None,
-            command: planned.test.command.clone(),
-            ok: 0,
-            faults_scheduled: planned.test.schedule.events.len() as u64,
-            faults_proven: 0,
-        };
-        let Some((results, path)) = played.left else {
+    /// Adds a finished run. One without results is reported, unless it is the first: then the host allows none.
+    fn take(&mut self, planned: &PlannedRun, played: &Played) -> Result<()> {
+        let voters = self.plan.shapes[planned.shape].voters;
+        let label = self.plan.entrants[planned.entrant].label();
+        let mut run = played.summary(&label, &planned.test, self.folder);
+        let Some(Stored { results, folder }) = &played.stored else {
             if self.runs.is_empty() {
                 return Err(Failure::host(format!(
                     "the first run produced no results; its output:\n{}",
-                    played.said
+                    played.stderr
                 )));
             }
             output::note(&run.reason);
             self.runs.push(run);
             return Ok(());
         };
-        let left = RunFolder::open(&path)?;
-        let report = self.relative(&left);
+        let left = RunFolder::open(folder)?;
+        let report = run.report.clone().unwrap_or_default();
         let pool = &mut self.pools[planned.shape][planned.entrant];
-        describe(&mut run, &results, report.clone());
         self.failovers_ms[planned.entrant].extend(results.failover_ms);
         // A run whose failover was slower than planned for has replaced some of its faults.
         let added = Test::read(&left.test_json())
-            .and_then(|test| pool.add(&test, usize::from(voters), &left, &results, &report));
+            .and_then(|test| pool.add(&test, usize::from(voters), &left, results, &report));
         if let Err(failure) = added {
             // The other runs are worth something without this one.
             run.verdict = RunVerdict::HarnessError;
@@ -222,14 +225,28 @@ impl<'a> Field<'a> {
         Ok(())
     }
 
-    /// Where the page of a run is, seen from the comparison's page.
-    fn relative(&self, run: &RunFolder) -> String {
-        let report = run.report();
-        let within = report.strip_prefix(self.folder.path()).unwrap_or(&report);
-        within.display().to_string()
+    /// The systems for the scenarios: those that served their clients under the shared faults.
+    fn subjects(&self) -> Vec<Subject<'a>> {
+        let plan = self.plan;
+        let subject = |(index, entrant): (usize, &'a Entrant)| {
+            let label = entrant.label();
+            self.runs
+                .iter()
+                .find(|run| run.contestant == label && run.ok > 0)?;
+            let runs = plan.runs.iter().filter(|run| run.entrant == index);
+            let observers = runs.clone().map(|run| plan.shapes[run.shape].observers).max()?;
+            let failover_ms = self.failovers_ms[index].iter().copied().reduce(f64::max);
+            Some(Subject {
+                entrant,
+                modes: entrant.modes_in(observers),
+                base: runs.min_by_key(|run| run.test.nodes.len())?,
+                failover: failover_ms.map(|ms| Duration::from_secs_f64(ms / 1e3)),
+            })
+        };
+        plan.entrants.iter().enumerate().filter_map(subject).collect()
     }
 
-    fn finish(self, started: &str) -> Result<Comparison> {
+    fn finish(self, started: &str, columns: Vec<Column>) -> Result<Comparison> {
         let Self {
             plan,
             pools,
@@ -239,7 +256,7 @@ impl<'a> Field<'a> {
             ..
         } = self;
         notes.extend(pacing::note(plan, failovers_ms));
-        let mut settings = Vec::new();
+        let (mut settings, mut of_shared_faults) = (Vec::new(), Vec::new());
         for (shape, of_shape) in plan.shapes.iter().zip(&pools) {
             let mut setting = Setting {
                 voters: u64::from(shape.voters),
@@ -248,7 +265,10 @@ impl<'a> Field<'a> {
                 updates: Vec::new(),
             };
             for pool in of_shape {
-                let rows = pool.rows()?;
+                if !columns.is_empty() {
+                    of_shared_faults.extend(pool.rows(&[])?);
+                }
+                let rows = pool.rows(&columns)?;
                 if !rows.is_empty() {
                     setting.rows.extend(rows);
                     setting.updates.push(pool.updates());
@@ -261,7 +281,7 @@ impl<'a> Field<'a> {
             .iter()
             .map(|run| run.test.schedule.events.len() as u64)
             .sum();
-        let (verdict, reason) = verdict(&runs, plan.runs.len(), faults_scheduled);
+        let (verdict, reason) = verdict(&runs, &columns, plan.runs.len(), faults_scheduled);
         Ok(Comparison {
             verdict,
             reason,
@@ -275,6 +295,7 @@ impl<'a> Field<'a> {
             contestants: plan.entrants.iter().map(|entrant| entrant.contestant()).collect(),
             settings,
             runs,
+            scenarios: scenarios::matrix(&of_shared_faults, faults_scheduled > 0, columns),
             configuration: configuration(plan),
             notes,
         })
@@ -318,21 +339,16 @@ fn configuration(plan: &Plan) -> Vec<(String, String)> {
         .collect()
 }
 
-fn describe(run: &mut Run, results: &Results, report: String) {
-    run.verdict = results.verdict;
-    run.reason.clone_from(&results.reason);
-    run.report = Some(report);
-    run.ok = results.ops.ok;
-    run.faults_scheduled = results.faults_scheduled as u64;
-    run.faults_proven = results.faults.iter().filter(|fault| fault.proven).count() as u64;
-}
-
 /// The worst verdict of all runs, which is unknown at best where some were never begun.
-fn verdict(runs: &[Run], planned: usize, faults: u64) -> (RunVerdict, String) {
-    let worst = runs.iter().max_by_key(|run| run.verdict);
+fn verdict(runs: &[Run], columns: &[Column], planned: usize, faults: u64) -> (RunVerdict, String) {
+    let all = || {
+        runs.iter()
+            .chain(columns.iter().flat_map(|column| &column.decisive))
+    };
+    let worst = all().max_by_key(|run| run.verdict);
     match worst {
         Some(run) if run.verdict > RunVerdict::Pass => {
-            let alike = runs.iter().filter(|other| other.verdict == run.verdict).count();
+            let alike = all().filter(|other| other.verdict == run.verdict).count();
             let more = match alike {
                 1 => String::new(),
                 n => format!(
@@ -357,12 +373,18 @@ fn verdict(runs: &[Run], planned: usize, faults: u64) -> (RunVerdict, String) {
             );
             (RunVerdict::Unknown, text)
         }
+        _ if columns.iter().any(|column| column.is_interrupted) => (
+            RunVerdict::Unknown,
+            "the comparison was interrupted during its scenarios".to_owned(),
+        ),
         _ => {
             let stakes = match faults {
-                0 => "; there were no faults: to compare behavior under faults, add --nemesis partition",
+                0 if all().count() == runs.len() => {
+                    "; there were no faults: to compare behavior under faults, add --nemesis partition"
+                }
                 _ => ", and every fault is verified to have taken effect",
             };
-            let text = match runs.len() {
+            let text = match all().count() {
                 1 => format!("every claim held{stakes}"),
                 runs => format!("every claim held in each of {runs} runs{stakes}"),
             };

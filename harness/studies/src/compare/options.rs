@@ -4,9 +4,11 @@ use std::path::PathBuf;
 
 use clap::Args;
 
+use super::scenarios::Scenario;
 use crate::catalog;
 use crate::config::completion;
 use crate::config::defaults::STORE_DEFAULT;
+use crate::failure::Failure;
 use crate::rerun;
 use crate::time_scale::stretch_for;
 use crate::units::{Concurrency, Span};
@@ -127,6 +129,19 @@ pub struct CompareOptions {
         help_heading = "Faults"
     )]
     pub schedule: Option<PathBuf>,
+    /// Scenarios that try to refute stronger models, in runs of their own [default: all, unless there is a --schedule or
+    /// no fault]
+    #[arg(
+        long = "scenario",
+        visible_alias = "scenarios",
+        value_name = "SCENARIO,…",
+        value_delimiter = ',',
+        help_heading = "Faults"
+    )]
+    pub scenarios: Vec<Scenario>,
+    /// Run no scenarios
+    #[arg(long, conflicts_with = "scenarios", help_heading = "Faults")]
+    pub no_scenarios: bool,
     /// How long the slowest system takes to fail over; faults scale with it [default: from the system files, or measured]
     #[arg(long, value_name = "TIME", help_heading = "Faults")]
     pub failover_time: Option<Span>,
@@ -178,6 +193,32 @@ impl CompareOptions {
         self.time_limit.or(is_fast.then_some(TIME_LIMIT_DEFAULT))
     }
 
+    /// The selected scenarios, in their usual order.
+    ///
+    /// # Errors
+    /// [`Failure::Usage`] if some are named for a workload other than registers.
+    pub(super) fn selected_scenarios(
+        &self,
+        has_registers: bool,
+        has_faults: bool,
+    ) -> Result<Vec<Scenario>, Failure> {
+        if !has_registers && !self.scenarios.is_empty() {
+            return Err(Failure::Usage(format!(
+                "scenarios need the workload register, not {}; omit --scenario or --workload",
+                self.workload
+            )));
+        }
+        let selects_all = self.scenarios.is_empty()
+            && !self.no_scenarios
+            && has_registers
+            && has_faults
+            && self.schedule.is_none();
+        let all = Scenario::ALL.into_iter();
+        Ok(all
+            .filter(|it| selects_all || self.scenarios.contains(it))
+            .collect())
+    }
+
     /// The systems that are meant.
     pub(super) fn system_names(&self) -> Vec<String> {
         let named = [self.named.as_slice(), &self.systems].concat();
@@ -218,6 +259,8 @@ impl CompareOptions {
             Some(path) => add("schedule", Some(path.display().to_string())),
             None => add("nemesis", list(&self.nemesis)),
         }
+        let scenarios: Vec<String> = self.scenarios.iter().map(|it| it.name().to_owned()).collect();
+        add("scenario", list(&scenarios));
         add("failover-time", self.failover_time.map(|time| time.to_string()));
         add("time-limit", self.load_time().map(|time| time.to_string()));
         add("runs", Some(self.repeat.to_string()));
@@ -225,6 +268,6 @@ impl CompareOptions {
         let store = self.store.display().to_string();
         add("store", (store != STORE_DEFAULT).then_some(store));
         add("seed", Some(seed.to_string()));
-        rerun::line("compare", &arguments)
+        rerun::line("compare", &arguments) + if self.no_scenarios { " --no-scenarios" } else { "" }
     }
 }

@@ -72,8 +72,8 @@ fn measure(
     // Only the measurement is of use. Whatever else is wrong with the system shows in the runs that count.
     let _ = (fs::remove_dir_all(&store), fs::remove_file(&file));
     Ok(played?
-        .left
-        .and_then(|(results, _)| calibrate::failover_time(&results)))
+        .stored
+        .and_then(|stored| calibrate::failover_time(&stored.results)))
 }
 
 /// A note with the median of each system's failover times, if there are at least two systems with any.

@@ -6,6 +6,7 @@ use splitbrain_systems::{ReadModeInfo, System};
 
 use super::contestants::{Entrant, contestants};
 use super::options::CompareOptions;
+use super::scenarios::Scenario;
 use crate::catalog;
 use crate::claims;
 use crate::config;
@@ -37,6 +38,8 @@ pub(super) struct Plan {
     pub(super) shapes: Vec<Shape>,
     /// In the order in which they are run: the runs of a pair, which share a shape and a seed, follow each other.
     pub(super) runs: Vec<PlannedRun>,
+    /// Their runs are planned later, because they depend on the measured failover times.
+    pub(super) scenarios: Vec<Scenario>,
 }
 
 /// A shape of the cluster.
@@ -157,7 +160,9 @@ impl CompareOptions {
                 runs.extend(paced.runs_of(&entrants, (shape, *of_shape), seed)?);
             }
         }
+        let has_faults = runs.iter().any(|run| !run.test.schedule.events.is_empty());
         Ok(Plan {
+            scenarios: self.selected_scenarios(workload.ops.is_none(), has_faults)?,
             name,
             seed,
             command: self.command(seed),
@@ -446,6 +451,8 @@ mod tests {
     fn the_command_of_a_comparison_gives_the_same_comparison() {
         for line in [
             "--systems raft,raft --seed 7",
+            "--systems raft --no-scenarios",
+            "--systems raft --scenario restart",
             "--systems raft --read-modes lease,log --nodes 3 --nemesis kill,pause --repeat 2 --seed 1 --name mine",
             "--systems raft --mix read=1,write=2 --keys 9 --op-timeout 300ms --rate 50 --seed 4 --concurrency 4n",
         ] {
@@ -556,6 +563,21 @@ mod tests {
             modes("--systems zab --nodes 3 --observers 1 --read-modes observer-local"),
             ["zab observer-local"]
         );
+    }
+
+    #[test]
+    fn scenarios_accompany_random_faults_on_registers() {
+        let scenarios = |line: &str| plan(&format!("raft --nodes 3 {line}")).map(|plan| plan.scenarios);
+        assert_eq!(scenarios("").unwrap(), Scenario::ALL);
+        for line in ["--nemesis none", "--workload set", "--no-scenarios"] {
+            assert_eq!(scenarios(line).unwrap(), [], "{line}");
+        }
+        assert_eq!(
+            scenarios("--nemesis none --scenario restart,idle-leader").unwrap(),
+            [Scenario::IdleLeader, Scenario::Restart]
+        );
+        let failure = scenarios("--workload set --scenario restart").unwrap_err();
+        assert!(failure.to_string().contains("need the workload register"));
     }
 
     #[test]

@@ -1,30 +1,68 @@
-//! Carrying out the runs of a comparison, one after the other.
+//! Executes the runs of a comparison as child processes.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
-use splitbrain_reports::results::Results;
+use splitbrain_reports::comparison::Run;
+use splitbrain_reports::results::RunVerdict;
 use tokio::runtime::{self, Runtime};
 use tokio::sync::watch;
+use tokio::task::JoinSet;
 
 use super::plan::PlannedRun;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
-use crate::program::{last_words, parse_json, this_program};
+use crate::program::{Stored, last_words, this_program, wait};
 use crate::rerun;
 use crate::run::interrupt;
+use crate::store::{ComparisonFolder, RunFolder};
+use crate::test_file::Test;
 
-/// A run that is over.
+/// A finished run.
 #[derive(Debug)]
 pub(super) struct Played {
-    /// What it found, and the folder that it left.
-    pub(super) left: Option<(Results, PathBuf)>,
-    /// What it said at the end, where it found nothing.
-    pub(super) said: String,
+    /// Its results and its directory, if it produced any.
+    pub(super) stored: Option<Stored>,
+    /// The last lines of its standard error.
+    pub(super) stderr: String,
 }
 
-/// Carries out runs, and passes signals on to them.
+impl Played {
+    /// Its entry in `comparison.json`.
+    pub(super) fn summary(&self, contestant: &str, test: &Test, comparison: &ComparisonFolder) -> Run {
+        let mut run = Run {
+            contestant: contestant.to_owned(),
+            voters: test.layout().voters as u64,
+            observers: if test.own_system.is_some() {
+                0
+            } else {
+                test.observers as u64
+            },
+            seed: test.seed,
+            verdict: RunVerdict::HarnessError,
+            reason: format!("the run produced no results; its output: {}", self.stderr),
+            report: None,
+            command: test.command.clone(),
+            ok: 0,
+            faults_scheduled: test.schedule.events.len() as u64,
+            faults_proven: 0,
+        };
+        if let Some(Stored { results, folder }) = &self.stored {
+            run.verdict = results.verdict;
+            run.reason.clone_from(&results.reason);
+            run.report = RunFolder::open(folder).ok().map(|directory| {
+                let report = directory.report();
+                let relative = report.strip_prefix(comparison.path()).unwrap_or(&report);
+                relative.display().to_string()
+            });
+            run.ok = results.ops.ok;
+            run.faults_scheduled = results.faults_scheduled as u64;
+            run.faults_proven = results.faults.iter().filter(|fault| fault.proven).count() as u64;
+        }
+        run
+    }
+}
+
+/// Executes runs, and forwards signals to them.
 pub(super) struct Player {
     runtime: Runtime,
     interrupts: watch::Receiver<Option<Exit>>,
@@ -32,7 +70,7 @@ pub(super) struct Player {
 
 impl Player {
     /// # Errors
-    /// [`Failure::Host`] if signals cannot be listened for.
+    /// [`Failure::Host`] if the signal handlers cannot be installed.
     pub(super) fn new() -> Result<Self> {
         let runtime = runtime::Builder::new_current_thread().enable_all().build();
         let runtime = runtime.map_err(|error| Failure::host(format!("starting the runtime: {error}")))?;
@@ -42,57 +80,69 @@ impl Player {
         Ok(Self { runtime, interrupts })
     }
 
-    /// The exit code of the first signal, if one came.
+    /// The exit code of the first signal, if there was one.
     pub(super) fn interrupted(&self) -> Option<Exit> {
         *self.interrupts.borrow()
     }
 
-    /// Carries out a run, which is kept in the store `runs`. A signal heals and ends it, and what it found until then
-    /// is its result.
+    /// Executes one run, which is kept in `store`. After a signal it heals its faults, and reports what it has found.
     ///
     /// # Errors
     /// [`Failure::Host`] if it cannot be started.
-    pub(super) fn play(&self, run: &PlannedRun, runs: &Path) -> Result<Played> {
+    pub(super) fn play(&self, run: &PlannedRun, store: &Path) -> Result<Played> {
+        self.runtime.block_on(async { self.start(run, store)?.await })
+    }
+
+    /// Executes the runs, `jobs` at a time. After a signal, the remaining ones are not started and have no result.
+    ///
+    /// # Errors
+    /// [`Failure::Host`] if one cannot be started.
+    pub(super) fn play_all(
+        &self,
+        runs: &[PlannedRun],
+        store: &Path,
+        jobs: usize,
+    ) -> Result<Vec<Option<Played>>> {
+        self.runtime.block_on(async {
+            let mut played: Vec<Option<Played>> = runs.iter().map(|_| None).collect();
+            let (mut waiting, mut running) = (runs.iter().enumerate(), JoinSet::new());
+            loop {
+                while running.len() < jobs
+                    && self.interrupted().is_none()
+                    && let Some((index, run)) = waiting.next()
+                {
+                    let child = self.start(run, store)?;
+                    running.spawn(async move { (index, child.await) });
+                }
+                let Some(ended) = running.join_next().await else {
+                    return Ok(played);
+                };
+                let (index, result) =
+                    ended.map_err(|error| Failure::host(format!("watching a run: {error}")))?;
+                played[index] = Some(result?);
+            }
+        })
+    }
+
+    fn start(&self, run: &PlannedRun, store: &Path) -> Result<impl Future<Output = Result<Played>> + use<>> {
         let mut test = run.test.clone();
-        test.store = runs.to_owned();
-        let mut command = this_program()?;
+        test.store = store.to_owned();
+        let mut command = tokio::process::Command::from(this_program()?);
         command.args(["run", "--json"]);
         for (flag, value) in rerun::arguments(&test, run.all_read_modes) {
             command.arg(format!("--{flag}={value}"));
         }
-        let output = self
-            .runtime
-            .block_on(self.wait(command.into()))
-            .map_err(|error| Failure::host(format!("cannot start a run: {error}")))?;
-        let results: Option<Results> = parse_json(&output.stdout);
-        let folder = runs.join("latest").canonicalize().ok();
-        Ok(Played {
-            left: results.zip(folder),
-            said: last_words(&output.stderr),
+        // In this process group, Ctrl-C would reach the run twice, and the second signal ends it without results.
+        let child = command.process_group(0).spawn();
+        let child = child.map_err(|error| Failure::host(format!("cannot start a run: {error}")))?;
+        let interrupts = self.interrupts.clone();
+        Ok(async move {
+            let output = wait(child, interrupts).await.0;
+            let output = output.map_err(|error| Failure::host(format!("waiting for a run: {error}")))?;
+            Ok(Played {
+                stored: Stored::parse(&output.stdout),
+                stderr: last_words(&output.stderr),
+            })
         })
-    }
-
-    async fn wait(&self, mut command: tokio::process::Command) -> std::io::Result<std::process::Output> {
-        // A group of its own: Ctrl-C would else reach the run twice, which is to stop hard.
-        let child = command.process_group(0).spawn()?;
-        let pid = child
-            .id()
-            .and_then(|id| i32::try_from(id).ok())
-            .map(Pid::from_raw);
-        let mut interrupts = self.interrupts.clone();
-        let output = child.wait_with_output();
-        tokio::pin!(output);
-        tokio::select! {
-            output = &mut output => return output,
-            signal = interrupts.wait_for(Option::is_some) => {
-                let is_end = matches!(signal.map(|exit| *exit), Ok(Some(Exit::Terminated)));
-                let signal = if is_end { Signal::SIGTERM } else { Signal::SIGINT };
-                if let Some(pid) = pid {
-                    // It may have ended by itself just now.
-                    let _ = kill(pid, signal);
-                }
-            }
-        }
-        output.await
     }
 }

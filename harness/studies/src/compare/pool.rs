@@ -6,16 +6,18 @@ use splitbrain_checker::consistency::{Consistency, Models};
 use splitbrain_checker::history::{Action, History, Op, Outcome, ReadModeId, VersionScope};
 use splitbrain_checker::linearizable::Options;
 use splitbrain_checker::staleness::{Staleness, staleness};
-use splitbrain_reports::comparison::{Example, Row, Updates};
+use splitbrain_reports::comparison::{Example, Outcome as CellOutcome, Row, Updates};
 use splitbrain_reports::results::{Claim, ClaimVerdict, Counterexample, LatencyMs, Results};
 
 use super::available::{Counts, NearCuts};
 use super::example;
+use super::scenarios::{Column, Observation};
 use crate::check::RunHistory;
 use crate::check::anomaly_names::claims_the_newest;
 use crate::check::long::Long;
 use crate::check::lost::{Lost, lost};
 use crate::check::results;
+use crate::check::sessions::{clients_moved, is_reportable};
 use crate::config::defaults::OK_OPS_MIN;
 use crate::failure::{Failure, Result};
 use crate::load::Latencies;
@@ -69,6 +71,7 @@ struct Judged {
     versions: VersionScope,
     /// Whether no two writes may share a version.
     must_differ: bool,
+    clients_moved: bool,
 }
 
 impl Pool {
@@ -112,11 +115,14 @@ impl Pool {
         };
         let (file, scope, must_differ) = (folder.history(), test.versions()?, test.own_system.is_none());
         let (mut near_cuts, mut ok_reads) = (NearCuts::default(), vec![0; self.modes.len()]);
-        let mut versions = VersionScope::default();
+        let (mut versions, mut have_moved) = (VersionScope::default(), vec![false; self.modes.len()]);
         let mut add_part = |recorded: &History| {
             let ordered = Ordered::new(recorded, scope, must_differ);
             versions = ordered.versions.unwrap_or_default();
             near_cuts.add(&cuts, recorded);
+            for (mode, have_moved) in have_moved.iter_mut().enumerate() {
+                *have_moved = *have_moved || clients_moved(recorded, &[mode]);
+            }
             self.add_ops(test, &ordered.history, versions, &mut ok_reads);
             if self.is_of_registers {
                 self.add_staleness(&ordered.history, &results.claims, &example);
@@ -159,6 +165,7 @@ impl Pool {
                 check_time_limit: test.check_time_limit,
                 versions,
                 must_differ,
+                clients_moved: have_moved[index],
             });
         }
         Ok(())
@@ -222,19 +229,33 @@ impl Pool {
         }
     }
 
-    /// A row for each read mode that was judged at all.
+    /// A row for each read mode that was checked at all. The scenarios count only for its verdict and its strongest model.
     ///
     /// # Errors
     /// [`Failure::Host`] if a history has to be read again, and cannot be.
-    pub(super) fn rows(&self) -> Result<Vec<Row>> {
+    pub(super) fn rows(&self, columns: &[Column]) -> Result<Vec<Row>> {
         let judged = |(_, mode): &(usize, &ModePool)| !mode.judged.is_empty();
         let modes = self.modes.iter().enumerate().filter(judged);
-        modes.map(|(index, mode)| self.row(index, mode)).collect()
+        modes
+            .map(|(index, mode)| self.row(index, mode, columns))
+            .collect()
     }
 
-    fn row(&self, index: usize, mode: &ModePool) -> Result<Row> {
+    fn row(&self, index: usize, mode: &ModePool, columns: &[Column]) -> Result<Row> {
         let claim = &mode.judged[0].claim;
-        let (verdict, reason) = verdict(&mode.judged);
+        let (mut verdict, mut reason) = verdict(&mode.judged);
+        let mut scenarios = Vec::new();
+        for column in columns {
+            let observation = column.observation(&self.label, &claim.read_mode);
+            let violation = observation.filter(|it| it.cell.outcome == CellOutcome::Violation);
+            if let Some(Observation { cell, .. }) = violation.filter(|_| verdict != ClaimVerdict::Invalid) {
+                verdict = ClaimVerdict::Invalid;
+                reason = format!("in the scenario {}: {}", column.scenario.name(), cell.reason);
+            }
+            scenarios.extend(observation);
+        }
+        let have_moved = mode.judged.iter().any(|run| run.clients_moved)
+            || scenarios.iter().any(|it| it.cell.clients_moved);
         let reads = &mode.staleness.reads;
         let ms: Vec<f64> = reads.iter().map(|read| read.ms_behind()).collect();
         let versions: Vec<f64> = reads.iter().map(|read| read.versions_behind as f64).collect();
@@ -245,8 +266,10 @@ impl Pool {
             promise: claim.promise.clone(),
             verdict,
             reason,
+            anomaly: mode.judged.iter().find_map(|run| run.claim.anomaly.clone()),
+            clients_moved: have_moved,
             strongest_model: match self.is_of_registers {
-                true => strongest(&mode.judged)?.map(|model| model.name().to_owned()),
+                true => strongest(&mode.judged, &scenarios, have_moved)?.map(|model| model.name().to_owned()),
                 false => (verdict == ClaimVerdict::Valid).then(|| claim.claim.clone()),
             },
             staleness: results::figures(&mode.staleness),
@@ -283,52 +306,50 @@ fn verdict(judged: &[Judged]) -> (ClaimVerdict, String) {
     (ClaimVerdict::Valid, format!("held in {runs}, over {reads} reads"))
 }
 
-/// The strongest model that held in every run with enough reads to tell; none where none had. Models of different
-/// runs need not imply each other, so where runs differ, the weaker ones are checked again.
-fn strongest(judged: &[Judged]) -> Result<Option<Consistency>> {
-    let told: Vec<(&Judged, Option<Consistency>)> = judged
-        .iter()
+/// The strongest model that held in every scenario, and in every run with enough reads; none if no run had enough.
+fn strongest(judged: &[Judged], scenarios: &[&Observation], have_moved: bool) -> Result<Option<Consistency>> {
+    let runs: Vec<&Judged> = (judged.iter())
         .filter(|run| run.claim.staleness.reads >= OK_OPS_MIN)
-        .map(|run| {
-            (
-                run,
-                run.claim
-                    .strongest_model
-                    .as_deref()
-                    .and_then(|name| name.parse().ok()),
-            )
-        })
         .collect();
-    let Some(weakest) = told.iter().map(|(_, model)| *model).reduce(weaker).flatten() else {
+    let Some(first) = runs.first() else {
         return Ok(None);
     };
-    for candidate in Consistency::ALL.into_iter().filter(|model| *model >= weakest) {
-        let mut holds_in_all = true;
-        for (run, known) in &told {
-            holds_in_all = holds_in_all && (*known == Some(candidate) || run.holds(candidate)?);
+    let is_candidate = |model: &Consistency| {
+        let mut of_scenarios = scenarios
+            .iter()
+            .filter_map(|observation| observation.held.as_ref());
+        is_reportable(*model, &first.claim.claim, have_moved) && of_scenarios.all(|held| held.contains(model))
+    };
+    'candidates: for candidate in Consistency::ALL.into_iter().filter(is_candidate) {
+        // What the results already show saves reading a history.
+        if runs.iter().any(|run| run.known(candidate) == Some(false)) {
+            continue;
         }
-        if holds_in_all {
-            return Ok(Some(candidate));
+        for run in runs.iter().filter(|run| run.known(candidate).is_none()) {
+            if !run.holds(candidate)? {
+                continue 'candidates;
+            }
         }
+        return Ok(Some(candidate));
     }
     Ok(None)
 }
 
-/// The later in the order of all models; a run in which none held has the last word.
-fn weaker(a: Option<Consistency>, b: Option<Consistency>) -> Option<Consistency> {
-    a.zip(b).map(|(a, b)| a.max(b))
-}
-
 impl Judged {
-    /// Whether the run's part of this mode certainly satisfies `model`.
+    /// Whether the run's part of this mode certainly satisfies `model`, if its results show that.
+    fn known(&self, model: Consistency) -> Option<bool> {
+        let strongest = self.claim.strongest_model.as_ref();
+        let Some(strongest) = strongest.and_then(|name| name.parse::<Consistency>().ok()) else {
+            return Some(false);
+        };
+        let was_rejected = model < strongest && is_reportable(model, &self.claim.claim, self.clients_moved);
+        (strongest.implies(model) || was_rejected).then_some(!was_rejected)
+    }
+
+    /// The same by its history; `false` if that is too long to load.
     fn holds(&self, model: Consistency) -> Result<bool> {
         let Some(history) = &self.history else {
-            let strongest = self
-                .claim
-                .strongest_model
-                .as_ref()
-                .and_then(|name| name.parse::<Consistency>().ok());
-            return Ok(strongest.is_some_and(|strongest| strongest.implies(model)));
+            return Ok(false);
         };
         let parsed = compaction::read_history(history).map_err(|error| Failure::host(error.to_string()))?;
         let options = Options {
@@ -366,6 +387,7 @@ fn ccdf(mut values: Vec<f64>) -> Vec<(f64, f64)> {
 
 #[cfg(test)]
 mod tests {
+    use splitbrain_reports::comparison::Cell;
     use splitbrain_reports::results::StalenessFigures;
 
     use super::*;
@@ -397,6 +419,7 @@ mod tests {
             check_time_limit: Span::seconds(1),
             versions: VersionScope::AllKeys,
             must_differ: true,
+            clients_moved: true,
         }
     }
 
@@ -425,7 +448,7 @@ mod tests {
     #[test]
     fn runs_that_agree_need_no_second_look() {
         let model = |name| judged(1, ClaimVerdict::Valid, 50, name);
-        let strongest = |runs: &[Judged]| strongest(runs).unwrap();
+        let strongest = |runs: &[Judged]| strongest(runs, &[], true).unwrap();
         let local = model(Some("monotonic-per-node"));
         assert_eq!(
             strongest(&[local.clone(), local.clone()]),
@@ -442,12 +465,29 @@ mod tests {
     }
 
     #[test]
+    fn a_scenario_lowers_the_strongest_model() {
+        let runs = [judged(1, ClaimVerdict::Valid, 50, Some("linearizable"))];
+        let stale = Observation {
+            cell: Cell::not_tested("raft", "lease", ""),
+            held: Some(Consistency::ALL[2..].to_vec()),
+        };
+        let strongest = |scenario, have_moved| strongest(&runs, &[scenario], have_moved).unwrap();
+        assert_eq!(strongest(&stale, true), Some(Consistency::OrderedSequential));
+        assert_eq!(strongest(&stale, false), Some(Consistency::MonotonicPerNode));
+        let excused = Observation {
+            held: None,
+            ..stale.clone()
+        };
+        assert_eq!(strongest(&excused, false), Some(Consistency::Linearizable));
+    }
+
+    #[test]
     fn where_runs_differ_the_histories_are_asked() {
         let runs = [
-            judged(1, ClaimVerdict::Valid, 50, Some("linearizable")),
+            judged(1, ClaimVerdict::Valid, 50, Some("regular")),
             judged(2, ClaimVerdict::Valid, 50, Some("ordered-sequential")),
         ];
-        let failure = strongest(&runs).unwrap_err().to_string();
+        let failure = strongest(&runs, &[], true).unwrap_err().to_string();
         assert!(failure.contains("nowhere"), "{failure}");
     }
 

@@ -3,9 +3,12 @@
 use std::path::Path;
 
 use splitbrain_collections::SortedSet;
-use splitbrain_reports::comparison::{Availability, Comparison, Row, SLOTS_MIN, Setting, Slots, Updates};
+use splitbrain_reports::comparison::{
+    Availability, Comparison, Row, SLOTS_MIN, Setting, Slots, Updates, model_held,
+};
 use splitbrain_reports::results::{ClaimVerdict, LatencyMs};
 
+use super::matrix;
 use crate::output::{Table, claim_glyph, paragraph, plural, run_badge, wrap};
 
 /// What the columns of the tables mean: those that only registers have, and the others.
@@ -23,6 +26,7 @@ pub(super) fn text(comparison: &Comparison, page: &Path, width: usize) -> String
         wrap(&title(comparison), width.saturating_sub(BADGE_WIDTH)),
         wrap(&comparison.reason, width)
     );
+    text += &matrix::text(comparison, width);
     for setting in &comparison.settings {
         let of_registers = if setting.tells_staleness() {
             LEGEND_OF_REGISTERS
@@ -43,7 +47,11 @@ pub(super) fn text(comparison: &Comparison, page: &Path, width: usize) -> String
             );
         }
     }
-    text += &format!("\nConclusion\n{}", conclusion(comparison, width));
+    text += "\n";
+    // The findings below the matrix replace it.
+    if comparison.scenarios.is_empty() {
+        text += &format!("Conclusion\n{}", conclusion(comparison, width));
+    }
     for note in &comparison.notes {
         text += &paragraph(note, 2, width);
     }
@@ -134,7 +142,8 @@ fn cells(row: &Row, tells_staleness: bool) -> Vec<String> {
     let mut cells = vec![name, row.claim.clone()];
     if tells_staleness {
         cells.extend([
-            row.strongest_model.clone().unwrap_or_else(|| "none".to_owned()),
+            (row.strongest_model.as_deref())
+                .map_or_else(|| "none".to_owned(), |model| model_held(model, row.clients_moved)),
             format!("{:.0}", row.staleness.stale_per_million),
             millis(row.staleness.ms_behind_max),
         ]);
@@ -248,7 +257,9 @@ mod tests {
             promise: String::new(),
             verdict: ClaimVerdict::Valid,
             reason: String::new(),
+            anomaly: None,
             strongest_model: Some(held.into()),
+            clients_moved: false,
             staleness: StalenessFigures {
                 stale_per_million: 120_635.4,
                 ms_behind_max: 4798.8,
@@ -328,6 +339,7 @@ mod tests {
                 updates: vec![updates],
             }],
             runs: vec![run],
+            scenarios: Vec::new(),
             configuration: Vec::new(),
             notes: Vec::new(),
         }

@@ -21,6 +21,7 @@ fn start(store: &TempDir, args: &[&str]) -> Child {
         "--nodes",
         "3",
         "--rate=300",
+        "--no-scenarios",
         "--store",
         store.path().to_str().unwrap(),
     ];

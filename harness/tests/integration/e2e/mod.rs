@@ -18,6 +18,7 @@ mod nightly;
 mod processes;
 mod robustness;
 mod runs;
+mod scenarios;
 mod sessions;
 mod shrink;
 mod suites;

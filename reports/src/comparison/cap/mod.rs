@@ -6,7 +6,9 @@ mod drawing;
 use splitbrain_checker::consistency::Consistency;
 
 use self::drawing::{Dot, Kind};
+use super::matrix::is_session_model;
 use super::results::{SLOT_MS, SLOTS_MIN};
+use super::scenarios::Outcome;
 use super::summary::{Line, Summary, names};
 use crate::format::{duration_ms, quantity};
 use crate::results::ClaimVerdict;
@@ -14,7 +16,7 @@ use crate::results::ClaimVerdict;
 /// How to read the chart.
 const CAPTION: &str = "Each mark is a read mode, and all were tested under the same faults. The horizontal axis is the share \
      of time in which nodes partitioned from the majority responded. The vertical axis is the strongest \
-     consistency model that held. Within each model, read modes are sorted fastest first and labeled with \
+     consistency model that held in every run and scenario. Within each model, read modes are sorted fastest first and labeled with \
      their median latency and the share of reads that returned an outdated value. A test cannot prove a \
      model, so a read mode may look stronger than it is.";
 
@@ -59,8 +61,12 @@ fn dot(line: &Line<'_>) -> Dot {
     };
     let is_better_than_its_claim =
         kind == Kind::Kept && mode.is_linearizable() && mode.claim != Consistency::Linearizable.name();
+    let needs_clocks = (line.cells.iter()).any(|view| view.cell.outcome == Outcome::AssumptionBroken);
+    let is_per_connection = mode.held.as_deref().is_some_and(is_session_model) && !mode.clients_moved;
     let details = [
         judged,
+        needs_clocks.then(|| "if drift is bounded".to_owned()),
+        is_per_connection.then(|| "per connection".to_owned()),
         (mode.reads > 0).then(|| line.median.clone()),
         (mode.stale_reads > 0).then(|| format!("{} stale", percent(mode.stale_reads, mode.reads))),
         is_better_than_its_claim.then(|| "claims less".to_owned()),

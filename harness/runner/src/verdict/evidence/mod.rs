@@ -23,6 +23,8 @@ pub use service::{note, quiet_ops};
 /// The name of the condition that a fault at the leader caused a failover.
 pub const FAILOVER: &str = "failover";
 
+/// The name of the condition that every fault met its trigger.
+pub const TRIGGERS_FIRED: &str = "triggers-fired";
 /// The name of the condition that the final reads succeeded.
 pub const FINAL_READS: &str = "final-reads";
 /// The name of the condition that the test suite ran to its end.
@@ -57,7 +59,7 @@ impl Observed<'_> {
             "raise `within-ms`, or correct the trigger, whose patterns have only the wildcards * and ?; with --coverage, sights.json lists the file operations of each node".to_owned()
         };
         Some(condition(
-            "triggers-fired",
+            TRIGGERS_FIRED,
             "every fault met its trigger",
             &problems,
             advice,

@@ -1,0 +1,223 @@
+//! The runs of a scenario for one system, or the reasons why it cannot have them.
+
+use std::path::Path;
+use std::time::Duration;
+
+use splitbrain_nemesis::node::Node;
+use splitbrain_systems::{Asked, Clocks, ReadModeInfo};
+
+use super::definition::{Scenario, Script};
+use crate::catalog;
+use crate::compare::contestants::Entrant;
+use crate::compare::plan::PlannedRun;
+use crate::config;
+use crate::failure::Result;
+use crate::options::RunOptions;
+use crate::schedule_file;
+use crate::store::RunFolder;
+use crate::time_scale::{Failover, TimeScale};
+use crate::units::{Concurrency, Span};
+use crate::workload::Weights;
+
+/// Requests per second for each read mode, and their bounds in total. A system's own limit applies too.
+const RATE_PER_MODE: f64 = 100.0;
+const RATE_MIN: f64 = 200.0;
+const RATE_MAX: f64 = 400.0;
+const MIX: Weights = Weights {
+    read: 4,
+    write: 1,
+    cas: 0,
+};
+/// A request to a faulty node blocks its client. With so many, some are still free when a new leader takes over.
+const CLIENTS_MIN: usize = 48;
+/// Fewer clients send more requests each, so that one of them visits several nodes during a fault.
+const MOVING_CLIENTS_PER_NODE: usize = 2;
+const MOVE_EVERY: Span = Span::millis(50);
+/// Clients can move only if there are two nodes of their kind.
+const OBSERVERS: u16 = 2;
+/// The bounds of the number of writes that end a fault.
+const ACKS_MIN: f64 = 5.0;
+const ACKS_MAX: f64 = 50.0;
+/// How often a scenario deposes the leader, unless each failover is slow. A slow one leaves more time for a stale read anyway.
+const FAILOVERS: usize = 3;
+const SLOW_FAILOVER: Duration = Duration::from_secs(5);
+const WITHIN_MIN: Duration = Duration::from_secs(10);
+const REST_MIN: Duration = Duration::from_millis(500);
+
+/// A system, with what its runs under random faults have shown.
+pub(in crate::compare) struct Subject<'a> {
+    pub(in crate::compare) entrant: &'a Entrant,
+    /// The read modes that those runs compared.
+    pub(in crate::compare) modes: Vec<&'static ReadModeInfo>,
+    /// The one with the smallest cluster, whose size, options and seed the scenarios use.
+    pub(in crate::compare) base: &'a PlannedRun,
+    /// Its longest measured failover time.
+    pub(in crate::compare) failover: Option<Duration>,
+}
+
+/// Read modes that are tested in one run.
+pub(super) type Group = Vec<&'static ReadModeInfo>;
+
+impl Subject<'_> {
+    /// Divides the read modes into the runs of a scenario.
+    pub(super) fn groups(&self, scenario: Scenario) -> Vec<Group> {
+        let mut groups: Vec<Group> = Vec::new();
+        for mode in &self.modes {
+            let fits = |group: &&mut Group| match scenario {
+                // The reads of another mode may go through the log, and the leader would not be idle.
+                Scenario::IdleLeader => false,
+                Scenario::StalledClock if group[0].trusts_clocks != mode.trusts_clocks => false,
+                _ => group[0].asked == mode.asked,
+            };
+            match groups.iter_mut().find(fits) {
+                Some(group) => group.push(mode),
+                None => groups.push(vec![mode]),
+            }
+        }
+        groups
+    }
+
+    /// Why a failover cannot be required of the system, if that is so.
+    fn without_failover(&self, scale: &TimeScale) -> Option<&'static str> {
+        match scale.failover {
+            Failover::Never if !self.entrant.system.properties().has_leader => Some("it reports no leader"),
+            Failover::Never => Some("no other node can take over from its leader"),
+            Failover::Unstated if self.failover.is_none() => Some(
+                "no failover happened under the random faults; if it has one, set `failover = true` in its file",
+            ),
+            Failover::Unstated | Failover::Expected => None,
+        }
+    }
+
+    /// Why the system cannot run the scenario with these read modes, if that is so.
+    ///
+    /// # Errors
+    /// If its file states an invalid time.
+    pub(super) fn obstacle(&self, scenario: Scenario, group: &Group) -> Result<Option<&'static str>> {
+        let (test, properties) = (&self.base.test, self.entrant.system.properties());
+        let on_observers = group[0].asked == Asked::Observers;
+        Ok(if test.layout().voters < 2 && !on_observers {
+            Some("it has a single node")
+        } else if on_observers && properties.driver.has_isolation_levels() {
+            Some("its standbys accept no writes")
+        } else if !scenario.needs_failover() {
+            None
+        } else if on_observers {
+            Some("these clients do not use the leader")
+        } else if scenario == Scenario::StalledClock && properties.clocks != Clocks::Orders {
+            Some("Splitbrain cannot stall its monotonic clock")
+        } else {
+            self.without_failover(&TimeScale::of(test)?)
+        })
+    }
+
+    /// Writes the schedule of a scenario into `directory`, and returns the run of these read modes.
+    ///
+    /// # Errors
+    /// If the schedule cannot be written, or the run is invalid.
+    pub(super) fn run(&self, scenario: Scenario, group: &Group, directory: &Path) -> Result<PlannedRun> {
+        let (system, test) = (self.entrant.system, &self.base.test);
+        let (voters, on_observers) = (test.layout().voters, group[0].asked == Asked::Observers);
+        let properties = system.properties();
+        let rate = (RATE_PER_MODE * group.len() as f64).clamp(RATE_MIN, RATE_MAX);
+        let rate = rate.min(properties.rate_max).min(test.rate.unwrap_or(f64::MAX));
+        let schedule = scenario.schedule(&self.script(on_observers, rate)?);
+        let name = format!(
+            "{}-{}-{}",
+            self.entrant.file_name(),
+            scenario.name(),
+            plain(group[0].name)
+        );
+        let file = directory.join(format!("{name}.toml"));
+        RunFolder::write(
+            &file,
+            schedule_file::recorded(&schedule, &[], test.first_node()).as_bytes(),
+        )?;
+
+        let moves = scenario == Scenario::LaggingNode;
+        let pairs = group.len() * if on_observers { OBSERVERS.into() } else { voters };
+        let clients = match moves {
+            true => MOVING_CLIENTS_PER_NODE * pairs,
+            false => CLIENTS_MIN.next_multiple_of(pairs),
+        };
+        let options = RunOptions {
+            system: Some(catalog::reference(system)),
+            mutant: (self.entrant.mutant).map(|mutant| format!("{}/{}", system.name(), mutant.name)),
+            option: test
+                .options
+                .iter()
+                .map(|(name, value)| format!("{name}={value}"))
+                .collect(),
+            nodes: Some(voters as u16),
+            observers: on_observers.then_some(OBSERVERS),
+            read_mode: group.iter().map(|mode| mode.name.to_owned()).collect(),
+            // The claim does not apply, but the history still shows what these reads return.
+            claim: breaks_assumption(scenario, group[0]).then(|| "legal".to_owned()),
+            workload: Some(test.workload.clone()),
+            concurrency: Some(Concurrency::Threads(clients)),
+            rate: Some(rate),
+            mix: Some(MIX),
+            readers: Some(0),
+            keys: Some(1),
+            move_every: moves.then_some(MOVE_EVERY),
+            writes_avoid_faults: Some(true),
+            op_timeout: Some(test.op_timeout),
+            failover_time: test.failover_time,
+            schedule: Some(file),
+            time_limit: Some(Span::millis(schedule.end_ms())),
+            seed: Some(test.seed),
+            name: Some(name),
+            store: Some(test.store.clone()),
+            ..RunOptions::default()
+        };
+        Ok(PlannedRun {
+            test: config::resolve(options)?,
+            all_read_modes: false,
+            ..self.base.clone()
+        })
+    }
+
+    fn script(&self, on_observers: bool, rate: f64) -> Result<Script> {
+        let (test, scale) = (&self.base.test, TimeScale::of(&self.base.test)?);
+        let (voters, properties) = (test.layout().voters, self.entrant.system.properties());
+        let named = |number: usize| Node(number as u16).name(test.first_node());
+        let has_failover = !on_observers && self.without_failover(&scale).is_none();
+        let failover = self.failover.or(scale.failover_time);
+        let within = match failover {
+            Some(time) => WITHIN_MIN.max(3 * time),
+            None if has_failover => scale.failover_wait(),
+            None => WITHIN_MIN,
+        };
+        // A client that is blocked at a paused node must time out, and send a read that follows the new writes.
+        let writes = rate * f64::from(MIX.write) / f64::from(MIX.read + MIX.write);
+        Ok(Script {
+            replica: if on_observers {
+                named(voters + 1)
+            } else if properties.has_leader && test.nodes.len() == voters {
+                "follower".to_owned()
+            } else {
+                // A follower could be a node without clients, such as a sentinel.
+                named(voters)
+            },
+            has_failover,
+            failovers: if failover > Some(SLOW_FAILOVER) {
+                1
+            } else {
+                FAILOVERS
+            },
+            acks: (writes * test.op_timeout.0.as_secs_f64()).clamp(ACKS_MIN, ACKS_MAX) as u64,
+            within_ms: Span(within).as_millis(),
+            rest_ms: Span(REST_MIN.max(failover.unwrap_or_default())).as_millis(),
+        })
+    }
+}
+
+/// Whether the scenario breaks an assumption that the claim of the read mode states.
+pub(super) fn breaks_assumption(scenario: Scenario, mode: &ReadModeInfo) -> bool {
+    scenario == Scenario::StalledClock && mode.trusts_clocks
+}
+
+/// A read mode's name as a part of a file name.
+fn plain(name: &str) -> String {
+    name.replace(|c: char| !c.is_ascii_alphanumeric(), "-")
+}

@@ -1,0 +1,126 @@
+//! The matrix of read modes by scenarios, as the report shows it.
+
+use splitbrain_checker::consistency::Consistency;
+use splitbrain_checker::counterexample::AnomalyClass;
+
+use super::overall::Mode;
+use super::results::Comparison;
+use super::scenarios::{Cell, Outcome};
+use crate::counterexample::{self, Shows};
+use crate::page::href;
+use crate::report::Span;
+
+/// A cell of the matrix.
+pub(super) struct CellView<'a> {
+    pub(super) cell: &'a Cell,
+    pub(super) scenario: &'a str,
+    pub(super) class: &'static str,
+    /// The anomaly, or else the model that held.
+    pub(super) text: String,
+    /// What else is known, in a few words.
+    pub(super) detail: String,
+    pub(super) counterexample: Option<CounterexampleView>,
+}
+
+/// The counterexample of a cell.
+pub(super) struct CounterexampleView {
+    /// The ID of its section.
+    pub(super) id: String,
+    pub(super) drawing: String,
+    /// The link to the report of its run.
+    pub(super) run: Option<String>,
+}
+
+/// The cells of the read mode in this `row`, one for each scenario.
+pub(super) fn cells<'a>(comparison: &'a Comparison, row: usize, mode: &Mode<'_>) -> Vec<CellView<'a>> {
+    let view = |(column, (scenario, cell)): (usize, (&'a super::Scenario, &'a Cell))| {
+        CellView::new(
+            &scenario.title,
+            cell,
+            format!("counterexample-{}-{}", row + 1, column + 1),
+        )
+    };
+    let cells = comparison.cells(mode.contestant, mode.read_mode);
+    cells.enumerate().map(view).collect()
+}
+
+impl<'a> CellView<'a> {
+    fn new(scenario: &'a str, cell: &'a Cell, id: String) -> Self {
+        let held = (cell.model.as_deref()).map(|model| model_held(model, cell.clients_moved));
+        let anomaly = cell
+            .anomaly
+            .as_deref()
+            .map_or_else(|| "anomaly".to_owned(), anomaly_in_words);
+        let (class, text, detail) = match cell.outcome {
+            Outcome::Held => (
+                "held",
+                held.unwrap_or_else(|| "no anomaly".to_owned()),
+                String::new(),
+            ),
+            Outcome::Allowed if cell.goes_back() => ("backward", anomaly, held.unwrap_or_default()),
+            Outcome::Allowed => ("allowed", anomaly, held.unwrap_or_default()),
+            Outcome::AssumptionBroken => ("allowed", anomaly, "outside its assumption".to_owned()),
+            Outcome::Violation => ("broken", format!("✗ {anomaly}"), "violates its claim".to_owned()),
+            Outcome::NotTested => ("untested", "not tested".to_owned(), String::new()),
+        };
+        let shows = match cell.outcome {
+            Outcome::Violation => Shows::Violation,
+            _ => Shows::Permitted,
+        };
+        // Times count on the history's clock, as in the report of the run.
+        let span = Span {
+            start_ns: 0,
+            end_ns: u64::MAX,
+        };
+        let counterexample = cell.example.as_ref().map(|example| CounterexampleView {
+            id,
+            drawing: counterexample::draw(&example.ops, span, shows)
+                .unwrap_or_default()
+                .0,
+            run: example.report.as_deref().map(href),
+        });
+        Self {
+            cell,
+            scenario,
+            class,
+            text,
+            detail,
+            counterexample,
+        }
+    }
+}
+
+impl Cell {
+    /// Whether its anomaly refutes a session model: a client saw less than it had seen or written before.
+    #[must_use]
+    pub fn goes_back(&self) -> bool {
+        self.refuted.as_deref().is_some_and(is_session_model)
+    }
+
+    /// Whether its anomaly is a read of an outdated value.
+    #[must_use]
+    pub fn is_stale(&self) -> bool {
+        let classes = [AnomalyClass::StaleRead, AnomalyClass::NonMonotonicReads];
+        classes
+            .iter()
+            .any(|class| self.anomaly.as_deref() == Some(class.name()))
+    }
+}
+
+pub(super) fn is_session_model(name: &str) -> bool {
+    name.parse().is_ok_and(Consistency::is_session_model)
+}
+
+/// The name of a model that held, qualified if it is a session model that no client tested across servers.
+#[must_use]
+pub fn model_held(model: &str, clients_moved: bool) -> String {
+    match is_session_model(model) && !clients_moved {
+        true => format!("{model} per connection"),
+        false => model.to_owned(),
+    }
+}
+
+/// `non-monotonic reads` for `non-monotonic-reads`.
+fn anomaly_in_words(name: &str) -> String {
+    name.replace('-', " ").replace("non ", "non-")
+}

@@ -1,0 +1,135 @@
+//! The scenarios in `comparison.json`: what each read mode did under each targeted fault.
+
+use serde::{Deserialize, Serialize};
+
+use super::results::{Comparison, Example, Run};
+use super::summary::list;
+
+/// One column of the matrix.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Scenario {
+    /// Its name on the command line, such as `idle-leader`, or [`Scenario::RANDOM`].
+    pub name: String,
+    /// Its heading: `Idle deposed leader`.
+    pub title: String,
+    /// What it does, in a sentence.
+    pub description: String,
+    /// One for each contestant and read mode.
+    pub cells: Vec<Cell>,
+    /// Its runs. They count for the verdict, but not for latency or availability.
+    pub runs: Vec<Run>,
+}
+
+impl Scenario {
+    /// The name of the column that summarizes the runs under the shared random faults. It has no runs of its own.
+    pub const RANDOM: &str = "random";
+}
+
+impl Comparison {
+    /// The cell of a read mode in each scenario.
+    pub fn cells<'a, 'b>(
+        &'a self,
+        contestant: &'b str,
+        read_mode: &'b str,
+    ) -> impl Iterator<Item = (&'a Scenario, &'a Cell)> {
+        self.scenarios.iter().filter_map(move |scenario| {
+            let is_of_mode = |cell: &&Cell| cell.contestant == contestant && cell.read_mode == read_mode;
+            Some((scenario, scenario.cells.iter().find(is_of_mode)?))
+        })
+    }
+
+    /// What was not tested and why, one sentence for each contestant and reason.
+    #[must_use]
+    pub fn untested(&self) -> Vec<String> {
+        // By contestant and reason: the read modes and the scenarios.
+        let mut groups: Vec<((&str, &str), [Vec<String>; 2])> = Vec::new();
+        for scenario in &self.scenarios {
+            for cell in scenario
+                .cells
+                .iter()
+                .filter(|cell| cell.outcome == Outcome::NotTested)
+            {
+                let key = (cell.contestant.as_str(), cell.reason.as_str());
+                let place = groups
+                    .iter()
+                    .position(|(known, _)| *known == key)
+                    .unwrap_or_else(|| {
+                        groups.push((key, Default::default()));
+                        groups.len() - 1
+                    });
+                let items = [cell.read_mode.clone(), scenario.title.to_lowercase()];
+                for (known, item) in groups[place].1.iter_mut().zip(items) {
+                    if !known.contains(&item) {
+                        known.push(item);
+                    }
+                }
+            }
+        }
+        let sentence = |((contestant, reason), [modes, titles]): ((&str, &str), [Vec<String>; 2])| {
+            format!(
+                "{contestant} ({}) in {}: {reason}.",
+                modes.join(", "),
+                list(&titles)
+            )
+        };
+        groups.into_iter().map(sentence).collect()
+    }
+}
+
+/// The result of one read mode in one scenario.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Cell {
+    /// [`Contestant::label`](super::Contestant::label).
+    pub contestant: String,
+    /// The read mode.
+    pub read_mode: String,
+    /// How the result relates to the claim.
+    pub outcome: Outcome,
+    /// The strongest model that held, if one is known.
+    pub model: Option<String>,
+    /// Whether a client read at another node than before. If not, a session model held only per connection.
+    pub clients_moved: bool,
+    /// The model that was refuted, if there is an anomaly.
+    pub refuted: Option<String>,
+    /// The name of the anomaly, such as `stale-read`.
+    pub anomaly: Option<String>,
+    /// The anomaly in a sentence, or why the read mode was not tested.
+    pub reason: String,
+    /// The counterexample to the refuted model.
+    pub example: Option<Example>,
+}
+
+impl Cell {
+    /// The cell of a read mode that the scenario did not test, for this reason.
+    #[must_use]
+    pub fn not_tested(contestant: &str, read_mode: &str, reason: &str) -> Self {
+        Self {
+            contestant: contestant.to_owned(),
+            read_mode: read_mode.to_owned(),
+            outcome: Outcome::NotTested,
+            model: None,
+            clients_moved: false,
+            refuted: None,
+            anomaly: None,
+            reason: reason.to_owned(),
+            example: None,
+        }
+    }
+}
+
+/// How the result of a scenario relates to the claim of a read mode.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Outcome {
+    /// No anomaly was found.
+    Held,
+    /// There is an anomaly that the claim allows.
+    Allowed,
+    /// There is an anomaly, but the scenario breaks a stated assumption of the claim.
+    AssumptionBroken,
+    /// The claim is violated.
+    Violation,
+    /// The system cannot run the scenario, or the run was inconclusive.
+    NotTested,
+}
