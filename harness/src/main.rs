@@ -64,6 +64,7 @@ const MANUAL: &[Bundled] = bundled! {
     "docs/reference/triggers.md"
     "docs/reference/witnesses.md"
     "docs/reference/workloads.md"
+    "docs/comparison.png"
     "docs/report.png"
     "docs/systems/bundled.md"
     "docs/systems/catalog.md"
