@@ -1,5 +1,7 @@
 //! The register workload: read, write and compare-and-set on many independent keys.
 
+use std::collections::BTreeSet;
+
 use rustc_hash::FxHashMap;
 use serde_json::{Map, Value as Json};
 use splitbrain_checker::history::{Action, Key, Outcome, Value};
@@ -19,6 +21,8 @@ pub struct Register {
     slot_of: FxHashMap<Key, usize>,
     /// The summed popularity of slots up to and including each, for a choice by bisection.
     popularity: Vec<f64>,
+    /// The retired keys that are known to hold a value.
+    retired: BTreeSet<Key>,
     next_key: u64,
     next_value: i64,
     /// The key of which a value was seen last.
@@ -58,6 +62,7 @@ impl Register {
                 .map(|(slot, live)| (live.key, slot))
                 .collect(),
             popularity: popularity(mix.keys, mix.key_distribution),
+            retired: BTreeSet::new(),
             next_key: mix.keys as u64,
             next_value: 1,
             seen_last: None,
@@ -130,7 +135,9 @@ impl Register {
 
     fn replace_if_spent(&mut self, slot: usize) {
         if self.live[slot].requests >= self.mix.ops_per_key {
-            self.slot_of.remove(&self.live[slot].key);
+            let LiveKey { key, seen, .. } = self.live[slot];
+            self.slot_of.remove(&key);
+            self.retired.extend(seen.map(|_| key));
             self.live[slot] = LiveKey::fresh(self.next_key);
             self.slot_of.insert(self.live[slot].key, slot);
             self.next_key += 1;
@@ -171,7 +178,14 @@ impl OpGenerator for Register {
         if let Some(&slot) = self.slot_of.get(&completion.request.key) {
             self.live[slot].seen = Some(seen);
             self.seen_last = Some(completion.request.key);
+        } else {
+            self.retired.insert(completion.request.key);
         }
+    }
+
+    fn written_keys(&self) -> Vec<Key> {
+        let live = self.live.iter().rev().filter(|live| live.seen.is_some());
+        live.map(|live| live.key).chain(self.retired.iter().copied()).collect()
     }
 
     fn final_keys(&self) -> Vec<Key> {

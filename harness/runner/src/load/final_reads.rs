@@ -1,10 +1,11 @@
-//! The final reads, when nobody writes any more: every key in use is read at every node, and each client invokes the last operations
-//! of its workload. They reveal lost writes that nobody had read, and nodes that hold different data.
+//! The final reads, after the last write. They reveal lost writes that no client had read, and nodes that hold different data.
+//!
+//! Every written key is read once, however long that takes. Then, while time remains, every key is read at every node, and each client
+//! invokes the last operations of its workload.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use splitbrain_checker::history::{Action, Answer, Key, Outcome};
@@ -13,6 +14,7 @@ use tokio::task::JoinSet;
 use tokio::time::{self, Instant};
 
 use super::Client;
+use super::final_keys::FinalKeys;
 use super::large_reads::LargeReads;
 use crate::cluster::replicas::LastRead;
 use crate::workload::Request;
@@ -38,9 +40,6 @@ struct Attempt {
     answer: Answer,
 }
 
-/// The keys, and how many of them the clients of each node have taken.
-struct Keys(Vec<Key>, Vec<AtomicUsize>);
-
 /// When the final reads end.
 #[derive(Clone, Copy)]
 pub(crate) struct Limits {
@@ -58,7 +57,7 @@ pub(crate) struct Limits {
 /// If the history can no longer be written.
 pub(crate) async fn run(
     clients: Vec<Client>,
-    keys: Vec<Key>,
+    keys: FinalKeys,
     nodes: &[String],
     limits: Limits,
 ) -> io::Result<(Vec<LastRead>, Vec<String>)> {
@@ -67,7 +66,7 @@ pub(crate) async fn run(
         .first()
         .and_then(|client| client.load.generator().large_read());
     let large = elements.map(|elements| Arc::new(LargeReads::new(elements, limits)));
-    let keys = Arc::new(Keys(keys, nodes.iter().map(|_| AtomicUsize::new(0)).collect()));
+    let keys = Arc::new(keys);
     let mut tasks = JoinSet::new();
     for client in clients {
         match large.clone() {
@@ -103,11 +102,12 @@ pub(crate) async fn run(
     let mut reads: Vec<LastRead> = attempts.iter().filter_map(read).collect();
     // In the order of the nodes, whichever responded first.
     reads.sort_by(|a, b| (a.key, &a.node).cmp(&(b.key, &b.node)));
-    let mut problems = if keys.0.is_empty() {
+    let mut problems = if keys.is_empty() {
         Vec::new()
     } else {
         missing(&attempts, nodes)
     };
+    problems.extend(keys.unread().filter(|_| problems.is_empty()));
     for (node, ending) in endings {
         let cause = match ending {
             Ending::Complete => continue,
@@ -125,16 +125,20 @@ pub(crate) async fn run(
 /// Returns the reads of keys and, if the workload has last operations, the client's node and how they ended.
 async fn finish(
     mut client: Client,
-    keys: Arc<Keys>,
+    keys: Arc<FinalKeys>,
     limit: Duration,
     deadline: Instant,
 ) -> io::Result<(Vec<Attempt>, Option<(usize, Ending)>)> {
     let (mut attempts, mut failed) = (Vec::new(), None);
     let (mut previous, mut has_last_ops) = (None, false);
     let (mut progressed, mut ending) = (Instant::now(), Ending::Stalled);
-    while Instant::now() < deadline.min(progressed + limit) {
-        let node = client.node();
-        let key = failed.or_else(|| keys.0.get(keys.1[node].fetch_add(1, Ordering::Relaxed)).copied());
+    let read_mode = client.placement.read_mode;
+    while Instant::now() < progressed + limit {
+        let (node, required) = (client.node(), keys.next_required(read_mode));
+        if required.is_none() && Instant::now() >= deadline {
+            break;
+        }
+        let key = required.or(failed).or_else(|| keys.next_at(node));
         let op = match key {
             Some(key) => Some(Op::register(Request {
                 key,
@@ -156,7 +160,10 @@ async fn finish(
             }),
             None => has_last_ops = true,
         }
-        failed = key.filter(|_| outcome != Outcome::Ok);
+        failed = key.filter(|_| outcome != Outcome::Ok && required.is_none());
+        if let (Some(key), Outcome::Ok) = (required, outcome) {
+            keys.was_read(key);
+        }
         ending = Ending::Stalled;
         if outcome == Outcome::Ok {
             (progressed, ending) = (Instant::now(), Ending::Unfinished);
@@ -167,7 +174,7 @@ async fn finish(
             Outcome::Fail | Outcome::Info => time::sleep(PAUSE).await,
         }
     }
-    let is_incomplete = has_last_ops || keys.0.is_empty();
+    let is_incomplete = has_last_ops || keys.is_empty();
     Ok((attempts, is_incomplete.then(|| (client.node(), ending))))
 }
 

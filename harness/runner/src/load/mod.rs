@@ -3,6 +3,7 @@
 mod client;
 pub(crate) mod clients;
 mod errors;
+pub(crate) mod final_keys;
 pub(crate) mod final_reads;
 mod large_reads;
 mod latency;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use splitbrain_checker::history::{Key, VersionScope};
+use splitbrain_checker::history::VersionScope;
 use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::schedule::{FaultKind, Schedule, Trigger};
 use splitbrain_reports::results::SystemError;
@@ -33,6 +33,7 @@ use crate::faults::quiet::Quiet;
 use crate::history::NemesisLog;
 use crate::history::Pen;
 use crate::load::clients::Clients;
+use crate::load::final_keys::FinalKeys;
 use crate::load::final_reads::{self};
 use crate::load::{Client, Latencies, Load};
 use crate::suite::{Outcome, Step, Suite};
@@ -291,7 +292,7 @@ impl Stage<'_> {
             && after.recovery == Some(Recovery::default())
             && !self.test.is_driverless()
         {
-            let keys = load.generator().final_keys();
+            let keys = FinalKeys::new(&**load.generator(), self.test.all_nodes().len(), &self.test.read_modes);
             looked = self.final_reads(view, clients, keys, after).await;
             after.unread = load.generator().unread();
         }
@@ -318,7 +319,7 @@ impl Stage<'_> {
         &mut self,
         view: &View,
         clients: Vec<Client>,
-        keys: Vec<Key>,
+        keys: FinalKeys,
         after: &mut Aftermath,
     ) -> Result<()> {
         let mut interrupted = self.interrupted.clone();

@@ -78,6 +78,10 @@ impl OpGenerator for MismatchedCas {
         self.registers.observe(completion);
     }
 
+    fn written_keys(&self) -> Vec<Key> {
+        self.registers.written_keys()
+    }
+
     fn final_keys(&self) -> Vec<Key> {
         self.registers.final_keys()
     }

@@ -191,6 +191,11 @@ pub trait OpGenerator: Send {
     /// Learns how a [register operation](Op::register) ended. It is called instead of [`complete`](Self::complete).
     fn observe(&mut self, _completion: &Completion) {}
 
+    /// The registers that are known to hold a value, including retired ones. A run passes only if it reads them all at its end.
+    fn written_keys(&self) -> Vec<Key> {
+        Vec::new()
+    }
+
     /// The registers to read at every node at the end of a run, the least used first.
     fn final_keys(&self) -> Vec<Key> {
         Vec::new()
