@@ -185,7 +185,9 @@ impl OpGenerator for Register {
 
     fn written_keys(&self) -> Vec<Key> {
         let live = self.live.iter().rev().filter(|live| live.seen.is_some());
-        live.map(|live| live.key).chain(self.retired.iter().copied()).collect()
+        live.map(|live| live.key)
+            .chain(self.retired.iter().copied())
+            .collect()
     }
 
     fn final_keys(&self) -> Vec<Key> {

@@ -75,7 +75,8 @@ impl Clients {
                 has_versions: catalog::versions(system) != Some(VersionScope::None),
                 greeting: test.greeting(),
             })
-            .per_connection(mode.per_connection);
+            .per_connection(mode.per_connection)
+            .multiplexed(system.is_bundled() || test.maelstrom().is_some());
             let client = Client::new(Thread(thread), place, session, Arc::clone(&load));
             tasks.spawn(client.run(stopped.clone()));
         }

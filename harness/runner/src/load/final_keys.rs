@@ -36,7 +36,12 @@ impl FinalKeys {
     pub(crate) fn new(generator: &dyn OpGenerator, nodes: usize, modes: &[JudgedMode]) -> Self {
         let mut all = generator.written_keys();
         let keys: BTreeSet<Key> = all.iter().copied().collect();
-        all.extend(generator.final_keys().into_iter().filter(|key| !keys.contains(key)));
+        all.extend(
+            generator
+                .final_keys()
+                .into_iter()
+                .filter(|key| !keys.contains(key)),
+        );
         let is_linearizable = |mode: &JudgedMode| mode.claim == Consistency::Linearizable.name();
         let has_linearizable = modes.iter().any(is_linearizable);
         Self {
@@ -44,7 +49,10 @@ impl FinalKeys {
             taken: (0..nodes).map(|_| AtomicUsize::new(0)).collect(),
             written: keys.len(),
             required: Mutex::new(Required { keys, cursor: Key(0) }),
-            is_conclusive: modes.iter().map(|mode| !has_linearizable || is_linearizable(mode)).collect(),
+            is_conclusive: modes
+                .iter()
+                .map(|mode| !has_linearizable || is_linearizable(mode))
+                .collect(),
         }
     }
 
@@ -60,7 +68,9 @@ impl FinalKeys {
     /// A written key that has not been read yet, if this read mode can satisfy that requirement. The keys are handed out in turn.
     pub(super) fn next_required(&self, read_mode: usize) -> Option<Key> {
         let mut required = self.is_conclusive[read_mode].then(|| self.required())?;
-        let mut later = required.keys.range((Bound::Excluded(required.cursor), Bound::Unbounded));
+        let mut later = required
+            .keys
+            .range((Bound::Excluded(required.cursor), Bound::Unbounded));
         required.cursor = *later.next().or(required.keys.first())?;
         Some(required.cursor)
     }
@@ -72,14 +82,18 @@ impl FinalKeys {
 
     /// The next key that no client has read at this node.
     pub(super) fn next_at(&self, node: usize) -> Option<Key> {
-        self.all.get(self.taken[node].fetch_add(1, Ordering::Relaxed)).copied()
+        self.all
+            .get(self.taken[node].fetch_add(1, Ordering::Relaxed))
+            .copied()
     }
 
     /// Describes the written keys that were not read, if there are any.
     pub(super) fn unread(&self) -> Option<String> {
         let keys = &self.required().keys;
         let (first, count, written) = (keys.first()?, keys.len(), self.written);
-        Some(format!("{count} of {written} written keys had no final read, such as key {first}"))
+        Some(format!(
+            "{count} of {written} written keys had no final read, such as key {first}"
+        ))
     }
 }
 

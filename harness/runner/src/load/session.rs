@@ -78,6 +78,8 @@ pub struct NodeSession {
     last_seen: WireVersion,
     /// Whether the client remains the same process on a new connection.
     keeps_identity: bool,
+    /// Whether the node is known to serve a request while an earlier one on the connection is pending.
+    is_multiplexed: bool,
 }
 
 impl NodeSession {
@@ -90,6 +92,7 @@ impl NodeSession {
             conn: None,
             last_seen: WireVersion(0),
             keeps_identity: setup.has_sessions || setup.movement.is_some(),
+            is_multiplexed: false,
             setup,
         }
     }
@@ -98,6 +101,13 @@ impl NodeSession {
     #[must_use]
     pub(super) fn per_connection(mut self, is_limited: bool) -> Self {
         self.keeps_identity &= !is_limited;
+        self
+    }
+
+    /// Keeps the connection after a timeout, if its requests do not wait for each other.
+    #[must_use]
+    pub(super) fn multiplexed(mut self, is_multiplexed: bool) -> Self {
+        self.is_multiplexed = is_multiplexed;
         self
     }
 
@@ -191,8 +201,9 @@ impl NodeSession {
 
     /// Gives a connection up that is of no more use. Returns whether it did.
     fn give_up(&mut self, completion: &Completion) -> bool {
-        // In a session, a request without an answer holds up all those behind it.
-        let is_stuck = self.setup.has_sessions && completion.reply.is_none();
+        // The next request would wait behind one without a response, and time out too, long after the node has recovered.
+        let has_timed_out = completion.error == Some(ErrorCode::TIMEOUT) && !self.is_multiplexed;
+        let is_stuck = completion.reply.is_none() && (has_timed_out || self.setup.has_sessions);
         self.conn.take_if(|conn| !conn.is_usable() || is_stuck).is_some()
     }
 
@@ -395,6 +406,21 @@ mod tests {
         ] {
             let called = call(&mut session, action).await;
             assert_eq!((called.0, called.2.session_over), (outcome, session_over));
+        }
+    }
+
+    #[tokio::test]
+    async fn a_request_does_not_queue_behind_one_that_timed_out() {
+        // It completes connections in the kernel, and never responds.
+        let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        for is_multiplexed in [false, true] {
+            let addrs = [silent.local_addr().unwrap()];
+            let mut session =
+                session(&addrs, Duration::from_secs(20), None, false).multiplexed(is_multiplexed);
+            session.conn = session.connect().await.ok();
+            session.setup.timeout = Duration::from_millis(1);
+            assert_eq!(call(&mut session, WRITE).await.0, Outcome::Info);
+            assert_eq!(session.conn.is_some(), is_multiplexed);
         }
     }
 

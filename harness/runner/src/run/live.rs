@@ -292,7 +292,11 @@ impl Stage<'_> {
             && after.recovery == Some(Recovery::default())
             && !self.test.is_driverless()
         {
-            let keys = FinalKeys::new(&**load.generator(), self.test.all_nodes().len(), &self.test.read_modes);
+            let keys = FinalKeys::new(
+                &**load.generator(),
+                self.test.all_nodes().len(),
+                &self.test.read_modes,
+            );
             looked = self.final_reads(view, clients, keys, after).await;
             after.unread = load.generator().unread();
         }
