@@ -174,6 +174,10 @@ impl Driver for Configured {
             .map_or(self.plain.reports_leader(), StatusCheck::reports_leader)
     }
 
+    fn routes_requests(&self) -> bool {
+        self.leaders.is_some() || self.plain.routes_requests()
+    }
+
     fn has_sessions(&self) -> bool {
         self.plain.has_sessions()
     }
@@ -225,7 +229,11 @@ struct ToLeader {
 #[async_trait]
 impl Connection for ToLeader {
     async fn call(&mut self, call: &Call<'_>) -> Completion {
-        self.connection.call(call).await
+        let mut completion = self.connection.call(call).await;
+        if let Some(reply) = &mut completion.reply {
+            reply.served.node.get_or_insert(self.leader);
+        }
+        completion
     }
 
     fn is_usable(&self) -> bool {

@@ -168,6 +168,11 @@ pub trait Driver: Send + Sync {
         true
     }
 
+    /// Whether a client may send its requests to another node than its own, such as the primary. Responses then name their node.
+    fn routes_requests(&self) -> bool {
+        false
+    }
+
     /// Whether the first call on each connection must be `Connect`, which opens or resumes a session.
     fn has_sessions(&self) -> bool {
         false

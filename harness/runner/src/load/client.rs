@@ -72,9 +72,9 @@ impl Load {
         }
     }
 
-    /// Whether the clients of this node must only read now. That applies to all nodes while a fault is being injected, because its
-    /// nodes are not known yet, and a forwarded write could reach them.
-    fn is_read_only(&self, node: usize) -> bool {
+    /// Whether writes must avoid this node now. That applies to all nodes while a fault is being injected, because its targets are
+    /// not known yet, and a forwarded write could reach them.
+    fn is_avoided(&self, node: usize) -> bool {
         self.avoided.get().is_some_and(|faults| {
             self.events.get().is_some_and(Events::is_injecting) || faults.targets(&self.nodes[node])
         })
@@ -147,7 +147,10 @@ impl Client {
                 },
             }
             let refused = loop {
-                let is_reader = self.placement.reader || self.load.is_read_only(self.node());
+                let is_reader = self.placement.reader
+                    || [self.node(), self.session.server()]
+                        .iter()
+                        .any(|node| self.load.is_avoided(*node));
                 let op = self.load.generator().next(self.thread, is_reader);
                 let invoked = self.invoke(&op, due_ns.take()).await?;
                 if !invoked.continues {
@@ -218,7 +221,9 @@ impl Client {
         }
         if response.outcome == Outcome::Ok && !op.is_local() {
             load.served.count(op.action(), read_mode, node, invoked_ns);
-            if let Some(events) = load.events.get().filter(|_| op.effect != Effect::Reads) {
+            // A trigger that waits for the other nodes must not count a write that was routed to the faulty one.
+            let counts = op.effect != Effect::Reads && !load.is_avoided(self.session.server());
+            if let Some(events) = load.events.get().filter(|_| counts) {
                 events.acknowledged(Node(node as u16 + 1));
             }
             let read_mode = (op.action() == Action::Read).then_some(read_mode);

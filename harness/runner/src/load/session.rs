@@ -80,6 +80,8 @@ pub struct NodeSession {
     keeps_identity: bool,
     /// Whether the node is known to serve a request while an earlier one on the connection is pending.
     is_multiplexed: bool,
+    /// The node that sent the last response, if the driver routes requests.
+    routed_to: Option<usize>,
 }
 
 impl NodeSession {
@@ -93,6 +95,7 @@ impl NodeSession {
             last_seen: WireVersion(0),
             keeps_identity: setup.has_sessions || setup.movement.is_some(),
             is_multiplexed: false,
+            routed_to: None,
             setup,
         }
     }
@@ -117,6 +120,11 @@ impl NodeSession {
         self.at
     }
 
+    /// The node that the last call reached, as far as that is known.
+    pub(super) fn server(&self) -> usize {
+        self.routed_to.unwrap_or(self.at)
+    }
+
     /// Multiplies the timeout of all further calls.
     pub(super) fn scale_timeout(&mut self, factor: u32) {
         self.setup.timeout = self.setup.timeout.saturating_mul(factor);
@@ -134,6 +142,10 @@ impl NodeSession {
         // Only registers have session models. The state of other workloads, such as a watch, belongs to a connection.
         let goes_on = self.keeps_identity && op.as_register().is_some();
         let completion = self.complete(op).await;
+        if self.setup.driver.routes_requests() {
+            let server = completion.reply.as_ref().and_then(|reply| reply.served.node);
+            self.routed_to = self.setup.nodes.iter().position(|(id, _)| Some(*id) == server);
+        }
         let out = self.conn.is_none();
         let refused = out || completion.error.is_some_and(|code| REFUSALS.contains(&code));
         let lost = self.give_up(&completion);

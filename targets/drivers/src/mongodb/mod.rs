@@ -114,6 +114,10 @@ impl Driver for MongoDb {
         "mongodb"
     }
 
+    fn routes_requests(&self) -> bool {
+        true
+    }
+
     fn port(&self) -> u16 {
         27017
     }

@@ -79,6 +79,10 @@ impl Driver for Resp {
         "resp"
     }
 
+    fn routes_requests(&self) -> bool {
+        true
+    }
+
     fn port(&self) -> u16 {
         6379
     }
