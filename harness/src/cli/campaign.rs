@@ -90,24 +90,10 @@ fn nightly(args: &NightlyArgs) -> Result<Exit> {
             });
         }
     }
-    let mut runs = directory.unmerged()?;
-    runs.retain(|run| run.path() != tonight.path());
-    // Nobody has seen the results of a run that was interrupted and never resumed.
-    let mut exit = Exit::Pass;
-    for run in &runs {
-        let violations = Night::of_folder(run)?.violations().count() as u64;
-        output::note(&format!(
-            "merging the interrupted run {}, which found {}",
-            run.path().display(),
-            output::plural(violations, "violation")
-        ));
-        exit = if violations > 0 { Exit::Violation } else { exit };
-    }
-    runs.push(tonight);
-    directory.merge(&runs)?;
+    directory.merge(&tonight)?;
     let database = directory.database();
     let findings = findings(&database, Some(&file.name), Some(label), None)?;
-    exit = exit.worst(args.reporting.report(&findings)?);
+    let mut exit = args.reporting.report(&findings)?;
     match page::of_nights(&database) {
         Ok(_) if args.reporting.outputs.json => {}
         Ok(pages) => pages

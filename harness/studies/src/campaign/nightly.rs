@@ -15,10 +15,11 @@ use std::time::Duration;
 use super::file::CampaignFile;
 use super::folder::CampaignFolder;
 use super::nights::Nights;
-use super::plan::Plan;
+use super::plan::{Plan, check_night};
 use crate::config::draw_seed;
 use crate::failure::{Failure, Result};
 use crate::output;
+use crate::rerun::quoted;
 use crate::utc::Utc;
 
 /// An interrupted run is resumed if it was planned this recently, even after midnight. The next daily start plans a new one.
@@ -53,7 +54,12 @@ impl Nightly {
                 ));
                 lock.lock().map_err(fail)?;
             }
-            Err(TryLockError::Error(error)) => return Err(fail(error)),
+            Err(TryLockError::Error(error)) => {
+                return Err(Failure::host(format!(
+                    "cannot lock {}: {error}; choose a directory on a local file system with -o DIR",
+                    path.display()
+                )));
+            }
         }
         Ok(Self {
             path: path.to_owned(),
@@ -73,8 +79,8 @@ impl Nightly {
     /// # Errors
     /// [`Failure::Usage`] if the file is invalid, or the directory belongs to another campaign.
     pub fn tonight(&self, file: &CampaignFile, is_extra: bool) -> Result<(CampaignFolder, Plan)> {
-        let (runs, date) = (self.runs()?, self.started.date());
-        if let Some(latest) = runs.last() {
+        let date = self.started.date();
+        if let Some(latest) = &self.latest()? {
             let plan = Plan::read(&latest.plan_file())?;
             if plan.header.campaign != file.name {
                 return Err(Failure::Usage(format!(
@@ -89,50 +95,56 @@ impl Nightly {
             if !is_extra && (is_of_today || !is_merged(latest) && is_recent(latest)) {
                 return Ok((latest.clone(), plan));
             }
+            // If it were merged now, its failures would count as known although nobody has seen them.
+            if !is_merged(latest) {
+                output::note(&format!(
+                    "warning: the run {} was not finished, and is not in the database; see its results with `splitbrain campaign status {}`",
+                    plan.header.night,
+                    quoted(&latest.path().display().to_string())
+                ));
+            }
         }
-        let label = self.free_label(&date)?;
+        let label = self.free_label(&file.name, &date)?;
         let plan = Plan::make(file, &label, Some(draw_seed()))?;
         Ok((CampaignFolder::plan(&self.path.join(&label), &plan)?, plan))
     }
 
-    /// The runs that are not in the database: they are in progress, or were interrupted.
-    ///
-    /// # Errors
-    /// [`Failure::Host`] if the directory cannot be read.
-    pub fn unmerged(&self) -> Result<Vec<CampaignFolder>> {
-        Ok(self.runs()?.into_iter().filter(|run| !is_merged(run)).collect())
-    }
-
-    /// Adds these runs to the database.
+    /// Adds a finished run to the database.
     ///
     /// # Errors
     /// As [`Nights::merge`].
-    pub fn merge(&self, runs: &[CampaignFolder]) -> Result<()> {
-        Nights::create(&self.database())?.merge(runs)?;
-        runs.iter().try_for_each(|run| {
-            let marker = run.path().join(MERGED);
-            fs::write(&marker, "").map_err(|error| Failure::not_writable(&marker, &error))
-        })
+    pub fn merge(&self, run: &CampaignFolder) -> Result<()> {
+        Nights::create(&self.database())?.merge(std::slice::from_ref(run))?;
+        let marker = run.path().join(MERGED);
+        fs::write(&marker, "").map_err(|error| Failure::not_writable(&marker, &error))
     }
 
-    /// The planned runs, oldest first.
-    fn runs(&self) -> Result<Vec<CampaignFolder>> {
+    /// The latest run. Directories that are not named after a past or current date are not runs of this command.
+    fn latest(&self) -> Result<Option<CampaignFolder>> {
         let entries = fs::read_dir(&self.path).and_then(Iterator::collect::<io::Result<Vec<_>>>);
-        let entries = entries.map_err(|error| Failure::host(format!("{}: {error}", self.path.display())))?;
-        let mut paths: Vec<PathBuf> = entries.iter().map(fs::DirEntry::path).collect();
-        paths.sort();
-        Ok(paths
+        let entries = entries.map_err(|error| Failure::not_writable(&self.path, &error))?;
+        let today = Utc::now().date();
+        let is_label = |name: &String| check_night(name).is_ok() && name[..today.len()] <= *today;
+        let names = entries
             .iter()
-            .filter_map(|path| CampaignFolder::open(path).ok())
-            .collect())
+            .filter_map(|entry| entry.file_name().into_string().ok());
+        let mut labels: Vec<String> = names.filter(is_label).collect();
+        labels.sort();
+        Ok(labels
+            .iter()
+            .rev()
+            .find_map(|label| CampaignFolder::open(&self.path.join(label)).ok()))
     }
 
     /// The label of a new run on this date: the date itself, then `DATE.2` to `DATE.9`.
-    fn free_label(&self, date: &str) -> Result<String> {
+    fn free_label(&self, campaign: &str, date: &str) -> Result<String> {
+        // The database remembers runs whose directories were removed.
+        let known = Nights::create(&self.database())?.labels(campaign)?;
         let labels = [date.to_owned()]
             .into_iter()
             .chain((2..=9).map(|number| format!("{date}.{number}")));
-        let is_free = |label: &String| CampaignFolder::open(&self.path.join(label)).is_err();
+        let is_free =
+            |label: &String| !known.contains(label) && CampaignFolder::open(&self.path.join(label)).is_err();
         // Labels must sort in the order of the runs, even if an earlier one was removed.
         labels.rev().take_while(is_free).last().ok_or_else(|| {
             Failure::Usage(format!(
@@ -189,12 +201,11 @@ mod tests {
     fn an_interrupted_run_is_resumed_after_midnight_but_not_a_day_later() {
         let (_directory, nightly, run) = with_earlier_run(5);
         assert_eq!(label(&nightly, false), "2020-01-31");
-        nightly.merge(&[run]).unwrap();
+        nightly.merge(&run).unwrap();
         assert_eq!(label(&nightly, false), nightly.started.date());
 
         let (_directory, nightly, _) = with_earlier_run(24);
         assert_eq!(label(&nightly, false), nightly.started.date());
-        assert_eq!(nightly.unmerged().unwrap().len(), 2);
     }
 
     #[test]
@@ -206,6 +217,20 @@ mod tests {
         let second = tonight(true);
         assert_eq!(second.header.night, format!("{}.2", first.header.night));
         assert_eq!(tonight(false), second);
+    }
+
+    #[test]
+    fn removed_and_misdated_runs_do_not_block_later_ones() {
+        let (directory, nightly, _) = with_earlier_run(24);
+        for name in ["2999-01-01", "rc1"] {
+            let plan = Plan::make(&file("x"), "2999-01-01", None).unwrap();
+            CampaignFolder::plan(&directory.path().join(name), &plan).unwrap();
+        }
+        let (run, plan) = nightly.tonight(&file("x"), false).unwrap();
+        assert_eq!(plan.header.night, nightly.started.date());
+        nightly.merge(&run).unwrap();
+        fs::remove_dir_all(run.path()).unwrap();
+        assert_eq!(label(&nightly, false), format!("{}.2", plan.header.night));
     }
 
     #[test]

@@ -234,11 +234,16 @@ impl Nights {
                 )));
             }
         };
-        let nights = self.strings(
+        let nights = self.labels(campaign)?;
+        nights.iter().map(|night| self.night(campaign, night)).collect()
+    }
+
+    /// The labels of a campaign's runs, oldest first.
+    pub(super) fn labels(&self, campaign: &str) -> Result<Vec<String>> {
+        self.strings(
             "SELECT night FROM night WHERE campaign = ?1 ORDER BY night",
             &[campaign],
-        )?;
-        nights.iter().map(|night| self.night(campaign, night)).collect()
+        )
     }
 
     fn strings(&self, query: &str, parameters: &[&str]) -> Result<Vec<String>> {

@@ -391,7 +391,7 @@ fn is_day(year: &str, month: &str, day: &str) -> bool {
 
 /// Nights are ordered by their names, so these must be dates. A second campaign on one day says `2026-01-31.2`, or each of
 /// them when it began, `2026-01-31.0117`.
-fn check_night(night: &str) -> Result<()> {
+pub(super) fn check_night(night: &str) -> Result<()> {
     let date = night.split('.').next().unwrap_or_default();
     let parts: Vec<&str> = date.split('-').collect();
     let digits = |part: &str, count| part.len() == count && part.bytes().all(|byte| byte.is_ascii_digit());
