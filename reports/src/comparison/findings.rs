@@ -2,7 +2,7 @@
 
 use splitbrain_checker::consistency::Consistency;
 
-use super::matrix::{is_session_model, model_held};
+use super::matrix::model_held;
 use super::overall::Mode;
 use super::results::Comparison;
 use super::scenarios::{Outcome, Scenario};
@@ -18,6 +18,7 @@ enum Behavior {
     KeepsSessions,
     Stale,
     GoesBack,
+    Other,
 }
 
 impl Behavior {
@@ -30,6 +31,7 @@ impl Behavior {
             Self::KeepsSessions => "Stale, but no client went back in time when it changed servers:",
             Self::Stale => "Stale:",
             Self::GoesBack => "Stale, and clients went back in time:",
+            Self::Other => "Anomalies other than stale reads, which the claim allows:",
         }
     }
 }
@@ -75,16 +77,21 @@ fn behavior(comparison: &Comparison, mode: &Mode<'_>) -> (Behavior, String) {
                 scenario.name == Scenario::RANDOM
                     && cell.model.as_deref() == Some(Consistency::Linearizable.name())
             });
-    let is_excused = |(_, cell): &(_, &super::Cell)| cell.outcome == Outcome::AssumptionBroken;
+    let is_assumption_broken = |(_, cell): &(_, &super::Cell)| cell.outcome == Outcome::AssumptionBroken;
     let mut backward = anomalies.iter().filter(|(_, cell)| cell.goes_back()).peekable();
-    let held = mode.held.as_deref().unwrap_or_default();
+    let held = mode
+        .held
+        .as_deref()
+        .and_then(|name| name.parse::<Consistency>().ok());
     if anomalies.is_empty() {
         let behavior = match mode.is_linearizable() {
             true => Behavior::Linearizable,
             false => Behavior::NoAnomaly,
         };
         (behavior, String::new())
-    } else if anomalies.iter().all(is_excused) {
+    } else if backward.peek().is_none() && !anomalies.iter().all(|(_, cell)| cell.is_stale()) {
+        (Behavior::Other, String::new())
+    } else if mode.is_linearizable() && anomalies.iter().all(is_assumption_broken) {
         (Behavior::NeedsClocks, stale_in)
     } else if backward.peek().is_some() {
         let detail = match backward.any(|(_, cell)| cell.clients_moved) {
@@ -99,7 +106,7 @@ fn behavior(comparison: &Comparison, mode: &Mode<'_>) -> (Behavior, String) {
             .map(|model| model_held(model, mode.clients_moved));
         let held = held.map_or_else(String::new, |held| format!(" Always held: {held}."));
         (Behavior::RarelyStale, stale_in + &held)
-    } else if is_session_model(held) && mode.clients_moved {
+    } else if held.is_some_and(|held| held.implies(Consistency::Session)) && mode.clients_moved {
         (Behavior::KeepsSessions, String::new())
     } else {
         (Behavior::Stale, String::new())

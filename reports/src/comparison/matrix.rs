@@ -91,19 +91,29 @@ impl<'a> CellView<'a> {
 }
 
 impl Cell {
-    /// Whether its anomaly refutes a session model: a client saw less than it had seen or written before.
+    fn class(&self) -> Option<AnomalyClass> {
+        self.anomaly.as_deref()?.parse().ok()
+    }
+
+    /// Whether its anomaly is that one client saw less than it had seen or written before.
     #[must_use]
     pub fn goes_back(&self) -> bool {
-        self.refuted.as_deref().is_some_and(is_session_model)
+        match self.class() {
+            // Against linearizability, the two reads may be those of different clients.
+            Some(AnomalyClass::NonMonotonicReads) => self.refuted.as_deref().is_some_and(is_session_model),
+            Some(AnomalyClass::OwnWriteUnseen | AnomalyClass::SessionOrderViolation) => true,
+            _ => false,
+        }
     }
 
     /// Whether its anomaly is a read of an outdated value.
     #[must_use]
     pub fn is_stale(&self) -> bool {
-        let classes = [AnomalyClass::StaleRead, AnomalyClass::NonMonotonicReads];
-        classes
-            .iter()
-            .any(|class| self.anomaly.as_deref() == Some(class.name()))
+        self.goes_back()
+            || matches!(
+                self.class(),
+                Some(AnomalyClass::StaleRead | AnomalyClass::NonMonotonicReads)
+            )
     }
 }
 

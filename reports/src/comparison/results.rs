@@ -50,6 +50,10 @@ pub struct Comparison {
     pub notes: Vec<String>,
 }
 
+fn unrecorded() -> bool {
+    true
+}
+
 fn registers() -> String {
     "register".to_owned()
 }
@@ -133,13 +137,14 @@ pub struct Row {
     pub verdict: ClaimVerdict,
     /// Why, in a sentence.
     pub reason: String,
-    /// The name of the anomaly, if a run under the shared faults violated the claim.
+    /// The name of the anomaly, if the claim is violated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub anomaly: Option<String>,
     /// The strongest model that held in every run, including the scenarios, if any.
     pub strongest_model: Option<String>,
-    /// Whether a client read at another node than before. If not, a session model held only per connection.
-    #[serde(default)]
+    /// Whether a client read at another node than before. If not, a session model held only per connection. Earlier versions
+    /// did not record it, and their results are shown without that qualifier.
+    #[serde(default = "unrecorded")]
     pub clients_moved: bool,
     /// Staleness of its reads.
     pub staleness: StalenessFigures,

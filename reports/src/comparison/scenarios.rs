@@ -50,7 +50,7 @@ impl Comparison {
                 .filter(|cell| cell.outcome == Outcome::NotTested)
             {
                 let key = (cell.contestant.as_str(), cell.reason.as_str());
-                let place = groups
+                let position = groups
                     .iter()
                     .position(|(known, _)| *known == key)
                     .unwrap_or_else(|| {
@@ -58,7 +58,7 @@ impl Comparison {
                         groups.len() - 1
                     });
                 let items = [cell.read_mode.clone(), scenario.title.to_lowercase()];
-                for (known, item) in groups[place].1.iter_mut().zip(items) {
+                for (known, item) in groups[position].1.iter_mut().zip(items) {
                     if !known.contains(&item) {
                         known.push(item);
                     }

@@ -7,8 +7,12 @@ use std::collections::HashMap;
 
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::{Action, History, Op, Outcome, ProcessId};
+use splitbrain_reports::results::Claim;
 
-/// Whether a client read by one of these read modes at another node than that of its previous successful operation.
+use crate::config::claims::{PER_CONNECTION, model_of};
+use crate::config::test_file::JudgedMode;
+
+/// Whether a client read by one of these read modes at another server than that of its previous successful operation.
 #[must_use]
 pub fn clients_moved(history: &History, modes: &[usize]) -> bool {
     let mut previous: HashMap<ProcessId, &Op> = HashMap::new();
@@ -16,7 +20,11 @@ pub fn clients_moved(history: &History, modes: &[usize]) -> bool {
     let mut served = (history.ops.iter().filter(is_selected)).filter(|op| op.outcome == Outcome::Ok);
     served.any(|op| {
         let before = previous.insert(op.process, op);
-        before.is_some_and(|before| op.action == Action::Read && op.node != before.node)
+        before.is_some_and(|before| {
+            // The requests for two nodes may be forwarded or routed to the same leader.
+            let is_same_server = op.served_by.is_some() && op.served_by == before.served_by;
+            op.action == Action::Read && op.node != before.node && !is_same_server
+        })
     })
 }
 
@@ -24,11 +32,23 @@ pub fn clients_moved(history: &History, modes: &[usize]) -> bool {
 /// beyond its `claim`.
 #[must_use]
 pub fn is_reportable(model: Consistency, claim: &str, have_moved: bool) -> bool {
-    let is_claimed = || {
-        let claim = claim.parse::<Consistency>();
-        claim.is_ok_and(|claim| claim.is_session_model() && claim.implies(model))
-    };
+    let is_claimed = || model_of(claim).is_some_and(|claim| claim.is_session_model() && claim.implies(model));
     have_moved || !model.is_session_model() || is_claimed()
+}
+
+/// Appends [`PER_CONNECTION`] to the session models in the results of the read modes whose claims are limited that way.
+pub(crate) fn qualify(claims: &mut [Claim], modes: &[JudgedMode]) {
+    for (claim, mode) in claims
+        .iter_mut()
+        .zip(modes)
+        .filter(|(_, mode)| mode.per_connection)
+    {
+        claim.claim = mode.full_claim();
+        let is_session_model = |name: &&mut String| model_of(name).is_some_and(Consistency::is_session_model);
+        if let Some(strongest) = claim.strongest_model.as_mut().filter(is_session_model) {
+            strongest.push_str(PER_CONNECTION);
+        }
+    }
 }
 
 #[cfg(test)]
@@ -66,6 +86,12 @@ mod tests {
         assert!(clients_moved(&moved, &[0]));
         assert!(!clients_moved(&moved, &[1]), "another read mode");
         assert!(!clients_moved(&reads(&[(1, 0), (2, 1), (1, 0)]), &[0]));
+        let mut routed = moved.clone();
+        routed
+            .ops
+            .iter_mut()
+            .for_each(|op| op.served_by = Some(NodeName(0)));
+        assert!(!clients_moved(&routed, &[0]));
         moved.ops[2].outcome = Outcome::Fail;
         assert!(!clients_moved(&moved, &[0]));
     }

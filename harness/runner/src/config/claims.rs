@@ -21,6 +21,12 @@ pub(super) fn split(claim: &str) -> (&str, bool) {
     }
 }
 
+/// The model that a claim or a result names, with or without [`PER_CONNECTION`].
+#[must_use]
+pub fn model_of(claim: &str) -> Option<Consistency> {
+    split(claim).0.parse().ok()
+}
+
 /// The read modes with their claims; `claim` is one of the user's, in place of all. A mode whose claim the workload says nothing
 /// of is left out, unless it `was_asked_for`.
 ///
@@ -33,7 +39,7 @@ pub fn judged(
     was_asked_for: bool,
     claim: Option<&str>,
 ) -> Result<Vec<JudgedMode>> {
-    let overriding = claim.map(|name| named(workload, name)).transpose()?;
+    let overriding = claim.map(|name| named(workload, split(name).0)).transpose()?;
     let overriding_scope = claim.map(|name| split(name).1);
     let (mut judged, mut left_out) = (Vec::new(), Vec::new());
     for mode in modes {
@@ -99,7 +105,7 @@ pub fn judged(
 /// [`Failure::Usage`] if there is none.
 pub fn named(workload: &Workload, name: &str) -> Result<&'static str> {
     match workload.ops {
-        None => catalog::model(split(name).0).map(|model| model.name()),
+        None => catalog::model(name).map(|model| model.name()),
         Some(ops) => {
             let what = format!("claim for the workload {}", workload.name);
             names::find(&what, name, &ops.claims(), |claim| claim).copied()

@@ -11,6 +11,7 @@ use super::{capture, notes};
 use crate::check::claims::Checked;
 use crate::check::invariants::{AVAILABILITY, RECOVERY, REPLICATION};
 use crate::check::results;
+use crate::check::sessions;
 use crate::check::shared_versions::Writes;
 use crate::cluster::crashes::{self, Symptoms};
 use crate::config::schedule_file;
@@ -47,6 +48,7 @@ pub(super) fn conclude(
     let mut troubles = after.troubles.clone();
     let mut examined = examine(test, folder, recorded, &mut troubles);
     let mut checked = std::mem::take(&mut examined.checked);
+    sessions::qualify(&mut checked.claims, &test.read_modes);
     let (run, history) = (&examined.run, &examined.run.history);
     let broken = after.broken.as_ref();
     // Diverged replicas become a claim below.

@@ -1,6 +1,7 @@
 //! Executes the runs of a comparison as child processes.
 
 use std::path::Path;
+use std::time::Duration;
 
 use splitbrain_reports::comparison::Run;
 use splitbrain_reports::results::RunVerdict;
@@ -19,14 +20,14 @@ use crate::test_file::Test;
 
 /// A finished run.
 #[derive(Debug)]
-pub(super) struct Played {
+pub(super) struct ChildRun {
     /// Its results and its directory, if it produced any.
     pub(super) stored: Option<Stored>,
     /// The last lines of its standard error.
     pub(super) stderr: String,
 }
 
-impl Played {
+impl ChildRun {
     /// Its entry in `comparison.json`.
     pub(super) fn summary(&self, contestant: &str, test: &Test, comparison: &ComparisonFolder) -> Run {
         let mut run = Run {
@@ -63,12 +64,12 @@ impl Played {
 }
 
 /// Executes runs, and forwards signals to them.
-pub(super) struct Player {
+pub(super) struct Launcher {
     runtime: Runtime,
     interrupts: watch::Receiver<Option<Exit>>,
 }
 
-impl Player {
+impl Launcher {
     /// # Errors
     /// [`Failure::Host`] if the signal handlers cannot be installed.
     pub(super) fn new() -> Result<Self> {
@@ -89,42 +90,45 @@ impl Player {
     ///
     /// # Errors
     /// [`Failure::Host`] if it cannot be started.
-    pub(super) fn play(&self, run: &PlannedRun, store: &Path) -> Result<Played> {
+    pub(super) fn run(&self, run: &PlannedRun, store: &Path) -> Result<ChildRun> {
         self.runtime.block_on(async { self.start(run, store)?.await })
     }
 
-    /// Executes the runs, `jobs` at a time. After a signal, the remaining ones are not started and have no result.
-    ///
-    /// # Errors
-    /// [`Failure::Host`] if one cannot be started.
-    pub(super) fn play_all(
-        &self,
-        runs: &[PlannedRun],
-        store: &Path,
-        jobs: usize,
-    ) -> Result<Vec<Option<Played>>> {
+    /// Executes the runs, `jobs` at a time. A run that a signal prevented has no entry, and one that could not be started has no
+    /// results.
+    pub(super) fn run_all(&self, runs: &[PlannedRun], store: &Path, jobs: usize) -> Vec<Option<ChildRun>> {
         self.runtime.block_on(async {
-            let mut played: Vec<Option<Played>> = runs.iter().map(|_| None).collect();
+            // Signals are noticed only while the runtime polls for events.
+            tokio::time::sleep(Duration::from_millis(1)).await;
+            let mut finished: Vec<Option<ChildRun>> = runs.iter().map(|_| None).collect();
             let (mut waiting, mut running) = (runs.iter().enumerate(), JoinSet::new());
             loop {
                 while running.len() < jobs
                     && self.interrupted().is_none()
                     && let Some((index, run)) = waiting.next()
                 {
-                    let child = self.start(run, store)?;
-                    running.spawn(async move { (index, child.await) });
+                    let child = self.start(run, store);
+                    running.spawn(async move { (index, async { child?.await }.await) });
                 }
                 let Some(ended) = running.join_next().await else {
-                    return Ok(played);
+                    return finished;
                 };
-                let (index, result) =
-                    ended.map_err(|error| Failure::host(format!("watching a run: {error}")))?;
-                played[index] = Some(result?);
+                let (index, result) = ended.expect("waiting for a child does not panic");
+                let child = result.unwrap_or_else(|failure| ChildRun {
+                    stored: None,
+                    stderr: failure.to_string(),
+                });
+                finished[index] =
+                    Some(child).filter(|child| child.stored.is_some() || self.interrupted().is_none());
             }
         })
     }
 
-    fn start(&self, run: &PlannedRun, store: &Path) -> Result<impl Future<Output = Result<Played>> + use<>> {
+    fn start(
+        &self,
+        run: &PlannedRun,
+        store: &Path,
+    ) -> Result<impl Future<Output = Result<ChildRun>> + use<>> {
         let mut test = run.test.clone();
         test.store = store.to_owned();
         let mut command = tokio::process::Command::from(this_program()?);
@@ -139,7 +143,7 @@ impl Player {
         Ok(async move {
             let output = wait(child, interrupts).await.0;
             let output = output.map_err(|error| Failure::host(format!("waiting for a run: {error}")))?;
-            Ok(Played {
+            Ok(ChildRun {
                 stored: Stored::parse(&output.stdout),
                 stderr: last_words(&output.stderr),
             })

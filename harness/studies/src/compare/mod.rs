@@ -11,11 +11,11 @@
 mod available;
 mod contestants;
 mod example;
+mod launcher;
 mod matrix;
 mod options;
 mod pacing;
 mod plan;
-mod play;
 mod pool;
 mod scenarios;
 mod table;
@@ -29,8 +29,8 @@ use splitbrain_reports::comparison::{Comparison, Run, Setting, comparison_page};
 use splitbrain_reports::results::{ClaimVerdict, RunVerdict};
 
 use self::contestants::Entrant;
+use self::launcher::{ChildRun, Launcher};
 use self::plan::{Plan, PlannedRun, Shape};
-use self::play::{Played, Player};
 use self::pool::Pool;
 use self::scenarios::{Column, Selection, Subject};
 use crate::exit::Exit;
@@ -53,8 +53,8 @@ pub fn compare(options: &CompareOptions) -> Result<Exit> {
     let started = Utc::now();
     let folder = ComparisonFolder::create(&plan.store, &plan.name, &started.compact(), plan.seed)?;
     let selection = Selection::probe(&plan.scenarios)?;
-    let player = Player::new()?;
-    if let Some(time) = pacing::slowest(&plan, &player, &folder)? {
+    let launcher = Launcher::new()?;
+    if let Some(time) = pacing::slowest(&plan, &launcher, &folder)? {
         output::note(&format!("faults are scaled to a failover time of {time}"));
         let options = CompareOptions {
             failover_time: Some(time),
@@ -65,7 +65,7 @@ pub fn compare(options: &CompareOptions) -> Result<Exit> {
     }
     let mut field = Field::new(&plan, &folder);
     for (number, planned) in (1..).zip(&plan.runs) {
-        if player.interrupted().is_some() {
+        if launcher.interrupted().is_some() {
             break;
         }
         output::note(&format!(
@@ -73,11 +73,22 @@ pub fn compare(options: &CompareOptions) -> Result<Exit> {
             plan.runs.len(),
             field.describe(planned)
         ));
-        let played = player.play(planned, &folder.runs())?;
-        field.take(planned, &played)?;
+        let child = launcher.run(planned, &folder.runs())?;
+        field.take(planned, &child)?;
     }
-    let columns = selection.run(&field.subjects(), &player, &folder)?;
-    let comparison = field.finish(&started.readable(), columns)?;
+    // The results of the runs so far must survive an error in the scenarios.
+    let columns = selection.run(&field.subjects(), &launcher, &folder);
+    let failure = columns
+        .as_ref()
+        .err()
+        .map(|failure| format!("the scenarios did not run: {failure}"));
+    let mut comparison = field.finish(&started.readable(), columns.unwrap_or_default())?;
+    if let Some(failure) = failure {
+        comparison.notes.push(failure.clone());
+        if comparison.verdict < RunVerdict::HarnessError {
+            (comparison.verdict, comparison.reason) = (RunVerdict::HarnessError, failure);
+        }
+    }
     let json = serde_json::to_string(&comparison).expect("results are plain data") + "\n";
     RunFolder::write(&folder.json(), json.as_bytes())?;
     draw(&folder, &comparison)?;
@@ -86,7 +97,7 @@ pub fn compare(options: &CompareOptions) -> Result<Exit> {
         false => table::text(&comparison, &folder.page(), output::width()),
     });
     // A violation that was found all the same outranks a signal.
-    let interrupted = player.interrupted().unwrap_or(Exit::Pass);
+    let interrupted = launcher.interrupted().unwrap_or(Exit::Pass);
     Ok(run::exit(comparison.verdict).worst(interrupted))
 }
 
@@ -175,15 +186,15 @@ impl<'a> Field<'a> {
     }
 
     /// Adds a finished run. One without results is reported, unless it is the first: then the host allows none.
-    fn take(&mut self, planned: &PlannedRun, played: &Played) -> Result<()> {
+    fn take(&mut self, planned: &PlannedRun, child: &ChildRun) -> Result<()> {
         let voters = self.plan.shapes[planned.shape].voters;
         let label = self.plan.entrants[planned.entrant].label();
-        let mut run = played.summary(&label, &planned.test, self.folder);
-        let Some(Stored { results, folder }) = &played.stored else {
+        let mut run = child.summary(&label, &planned.test, self.folder);
+        let Some(Stored { results, folder }) = &child.stored else {
             if self.runs.is_empty() {
                 return Err(Failure::host(format!(
                     "the first run produced no results; its output:\n{}",
-                    played.stderr
+                    child.stderr
                 )));
             }
             output::note(&run.reason);
@@ -343,7 +354,7 @@ fn configuration(plan: &Plan) -> Vec<(String, String)> {
 fn verdict(runs: &[Run], columns: &[Column], planned: usize, faults: u64) -> (RunVerdict, String) {
     let all = || {
         runs.iter()
-            .chain(columns.iter().flat_map(|column| &column.decisive))
+            .chain(columns.iter().flat_map(|column| &column.counted))
     };
     let worst = all().max_by_key(|run| run.verdict);
     match worst {

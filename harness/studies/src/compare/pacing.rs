@@ -4,8 +4,8 @@ use std::fs;
 
 use splitbrain_nemesis::schedule::ScheduledFault;
 
+use super::launcher::Launcher;
 use super::plan::{Plan, PlannedRun};
-use super::play::Player;
 use crate::calibrate;
 use crate::failure::Result;
 use crate::output;
@@ -22,7 +22,7 @@ const NOT_MEASURED: &str = "note: no failover happened. If it takes over a minut
 ///
 /// # Errors
 /// [`Failure::Host`](crate::failure::Failure::Host) if that run cannot be started.
-pub(super) fn slowest(plan: &Plan, player: &Player, folder: &ComparisonFolder) -> Result<Option<Span>> {
+pub(super) fn slowest(plan: &Plan, launcher: &Launcher, folder: &ComparisonFolder) -> Result<Option<Span>> {
     let mut slowest = None;
     for (index, entrant) in plan.entrants.iter().enumerate() {
         let Some(run) = plan.runs.iter().find(|run| run.entrant == index) else {
@@ -34,9 +34,9 @@ pub(super) fn slowest(plan: &Plan, player: &Player, folder: &ComparisonFolder) -
         let is_unknown = scale.adapts() && scale.failover_time.is_none() && !entrant.system.is_bundled();
         slowest = slowest.max(
             match fault.filter(|_| is_unknown && test.schedule_file.is_none()) {
-                Some(fault) if player.interrupted().is_none() => {
+                Some(fault) if launcher.interrupted().is_none() => {
                     output::note(&format!("measuring the failover time of {}", entrant.label()));
-                    let measured = measure(run, fault, &scale, player, folder)?;
+                    let measured = measure(run, fault, &scale, launcher, folder)?;
                     if measured.is_none() {
                         output::note(NOT_MEASURED);
                     }
@@ -53,7 +53,7 @@ fn measure(
     run: &PlannedRun,
     fault: &ScheduledFault,
     scale: &TimeScale,
-    player: &Player,
+    launcher: &Launcher,
     folder: &ComparisonFolder,
 ) -> Result<Option<Span>> {
     let (store, file) = (
@@ -68,10 +68,10 @@ fn measure(
     let mut run = run.clone();
     run.test.forget_how_faults_were_drawn();
     (run.test.schedule_file, run.test.time_limit) = (Some(file.clone()), calibrate::LOAD);
-    let played = player.play(&run, &store);
+    let child = launcher.run(&run, &store);
     // Only the measurement is of use. Whatever else is wrong with the system shows in the runs that count.
     let _ = (fs::remove_dir_all(&store), fs::remove_file(&file));
-    Ok(played?
+    Ok(child?
         .stored
         .and_then(|stored| calibrate::failover_time(&stored.results)))
 }

@@ -18,6 +18,7 @@ use crate::check::long::Long;
 use crate::check::lost::{Lost, lost};
 use crate::check::results;
 use crate::check::sessions::{clients_moved, is_reportable};
+use crate::claims::model_of;
 use crate::config::defaults::OK_OPS_MIN;
 use crate::failure::{Failure, Result};
 use crate::load::Latencies;
@@ -244,12 +245,14 @@ impl Pool {
     fn row(&self, index: usize, mode: &ModePool, columns: &[Column]) -> Result<Row> {
         let claim = &mode.judged[0].claim;
         let (mut verdict, mut reason) = verdict(&mode.judged);
-        let mut scenarios = Vec::new();
+        let mut anomaly = mode.judged.iter().find_map(|run| run.claim.anomaly.clone());
+        let (mut counterexample, mut scenarios) = (mode.counterexample.clone(), Vec::new());
         for column in columns {
             let observation = column.observation(&self.label, &claim.read_mode);
             let violation = observation.filter(|it| it.cell.outcome == CellOutcome::Violation);
             if let Some(Observation { cell, .. }) = violation.filter(|_| verdict != ClaimVerdict::Invalid) {
                 verdict = ClaimVerdict::Invalid;
+                (anomaly, counterexample) = (cell.anomaly.clone(), cell.example.clone());
                 reason = format!("in the scenario {}: {}", column.scenario.name(), cell.reason);
             }
             scenarios.extend(observation);
@@ -266,7 +269,7 @@ impl Pool {
             promise: claim.promise.clone(),
             verdict,
             reason,
-            anomaly: mode.judged.iter().find_map(|run| run.claim.anomaly.clone()),
+            anomaly,
             clients_moved: have_moved,
             strongest_model: match self.is_of_registers {
                 true => strongest(&mode.judged, &scenarios, have_moved)?.map(|model| model.name().to_owned()),
@@ -279,7 +282,7 @@ impl Pool {
             staleness_ms_ccdf: ccdf(ms),
             staleness_versions_ccdf: ccdf(versions),
             stale_example: mode.stale_example.clone(),
-            counterexample: mode.counterexample.clone(),
+            counterexample,
         })
     }
 
@@ -338,8 +341,7 @@ fn strongest(judged: &[Judged], scenarios: &[&Observation], have_moved: bool) ->
 impl Judged {
     /// Whether the run's part of this mode certainly satisfies `model`, if its results show that.
     fn known(&self, model: Consistency) -> Option<bool> {
-        let strongest = self.claim.strongest_model.as_ref();
-        let Some(strongest) = strongest.and_then(|name| name.parse::<Consistency>().ok()) else {
+        let Some(strongest) = self.claim.strongest_model.as_deref().and_then(model_of) else {
             return Some(false);
         };
         let was_rejected = model < strongest && is_reportable(model, &self.claim.claim, self.clients_moved);

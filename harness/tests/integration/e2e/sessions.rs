@@ -44,6 +44,8 @@ fn a_claim_per_connection_or_per_node_is_checked_that_way() {
         );
         assert!(results.claims[0].staleness.stale_reads > 0, "{claim}");
         assert_eq!(clients_moved(&results), None, "{claim}");
+        assert_eq!(results.claims[0].claim, claim);
+        assert_eq!(results.claims[0].strongest_model.as_deref(), Some(claim));
     }
 }
 

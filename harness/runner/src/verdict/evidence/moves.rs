@@ -8,7 +8,8 @@ use crate::check::sessions;
 /// The name of the condition that the clients of each session claim changed servers.
 pub const CLIENTS_MOVED: &str = "clients-moved";
 
-/// The condition, if a read mode claims a session model and has several nodes. It is required only if moves were requested.
+/// The condition, if a read mode claims a session model and has several nodes. It is not required, because
+/// one node may be the only one that serves these reads.
 pub(super) fn clients_moved(run: &Observed<'_>) -> Option<Condition> {
     let (test, layout) = (run.test, run.test.layout());
     let modes = test.read_modes.iter().enumerate();
@@ -25,11 +26,13 @@ pub(super) fn clients_moved(run: &Observed<'_>) -> Option<Condition> {
         })
         .collect();
     let advice = || match test.move_every {
-        Some(_) => "lower --move-every. If only one node serves these reads, omit it".to_owned(),
+        Some(_) => {
+            "lower --move-every. If only the leader serves these reads, add faults that replace it".to_owned()
+        }
         None => "add --move-every 300ms".to_owned(),
     };
     Some(Condition {
-        required: test.move_every.is_some(),
+        required: false,
         ..condition(CLIENTS_MOVED, "clients changed servers", &problems, advice)
     })
 }

@@ -11,6 +11,7 @@ use super::plan::{Group, breaks_assumption};
 use crate::check::anomaly_names::Naming;
 use crate::check::results;
 use crate::check::sessions::{clients_moved, is_reportable};
+use crate::claims::model_of;
 use crate::failure::Result;
 use crate::shared_versions::Ordered;
 use crate::test_file::Test;
@@ -47,6 +48,8 @@ pub(super) struct Finished<'a> {
     pub(super) test: &'a Test,
     pub(super) results: &'a Results,
     pub(super) history: &'a History,
+    /// Whether the driver sends requests to other nodes than the client's own.
+    pub(super) is_routed: bool,
     /// Its report, relative to the comparison's.
     pub(super) report: &'a str,
 }
@@ -65,13 +68,13 @@ impl Finished<'_> {
         let modes = self.test.read_modes.iter().enumerate();
         let observe = |(index, mode): (usize, &crate::test_file::JudgedMode)| {
             let mut infos = group.iter().filter(|info| info.name == mode.name);
-            let is_excused = infos.any(|info| breaks_assumption(self.scenario, info));
-            self.observe(&ordered, index, is_excused)
+            let is_assumption_broken = infos.any(|info| breaks_assumption(self.scenario, info));
+            self.observe(&ordered, index, is_assumption_broken)
         };
         Ok(modes.map(observe).collect())
     }
 
-    fn observe(&self, ordered: &Ordered<'_>, index: usize, is_excused: bool) -> Observation {
+    fn observe(&self, ordered: &Ordered<'_>, index: usize, is_assumption_broken: bool) -> Observation {
         let (claim, id) = (&self.results.claims[index], ReadModeId(index as u8));
         let part = ordered.history.for_read_mode(id);
         let options = Options {
@@ -81,7 +84,7 @@ impl Finished<'_> {
         let models = Models::new(&part, ordered.versions.unwrap_or_default(), &options);
         let naming = Naming::new(&ordered.history, ordered.versions, &self.test.read_modes);
         let is_violated = claim.verdict == ClaimVerdict::Invalid;
-        let violated = claim.claim.parse().ok().filter(|_| is_violated);
+        let violated = model_of(&claim.claim).filter(|_| is_violated);
         let refutation = violated.into_iter().chain(CANDIDATES).find_map(|model| {
             let found = naming.name(models.check(model)).counterexample()?.clone();
             Some((model, found))
@@ -102,7 +105,7 @@ impl Finished<'_> {
             outcome: match &refutation {
                 _ if is_violated => Outcome::Violation,
                 None => Outcome::Held,
-                Some(_) if is_excused => Outcome::AssumptionBroken,
+                Some(_) if is_assumption_broken => Outcome::AssumptionBroken,
                 Some(_) => Outcome::Allowed,
             },
             model: model.map(|model| model.name().to_owned()),
@@ -121,7 +124,7 @@ impl Finished<'_> {
         }
         Observation {
             cell,
-            held: (!is_excused).then_some(held),
+            held: (!is_assumption_broken).then_some(held),
         }
     }
 
@@ -129,13 +132,23 @@ impl Finished<'_> {
     fn inconclusive(&self, index: usize) -> Option<&str> {
         let (results, claim) = (self.results, &self.results.claims[index]);
         let unmet = results.evidence.iter().find(|it| it.required && !it.met);
-        let is_reached = |fault| is_reached(self.scenario, self.history, fault, ReadModeId(index as u8));
+        let is_reached = |fault| {
+            is_reached(
+                self.scenario,
+                self.history,
+                self.is_routed,
+                fault,
+                ReadModeId(index as u8),
+            )
+        };
         if results.verdict == RunVerdict::HarnessError {
             Some(&results.reason)
         } else if let Some(condition) = unmet {
             Some(&condition.detail)
         } else if claim.verdict == ClaimVerdict::Unknown {
             Some(&claim.reason)
+        } else if self.scenario.needs_failover() && results.failovers == Some(0) {
+            Some("no other node took over from the leader")
         } else {
             (!results.faults.iter().any(is_reached)).then_some(NOT_REACHED)
         }
@@ -144,10 +157,17 @@ impl Finished<'_> {
 
 /// Whether a read of this mode could have been stale because of the fault: it was sent to the fault's target after another node had
 /// acknowledged a write that the target cannot have seen.
-fn is_reached(scenario: Scenario, history: &History, fault: &Fault, mode: ReadModeId) -> bool {
+fn is_reached(
+    scenario: Scenario,
+    history: &History,
+    is_routed: bool,
+    fault: &Fault,
+    mode: ReadModeId,
+) -> bool {
     let active = fault.in_force_ns();
     let is_at_target = |op: &Op| {
-        let node = op.node.and_then(|node| history.nodes.get(usize::from(node.0)));
+        let node = op.served_by.filter(|_| is_routed).or(op.node);
+        let node = node.and_then(|node| history.nodes.get(usize::from(node.0)));
         node.is_some_and(|node| fault.nodes.contains(node))
     };
     let is_unseen_write = |op: &&Op| {
@@ -243,7 +263,13 @@ mod tests {
             stop_ns: Some(200),
             ..Fault::default()
         };
-        is_reached(scenario, &history, &fault, ReadModeId(0))
+        let mut routed = history.clone();
+        routed.ops[0].served_by = Some(NodeName(0));
+        assert!(
+            !is_reached(scenario, &routed, true, &fault, ReadModeId(0)),
+            "the faulty node took the write"
+        );
+        is_reached(scenario, &history, false, &fault, ReadModeId(0))
     }
 
     #[test]

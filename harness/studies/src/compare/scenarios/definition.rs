@@ -42,7 +42,7 @@ pub(super) struct Script {
     /// How long to wait for an event.
     pub(super) within_ms: u64,
     /// The time between episodes, in which the cluster recovers.
-    pub(super) rest_ms: u64,
+    pub(super) gap_ms: u64,
 }
 
 impl Scenario {
@@ -151,12 +151,16 @@ impl Scenario {
         };
         let (mut events, mut start_ms) = (Vec::new(), STEP_MS);
         for target in self.targets(script) {
-            for (place, variant) in (0..).zip(self.faults()) {
+            for (position, variant) in (0..).zip(self.faults()) {
                 let id = events.len() as u32;
-                let mut fault =
-                    ScheduledFault::new(*variant, start_ms + place, start_ms + STEP_MS + place, id.into());
+                let mut fault = ScheduledFault::new(
+                    *variant,
+                    start_ms + position,
+                    start_ms + STEP_MS + position,
+                    id.into(),
+                );
                 fault.id = id;
-                fault.at = Some(Box::new(match place {
+                fault.at = Some(Box::new(match position {
                     0 => Trigger {
                         target: (!variant.aims_at_leader()).then(|| target.to_owned()),
                         ..ack("any")
@@ -167,7 +171,7 @@ impl Scenario {
                         ..Trigger::new(EventKind::Now, "any")
                     },
                 }));
-                fault.until = (place == 0).then(|| {
+                fault.until = (position == 0).then(|| {
                     Box::new(Trigger {
                         count: Some(script.acks),
                         ..ack("others")
@@ -175,7 +179,7 @@ impl Scenario {
                 });
                 events.push(fault);
             }
-            start_ms += STEP_MS + script.rest_ms;
+            start_ms += STEP_MS + script.gap_ms;
         }
         Schedule {
             events,

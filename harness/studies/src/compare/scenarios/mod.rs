@@ -17,12 +17,12 @@ use std::num::NonZeroUsize;
 use splitbrain_nemesis::facility::Facility;
 use splitbrain_nemesis::sandbox;
 use splitbrain_reports::comparison::{self as report, Cell, Row, Run};
-use splitbrain_reports::results::{Results, RunVerdict};
+use splitbrain_reports::results::{ClaimVerdict, Results, RunVerdict};
 
 use self::cells::Finished;
 use self::plan::Group;
+use super::launcher::{ChildRun, Launcher};
 use super::plan::PlannedRun;
-use super::play::{Played, Player};
 use crate::check::RunHistory;
 use crate::failure::{Failure, Result};
 use crate::output;
@@ -38,7 +38,7 @@ pub(super) struct Column {
     observations: Vec<Observation>,
     runs: Vec<Run>,
     /// The runs that count for the verdict. The others show only that the system cannot run the scenario.
-    pub(super) decisive: Vec<Run>,
+    pub(super) counted: Vec<Run>,
     /// Whether a signal kept one of its runs from starting.
     pub(super) is_interrupted: bool,
 }
@@ -56,8 +56,12 @@ impl Selection {
             return Ok(Self(Vec::new()));
         }
         let probe = sandbox::probe_only(&[Facility::Cuts, Facility::Resets]);
-        let probe = probe.map_err(|error| Failure::host(format!("probing the host: {error}")))?;
-        let lack = |scenario: Scenario| {
+        let probe = probe.map_err(|error| {
+            Failure::host(format!(
+                "cannot check the host for the scenarios: {error}; run `splitbrain doctor`"
+            ))
+        })?;
+        let missing = |scenario: Scenario| {
             scenario
                 .needs()
                 .iter()
@@ -65,41 +69,41 @@ impl Selection {
         };
         let selected = scenarios
             .iter()
-            .map(|it| (*it, lack(*it).map(ToString::to_string)));
+            .map(|it| (*it, missing(*it).map(ToString::to_string)));
         Ok(Self(selected.collect()))
     }
 
     /// Runs the scenarios on every subject.
     ///
     /// # Errors
-    /// [`Failure::Host`] if a schedule cannot be written or a run cannot be started.
+    /// [`Failure::Host`] if a schedule cannot be written.
     pub(super) fn run(
         &self,
         subjects: &[Subject<'_>],
-        player: &Player,
+        launcher: &Launcher,
         directory: &ComparisonFolder,
     ) -> Result<Vec<Column>> {
         let column = |(scenario, _): &(Scenario, _)| Column {
             scenario: *scenario,
             observations: Vec::new(),
             runs: Vec::new(),
-            decisive: Vec::new(),
+            counted: Vec::new(),
             is_interrupted: false,
         };
         let mut columns: Vec<Column> = self.0.iter().map(column).collect();
         for subject in subjects.iter().filter(|_| !self.0.is_empty()) {
             let label = subject.entrant.label();
-            let (runs, places) = self.plan(subject, directory, &mut columns)?;
-            if !runs.is_empty() && player.interrupted().is_none() {
+            let (runs, positions) = self.plan(subject, directory, &mut columns)?;
+            if !runs.is_empty() && launcher.interrupted().is_none() {
                 let count = output::plural(runs.len() as u64, "run");
                 output::note(&format!("scenarios of {label}: {count}"));
             }
-            let played = player.play_all(&runs, &directory.runs(), jobs(subject))?;
-            for ((run, (place, group)), played) in runs.iter().zip(&places).zip(played) {
-                let column = &mut columns[*place];
-                column.is_interrupted |= played.is_none();
-                match played {
-                    Some(played) => column.add(&label, group, run, &played, directory),
+            let child = launcher.run_all(&runs, &directory.runs(), jobs(subject));
+            for ((run, (position, group)), child) in runs.iter().zip(&positions).zip(child) {
+                let column = &mut columns[*position];
+                column.is_interrupted |= child.is_none();
+                match child {
+                    Some(child) => column.add(&label, group, run, &child, directory),
                     None => column.skip(&label, group, "the comparison was interrupted"),
                 }
             }
@@ -116,26 +120,29 @@ impl Selection {
     ) -> Result<(Vec<PlannedRun>, Vec<(usize, Group)>)> {
         let schedules = directory.path().join("scenarios");
         fs::create_dir_all(&schedules).map_err(|error| Failure::not_writable(&schedules, &error))?;
-        let (mut runs, mut places) = (Vec::new(), Vec::new());
-        for (place, (scenario, lack)) in self.0.iter().enumerate() {
+        let (mut runs, mut positions) = (Vec::new(), Vec::new());
+        for (position, (scenario, missing)) in self.0.iter().enumerate() {
             for group in subject.groups(*scenario) {
-                let run = match subject.obstacle(*scenario, &group)?.or(lack.as_deref()) {
+                let run = match subject
+                    .unsupported_reason(*scenario, &group)?
+                    .or(missing.as_deref())
+                {
                     Some(reason) => Err(Failure::Usage(reason.to_owned())),
                     None => subject.run(*scenario, &group, &schedules),
                 };
                 match run {
                     Ok(run) => {
                         runs.push(run);
-                        places.push((place, group));
+                        positions.push((position, group));
                     }
                     Err(Failure::Usage(reason)) => {
-                        columns[place].skip(&subject.entrant.label(), &group, &reason)
+                        columns[position].skip(&subject.entrant.label(), &group, &reason)
                     }
                     Err(failure) => return Err(failure),
                 }
             }
         }
-        Ok((runs, places))
+        Ok((runs, positions))
     }
 }
 
@@ -214,11 +221,11 @@ impl Column {
         label: &str,
         group: &Group,
         planned: &PlannedRun,
-        played: &Played,
+        child: &ChildRun,
         directory: &ComparisonFolder,
     ) {
-        let mut run = played.summary(label, &planned.test, directory);
-        let observed = played
+        let mut run = child.summary(label, &planned.test, directory);
+        let observed = child
             .stored
             .as_ref()
             .zip(run.report.as_deref())
@@ -232,6 +239,7 @@ impl Column {
                     test: &planned.test,
                     results: &stored.results,
                     history: &read.history,
+                    is_routed: planned.test.system()?.properties().driver.routes_requests(),
                     report,
                 };
                 finished.observations(group)
@@ -249,12 +257,12 @@ impl Column {
         if run.verdict != RunVerdict::Pass {
             output::note(&format!("  {}", run.reason));
         }
-        let is_unable = played
+        let is_unable = child
             .stored
             .as_ref()
             .is_some_and(|stored| is_unavailable(&stored.results));
         if !(run.verdict == RunVerdict::Unknown && is_unable) {
-            self.decisive.push(run.clone());
+            self.counted.push(run.clone());
         }
         self.runs.push(run);
     }
@@ -267,5 +275,10 @@ fn is_unavailable(results: &Results) -> bool {
         .iter()
         .filter(|it| it.required && !it.met)
         .peekable();
-    unmet.peek().is_some() && unmet.all(|it| it.name == TRIGGERS_FIRED)
+    let is_complete = results.faults.len() == results.faults_scheduled
+        && results
+            .claims
+            .iter()
+            .all(|claim| claim.verdict == ClaimVerdict::Valid);
+    is_complete && unmet.peek().is_some() && unmet.all(|it| it.name == TRIGGERS_FIRED)
 }

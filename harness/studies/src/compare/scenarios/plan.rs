@@ -42,7 +42,7 @@ const ACKS_MAX: f64 = 50.0;
 const FAILOVERS: usize = 3;
 const SLOW_FAILOVER: Duration = Duration::from_secs(5);
 const WITHIN_MIN: Duration = Duration::from_secs(10);
-const REST_MIN: Duration = Duration::from_millis(500);
+const GAP_MIN: Duration = Duration::from_millis(500);
 
 /// A system, with what its runs under random faults have shown.
 pub(in crate::compare) struct Subject<'a> {
@@ -93,7 +93,11 @@ impl Subject<'_> {
     ///
     /// # Errors
     /// If its file states an invalid time.
-    pub(super) fn obstacle(&self, scenario: Scenario, group: &Group) -> Result<Option<&'static str>> {
+    pub(super) fn unsupported_reason(
+        &self,
+        scenario: Scenario,
+        group: &Group,
+    ) -> Result<Option<&'static str>> {
         let (test, properties) = (&self.base.test, self.entrant.system.properties());
         let on_observers = group[0].asked == Asked::Observers;
         Ok(if test.layout().voters < 2 && !on_observers {
@@ -182,7 +186,7 @@ impl Subject<'_> {
         let (voters, properties) = (test.layout().voters, self.entrant.system.properties());
         let named = |number: usize| Node(number as u16).name(test.first_node());
         let has_failover = !on_observers && self.without_failover(&scale).is_none();
-        let failover = self.failover.or(scale.failover_time);
+        let failover = self.failover.max(scale.failover_time);
         let within = match failover {
             Some(time) => WITHIN_MIN.max(3 * time),
             None if has_failover => scale.failover_wait(),
@@ -207,7 +211,7 @@ impl Subject<'_> {
             },
             acks: (writes * test.op_timeout.0.as_secs_f64()).clamp(ACKS_MIN, ACKS_MAX) as u64,
             within_ms: Span(within).as_millis(),
-            rest_ms: Span(REST_MIN.max(failover.unwrap_or_default())).as_millis(),
+            gap_ms: Span(GAP_MIN.max(failover.unwrap_or_default())).as_millis(),
         })
     }
 }
