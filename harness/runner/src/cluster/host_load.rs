@@ -80,6 +80,22 @@ impl Strain {
     }
 }
 
+/// Measures how long the threads of the harness wait for a CPU.
+pub(crate) struct CpuWait(Instant, Duration);
+
+impl CpuWait {
+    /// Returns `None` if the kernel does not report that.
+    pub(crate) fn begin() -> Option<Self> {
+        Some(Self(Instant::now(), waited(std::process::id()).ok()?))
+    }
+
+    /// The time that they have waited since, as a share of the elapsed time. With several threads, it can exceed 1.
+    pub(crate) fn share(self) -> Option<f64> {
+        let waited = waited(std::process::id()).ok()?.saturating_sub(self.1);
+        Some(waited.div_duration_f64(self.0.elapsed()))
+    }
+}
+
 /// The nodes whose processes run.
 fn running(nodes: &dyn Nodes) -> Vec<(String, u32)> {
     let all = nodes.nodes().into_iter();

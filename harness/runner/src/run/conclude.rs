@@ -102,6 +102,12 @@ pub(super) fn conclude(
         &faults,
         &recorded.file_events,
     ));
+    evidence.extend(test.availability.map(|required| {
+        let doubt = served.doubt(required);
+        evidence::condition("availability-tested", "enough requests succeeded without waiting for a fault to end", doubt.as_slice(), || {
+            format!("give a --fault-time longer than --op-timeout (now {}), and enough --concurrency for the rate", test.op_timeout)
+        })
+    }));
     // Without the history, nothing is known about the clients.
     evidence.retain(|condition| {
         examined.shortage.is_none() && !test.is_driverless() || !condition.name.starts_with("served")

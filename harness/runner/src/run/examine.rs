@@ -56,8 +56,9 @@ pub(super) fn examine(
         .map_or(0.0, |start| seconds_between(start, after.load_end_ns));
     let (mut counts, mut quiet_ops) = (OpCounts::default(), [0; 2]);
     let mut served = Served::default();
+    served.unsent = after.unsent as usize;
     let mut count = |history: &History| {
-        served.count(history, after.load_end_ns);
+        served.count(history, after.load_end_ns, &faults);
         count_ops(&mut counts, history, load_seconds, after.load_end_ns);
         let [before, later] = evidence::quiet_ops(history, &faults);
         quiet_ops = [quiet_ops[0] + before, quiet_ops[1] + later];

@@ -16,6 +16,7 @@ use tokio::time::{self, Instant, MissedTickBehavior};
 
 use super::progress::{Progress, Snapshot};
 use crate::cluster::crashes::Symptoms;
+use crate::cluster::host_load::CpuWait;
 use crate::cluster::membership::{self, Roster};
 use crate::cluster::nodes::Cluster;
 use crate::cluster::recovery::{Limits, Recovery, recover};
@@ -93,8 +94,10 @@ pub(super) struct Aftermath {
     pub(super) load_end_ns: u64,
     /// Latencies of ok ops.
     pub(super) latencies: Latencies,
-    /// Requests of an open loop that no client was free for.
-    pub(super) never_asked: u64,
+    /// The requests of an open loop that had waited longer than their timeout for a free client when the load ended.
+    pub(super) unsent: u64,
+    /// The share of the load's duration for which the threads of the harness waited for a CPU, if the kernel reports it.
+    pub(super) cpu_wait: Option<f64>,
     /// The longest time for which a transaction in doubt kept its locks, milliseconds, and where; in a system that has such.
     pub(super) in_doubt: Option<(u64, String)>,
     /// What went wrong in the harness or on the host.
@@ -140,7 +143,8 @@ impl Stage<'_> {
             load_start_ns: None,
             load_end_ns: 0,
             latencies: Latencies::new(self.test.read_modes.len()),
-            never_asked: 0,
+            unsent: 0,
+            cpu_wait: None,
             in_doubt: None,
             troubles: Vec::new(),
             system_error: None,
@@ -216,7 +220,7 @@ impl Stage<'_> {
         self.suite.iter().for_each(|suite| suite.order(Step::Load));
         let clock = self.pen.clock();
         // Before the clients: no request may come before the load has begun.
-        let start_ns = clock.now_ns();
+        let (start_ns, cpu_wait) = (clock.now_ns(), CpuWait::begin());
         let mut clients = Clients::start(&self.test, &self.cluster, self.pen.clone())?;
         after.load_start_ns = Some(start_ns);
         let load = Arc::clone(clients.load());
@@ -281,7 +285,11 @@ impl Stage<'_> {
             self.progress.phase("waiting for the last responses");
         }
         let (clients, drained) = clients.drain().await;
-        after.never_asked = load.pace.never_asked(after.load_end_ns);
+        let timeout_ns = self.test.op_timeout.0.as_nanos() as u64;
+        after.unsent = load
+            .pace
+            .never_asked(after.load_end_ns.saturating_sub(timeout_ns));
+        after.cpu_wait = cpu_wait.and_then(CpuWait::share);
         after.latencies = load.latencies().clone();
         after.replicas = view.compared();
         after.in_doubt = view.longest_in_doubt();

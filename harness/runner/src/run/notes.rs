@@ -26,6 +26,27 @@ pub(super) fn missing_ids(test: &Test) -> Option<String> {
     })
 }
 
+/// An open loop is too slow if more than one in this many requests was never sent.
+const UNSENT_ONE_IN: u64 = 20;
+/// The host is overloaded if the harness waited for a CPU for more than this share of the load.
+const CPU_WAIT_MAX: f64 = 0.5;
+
+/// A warning if an open loop could not keep its rate. A closed loop has no rate to keep, and is meant to saturate the host.
+fn overload(unsent: u64, due: u64, cpu_wait: Option<f64>) -> Option<String> {
+    let requests =
+        (unsent * UNSENT_ONE_IN > due).then(|| format!("{unsent} of {due} requests were never sent"));
+    match (requests, cpu_wait.is_some_and(|share| share > CPU_WAIT_MAX)) {
+        (requests, true) => Some(format!(
+            "warning: the host was overloaded{}, so latencies and availability are unreliable; lower --rate, or stop other programs",
+            requests.map_or_else(String::new, |requests| format!(" and {requests}"))
+        )),
+        (requests, false) => Some(format!(
+            "warning: {}, because no client was free; raise --concurrency, or lower --rate",
+            requests?
+        )),
+    }
+}
+
 /// What a reader should know besides.
 pub(super) fn notes(
     test: &Test,
@@ -107,7 +128,12 @@ pub(super) fn notes(
         notes.push(format!(
             "open loop: latencies are measured from the arrival of a request; requests waited {:.1} ms \
              (p50), {:.1} ms (p99), {:.0} ms (max) for a free client, and {} were never sent",
-            waits.p50, waits.p99, waits.max, after.never_asked
+            waits.p50, waits.p99, waits.max, after.unsent
+        ));
+        notes.extend(overload(
+            after.unsent,
+            examined.served.due() as u64,
+            after.cpu_wait,
         ));
     }
     if after.weights != test.weights() {
@@ -128,4 +154,24 @@ pub(super) fn notes(
             .map(|warning| format!("history.jsonl: {warning}")),
     );
     notes
+}
+
+#[cfg(test)]
+mod tests {
+    use super::overload;
+
+    #[test]
+    fn an_open_loop_that_falls_behind_is_reported_with_its_cause() {
+        assert_eq!(overload(5, 100, Some(0.1)), None);
+        assert!(
+            overload(6, 100, None)
+                .unwrap()
+                .contains("6 of 100 requests were never sent, because no client")
+        );
+        assert!(
+            overload(0, 100, Some(0.9))
+                .unwrap()
+                .contains("the host was overloaded, so")
+        );
+    }
 }
