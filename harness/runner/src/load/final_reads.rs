@@ -1,7 +1,7 @@
 //! The final reads, after the last write. They reveal lost writes that no client had read, and nodes that hold different data.
 //!
-//! Every written key is read once, however long that takes. Then, while time remains, every key is read at every node, and each client
-//! invokes the last operations of its workload.
+//! While time remains, every key is read at every node, the written ones first, and each client invokes the last operations of its
+//! workload. Then every written key is read once more, however long that takes. That also shows data that was lost meanwhile.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -134,11 +134,13 @@ async fn finish(
     let (mut progressed, mut ending) = (Instant::now(), Ending::Stalled);
     let read_mode = client.placement.read_mode;
     while Instant::now() < progressed + limit {
-        let (node, required) = (client.node(), keys.next_required(read_mode));
-        if required.is_none() && Instant::now() >= deadline {
+        let (node, has_time) = (client.node(), Instant::now() < deadline);
+        let at_node = has_time.then(|| failed.or_else(|| keys.next_at(node))).flatten();
+        let required = at_node.is_none().then(|| keys.next_required(read_mode)).flatten();
+        let key = at_node.or(required);
+        if key.is_none() && !has_time {
             break;
         }
-        let key = required.or(failed).or_else(|| keys.next_at(node));
         let op = match key {
             Some(key) => Some(Op::register(Request {
                 key,
@@ -160,7 +162,7 @@ async fn finish(
             }),
             None => has_last_ops = true,
         }
-        failed = key.filter(|_| outcome != Outcome::Ok && required.is_none());
+        failed = at_node.filter(|_| outcome != Outcome::Ok);
         if let (Some(key), Outcome::Ok) = (required, outcome) {
             keys.was_read(key);
         }
