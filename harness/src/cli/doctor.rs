@@ -29,6 +29,9 @@ pub(super) struct DoctorArgs {
     /// Set an option of the system; can be repeated
     #[arg(long, value_name = "NAME=VALUE", requires = "system")]
     option: Vec<String>,
+    /// Break the cluster on purpose, and check that each test notices: roll back its data, and keep it down
+    #[arg(long, requires = "system")]
+    controls: bool,
     /// Print the results as one line of JSON
     #[arg(long)]
     json: bool,
@@ -70,7 +73,10 @@ pub(super) fn doctor(args: DoctorArgs) -> Result<ExitCode> {
             option: args.option,
             ..RunOptions::default()
         };
-        return crate::run::diagnosis::diagnose(&options, args.json);
+        return match args.controls {
+            true => splitbrain_studies::controls::run(&options, args.json).map(ExitCode::from),
+            false => crate::run::diagnosis::diagnose(&options, args.json),
+        };
     }
     let probe = sandbox::probe().map_err(|error| Failure::host(error.to_string()))?;
     let findings = Findings {

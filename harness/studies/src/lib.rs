@@ -7,6 +7,7 @@
 //! | [`simulate`] | the bundled protocols under virtual time, seed by seed |
 //! | [`hunt`] | a search for a broken claim that nobody has a recipe for |
 //! | [`bug_report`] | a violation as the maintainers of the system want it told |
+//! | [`controls`] | negative controls, which show that the test of a system can fail |
 //! | [`known_bugs`] | published bugs of released systems, found again |
 //! | [`mutants`] | the harness against itself: planted bugs must be caught |
 //! | [`repro`] | a stored run once more, and how often it fails again |
@@ -19,6 +20,7 @@ pub mod bug_report;
 mod calibrate;
 pub mod campaign;
 pub mod compare;
+pub mod controls;
 pub mod hunt;
 pub mod known_bugs;
 pub mod mutants;

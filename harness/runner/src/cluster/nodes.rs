@@ -62,6 +62,8 @@ pub(crate) struct Cluster {
     with_clients: usize,
     /// The disks of the nodes, where faults need them, each with the folder for what is on it in the end.
     disks: Mutex<Vec<(Mount, PathBuf)>>,
+    /// The data directory of each node that is subject to faults.
+    data: Vec<PathBuf>,
     addrs: Vec<NodeAddrs>,
     /// Who has a vote at first, and who belongs to the cluster without one.
     voters: Vec<NodeId>,
@@ -222,6 +224,7 @@ impl Cluster {
                 false => addrs.len() - usize::from(file.map_or(0, |file| file.group_nodes(true))),
             },
             disks: Mutex::new(disks),
+            data: Node::range(count).into_iter().map(data_of).collect(),
             addrs,
             voters,
             observers,
@@ -263,6 +266,19 @@ impl Cluster {
                 .and(also_killed)
                 .map_err(|error| host("killing the nodes", &error)),
         )
+    }
+
+    /// Kills the nodes that are subject to faults.
+    ///
+    /// # Errors
+    /// [`Failure::Host`] if one cannot be killed.
+    pub(crate) fn kill_members(&self) -> Result<()> {
+        let killed = self.processes.kill_all().1;
+        killed.map_err(|error| host("killing the nodes", &error))
+    }
+
+    pub(crate) fn data_directories(&self) -> &[PathBuf] {
+        &self.data
     }
 
     /// Copies what the nodes had on disks of the run's own to the run's folder, and unmounts these. To be called when the

@@ -71,6 +71,14 @@ impl Limits {
             may_be_late: !scale.is_base,
         }
     }
+
+    /// The limits for a cluster that is kept down on purpose. Waiting longer would change nothing.
+    pub(crate) const KEPT_DOWN: Self = Self {
+        timeout: Duration::from_secs(2),
+        total: Duration::from_secs(2),
+        is_final: false,
+        may_be_late: false,
+    };
 }
 
 /// Waits until the first `members` nodes have converged.

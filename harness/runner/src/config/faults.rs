@@ -38,6 +38,23 @@ pub(super) fn faults(
         || options.timing.is_some()
         || options.fault_overlap.is_some()
         || options.fault_weights.is_some();
+    if let Some(control) = options.control {
+        let schedule = control.schedule();
+        if !options.nemesis.is_empty()
+            || options.schedule.is_some()
+            || says_how
+            || time_limit.as_millis() < schedule.end_ms()
+        {
+            return Err(contradiction(
+                "--control defines the faults and their times; omit --nemesis, --schedule, --time-limit and all --fault-* options",
+            ));
+        }
+        let chosen = ChosenFaults {
+            kinds: schedule.kinds(),
+            ..ChosenFaults::default()
+        };
+        return Ok((chosen, schedule));
+    }
     if let Some(path) = &options.schedule {
         if !options.nemesis.is_empty() || says_how {
             return Err(contradiction(
@@ -64,7 +81,7 @@ pub(super) fn faults(
 /// Generates the schedule of a test that has no schedule file. `time_limit` is the one that the user gave.
 pub(super) fn complete(test: &mut Test, time_limit: Option<Span>) -> Result<()> {
     let scale = TimeScale::of(test)?;
-    if test.schedule_file.is_some() {
+    if test.schedule_file.is_some() || test.control.is_some() {
         let system = test.system()?;
         check_triggers(&test.schedule, system)?;
         return name_actions(&mut test.schedule, system);

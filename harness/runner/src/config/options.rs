@@ -13,6 +13,7 @@ use splitbrain_systems::input_file::{self, CONFIG_MIB_MAX};
 
 use super::availability::Availability;
 use super::completion;
+use super::control::Control;
 use super::fault_weights::FaultWeights;
 use crate::failure::{Failure, Result};
 use crate::units::{Concurrency, Span, SpanRange, Timing};
@@ -349,6 +350,9 @@ pub struct RunOptions {
         help_heading = "Common options"
     )]
     pub time_limit: Option<Span>,
+    /// Break the cluster on purpose, as `doctor --controls` does
+    #[arg(long, hide = true)]
+    pub control: Option<Control>,
     /// Stop at the first violation instead of at the time limit
     #[arg(
         long,
@@ -499,6 +503,7 @@ impl RunOptions {
             timing: self.timing.or(lower.timing),
             upgrade_to: self.upgrade_to.or(lower.upgrade_to),
             schedule: self.schedule.or(lower.schedule),
+            control: self.control.or(lower.control),
             time_limit: self.time_limit.or(lower.time_limit),
             stop_on_violation: self.stop_on_violation.or(lower.stop_on_violation),
             check_time_limit: self.check_time_limit.or(lower.check_time_limit),

@@ -123,7 +123,9 @@ pub fn arguments(test: &Test, all_read_modes: bool) -> Vec<(&'static str, String
     if test.writes_avoid_faults {
         add(WRITES_AVOID_FAULTS, "true".to_owned());
     }
-    if let Some(path) = &test.schedule_file {
+    if let Some(control) = test.control {
+        add("control", control.to_string());
+    } else if let Some(path) = &test.schedule_file {
         add("schedule", path.display().to_string());
     } else if !test.nemesis.is_empty() {
         add("nemesis", test.fault_names().join(","));
@@ -230,6 +232,7 @@ mod tests {
             "splitbrain run --mix read=1,write=2 --keys 3 --ops-per-key 7 --key-distribution zipf --concurrency 2n",
             "splitbrain run --stop-on-violation --writes-avoid-faults --nodes 3 --seed 4",
             "splitbrain run --system zab --read-mode local --consistency ordered-sequential-per-connection",
+            "splitbrain run --control rollback",
             "splitbrain run --writers 2 --op-timeout 500ms --check-time-limit 5s --name mine",
         ];
         for line in lines {

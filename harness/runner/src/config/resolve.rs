@@ -58,7 +58,10 @@ pub fn resolve(options: RunOptions) -> Result<Test> {
     let file = system.properties().file;
     let observers = observers + file.map_or(0, |file| file.group_nodes(true));
     let first_node = file.map_or(1, SystemFile::first_node);
-    let time_limit = positive("time limit", options.time_limit.unwrap_or(TIME_LIMIT_DEFAULT))?;
+    let default = options
+        .control
+        .map_or(TIME_LIMIT_DEFAULT, |_| super::control::TIME_LIMIT);
+    let time_limit = positive("time limit", options.time_limit.unwrap_or(default))?;
     let seed = options.seed.unwrap_or_else(draw_seed);
     let (
         ChosenFaults {
@@ -183,6 +186,7 @@ pub fn resolve(options: RunOptions) -> Result<Test> {
         timing: options.timing.unwrap_or_default(),
         upgrade_to: options.upgrade_to,
         schedule_file: options.schedule,
+        control: options.control,
         schedule,
         sights: options.sights,
         shrunk_from: None,

@@ -13,7 +13,7 @@ use crate::failure::Result;
 use crate::units::Span;
 
 /// What stands for the workload in the name of a run without a driver.
-pub(super) const SUITE: &str = "suite";
+pub const SUITE: &str = "suite";
 const TEST_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// What a suite needs to know of its test.

@@ -15,6 +15,7 @@ use splitbrain_systems::{Maelstrom, PROGRAM, System, SystemFile};
 use super::availability::Availability;
 use super::catalog;
 use super::claims::PER_CONNECTION;
+use super::control::Control;
 use super::defaults::OK_OPS_MIN;
 use super::fault_weights::FaultWeights;
 use super::registry::registry;
@@ -118,6 +119,9 @@ pub struct Test {
     /// The file that the faults came from, where they were not drawn.
     #[serde(default)]
     pub schedule_file: Option<PathBuf>,
+    /// How the run breaks its own cluster. This determines its faults.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub control: Option<Control>,
     /// The faults.
     pub schedule: Schedule,
     /// Whether it is written down what the nodes said to each other. That changes nothing for them, and so is no part of

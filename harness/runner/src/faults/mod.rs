@@ -2,6 +2,7 @@
 
 pub(crate) mod actions;
 pub(crate) mod clocks;
+mod control;
 pub(crate) mod failovers;
 mod holding;
 pub(crate) mod nemesis;

@@ -12,6 +12,7 @@ use splitbrain_nemesis::schedule::Schedule;
 use splitbrain_systems::SystemFile;
 
 use super::actions::Administrator;
+use super::control::Applying;
 use super::failovers::Failovers;
 use super::holding::Holder;
 use super::quiet::Quiet;
@@ -106,6 +107,10 @@ impl Context {
         let origin_ns = self.origin_ns + postponed.as_nanos() as u64;
         let mut holder = Holder::new(self.test.clone(), self.scale, postponed);
         let mut held_before = Duration::ZERO;
+        let mut control = self
+            .test
+            .control
+            .map(|control| Applying::new(control, &self.cluster));
         loop {
             held_before += self.quiet.wait(
                 &mut schedule,
@@ -131,7 +136,11 @@ impl Context {
                 }
                 decision
             };
-            let (now_ns, mut sink) = (|| clock.now_ns(), |event| log.take(event));
+            let now_ns = || clock.now_ns();
+            let mut sink = |event| {
+                control.iter_mut().for_each(|control| control.observe(&event));
+                log.take(event);
+            };
             let conducted = conduct_holding(&schedule, arena, &now_ns, origin_ns, stop, &mut sink, &mut hold);
             let is_whole = conducted.as_ref().is_ok_and(|it| *it == Conducted::default());
             let started = log.state().faults.len();
@@ -139,6 +148,7 @@ impl Context {
             match holder.next(started).or(remainder).filter(|_| is_whole) {
                 Some(rest) => schedule = rest,
                 None => {
+                    log.state().control = control.map(|control| control.finish(is_whole));
                     self.load.served.restart(clock.now_ns());
                     let Holder { test, notes, .. } = holder;
                     return Outcome {

@@ -40,6 +40,8 @@ pub(crate) struct State {
     pub(crate) is_holding: bool,
     /// The time limit that goes with a regenerated schedule.
     pub(crate) time_limit: Option<Duration>,
+    /// What the control of the run did, or why it failed.
+    pub(crate) control: Option<std::result::Result<String, String>>,
 }
 
 impl State {
@@ -66,6 +68,7 @@ impl NemesisLog {
             held: Duration::ZERO,
             is_holding: false,
             time_limit: None,
+            control: None,
         };
         Ok(Arc::new(Self {
             state: Mutex::new(state),

@@ -108,6 +108,16 @@ pub(super) fn conclude(
             format!("give a --fault-time longer than --op-timeout (now {}), and enough --concurrency for the rate", test.op_timeout)
         })
     }));
+    evidence.extend(log.state().control.as_ref().map(|result| {
+        let (Ok(done) | Err(done)) = result;
+        let advice = || "run `splitbrain doctor` on the system, and correct what it reports".to_owned();
+        evidence::condition(
+            evidence::CONTROL_APPLIED,
+            done,
+            result.clone().err().as_slice(),
+            advice,
+        )
+    }));
     // Without the history, nothing is known about the clients.
     evidence.retain(|condition| {
         examined.shortage.is_none() && !test.is_driverless() || !condition.name.starts_with("served")

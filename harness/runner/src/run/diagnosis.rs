@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::fs;
+use std::path::Path;
 use std::process::ExitCode;
 
 use serde_json::json;
@@ -36,13 +37,11 @@ const SKIPPED_TRANSACTIONS: usize = 5_000;
 /// How much of a request or a response is shown.
 const LINE_CHARS_MAX: usize = 400;
 
-/// Diagnoses the system that `options` select, in all its workloads unless they name one. Must be called before the program has
-/// started a thread.
+/// One test for each workload of the system that `options` select, unless they name one. Its runs go to `store`.
 ///
 /// # Errors
-/// If the options are invalid, or the host does not allow a run.
-pub fn diagnose(options: &RunOptions, json: bool) -> Result<ExitCode> {
-    let store = std::env::temp_dir().join(format!("splitbrain-doctor-{}", config::draw_seed()));
+/// If the options are invalid.
+pub fn tests(options: &RunOptions, store: &Path) -> Result<Vec<Test>> {
     let system = catalog::system(options.system.as_deref().unwrap_or_default())?;
     let workloads: Vec<&str> = match &options.workload {
         Some(name) => vec![name],
@@ -59,17 +58,23 @@ pub fn diagnose(options: &RunOptions, json: bool) -> Result<ExitCode> {
     let resolve = |workload: Option<&str>| {
         config::resolve(RunOptions {
             workload: workload.map(str::to_owned),
-            store: Some(store.clone()),
+            store: Some(store.to_owned()),
             ..options.clone()
         })
     };
-    let tests = match workloads.is_empty() {
-        true => vec![resolve(None)?],
-        false => workloads
-            .into_iter()
-            .map(|name| resolve(Some(name)))
-            .collect::<Result<_>>()?,
-    };
+    match workloads.is_empty() {
+        true => Ok(vec![resolve(None)?]),
+        false => workloads.into_iter().map(|name| resolve(Some(name))).collect(),
+    }
+}
+
+/// Diagnoses the system in each of its [`tests`]. Must be called before the program has started a thread.
+///
+/// # Errors
+/// If the options are invalid, or the host does not allow a run.
+pub fn diagnose(options: &RunOptions, json: bool) -> Result<ExitCode> {
+    let store = std::env::temp_dir().join(format!("splitbrain-doctor-{}", config::draw_seed()));
+    let tests = tests(options, &store)?;
     preflight(&tests[0])?;
     match enter_sandbox(&tests[0], &used(&tests[0])?).map_err(|error| no_sandbox(&error))? {
         Entered::Finished(code) => Ok(code),

@@ -22,6 +22,7 @@ use crate::cluster::nodes::Cluster;
 use crate::cluster::recovery::{Limits, Recovery, recover};
 use crate::cluster::replicas::{Comparison, LastReads};
 use crate::cluster::view::View;
+use crate::config::control::Control;
 use crate::config::test_file::Test;
 use crate::config::time_scale::TimeScale;
 use crate::exit::Exit;
@@ -410,7 +411,10 @@ impl Stage<'_> {
         }
         let system = self.system;
         let (members, cluster, weights) = (self.members(), Arc::clone(&self.cluster), self.test.weights());
-        let limits = Limits::new(system, &self.scale, start_up, self.test.time_limit.0);
+        let limits = match self.test.control {
+            Some(Control::Outage) => Limits::KEPT_DOWN,
+            _ => Limits::new(system, &self.scale, start_up, self.test.time_limit.0),
+        };
         // The few operations of a slow Maelstrom run may all be of one kind.
         let may_go_on = !self.test.schedule.events.is_empty() || self.test.maelstrom().is_some();
         let ok_ops_min = self.test.ok_ops_min();

@@ -25,6 +25,8 @@ pub const FAILOVER: &str = "failover";
 
 /// The name of the condition that every fault met its trigger.
 pub const TRIGGERS_FIRED: &str = "triggers-fired";
+/// The name of the condition that a run broke its own cluster, as its control demands.
+pub const CONTROL_APPLIED: &str = "control-applied";
 /// The name of the condition that the final reads succeeded.
 pub const FINAL_READS: &str = "final-reads";
 /// The name of the condition that the test suite ran to its end.

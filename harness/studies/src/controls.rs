@@ -1,0 +1,174 @@
+//! `doctor SYSTEM --controls`: breaks the cluster on purpose, and reports whether each test of the system notices.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use serde::Serialize;
+use splitbrain_checker::model::BuiltIn;
+use splitbrain_reports::results::{Results, RunVerdict, SystemError};
+
+use crate::config::control::Control;
+use crate::config::{self, SUITE};
+use crate::exit::Exit;
+use crate::failure::Result;
+use crate::options::RunOptions;
+use crate::output::{self, paragraph};
+use crate::program::{Stored, stored, this_program};
+use crate::rerun;
+use crate::run::diagnosis;
+use crate::test_file::Test;
+use crate::verdict::evidence::CONTROL_APPLIED;
+
+/// How a test reacted to a control.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "kebab-case")]
+enum Reaction {
+    /// The defect does not affect what the workload checks.
+    NotApplicable,
+    Noticed,
+    /// The control failed, or the run had no verdict for a reason that may be unrelated.
+    Inconclusive,
+    /// The run passed.
+    Missed,
+}
+
+/// The result of one control on one workload or suite.
+#[derive(Debug, Serialize)]
+struct Finding {
+    workload: String,
+    control: Control,
+    result: Reaction,
+    reason: String,
+    /// The directory of the run. It is kept only if the control was not noticed.
+    run: Option<PathBuf>,
+}
+
+/// Runs every control on each workload of the system that `options` select, or on its suite.
+///
+/// # Errors
+/// If the options are invalid, or the host does not allow a run.
+pub fn run(options: &RunOptions, json: bool) -> Result<Exit> {
+    let store = std::env::temp_dir().join(format!("splitbrain-controls-{}", config::draw_seed()));
+    let mut findings = Vec::new();
+    for test in diagnosis::tests(options, &store)? {
+        for control in [Control::Rollback, Control::Outage] {
+            let finding = apply(control, &test, options, &store)?;
+            if !json {
+                output::print(&finding.text(output::width()));
+            }
+            findings.push(finding);
+        }
+    }
+    let worst = findings.iter().map(|finding| finding.result).max();
+    let (exit, summary) = match worst {
+        Some(Reaction::Missed) => (
+            Exit::Missing,
+            "✗ A test passed although the cluster was broken. Make it check what was written, or state a stronger claim.",
+        ),
+        Some(Reaction::Inconclusive) => (
+            Exit::Unknown,
+            "? Some controls were inconclusive. See the reports of their runs.",
+        ),
+        _ => (Exit::Pass, "✓ Every test noticed that the cluster was broken."),
+    };
+    if exit == Exit::Pass {
+        // Nothing else is in it, and it is temporary anyway.
+        let _ = fs::remove_dir_all(&store);
+    }
+    output::print(&match json {
+        true => format!(
+            "{}\n",
+            serde_json::json!({"ok": exit == Exit::Pass, "controls": findings})
+        ),
+        false => format!("\n{}", paragraph(summary, 0, output::width())),
+    });
+    Ok(exit)
+}
+
+fn apply(control: Control, test: &Test, options: &RunOptions, store: &Path) -> Result<Finding> {
+    let workload = if test.is_driverless() {
+        SUITE
+    } else {
+        &test.workload
+    };
+    let finding = |result, reason: &str, run| Finding {
+        workload: workload.to_owned(),
+        control,
+        result,
+        reason: reason.to_owned(),
+        run,
+    };
+    if let (Control::Rollback, Some(reason)) = (control, ignores_rollback(test)) {
+        return Ok(finding(Reaction::NotApplicable, reason, None));
+    }
+    let broken = config::resolve(RunOptions {
+        workload: Some(test.workload.clone()).filter(|_| !test.is_driverless()),
+        control: Some(control),
+        store: Some(store.to_owned()),
+        ..options.clone()
+    })?;
+    let mut command = this_program()?;
+    command.args(["run", "--json"]);
+    let arguments = rerun::arguments(&broken, true).into_iter();
+    command.args(arguments.map(|(flag, value)| format!("--{flag}={value}")));
+    let Stored { results, folder } = stored(&mut command, &format!("the {control} control of {workload}"))?;
+    let (reaction, reason) = reaction(control, &results);
+    if reaction == Reaction::Noticed {
+        let _ = fs::remove_dir_all(&folder);
+    }
+    Ok(finding(
+        reaction,
+        &reason,
+        (reaction != Reaction::Noticed).then_some(folder),
+    ))
+}
+
+/// Why a correct checker cannot notice a rollback in this workload, if that is so.
+fn ignores_rollback(test: &Test) -> Option<&'static str> {
+    match test.ops().filter(|_| !test.is_driverless())?.model.built_in()? {
+        BuiltIn::Echo => Some("the workload stores nothing"),
+        BuiltIn::UniqueIds => Some("IDs can be unique without any stored data"),
+        BuiltIn::Bank => Some("the total is also right in every earlier state"),
+        _ => None,
+    }
+}
+
+fn reaction(control: Control, results: &Results) -> (Reaction, String) {
+    let applied = results
+        .evidence
+        .iter()
+        .find(|condition| condition.name == CONTROL_APPLIED);
+    let Some(applied) = applied.filter(|condition| condition.met) else {
+        return (
+            Reaction::Inconclusive,
+            format!("the control was not applied: {}", results.reason),
+        );
+    };
+    let reaction = match (results.verdict, control) {
+        (RunVerdict::Pass, _) => {
+            return (
+                Reaction::Missed,
+                format!("the run passed, although {}", applied.detail),
+            );
+        }
+        // A short run cannot show that a cluster never recovers, so `unknown` is the expected verdict of an outage.
+        (RunVerdict::Violation, _) | (RunVerdict::Unknown, Control::Outage) => Reaction::Noticed,
+        _ if results.system_error == Some(SystemError::Crash) => Reaction::Noticed,
+        _ => Reaction::Inconclusive,
+    };
+    (reaction, results.reason.clone())
+}
+
+impl Finding {
+    fn text(&self, width: usize) -> String {
+        let (glyph, result) = match self.result {
+            Reaction::NotApplicable => ('–', "not applicable"),
+            Reaction::Noticed => ('✓', "noticed"),
+            Reaction::Inconclusive => ('?', "inconclusive"),
+            Reaction::Missed => ('✗', "not noticed"),
+        };
+        let heading = format!("{glyph} {}, {}: {result}\n", self.workload, self.control);
+        let run = self.run.iter().map(|run| format!("  {}\n", run.display()));
+        heading + &paragraph(&self.reason, 2, width) + &run.collect::<String>()
+    }
+}
