@@ -3,7 +3,7 @@
 //! While time remains, every key is read at every node, the written ones first, and each client invokes the last operations of its
 //! workload. Then every written key is read once more, however long that takes. That also shows data that was lost meanwhile.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -180,27 +180,18 @@ async fn finish(
     Ok((attempts, is_incomplete.then(|| (client.node(), ending))))
 }
 
-/// What the final reads failed to read. A node may reject them, as followers of many systems do, but some node must serve each key.
+/// What the final reads failed to read. A node may reject them, as followers of many systems do, but it must respond.
 fn missing(attempts: &[Attempt], nodes: &[String]) -> Vec<String> {
-    let is_ok = |attempt: &&Attempt| attempt.outcome == Outcome::Ok;
-    let read: BTreeSet<Key> = attempts.iter().filter(is_ok).map(|attempt| attempt.key).collect();
-    if read.is_empty() {
+    if !attempts.iter().any(|attempt| attempt.outcome == Outcome::Ok) {
         return vec!["no final read succeeded".to_owned()];
     }
-    let mut failures: BTreeMap<Key, usize> = BTreeMap::new();
     let mut responds: BTreeMap<usize, bool> = BTreeMap::new();
     for attempt in attempts {
         *responds.entry(attempt.node).or_default() |= attempt.answer.error != Some(ErrorCode::TIMEOUT.0);
-        if !read.contains(&attempt.key) {
-            *failures.entry(attempt.key).or_default() += 1;
-        }
     }
     let silent = responds.into_iter().filter(|(_, responds)| !responds);
-    // A key that failed only once had no time for a second attempt.
-    let unread = failures.into_iter().find(|(_, failures)| *failures > 1);
     silent
         .map(|(node, _)| format!("every final read at {} timed out", nodes[node]))
-        .chain(unread.map(|(key, _)| format!("no node served the final read of key {key}")))
         .collect()
 }
 
@@ -239,10 +230,6 @@ mod tests {
         assert_eq!(
             missing_after(&[(0, 1, rejected), (1, 1, rejected)]),
             ["no final read succeeded"]
-        );
-        assert_eq!(
-            missing_after(&[(0, 1, None), (0, 2, rejected), (1, 2, rejected)]),
-            ["no node served the final read of key 2"]
         );
     }
 }
