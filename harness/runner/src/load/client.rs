@@ -7,6 +7,7 @@ use std::time::Duration;
 use splitbrain_checker::history::{Action, Outcome, ProcessId};
 use splitbrain_nemesis::events::Events;
 use splitbrain_nemesis::node::Node;
+use splitbrain_service::wire::ErrorCode;
 use tokio::sync::watch;
 use tokio::time;
 
@@ -107,6 +108,8 @@ pub struct Client {
     pub(super) placement: Placement,
     process: ProcessId,
     pub(super) session: NodeSession,
+    /// Whether its last request timed out.
+    pub(super) has_timed_out: bool,
 }
 
 impl Client {
@@ -119,6 +122,7 @@ impl Client {
             placement,
             process: ProcessId(thread.0 as u64),
             session,
+            has_timed_out: false,
         }
     }
 
@@ -200,6 +204,9 @@ impl Client {
             .map_or((false, false), |it| (it.refused, it.session_over));
         if let Some(exchanged) = exchanged.as_ref().filter(|it| !it.completion.text.is_empty()) {
             load.errors.count(&exchanged.completion.text);
+        }
+        if let Some(exchanged) = &exchanged {
+            self.has_timed_out = exchanged.completion.error == Some(ErrorCode::TIMEOUT);
         }
         let mut generator = load.generator();
         let (mut response, malformed) = match exchanged {

@@ -148,6 +148,16 @@ async fn finish(
             })),
             None => client.load.generator().last(client.thread, previous.as_ref()),
         };
+        // A workload without final reads, such as unique IDs, must still show that the node has not stopped responding.
+        let needs_probe = op.is_none() && keys.is_empty() && !has_last_ops && client.has_timed_out;
+        if needs_probe {
+            let op = client
+                .load
+                .generator()
+                .next(client.thread, client.placement.reader);
+            client.invoke(&op, None).await?;
+            continue;
+        }
         let Some(op) = op else {
             return Ok((attempts, has_last_ops.then_some((node, Ending::Complete))));
         };
