@@ -7,7 +7,7 @@ use std::path::Path;
 use splitbrain_checker::codec::{Format, Imported};
 use splitbrain_checker::history::DataModel;
 use splitbrain_checker::model::BuiltIn;
-use splitbrain_reports::results::ClaimVerdict;
+use splitbrain_reports::results::{Claim, ClaimVerdict, Results, RunVerdict};
 
 use super::check_modes::OWN_CLAIMS;
 use crate::check::RunHistory;
@@ -109,12 +109,41 @@ fn test_of(file: &Path, by: &JudgeOptions) -> Result<Option<Test>> {
     }
 }
 
+/// Why the run in this directory did not pass, if the cause is something that checking its history again cannot change: missing
+/// evidence, a crash, or a violation that is not in the history.
+fn doubt_of_run(directory: &Path) -> Option<String> {
+    let results: Results =
+        serde_json::from_str(&fs::read_to_string(directory.join("results.json")).ok()?).ok()?;
+    let is_in_history = |claim: &Claim| claim.verdict == ClaimVerdict::Invalid && !claim.shown_by.is_empty();
+    let is_undecided = |claim: &Claim| claim.verdict == ClaimVerdict::Unknown;
+    let has_doubt = match results.verdict {
+        RunVerdict::Pass => false,
+        RunVerdict::Violation => {
+            results.counterexample.is_none() && !results.claims.iter().any(is_in_history)
+        }
+        RunVerdict::Unknown => {
+            results.evidence.iter().any(|it| it.required && !it.met)
+                || !results.claims.iter().any(is_undecided)
+        }
+        RunVerdict::HarnessError => true,
+    };
+    has_doubt.then_some(results.reason)
+}
+
 /// The verdict on what a run claims, where more nodes may have lied than its system bears: then nothing was promised, and nothing is
 /// broken.
 ///
 /// # Errors
 /// If the test of the run cannot be read.
 pub(super) fn excused(mut judged: Judged, file: &Path, by: &JudgeOptions) -> Result<Judged> {
+    if judged.verdict == ClaimVerdict::Valid
+        && let Some(doubt) = doubt_of_run(file)
+    {
+        judged.verdict = ClaimVerdict::Unknown;
+        judged.reason = format!(
+            "the history has no violation, but its run did not pass: {doubt}. To check only the history, name history.jsonl"
+        );
+    }
     if judged.verdict != ClaimVerdict::Invalid {
         return Ok(judged);
     }
