@@ -68,6 +68,12 @@ impl<'a> Long<'a> {
         Self::above(test, file, None, WHOLE_OPS_MAX, WHOLE_TXNS_MAX)
     }
 
+    /// The same for a history of any size, so that tests can compare both ways of checking it.
+    #[must_use]
+    pub fn regardless_of_size(test: &'a Test, file: &'a Path, ops: u64) -> Option<Self> {
+        Self::new(test, file, ops, partition::is_possible(test))
+    }
+
     fn above(test: &'a Test, file: &'a Path, ops: Option<u64>, register_ops: u64, txns: u64) -> Option<Self> {
         let ops = match (file.metadata().map(|metadata| metadata.len()), ops) {
             (Ok(..BYTES_MIN), _) => return None,
@@ -85,6 +91,10 @@ impl<'a> Long<'a> {
             return None;
         }
         let has_parts = partition::is_possible(test) && ops > register_ops.min(partition::ops_that_fit());
+        Self::new(test, file, ops, has_parts)
+    }
+
+    fn new(test: &'a Test, file: &'a Path, ops: u64, has_parts: bool) -> Option<Self> {
         let streamed = Streamed::of(test, file);
         (streamed.is_some() || has_parts).then_some(Self {
             test,

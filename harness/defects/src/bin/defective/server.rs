@@ -1,0 +1,113 @@
+//! The store with a journal and a defect. Defects begin after a number of requests, so that they do not depend on the host's speed.
+
+use std::fs::{self, File};
+use std::io::{self, Write as _};
+use std::path::Path;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use serde_json::{Value, json};
+
+use crate::store::{Store, is_update};
+
+/// How many requests are served correctly.
+const HEALTHY_REQUESTS: u64 = 30;
+/// `loses-data` strikes this long after the first update. It equals the load of the tests, so the final reads come later.
+const LOAD: Duration = Duration::from_secs(2);
+/// How many updates stale reads are behind, at most.
+const STALE_UPDATES: u64 = 40;
+/// An unreliable server executes one in this many requests without responding, and takes `DELAY` for each.
+const TIMEOUT_ONE_IN: u64 = 37;
+const DELAY: Duration = Duration::from_millis(2);
+
+pub(crate) struct Server {
+    defect: String,
+    is_unreliable: bool,
+    store: Store,
+    /// An earlier state, for stale reads.
+    replica: Store,
+    journal: File,
+    requests: u64,
+    updates: u64,
+    first_update: Option<Instant>,
+    has_lost_data: bool,
+}
+
+impl Server {
+    /// Recovers the store from its journal. `settings` is a defect, optionally followed by `+unreliable`.
+    pub(crate) fn open(settings: &str, data: &Path) -> io::Result<Self> {
+        let defect = settings.trim_end_matches("+unreliable");
+        let path = data.join("journal");
+        while defect == "never-restarts" && path.exists() {
+            thread::park();
+        }
+        fs::create_dir_all(data)?;
+        let journal = File::options().create(true).append(true).open(&path)?;
+        let mut store = Store::default();
+        for line in fs::read_to_string(&path)?.lines() {
+            store.replay(&serde_json::from_str(line)?);
+        }
+        Ok(Self {
+            defect: defect.to_owned(),
+            is_unreliable: defect != settings,
+            replica: store.clone(),
+            store,
+            journal,
+            requests: 0,
+            updates: 0,
+            first_update: None,
+            has_lost_data: false,
+        })
+    }
+
+    /// The fields of the response to a request, if it gets one.
+    pub(crate) fn respond(&mut self, request: &Value) -> io::Result<Option<Value>> {
+        match request["type"].as_str() {
+            Some("init" | "topology") => return Ok(Some(json!({}))),
+            Some("status") => {
+                return Ok(Some(
+                    json!({"role": "leader", "term": 1, "committed": 0, "applied": 0, "last": 0}),
+                ));
+            }
+            _ => self.requests += 1,
+        }
+        let is_healthy = self.requests <= HEALTHY_REQUESTS;
+        let response = match (self.defect.as_str(), is_update(request)) {
+            ("hangs", _) if !is_healthy => return Ok(None),
+            ("drops-writes", true) if !is_healthy => self.store.clone().apply(request),
+            ("stale-reads", false) if !is_healthy => self.replica.apply(request),
+            ("applies-twice", true) if !is_healthy => {
+                let response = self.update(request)?;
+                self.update(request)?;
+                response
+            }
+            ("loses-data", _)
+                if !self.has_lost_data && self.first_update.is_some_and(|at| at.elapsed() >= LOAD) =>
+            {
+                (self.store, self.has_lost_data) = (Store::default(), true);
+                self.store.apply(request)
+            }
+            (_, true) => self.update(request)?,
+            (_, false) => self.store.apply(request),
+        };
+        if !self.is_unreliable {
+            return Ok(Some(response));
+        }
+        thread::sleep(DELAY);
+        Ok(Some(response).filter(|_| !self.requests.is_multiple_of(TIMEOUT_ONE_IN)))
+    }
+
+    fn update(&mut self, request: &Value) -> io::Result<Value> {
+        self.first_update.get_or_insert_with(Instant::now);
+        if self.updates.is_multiple_of(STALE_UPDATES) {
+            self.replica = self.store.clone();
+        }
+        self.updates += 1;
+        let response = self.store.apply(request);
+        // The tests kill the process, which the page cache survives. Without the write, nothing does.
+        if self.defect != "no-sync" && response["type"] != "error" {
+            self.journal.write_all(format!("{request}\n").as_bytes())?;
+        }
+        Ok(response)
+    }
+}

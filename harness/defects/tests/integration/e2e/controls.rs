@@ -1,0 +1,45 @@
+//! `doctor --controls` on the correct server, with tests that can fail and with tests that cannot.
+
+use serde_json::Value;
+
+use super::suite::{CHECK, DRIVER, with_images, write_compose};
+use crate::support::{CORRECT, Workspace};
+
+/// The exit code, and the results of the rollback and of the outage.
+fn controls(workspace: &Workspace, system: &str) -> (i32, Vec<String>) {
+    let (code, output) = workspace.execute(&format!("doctor {system} --controls --json"));
+    eprintln!("{output}");
+    let report: Value = serde_json::from_str(&output).unwrap();
+    let results = report["controls"].as_array().unwrap().iter();
+    (
+        code,
+        results
+            .map(|it| it["result"].as_str().unwrap().to_owned())
+            .collect(),
+    )
+}
+
+#[test]
+fn a_rollback_is_noticed_only_under_a_claim_that_forbids_it() {
+    for (claim, code, rollback) in [("linearizable", 0, "noticed"), ("legal", 5, "missed")] {
+        let workspace = Workspace::new();
+        workspace.write_system(CORRECT, "register", claim);
+        assert_eq!(
+            controls(&workspace, "system.toml"),
+            (code, vec![rollback.into(), "noticed".into()])
+        );
+    }
+}
+
+#[test]
+fn a_rollback_is_noticed_only_by_a_suite_that_checks_what_it_wrote() {
+    let blind = (DRIVER.0, "defective add db:7000 /tmp/acknowledged || true");
+    for (commands, code, rollback) in [(&[DRIVER, CHECK][..], 0, "noticed"), (&[blind], 5, "missed")] {
+        let workspace = with_images(commands);
+        write_compose(&workspace, CORRECT);
+        assert_eq!(
+            controls(&workspace, "compose.yaml"),
+            (code, vec![rollback.into(), "noticed".into()])
+        );
+    }
+}

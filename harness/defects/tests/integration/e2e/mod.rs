@@ -1,0 +1,6 @@
+//! These tests run real processes, so `scripts/test` runs several per core.
+
+mod controls;
+mod maelstrom;
+mod suite;
+mod workloads;

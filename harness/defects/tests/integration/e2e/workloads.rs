@@ -1,0 +1,126 @@
+//! Every defect in every workload, through `run` and through each way of checking its history again.
+
+use serde_json::Value;
+use splitbrain::results::{ClaimVerdict, Results, RunVerdict};
+use splitbrain_runner::check::JudgeOptions;
+use splitbrain_runner::check::long::Long;
+use splitbrain_runner::config::test_file::Test;
+
+use crate::support::{CORRECT, DATA_DEFECTS, OUTAGES, Workspace, assert_verdict};
+
+/// The verdict of `check` with these arguments, and the model that it used.
+fn check(workspace: &Workspace, arguments: &str) -> (ClaimVerdict, String) {
+    let output = workspace.execute(&format!("check --json {arguments}")).1;
+    let mut report: Value = serde_json::from_str(&output).unwrap();
+    let verdict = serde_json::from_value(report["verdict"].take()).expect(&output);
+    (verdict, report["model"].as_str().unwrap().to_owned())
+}
+
+/// The verdict on the history by the algorithms for long runs, if the workload has any.
+fn check_as_long(workspace: &Workspace, results: &Results) -> Option<ClaimVerdict> {
+    let test = Test::read(&workspace.path("store/latest/test.json")).unwrap();
+    let history = workspace.path("store/latest/history.jsonl");
+    let long = Long::regardless_of_size(&test, &history, results.ops.total)?;
+    let outcome = long.check(
+        &JudgeOptions::of_run(test.check_time_limit),
+        u64::MAX,
+        &mut |_| {},
+    );
+    let claims = outcome.unwrap().checked.claims;
+    let mut verdicts = claims.iter().map(|claim| claim.verdict);
+    Some(
+        verdicts
+            .find(|it| *it != ClaimVerdict::Valid)
+            .unwrap_or(ClaimVerdict::Valid),
+    )
+}
+
+/// Runs the workload on the server with this defect. It `breaks` the claim, or is harmless to it.
+fn test(workload: &str, defect: &str, breaks: bool) {
+    // A lock holds no data after the load, so nothing could show the loss.
+    if workload == "lock" && defect.starts_with("loses-data") {
+        return;
+    }
+    let (workspace, what) = (Workspace::new(), format!("{workload}, {defect}"));
+    workspace.write_system(defect, workload, "linearizable");
+    // A queue must not be empty when its data is lost.
+    let mix = if workload.ends_with("queue") {
+        "--mix read=1,write=2"
+    } else {
+        ""
+    };
+    let results = workspace.run(
+        "system.toml",
+        defect,
+        &format!("--rate 150 --concurrency 6 {mix}"),
+    );
+    assert_verdict(&what, &results, breaks);
+
+    let (of_run, model) = check(&workspace, "store/latest");
+    assert_eq!(of_run == ClaimVerdict::Valid, !breaks, "{what}, check RUN");
+    let of_file = check(&workspace, &format!("--model {model} store/latest/history.jsonl")).0;
+    for (path, verdict) in [
+        ("check FILE", Some(of_file)),
+        ("long run", check_as_long(&workspace, &results)),
+    ] {
+        let Some(verdict) = verdict else { continue };
+        match results.verdict {
+            RunVerdict::Pass => assert_eq!(verdict, ClaimVerdict::Valid, "{what}, {path}"),
+            RunVerdict::Violation if !OUTAGES.contains(&defect) => {
+                assert_ne!(verdict, ClaimVerdict::Valid, "{what}, {path}: {}", results.reason);
+            }
+            // Only the run knows that a node stopped serving, or never caught up.
+            _ => assert_ne!(verdict, ClaimVerdict::Invalid, "{what}, {path}"),
+        }
+    }
+}
+
+/// Two tests for each workload. It lists the defects that do not break its claim, with the reason.
+macro_rules! matrix {
+    ($($name:ident: $workload:literal tolerates [$($harmless:literal),*];)*) => {$(
+        mod $name {
+            use super::*;
+
+            const HARMLESS: &[&str] = &[$($harmless),*];
+
+            #[test]
+            fn defects_never_pass() {
+                test($workload, CORRECT, false);
+                for defect in DATA_DEFECTS.iter().chain(&OUTAGES) {
+                    test($workload, defect, !HARMLESS.contains(defect));
+                }
+            }
+
+            #[test]
+            fn delays_and_timeouts_hide_no_defect() {
+                test($workload, &format!("{CORRECT}+unreliable"), false);
+                for defect in DATA_DEFECTS.iter().filter(|defect| !HARMLESS.contains(defect)) {
+                    test($workload, &format!("{defect}+unreliable"), true);
+                }
+            }
+        }
+    )*};
+}
+
+matrix! {
+    // Their updates are idempotent.
+    register: "register" tolerates ["applies-twice"];
+    rw_register: "rw-register" tolerates ["applies-twice"];
+    set: "set" tolerates [];
+    broadcast: "broadcast" tolerates [];
+    list_append: "list-append" tolerates [];
+    counter: "counter" tolerates [];
+    pn_counter: "pn-counter" tolerates [];
+    log: "log" tolerates [];
+    watch: "watch" tolerates [];
+    // A dequeue is an update, so there are no reads that could be stale.
+    queue: "queue" tolerates ["stale-reads"];
+    fifo_queue: "fifo-queue" tolerates ["stale-reads"];
+    // A second attempt is rejected, or wastes an ID.
+    lock: "lock" tolerates ["stale-reads", "applies-twice"];
+    unique_ids: "unique-ids" tolerates ["stale-reads", "applies-twice"];
+    // Every state of the store has the right total.
+    bank: "bank" tolerates ["drops-writes", "loses-data", "stale-reads", "applies-twice", "no-sync"];
+    // It stores nothing.
+    echo: "echo" tolerates ["drops-writes", "loses-data", "stale-reads", "applies-twice", "no-sync"];
+}

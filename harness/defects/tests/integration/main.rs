@@ -1,0 +1,4 @@
+//! The defect matrix: no defect that breaks a claim passes, and the server without a defect is never accused.
+
+mod e2e;
+mod support;
