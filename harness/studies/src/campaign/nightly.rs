@@ -80,6 +80,8 @@ impl Nightly {
     /// [`Failure::Usage`] if the file is invalid, or the directory belongs to another campaign.
     pub fn tonight(&self, file: &CampaignFile, is_extra: bool) -> Result<(CampaignFolder, Plan)> {
         let date = self.started.date();
+        // An error in the file must not stay hidden until the next run is planned.
+        Plan::make(file, &date, None)?;
         if let Some(latest) = &self.latest()? {
             let plan = Plan::read(&latest.plan_file())?;
             if plan.header.campaign != file.name {
