@@ -42,7 +42,7 @@ impl Comparison {
     #[must_use]
     pub fn untested(&self) -> Vec<String> {
         // By contestant and reason: the read modes and the scenarios.
-        let mut groups: Vec<((&str, &str), [Vec<String>; 2])> = Vec::new();
+        let mut groups: Vec<(_, [Vec<String>; 2])> = Vec::new();
         for scenario in &self.scenarios {
             for cell in scenario
                 .cells

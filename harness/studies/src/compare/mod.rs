@@ -363,7 +363,7 @@ fn verdict(runs: &[Run], columns: &[Column], planned: usize, faults: u64) -> (Ru
             let more = match alike {
                 1 => String::new(),
                 n => format!(
-                    " ({} ended the same way)",
+                    " ({} had the same verdict)",
                     output::plural(n as u64 - 1, "more run")
                 ),
             };

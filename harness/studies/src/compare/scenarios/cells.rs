@@ -1,5 +1,7 @@
 //! From the history of a scenario to the cell of each read mode.
 
+use std::path::Path;
+
 use splitbrain_checker::consistency::{Consistency, Models};
 use splitbrain_checker::history::{Action, History, Op, Outcome as OpOutcome, ReadModeId};
 use splitbrain_checker::linearizable::Options;
@@ -13,6 +15,7 @@ use crate::check::results;
 use crate::check::sessions::{clients_moved, is_reportable};
 use crate::claims::model_of;
 use crate::failure::Result;
+use crate::report::responders;
 use crate::shared_versions::Ordered;
 use crate::test_file::Test;
 
@@ -50,6 +53,7 @@ pub(super) struct Finished<'a> {
     pub(super) history: &'a History,
     /// Whether the driver sends requests to other nodes than the client's own.
     pub(super) is_routed: bool,
+    pub(super) directory: &'a Path,
     /// Its report, relative to the comparison's.
     pub(super) report: &'a str,
 }
@@ -116,10 +120,12 @@ impl Finished<'_> {
             cell.refuted = Some(model.name().to_owned());
             cell.anomaly = Some(found.class.name().to_owned());
             cell.reason.clone_from(&found.reason);
+            let mut ops = results::counterexample(&found, &claim.read_mode, model);
+            ops.answered = responders::in_folder(self.directory, self.history, &ops);
             cell.example = Some(Example {
                 seed: self.test.seed,
                 report: Some(self.report.to_owned()),
-                ops: results::counterexample(&found, &claim.read_mode, model),
+                ops,
             });
         }
         Observation {

@@ -60,7 +60,8 @@ impl Scenario {
             Self::LaggingNode => [
                 "lagging-node",
                 "Lagging node",
-                "A follower is isolated while the others accept writes, and then the leader is. Clients keep changing nodes.",
+                "A follower is isolated while the others accept writes. If the system fails over, the leader is isolated next. \
+                 Clients keep changing nodes.",
             ],
             Self::IdleLeader => [
                 "idle-leader",
@@ -81,7 +82,8 @@ impl Scenario {
             Self::Restart => [
                 "restart",
                 "Restart",
-                "A follower is killed, and restarts after the others have accepted writes. Then the same happens to the leader.",
+                "A follower is killed, and restarts after the others have accepted writes. If the system fails over, the leader \
+                 is restarted next.",
             ],
         }
     }

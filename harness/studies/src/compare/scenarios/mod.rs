@@ -43,6 +43,9 @@ pub(super) struct Column {
     pub(super) is_interrupted: bool,
 }
 
+/// The index of a column, and the read modes that one run tests in it.
+type Position = (usize, Group);
+
 /// The selected scenarios, each with the reason if this host cannot run it.
 pub(super) struct Selection(Vec<(Scenario, Option<String>)>);
 
@@ -93,7 +96,8 @@ impl Selection {
         let mut columns: Vec<Column> = self.0.iter().map(column).collect();
         for subject in subjects.iter().filter(|_| !self.0.is_empty()) {
             let label = subject.entrant.label();
-            let (runs, positions) = self.plan(subject, directory, &mut columns)?;
+            let planned = self.plan(subject, directory, &mut columns)?;
+            let (runs, positions): (Vec<_>, Vec<_>) = planned.into_iter().unzip();
             if !runs.is_empty() && launcher.interrupted().is_none() {
                 let count = output::plural(runs.len() as u64, "run");
                 output::note(&format!("scenarios of {label}: {count}"));
@@ -111,16 +115,16 @@ impl Selection {
         Ok(columns)
     }
 
-    /// The runs of a subject, each with the index of its column and its read modes. What cannot run is recorded in `columns`.
+    /// The runs of a subject, each with its position in the matrix. What cannot run is recorded in `columns`.
     fn plan(
         &self,
         subject: &Subject<'_>,
         directory: &ComparisonFolder,
         columns: &mut [Column],
-    ) -> Result<(Vec<PlannedRun>, Vec<(usize, Group)>)> {
+    ) -> Result<Vec<(PlannedRun, Position)>> {
         let schedules = directory.path().join("scenarios");
         fs::create_dir_all(&schedules).map_err(|error| Failure::not_writable(&schedules, &error))?;
-        let (mut runs, mut positions) = (Vec::new(), Vec::new());
+        let mut runs = Vec::new();
         for (position, (scenario, missing)) in self.0.iter().enumerate() {
             for group in subject.groups(*scenario) {
                 let run = match subject
@@ -131,18 +135,15 @@ impl Selection {
                     None => subject.run(*scenario, &group, &schedules),
                 };
                 match run {
-                    Ok(run) => {
-                        runs.push(run);
-                        positions.push((position, group));
-                    }
+                    Ok(run) => runs.push((run, (position, group))),
                     Err(Failure::Usage(reason)) => {
-                        columns[position].skip(&subject.entrant.label(), &group, &reason)
+                        columns[position].skip(&subject.entrant.label(), &group, &reason);
                     }
                     Err(failure) => return Err(failure),
                 }
             }
         }
-        Ok((runs, positions))
+        Ok(runs)
     }
 }
 
@@ -240,6 +241,7 @@ impl Column {
                     results: &stored.results,
                     history: &read.history,
                     is_routed: planned.test.system()?.properties().driver.routes_requests(),
+                    directory: &stored.folder,
                     report,
                 };
                 finished.observations(group)
