@@ -79,7 +79,7 @@ mod tests {
     use super::*;
     use crate::config::options::RunOptions;
     use crate::history::{Clock, Encoding, Recorder};
-    use crate::load::{Load, NodeSession, Pace, SessionSetup, final_reads};
+    use crate::load::{FinalKeys, Load, NodeSession, Pace, SessionSetup, final_reads};
     use crate::workload::Thread;
 
     const TIMEOUT: Duration = Duration::from_millis(500);
@@ -154,7 +154,8 @@ mod tests {
             load: Duration::from_secs(3600),
             reads_min: 10,
         };
-        let (_, problems) = final_reads::run(clients, Vec::new(), &test.all_nodes(), limits)
+        let keys = FinalKeys::new(&**load.generator(), 1, &test.read_modes);
+        let (_, problems) = final_reads::run(clients, keys, &test.all_nodes(), limits)
             .await
             .unwrap();
         (problems, load.served.reads(0))
