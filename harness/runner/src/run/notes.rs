@@ -14,7 +14,7 @@ use crate::workload::ops::OWN_RULE;
 
 /// The advice for a history that the checker could not decide.
 pub(super) const UNDECIDED: &str =
-    "hint: raise --check-time-limit, or lower --rate or --concurrency, so that there is less to check";
+    "hint: if the check reached a limit, raise --check-time-limit, or lower --rate or --concurrency";
 
 /// A likely cause if a container fails, unless the sandbox has subordinate IDs.
 pub(super) fn missing_ids(test: &Test) -> Option<String> {
