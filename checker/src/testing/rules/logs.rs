@@ -143,14 +143,15 @@ fn a_broker_that_keeps_its_word_is_never_accused() {
         let report = judge(&calls, &marks);
         match report.verdict {
             RuleVerdict::Valid => valid += 1,
-            RuleVerdict::Unknown(_) => unknown += 1,
+            RuleVerdict::Unknown(_) => {
+                let is_unseen = |(name, count): &(&str, u64)| *name == "unseen" && *count > 0;
+                assert!(report.counts.iter().any(is_unseen), "seed {seed}: {calls:#?}");
+                unknown += 1;
+            }
             RuleVerdict::Invalid(found) => panic!("seed {seed}: {found:#?}{calls:#?}"),
         }
     }
-    assert!(
-        valid > 10 * unknown && unknown > 0,
-        "{valid} valid, {unknown} unknown"
-    );
+    assert!(valid > 200 && unknown > 200, "{valid} valid, {unknown} unknown");
 }
 
 /// A message of a log, by its text, with the offset that a call told, if it did.
@@ -348,7 +349,7 @@ fn messages_whose_offset_was_not_told_do_not_share_one() {
     let Content::Calls(calls) = read.content else {
         panic!("it has no header");
     };
-    assert_eq!(judge(&calls, &Marks::default()).verdict, RuleVerdict::Valid);
+    assert_eq!(violation(&judge(&calls, &Marks::default())), None);
 }
 
 #[test]
@@ -359,14 +360,15 @@ fn what_a_broker_does_wrong_is_found_by_its_kind() {
         let (calls, marks) = history(&mut choices, 10);
         let expected = kinds(&calls, &marks);
         let report = judge(&calls, &marks);
-        let figures = ["acknowledged", "polled", "recovered", "unseen"];
+        // Torn transactions have their own examples.
+        let figures = ["acknowledged", "polled", "recovered", "unseen", "torn"];
         let found = report
             .counts
             .iter()
             .filter(|(name, count)| *count > 0 && !figures.contains(name));
         let found: BTreeSet<&str> = found.map(|(name, _)| *name).collect();
         assert_eq!(found, expected, "seed {seed}: {report:#?}{calls:#?}");
-        assert_eq!(violation(&report).is_some(), !expected.is_empty());
+        assert!(expected.is_empty() || violation(&report).is_some());
         expected
             .into_iter()
             .for_each(|kind| *times.entry(kind).or_default() += 1);

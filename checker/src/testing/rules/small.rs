@@ -115,7 +115,7 @@ fn logs_have_the_names_that_they_were_given() {
     let one = (0, "send", "[[:send \"1\" 5]]", "ok", "[[:send \"1\" [0 5]]]");
     let other = (0, "send", "[[:send \"01\" 6]]", "ok", "[[:send \"01\" [0 6]]]");
     let same = (0, "send", "[[:send 1 6]]", "ok", "[[:send 1 [0 6]]]");
-    expect(BuiltIn::Kafka, &[one, other], "valid");
+    expect(BuiltIn::Kafka, &[one, other], "unknown");
     expect(BuiltIn::Kafka, &[one, same], "inconsistent-offset");
 }
 

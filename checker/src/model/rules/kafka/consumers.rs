@@ -1,129 +1,181 @@
-//! What each consumer polled, one after the other: it neither goes back nor passes over a message that stands there.
+//! The polls of each consumer: it neither rewinds nor skips a message.
 
 use rustc_hash::FxHashMap;
 
 use super::log::Logs;
 use super::steps::name;
 use super::{Step, Whole, who};
-use crate::call::Datum;
+use crate::call::{Call, Datum};
 use crate::history::Outcome;
 use crate::model::rules::{Example, Findings, Stop};
 
-/// What a log takes for each consumer.
+/// The memory of a consumer's position in one log.
 const BYTES_PER_LOG: usize = 64;
+/// The offset of a consumer that has moved to the beginning of a log.
+const BEGINNING: i64 = i64::MIN;
 
-/// Where a consumer is in a log: the last offset, and the call that told it.
-type At = (i64, u32);
+/// The last offset that a consumer received from a log, and the call that returned it.
+#[derive(Clone, Copy)]
+struct Position {
+    offset: i64,
+    call: u32,
+    /// Whether the consumer has read the log from its beginning up to here.
+    is_from_beginning: bool,
+}
+
+struct Consumer {
+    positions: FxHashMap<u32, Position>,
+    /// A rebalance can move a subscriber between any two polls.
+    may_subscribe: bool,
+}
+
+/// By log, the greatest offset up to which one consumer has read it from its beginning, and the call that returned it.
+pub(super) type Scans = FxHashMap<u32, (i64, u32)>;
 
 pub(super) fn follow(
     whole: &Whole<'_>,
     all: &[Vec<Step<'_>>],
     logs: &mut Logs<'_>,
     findings: &mut Findings,
-) -> Result<(), Stop> {
+) -> Result<Scans, Stop> {
     let calls = &whole.calls.calls;
-    // Then the system gives logs to consumers as it likes, and takes them away.
-    if calls.iter().any(|call| &*call.f == "subscribe") {
-        return Ok(());
-    }
-    // What was acknowledged, and never polled, per log in order.
-    let unseen = |log: &Vec<(i64, u32)>| {
-        let is_unseen = |(_, message): &&(i64, u32)| !logs.messages[*message as usize].is_seen;
-        log.iter().filter(is_unseen).copied().collect()
+    // A process that has not assigned itself any log may have inherited a subscription.
+    let new_consumer = {
+        let may_subscribe = calls.iter().any(|call| &*call.f == "subscribe");
+        move || Consumer {
+            positions: FxHashMap::default(),
+            may_subscribe,
+        }
     };
-    let unseen: Vec<Vec<(i64, u32)>> = logs.standing.iter().map(unseen).collect();
-    let mut places: FxHashMap<&Datum, FxHashMap<u32, At>> = FxHashMap::default();
-    let mut passed: Vec<(u32, u32)> = Vec::new();
+    let mut gaps = Gaps::new(logs);
+    let mut consumers: FxHashMap<&Datum, Consumer> = FxHashMap::default();
+    let mut scans = Scans::default();
     for (at, (call, steps)) in (0..).zip(calls.iter().zip(all)) {
-        let own = places.entry(&call.process).or_default();
-        if &*call.f == "assign" {
-            own.clear();
-            if call.outcome == Outcome::Ok && whole.marks.seeks_to_beginning(call) {
-                let assigned = call.argument.elements().unwrap_or_default();
-                own.extend(
-                    assigned
-                        .into_iter()
-                        .map(|log| (logs.number(&name(log)), (i64::MIN, at))),
-                );
+        let consumer = consumers.entry(&call.process).or_insert_with(new_consumer);
+        let is_ok = call.outcome == Outcome::Ok;
+        match &*call.f {
+            "send" | "commit" => continue,
+            "crash" => *consumer = new_consumer(),
+            "subscribe" => consumer.may_subscribe = true,
+            "assign" if is_ok => {
+                consumer.may_subscribe = false;
+                consumer.positions.clear();
+                if whole.marks.seeks_to_beginning(call) {
+                    let start = Position {
+                        offset: BEGINNING,
+                        call: at,
+                        is_from_beginning: true,
+                    };
+                    let assigned = call.argument.elements().unwrap_or_default().into_iter();
+                    consumer
+                        .positions
+                        .extend(assigned.map(|log| (logs.number(&name(log)), start)));
+                }
             }
-            continue;
-        }
-        if &*call.f == "crash" {
-            // Whatever became of that, another consumer comes after it.
-            own.clear();
-            continue;
-        }
-        if matches!(&*call.f, "send" | "commit") {
-            continue;
-        }
-        if call.outcome != Outcome::Ok {
-            // Whatever it polled may count as polled, or not.
-            own.clear();
-            continue;
+            _ => {}
         }
         for step in steps {
             let Step::Poll(polled) = step else { continue };
-            let Some(polled) = polled else {
-                own.clear();
-                continue;
-            };
-            for polled in polled {
+            if consumer.may_subscribe {
+                findings.warn("the order of a subscriber's messages was checked only within each poll, because a rebalance may move it between polls");
+            }
+            if consumer.may_subscribe || !is_ok || polled.is_none() {
+                consumer.positions.clear();
+            }
+            for polled in polled.iter().flatten() {
                 let log = logs.number(&polled.log);
                 for (offset, _) in &polled.messages {
-                    whole.budget.spend(own.len() * BYTES_PER_LOG)?;
-                    let Some(offset) = *offset else {
-                        own.remove(&log);
-                        continue;
+                    whole.budget.spend(consumer.positions.len() * BYTES_PER_LOG)?;
+                    let last = consumer.positions.remove(&log);
+                    let Some(offset) = *offset else { continue };
+                    let is_from_beginning = last.is_some_and(|last| last.is_from_beginning);
+                    let next = Position {
+                        offset,
+                        call: at,
+                        is_from_beginning,
                     };
-                    let Some((last, by)) = own.insert(log, (offset, at)) else {
-                        continue;
-                    };
-                    if offset <= last {
-                        findings.found("reordered", || {
-                            let reason = format!(
-                                "log {} was read backwards: {} returned offset {offset} after offset {last}",
-                                logs.name(log),
-                                who(call)
-                            );
-                            Example::new([by, at], reason)
-                        });
-                        continue;
+                    consumer.positions.insert(log, next);
+                    if let Some(last) = last {
+                        gaps.check(logs, log, (last, next), call, findings);
                     }
-                    let passed_over = between(&logs.standing[log as usize], last, offset);
-                    let lost = between(&unseen[log as usize], last, offset);
-                    passed.extend(lost.iter().map(|(_, message)| (*message, at)));
-                    if passed_over.len() > lost.len() {
-                        findings.found("skipped", || {
-                            let is_seen =
-                                |(_, message): &&(i64, u32)| logs.messages[*message as usize].is_seen;
-                            let (over, message) = passed_over
-                                .iter()
-                                .find(is_seen)
-                                .expect("there are more than are unseen");
-                            let message = &logs.messages[*message as usize];
-                            let from = match last {
-                                i64::MIN => "from the beginning".to_owned(),
-                                last => format!("from offset {last}"),
-                            };
-                            let reason = format!(
-                                "{} was skipped: {} went {from} to offset {offset}, but the message is \
-                                 between them, at offset {over}",
-                                logs.describe(message),
-                                who(call)
-                            );
-                            let other = message.polled.or(message.acknowledged);
-                            let shown: Vec<u32> = other.into_iter().chain([by, at]).collect();
-                            Example::new(shown, reason)
-                        });
+                    if is_from_beginning && scans.get(&log).is_none_or(|(reached, _)| *reached < offset) {
+                        scans.insert(log, (offset, at));
                     }
                 }
             }
         }
+        if !is_ok {
+            // The consumer may or may not have returned to its previous position.
+            consumer.positions.clear();
+        }
     }
-    for (message, by) in passed {
+    for (message, by) in gaps.passed {
         logs.messages[message as usize].passed.get_or_insert(by);
     }
-    Ok(())
+    Ok(scans)
+}
+
+/// Checks what lies between two consecutive messages of a consumer.
+struct Gaps {
+    /// By log, the offsets and messages that no poll returned, in order.
+    unseen: Vec<Vec<(i64, u32)>>,
+    /// Those of them that a consumer skipped, each with the call.
+    passed: FxHashMap<u32, u32>,
+}
+
+impl Gaps {
+    fn new(logs: &Logs<'_>) -> Self {
+        let unseen = |log: &Vec<(i64, u32)>| {
+            let is_unseen = |(_, message): &&(i64, u32)| !logs.messages[*message as usize].is_seen;
+            log.iter().filter(is_unseen).copied().collect()
+        };
+        Self {
+            unseen: logs.standing.iter().map(unseen).collect(),
+            passed: FxHashMap::default(),
+        }
+    }
+
+    fn check(
+        &mut self,
+        logs: &Logs<'_>,
+        log: u32,
+        (last, next): (Position, Position),
+        call: &Call,
+        findings: &mut Findings,
+    ) {
+        let (from, to) = (last.offset, next.offset);
+        if to <= from {
+            return findings.found("reordered", || {
+                let (log, who) = (logs.name(log), who(call));
+                let reason =
+                    format!("log {log} was read backwards: {who} returned offset {to} after offset {from}");
+                Example::new([last.call, next.call], reason)
+            });
+        }
+        let skipped = between(&logs.standing[log as usize], from, to);
+        let lost = between(&self.unseen[log as usize], from, to);
+        for (_, message) in lost {
+            self.passed.entry(*message).or_insert(next.call);
+        }
+        if skipped.len() > lost.len() {
+            findings.found("skipped", || {
+                let is_seen = |(_, message): &&(i64, u32)| logs.messages[*message as usize].is_seen;
+                let (offset, message) = skipped.iter().find(is_seen).expect("there are more than are unseen");
+                let message = &logs.messages[*message as usize];
+                let from = match from {
+                    BEGINNING => "from the beginning".to_owned(),
+                    from => format!("from offset {from}"),
+                };
+                let reason = format!(
+                    "{} was skipped: {} went {from} to offset {to}, but the message is between them, at offset {offset}",
+                    logs.describe(message),
+                    who(call)
+                );
+                let other = message.polled.or(message.acknowledged);
+                Example::new(other.into_iter().chain([last.call, next.call]).collect::<Vec<_>>(), reason)
+            });
+        }
+    }
 }
 
 /// The part of a log between two offsets.

@@ -2,6 +2,7 @@
 
 use rustc_hash::FxHashMap;
 
+use super::transactions::Dependencies;
 use super::{Step, Whole, who};
 use crate::call::{Call, Datum};
 use crate::history::Outcome;
@@ -14,11 +15,13 @@ pub(super) struct Message<'a> {
     pub(super) log: u32,
     pub(super) text: &'a Datum,
     /// How many sends of it did not fail.
-    sends: u32,
+    pub(super) sends: u32,
     /// The first of these that was invoked; else one that failed, if any was.
-    sender: Option<u32>,
+    pub(super) sender: Option<u32>,
     /// The first send that was acknowledged.
     pub(super) acknowledged: Option<u32>,
+    /// An indeterminate send of it that committed, and the poll that proves it.
+    pub(super) implied: Option<(u32, u32)>,
     /// The first poll that succeeded and returned it.
     pub(super) polled: Option<u32>,
     /// Whether any call returned it, whatever became of that.
@@ -59,6 +62,7 @@ impl<'a> Logs<'a> {
     pub(super) fn sent(
         whole: &Whole<'a>,
         all: &[Vec<Step<'a>>],
+        dependencies: &Dependencies,
         findings: &mut Findings,
     ) -> Result<Self, Stop> {
         let mut logs = Self {
@@ -73,6 +77,7 @@ impl<'a> Logs<'a> {
         let mut spans: Vec<Span> = Vec::new();
         for (at, (call, steps)) in (0..).zip(whole.calls.calls.iter().zip(all)) {
             let first = spans.len();
+            let proof = dependencies.proof_of_commit(&whole.calls.calls, at);
             for step in steps {
                 whole.budget.spend(logs.messages.len() * BYTES_PER_STEP)?;
                 let Step::Send { log, message, offset } = step else {
@@ -89,10 +94,11 @@ impl<'a> Logs<'a> {
                     message.sender = Some(at);
                 }
                 message.sends += 1;
-                if call.outcome != Outcome::Ok {
-                    continue;
+                match (call.outcome, proof) {
+                    (Outcome::Ok, _) => _ = message.acknowledged.get_or_insert(at),
+                    (_, Some(proof)) => _ = message.implied.get_or_insert((at, proof)),
+                    (_, None) => continue,
                 }
-                message.acknowledged.get_or_insert(at);
                 let Some(offset) = *offset else { continue };
                 logs.places.push(Place {
                     log,
@@ -130,7 +136,7 @@ impl<'a> Logs<'a> {
     /// That what was sent when something else had been acknowledged stands after it.
     fn in_real_time(&self, spans: &[Span], whole: &Whole<'_>, findings: &mut Findings) -> Result<(), Stop> {
         let calls = &whole.calls.calls;
-        let end = |span: &Span| calls[span.call as usize].end_ns();
+        let end = |span: &Span| calls[span.call as usize].end_ns().unwrap_or(u64::MAX);
         let mut by_end: Vec<&Span> = spans.iter().collect();
         by_end.sort_by_ints(|span| (end(span), span.call));
         let mut by_end = by_end.into_iter().peekable();
@@ -139,7 +145,7 @@ impl<'a> Logs<'a> {
         for span in spans {
             whole.budget.spend(size_of_val(spans))?;
             let call = &calls[span.call as usize];
-            while let Some(returned) = by_end.next_if(|other| end(other) < Some(call.invoked_ns)) {
+            while let Some(returned) = by_end.next_if(|other| end(other) < call.invoked_ns) {
                 let last = &mut last[returned.log as usize];
                 if last.is_none_or(|last| last.last < returned.last) {
                     *last = Some(returned);
@@ -303,67 +309,9 @@ impl<'a> Logs<'a> {
         Ok(())
     }
 
-    /// Finds what was acknowledged and never came, and counts.
-    pub(super) fn miss(
-        &self,
-        whole: &Whole<'_>,
-        all: &[Vec<Step<'_>>],
-        findings: &mut Findings,
-    ) -> Result<(), Stop> {
-        let calls = &whole.calls.calls;
-        // Per log the last message that somebody polled.
-        let polled = self.standing.iter().map(|log| {
-            let is_polled = |(_, message): &&(i64, u32)| self.messages[*message as usize].polled.is_some();
-            log.iter().rfind(is_polled).copied()
-        });
-        let polled: Vec<Option<(i64, u32)>> = polled.collect();
-        // When the last poll ended that may have taken messages of which nobody was told.
-        let hides =
-            |(_, steps): &(&Call, &Vec<Step<'_>>)| steps.iter().any(|step| matches!(step, Step::Poll(None)));
-        let hidden = calls.iter().zip(all).filter(hides);
-        let hidden = hidden.map(|(call, _)| call.end_ns().unwrap_or(u64::MAX)).max();
-        for message in &self.messages {
-            whole.budget.spend(0)?;
-            let is_polled = u64::from(message.polled.is_some());
-            findings.count("polled", is_polled);
-            let Some(sender) = message.acknowledged else {
-                findings.count("recovered", is_polled);
-                continue;
-            };
-            findings.count("acknowledged", 1);
-            if message.is_seen {
-                continue;
-            }
-            let beyond = polled[message.log as usize].filter(|(last, _)| message.offset < Some(*last));
-            let Some((offset, (last, beyond))) = message.offset.zip(beyond) else {
-                findings.count("unseen", 1);
-                continue;
-            };
-            let reader = self.messages[beyond as usize].polled.expect("it was polled");
-            let reader = message.passed.unwrap_or(reader);
-            let (call, reading) = (&calls[sender as usize], &calls[reader as usize]);
-            let lost = |what: &str| {
-                format!(
-                    "{} {what}: {} was acknowledged at offset {offset}, but no poll returned it, though {} \
-                     advanced to offset {last}",
-                    self.describe(message),
-                    who(call),
-                    who(reading)
-                )
-            };
-            if message.passed.is_some() || hidden.is_none_or(|end| end < call.invoked_ns) {
-                findings.found("lost", || Example::new([sender, reader], lost("was lost")));
-            } else {
-                findings.count("unseen", 1);
-                findings.doubt(|| {
-                    format!(
-                        "{}; but a poll that did not succeed may have consumed it",
-                        lost("may be lost")
-                    )
-                });
-            }
-        }
-        Ok(())
+    pub(super) fn find(&self, log: &Datum, text: &'a Datum) -> Option<&Message<'a>> {
+        let number = self.by_text.get(&(*self.numbers.get(log)?, text))?;
+        Some(&self.messages[*number as usize])
     }
 
     pub(super) fn count(&self) -> usize {
@@ -404,6 +352,7 @@ impl<'a> Logs<'a> {
                 sends: 0,
                 sender: None,
                 acknowledged: None,
+                implied: None,
                 polled: None,
                 is_seen: false,
                 offset: None,

@@ -1,31 +1,31 @@
-//! Logs that several clients send messages to and poll, as Kafka's partitions are: by the rule of Jepsen's Kafka workload, as far as
-//! a history alone can tell.
+//! Logs that clients send messages to and poll, like Kafka's partitions. The rules are those of Jepsen's Kafka workload:
 //!
-//! A log keeps each message at one offset, and gives its messages to consumers in the order of these. So of one log
+//! - No poll returns a message that was never sent, or whose send failed.
+//! - An offset holds one message, and a message that was sent once has one offset.
+//! - Later sends have greater offsets. No consumer rewinds or skips a message, unless its assignment changes.
+//! - Every acknowledged message is polled.
+//! - Transactions are atomic, and do not poll one another's messages in a cycle.
 //!
-//! - nobody polls what nobody sent, or what failed to be sent;
-//! - an offset holds one message, and a message that was sent once stands at one offset;
-//! - what was sent later stands later, and no consumer goes back, or passes over a message, but where it is given other logs;
-//! - of what was acknowledged somebody polls all that stands before the last message that anybody polled.
-//!
-//! The last needs care. A poll of unknown outcome may have taken messages that nobody else then gets. What was never polled is lost
-//! for certain where a consumer passed over it, or where there was no such poll. What stands after all that was polled may yet
-//! come. With `subscribe` the system moves logs between consumers at any time, so that their steps prove nothing. Cycles of
-//! transactions, which the workload has Elle look for, are not judged.
+//! A message that no poll returned is certainly lost if a consumer skipped it, or if a later one was polled and no poll with an
+//! unknown result can have consumed it. Otherwise it may still arrive, and the verdict is unknown.
 
 mod consumers;
 mod log;
+mod missing;
 mod steps;
+mod transactions;
 
 use super::{Findings, RuleReport, Stop, Whole};
 use crate::call::Call;
 use crate::model::lower::BadCall;
 use log::Logs;
 use steps::{Step, steps};
+use transactions::Dependencies;
 
 const FIGURES: [&str; 4] = ["acknowledged", "polled", "recovered", "unseen"];
-const KINDS: [&str; 8] = [
+const KINDS: [&str; 10] = [
     "lost",
+    "torn",
     "aborted",
     "unexpected",
     "inconsistent-offset",
@@ -33,9 +33,10 @@ const KINDS: [&str; 8] = [
     "reordered",
     "skipped",
     "uncommitted",
+    "G1c",
 ];
 
-/// What the steps of a call take, beside the messages that it polled.
+/// The memory of a call's steps, without the messages that it polled.
 const BYTES_PER_CALL: usize = 128;
 
 pub(in crate::model) fn check(whole: &Whole<'_>) -> Result<RuleReport, Stop> {
@@ -45,15 +46,21 @@ pub(in crate::model) fn check(whole: &Whole<'_>) -> Result<RuleReport, Stop> {
         whole.budget.spend(all.len() * BYTES_PER_CALL)?;
         all.push(steps(call).map_err(|why| BadCall::of(at, call, why))?);
     }
-    let mut logs = Logs::sent(whole, &all, &mut findings)?;
+    let dependencies = Dependencies::new(whole, &all)?;
+    dependencies.find_cycles(whole, &mut findings)?;
+    let mut logs = Logs::sent(whole, &all, &dependencies, &mut findings)?;
+    drop(dependencies);
     logs.poll(whole, &all, &mut findings)?;
     logs.place(whole, &mut findings)?;
-    consumers::follow(whole, &all, &mut logs, &mut findings)?;
-    logs.miss(whole, &all, &mut findings)?;
+    let scans = consumers::follow(whole, &all, &mut logs, &mut findings)?;
+    missing::find(whole, &all, &logs, &scans, &mut findings)?;
+    if all.iter().any(|steps| steps.len() > 1) {
+        findings.warn("cycles with write-write dependencies (G0) were not checked, because Kafka interleaves the sends of transactions");
+    }
     Ok(findings.report(logs.count()))
 }
 
-/// Whether an op of this value is one on logs.
+/// Whether a call is an operation on logs.
 pub(in crate::model) fn is_on_logs(call: &Call) -> bool {
     matches!(&*call.f, "send" | "poll" | "txn") && steps(call).is_ok_and(|steps| !steps.is_empty())
 }

@@ -268,6 +268,11 @@ impl Screen for Logs {
             log.sort_unstable_by_key(|value| self.messages[*value as usize].offset);
             self.compare_neighbors(&log, suspects);
         }
+        let is_unread = |message: &Message| message.outcome == Some(Outcome::Ok) && !message.is_polled;
+        if !self.is_watch && self.messages.iter().any(is_unread) {
+            suspects.doubt =
+                Some("no poll returned an acknowledged message, so the end of a log may be lost");
+        }
         Some(())
     }
 
