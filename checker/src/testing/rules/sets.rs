@@ -141,6 +141,12 @@ fn eventual(calls: &Calls, marks: &Marks, model: BuiltIn) -> RuleReport {
 /// Holds a verdict against what the reads that count show: whether some is impossible, and whether one of the last lacks something.
 fn assert_verdict(report: &RuleReport, is_impossible: bool, is_marked: bool, lacks: &[bool], about: &Calls) {
     let told = match (&report.verdict, is_impossible, is_marked) {
+        (RuleVerdict::Unknown(why), false, _) if why.contains("converge") => {
+            let reads = answers(about, "read");
+            !lacks.contains(&true)
+                && reads.iter().any(|read| read.1 != reads[0].1)
+                && about.calls.iter().any(|call| call.outcome == Outcome::Info)
+        }
         (RuleVerdict::Invalid(_), true, _) => true,
         (RuleVerdict::Invalid(_), false, true) => lacks.contains(&true),
         (RuleVerdict::Unknown(_), false, true) => lacks.is_empty(),

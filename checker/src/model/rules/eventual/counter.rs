@@ -1,7 +1,7 @@
 //! A counter that is added to.
 
 use super::totals::{self, Limit, Totals};
-use super::{Finals, NOT_FINAL, doubt_end};
+use super::{Finals, NOT_CONVERGED, NOT_FINAL, doubt_end};
 use crate::budget::Budget;
 use crate::model::counter::{Counter, Op};
 use crate::model::lower::{Named, Part};
@@ -64,7 +64,7 @@ fn judge(whole: &Whole<'_>, part: &Part<Counter>, findings: &mut Findings) -> Re
     finals.doubt(findings);
     let mut added = Added::of(part);
     // Who returned later may have seen more.
-    let mut reads = finals.reads;
+    let mut reads = finals.reads.clone();
     reads.sort_by_ints(|read| part.ops[*read].end_ns);
     for read in reads {
         let (Op::Read(seen), Some(end_ns)) = (&part.ops[read].op, part.ops[read].end_ns) else {
@@ -104,7 +104,41 @@ fn judge(whole: &Whole<'_>, part: &Part<Counter>, findings: &mut Findings) -> Re
             false => findings.doubt(|| format!("{}; {NOT_FINAL}", reason())),
         }
     }
+    if let Some([(one, low), (other, high)]) = disagreement(part, &finals) {
+        findings.doubt(|| {
+            format!(
+                "{}'s last read returned {low}, but a final read of {} returned {high}, so {NOT_CONVERGED}",
+                who(one),
+                who(other)
+            )
+        });
+    }
     Ok(())
+}
+
+/// The last read of a process, and a final read that it should have agreed with, each with its value.
+fn disagreement(part: &Part<Counter>, finals: &Finals) -> Option<[(usize, i64); 2]> {
+    let with_value = |at: &usize| match part.ops[*at].op {
+        Op::Read(seen) => Some((*at, seen)),
+        Op::Add(_) => None,
+    };
+    // Without decrements, no later read may return less than an earlier one.
+    let only_grows = part.ops.iter().all(|op| !matches!(op.op, Op::Add(..0)));
+    let others = if only_grows {
+        &finals.reads
+    } else {
+        &finals.settled
+    };
+    let low = finals
+        .settled
+        .iter()
+        .filter_map(with_value)
+        .min_by_key(|(_, seen)| *seen)?;
+    let high = others
+        .iter()
+        .filter_map(with_value)
+        .max_by_key(|(_, seen)| *seen)?;
+    (low.1 < high.1).then_some([low, high])
 }
 
 /// What a read should have shown.

@@ -26,6 +26,8 @@ use crate::model::TimedOp;
 struct Finals {
     reads: Vec<usize>,
     are_marked: bool,
+    /// Of those that began after the last update, the last of each process. Replicas that have converged return the same in all.
+    settled: Vec<usize>,
 }
 
 impl Finals {
@@ -33,19 +35,26 @@ impl Finals {
         let call = |at: usize| &whole.calls.calls[calls[at] as usize];
         let returned = (0..ops.len()).filter(|at| is_read(&ops[*at].op) && ops[*at].end_ns.is_some());
         let are_marked = whole.marks.has_finals();
-        if are_marked {
-            let reads = returned.filter(|at| whole.marks.is_final(call(*at))).collect();
-            return Self { reads, are_marked };
-        }
+        let marked: Vec<usize> = returned
+            .filter(|at| !are_marked || whole.marks.is_final(call(*at)))
+            .collect();
         let updates = ops.iter().filter(|op| !is_read(&op.op));
         let rest_ns = updates.map(|op| op.end_ns.unwrap_or(op.start_ns)).max();
         let mut last: FxHashMap<&Datum, usize> = FxHashMap::default();
-        for at in returned.filter(|at| rest_ns.is_none_or(|rest| rest < ops[*at].start_ns)) {
-            last.insert(&call(at).process, at);
+        for at in marked
+            .iter()
+            .filter(|at| rest_ns.is_none_or(|rest| rest < ops[**at].start_ns))
+        {
+            last.insert(&call(*at).process, *at);
         }
-        let mut reads: Vec<usize> = last.into_values().collect();
-        reads.sort_unstable();
-        Self { reads, are_marked }
+        let mut settled: Vec<usize> = last.into_values().collect();
+        settled.sort_unstable();
+        let reads = if are_marked { marked } else { settled.clone() };
+        Self {
+            reads,
+            are_marked,
+            settled,
+        }
     }
 
     /// Notes where there is none.
@@ -64,6 +73,10 @@ fn doubt_end(are_marked: bool, findings: &mut Findings) {
     };
     findings.doubt(|| format!("{which}, so the final state is unknown"));
 }
+
+/// An indeterminate update may take effect at any time, even during the final reads, so a disagreement about it is no violation.
+const NOT_CONVERGED: &str =
+    "the replicas have not been shown to converge; repeat the final reads until they agree";
 
 /// Why what a last read lacks is no violation where nothing says that it is final.
 const NOT_FINAL: &str = "no read is marked as final with `:final? true`, so it may have arrived later";

@@ -2,7 +2,7 @@
 
 use rustc_hash::FxHashMap;
 
-use super::{Finals, NOT_FINAL, doubt_end};
+use super::{Finals, NOT_CONVERGED, NOT_FINAL, doubt_end};
 use crate::model::lower::{BadCall, Named, Part};
 use crate::model::rules::{Example, Findings, RuleReport, Stop, Whole};
 use crate::model::set::{Op, Set, doubled};
@@ -97,10 +97,16 @@ fn judge(whole: &Whole<'_>, part: &Part<Set>, findings: &mut Findings) -> Result
     }
     finals.doubt(findings);
     findings.count("added", added.len() as u64);
+    let mut disputed: Vec<(usize, u32)> = Vec::new();
     let mut lacking: Vec<(&u32, &Added, usize)> = Vec::new();
     for (element, add) in &added {
         let Some(acknowledged) = add.acknowledged else {
             findings.count("recovered", u64::from(add.shown > 0));
+            disputed.extend(
+                (1..finals.reads.len())
+                    .contains(&add.shown)
+                    .then_some((add.first, *element)),
+            );
             continue;
         };
         findings.count("acknowledged", 1);
@@ -139,6 +145,18 @@ fn judge(whole: &Whole<'_>, part: &Part<Set>, findings: &mut Findings) -> Result
         } else {
             findings.doubt(|| format!("{}; {NOT_FINAL}", reason().replacen("final read", "last read", 1)));
             // One doubt is told.
+            break;
+        }
+    }
+    disputed.sort_unstable();
+    for (add, element) in disputed {
+        whole.budget.spend_steps(finals.settled.len(), 0)?;
+        let lacks = |read: &&usize| matches!(&part.ops[**read].op, Op::Read(all) if all.binary_search(&element).is_err());
+        if let Some(read) = finals.settled.iter().find(lacks) {
+            findings.doubt(|| {
+                let (who, element, adder) = (&call(*read).process, name(element), deed(call(add)));
+                format!("process {who}'s last read lacks {element}, which another final read has from {adder}, so {NOT_CONVERGED}")
+            });
             break;
         }
     }

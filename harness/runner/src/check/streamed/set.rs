@@ -3,6 +3,8 @@
 //! It is linearizable if and only if its reads form a chain by inclusion, and each read has every element that was known to be in the
 //! set before the read began, or before the addition of one of its elements began. At most two elements show a violation of either.
 
+use std::collections::HashMap;
+
 use serde_json::Value;
 use splitbrain_checker::history::Outcome;
 
@@ -22,6 +24,7 @@ struct Element {
     /// Of its addition. `None` if there is none.
     outcome: Option<Outcome>,
     is_in_read: bool,
+    is_in_final_read: bool,
 }
 
 impl Default for Element {
@@ -32,6 +35,7 @@ impl Default for Element {
             stage: UNREAD,
             outcome: None,
             is_in_read: false,
+            is_in_final_read: false,
         }
     }
 }
@@ -40,7 +44,9 @@ pub(super) struct Set {
     elements: Vec<Element>,
     /// Otherwise only the final reads must be complete.
     is_linearizable: bool,
-    has_final_read: bool,
+    /// The start of each process's last final read, and how many elements of indeterminate additions it has.
+    finals: HashMap<u64, (u64, usize)>,
+    last_add_ns: u64,
 }
 
 impl Set {
@@ -48,7 +54,8 @@ impl Set {
         Self {
             elements: Vec::new(),
             is_linearizable,
-            has_final_read: false,
+            finals: HashMap::new(),
+            last_add_ns: 0,
         }
     }
 
@@ -57,6 +64,7 @@ impl Set {
         let size = u32::try_from(values.len()).ok()?;
         // Of the elements in the read, the one that was added last and the one that reads returned last.
         let (mut newest, mut highest) = ((0, 0), (0, 0));
+        let mut indeterminate = 0;
         for value in values {
             let element = usize::try_from(value)
                 .ok()
@@ -68,10 +76,16 @@ impl Set {
                 continue;
             };
             element.is_in_read = true;
+            element.is_in_final_read |= start.is_final;
+            indeterminate += usize::from(element.outcome == Some(Outcome::Info));
             newest = newest.max((element.invoked_ns, value));
             highest = highest.max((element.stage, value));
         }
-        self.has_final_read |= start.is_final;
+        self.finals.extend(
+            start
+                .is_final
+                .then_some((start.process, (start.time_ns, indeterminate))),
+        );
         for (value, element) in (0..).zip(&mut self.elements) {
             if std::mem::take(&mut element.is_in_read) {
                 element.stage = element.stage.min(size);
@@ -130,6 +144,9 @@ impl Screen for Set {
         let value = entry.start.value().parse().ok()?;
         let element = slot(&mut self.elements, value)?;
         element.outcome = Some(entry.outcome());
+        if entry.outcome() != Outcome::Fail {
+            self.last_add_ns = self.last_add_ns.max(entry.ok().unwrap_or(&entry.start).time_ns);
+        }
         if let Some(end) = entry.ok() {
             element.known_ns = element.known_ns.min(end.time_ns);
         } else if entry.outcome() == Outcome::Fail && element.stage != UNREAD {
@@ -139,8 +156,19 @@ impl Screen for Set {
     }
 
     fn finish(&mut self, suspects: &mut Suspects) -> Option<()> {
-        if !self.is_linearizable && !self.has_final_read {
+        if self.is_linearizable {
+            return Some(());
+        }
+        let has_arrived =
+            |element: &&Element| element.is_in_final_read && element.outcome == Some(Outcome::Info);
+        let arrived = self.elements.iter().filter(has_arrived).count();
+        let is_behind = |(start_ns, count): &(u64, usize)| *start_ns > self.last_add_ns && *count < arrived;
+        if self.finals.is_empty() {
             suspects.doubt = Some(NO_FINAL_READ);
+        } else if self.finals.values().any(is_behind) {
+            suspects.doubt = Some(
+                "the final reads disagree about an indeterminate addition, so the replicas have not been shown to converge",
+            );
         }
         Some(())
     }
