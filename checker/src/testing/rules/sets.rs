@@ -344,14 +344,21 @@ fn what_was_put_into_a_queue_comes_out() {
             .clone()
             .map(|call| call.end_ns().unwrap_or(call.invoked_ns))
             .max();
-        let lacks = put
-            .filter(|call| call.outcome == Outcome::Ok)
-            .any(|call| !is_out(&call));
-        let is_hidden = |call: &Call| &*call.f == "dequeue" && call.outcome == Outcome::Info;
-        let found_empty = |(at, element): &(u32, &Datum)| {
-            **element == Datum::Nil && rest < Some(calls.calls[*at as usize].invoked_ns)
-        };
-        let is_certain = removed.iter().any(found_empty) && !calls.calls.iter().any(is_hidden);
+        let missing = put
+            .filter(|call| call.outcome == Outcome::Ok && !is_out(call))
+            .count();
+        let lacks = missing > 0;
+        let empty = removed.iter().rfind(|(_, element)| **element == Datum::Nil);
+        let is_certain = empty
+            .map(|(at, _)| &calls.calls[*at as usize])
+            .is_some_and(|empty| {
+                let is_hidden = |call: &&Call| {
+                    &*call.f == "dequeue"
+                        && call.outcome == Outcome::Info
+                        && Some(call.invoked_ns) <= empty.completed_ns
+                };
+                rest < Some(empty.invoked_ns) && calls.calls.iter().filter(is_hidden).count() < missing
+            });
         let expected = match removed.iter().any(is_unexpected) || (lacks && is_certain) {
             true => 1,
             false if lacks => 2,

@@ -52,8 +52,10 @@ struct Queue {
     rest_ns: Option<u64>,
     /// The last call that found it empty.
     empty: Option<u32>,
-    /// Whether a removal ended without telling what it took.
-    has_hidden: bool,
+    /// The indeterminate dequeues. Each may have removed one element.
+    indeterminate: Vec<u32>,
+    /// How many acknowledged elements were never dequeued.
+    missing: u64,
 }
 
 /// What an element takes, with its entry in a table.
@@ -80,7 +82,7 @@ pub(in crate::model) fn check(whole: &Whole<'_>) -> Result<RuleReport, Stop> {
                 continue;
             }
             Deed::RemoveSome => {
-                queue.has_hidden = true;
+                queue.indeterminate.push(at);
                 continue;
             }
         };
@@ -116,6 +118,18 @@ pub(in crate::model) fn check(whole: &Whole<'_>) -> Result<RuleReport, Stop> {
             });
         }
     }
+    for (key, _, element) in &elements {
+        queues.entry(*key).or_default().missing += element.acknowledged.saturating_sub(element.removed);
+    }
+    for queue in queues.values_mut() {
+        // A dequeue that began later cannot be why the queue was found empty.
+        let end_ns = queue.empty.and_then(|empty| calls[empty as usize].end_ns());
+        queue
+            .indeterminate
+            .retain(|at| Some(calls[*at as usize].invoked_ns) <= end_ns);
+    }
+    // By queue, the missing elements so far, and the enqueues of those that indeterminate dequeues account for.
+    let mut excused: FxHashMap<&Option<Datum>, (u64, Vec<u32>)> = FxHashMap::default();
     for (key, name, element) in &elements {
         findings.count("acknowledged", element.acknowledged);
         findings.count("removed", element.removed);
@@ -129,6 +143,7 @@ pub(in crate::model) fn check(whole: &Whole<'_>) -> Result<RuleReport, Stop> {
             continue;
         };
         let queue = &queues[*key];
+        let hidden = queue.indeterminate.len() as u64;
         let is_late = |empty: &u32| queue.rest_ns < Some(calls[*empty as usize].invoked_ns);
         let told = format!(
             "{} was acknowledged, but {} was never dequeued",
@@ -136,13 +151,27 @@ pub(in crate::model) fn check(whole: &Whole<'_>) -> Result<RuleReport, Stop> {
             value(name)
         );
         match queue.empty.filter(is_late) {
-            Some(empty) if !queue.has_hidden => findings.found("lost", || {
-                let who = &calls[empty as usize].process;
-                Example::new(
-                    [last, empty],
-                    format!("{told}, though process {who} found the queue empty at the end"),
-                )
-            }),
+            Some(empty) if queue.missing > hidden => {
+                let (count, sends) = excused.entry(*key).or_default();
+                *count += element.acknowledged - element.removed;
+                if *count <= hidden {
+                    sends.push(last);
+                    continue;
+                }
+                findings.found("lost", || {
+                    let who = &calls[empty as usize].process;
+                    let reason = match hidden {
+                        0 => format!("{told}, though process {who} found the queue empty at the end"),
+                        _ => format!(
+                            "{} acknowledged elements were never dequeued, such as {}, though process {who} found the queue \
+                             empty at the end, and indeterminate dequeues can have removed only {hidden}",
+                            queue.missing,
+                            value(name)
+                        ),
+                    };
+                    Example::new([&sends[..], &queue.indeterminate, &[last, empty]].concat(), reason)
+                });
+            }
             Some(_) => findings.doubt(|| format!("{told}; but an indeterminate dequeue may have removed it")),
             None => findings.doubt(|| {
                 format!(

@@ -89,8 +89,9 @@ impl Screen for Counter {
             self.has_final_attempt.then_some(())?;
             suspects.doubt = Some(NO_FINAL_READ);
         }
+        // The checker decides whether final reads that differ have converged.
         let is_right = |(start_ns, total): &(u64, i64)| {
-            *start_ns > self.last_add_ns && self.is_total(*total) == Some(true)
+            *start_ns > self.last_add_ns && self.is_total(*total) == Some(true) && *total == self.finals[0].1
         };
         (!self.has_impossible_read && self.finals.iter().all(is_right)).then_some(())
     }
@@ -122,14 +123,20 @@ struct Element {
     is_removed: bool,
 }
 
+/// An excerpt has this many more missing elements than indeterminate removals can account for.
+const LOST_MAX: usize = 32;
+
 /// A queue of distinct integers, each of which must come out at least once.
 #[derive(Default)]
 pub(super) struct Queue {
     elements: Vec<Element>,
     last_insertion_ns: u64,
-    /// The index and the start of the last operation that found it empty.
-    empty: Option<(u32, u64)>,
-    has_unknown_removal: bool,
+    /// The index, the start and the end of the last operation that found it empty.
+    empty: Option<(u32, u64, u64)>,
+    /// The start of each indeterminate removal.
+    unknown_removals: Vec<u64>,
+    /// Missing elements, in order, if they prove a loss.
+    lost: Vec<i64>,
 }
 
 impl Screen for Queue {
@@ -146,12 +153,15 @@ impl Screen for Queue {
         let value = match entry.ok() {
             _ if !is_removal => entry.start.value(),
             Some(end) if end.value() != "null" => end.value(),
-            Some(_) => {
-                self.empty = self.empty.max(Some((entry.index, entry.start.time_ns)));
+            Some(end) => {
+                self.empty = self
+                    .empty
+                    .max(Some((entry.index, entry.start.time_ns, end.time_ns)));
                 return Some(());
             }
             None => {
-                self.has_unknown_removal |= entry.outcome() == Outcome::Info;
+                self.unknown_removals
+                    .extend((entry.outcome() == Outcome::Info).then_some(entry.start.time_ns));
                 return Some(());
             }
         };
@@ -173,37 +183,47 @@ impl Screen for Queue {
     }
 
     fn finish(&mut self, suspects: &mut Suspects) -> Option<()> {
-        let is_drained = self
+        let is_missing =
+            |(_, element): &(i64, &Element)| element.outcome == Some(Outcome::Ok) && !element.is_removed;
+        let mut missing = (0..)
+            .zip(&self.elements)
+            .filter(is_missing)
+            .map(|(value, _)| value)
+            .peekable();
+        let Some(&first) = missing.peek() else {
+            return Some(());
+        };
+        let Some((.., end_ns)) = self
             .empty
-            .is_some_and(|(_, start_ns)| start_ns > self.last_insertion_ns);
-        for (value, element) in (0..).zip(&self.elements) {
-            if element.outcome != Some(Outcome::Ok) || element.is_removed {
-                continue;
-            }
-            match (is_drained, self.has_unknown_removal) {
-                (true, false) => suspects.add("lost", &[value]),
-                (true, true) => {
-                    suspects.doubt = Some(
-                        "an acknowledged element was never dequeued, but an indeterminate dequeue may have removed it",
-                    );
-                }
-                (false, _) => {
-                    suspects.doubt = Some(
-                        "an acknowledged element was never dequeued, but no op found the queue empty after the last enqueue",
-                    );
-                }
-            }
+            .filter(|(_, start_ns, _)| *start_ns > self.last_insertion_ns)
+        else {
+            suspects.doubt = Some(
+                "an acknowledged element was never dequeued, but no op found the queue empty after the last enqueue",
+            );
+            return Some(());
+        };
+        let excused = self
+            .unknown_removals
+            .iter()
+            .filter(|start_ns| **start_ns <= end_ns)
+            .count();
+        let missing: Vec<i64> = missing.take(excused + LOST_MAX).collect();
+        if missing.len() > excused {
+            suspects.add("lost", &[first]);
+            self.lost = missing;
+        } else {
+            suspects.doubt = Some(
+                "an acknowledged element was never dequeued, but an indeterminate dequeue may have removed it",
+            );
         }
         Some(())
     }
 
     fn excerpt(&self, entry: &Entry, suspects: &Suspects) -> Kept {
-        let is_suspect = element(entry).is_some_and(|value| suspects.contains(value));
-        // An empty queue proves a loss only after all insertions, and if every removal is known.
-        let proves_loss = |(index, start_ns)| {
-            index == entry.index && start_ns > self.last_insertion_ns && !self.has_unknown_removal
-        };
-        Kept::whole_if(is_suspect || self.empty.is_some_and(proves_loss))
+        let is_suspect = |value: i64| suspects.contains(value) || self.lost.binary_search(&value).is_ok();
+        let bears_on_loss = self.empty.is_some_and(|(index, ..)| index == entry.index)
+            || entry.start.f() == "dequeue" && entry.outcome() == Outcome::Info;
+        Kept::whole_if(element(entry).is_some_and(is_suspect) || bears_on_loss && !self.lost.is_empty())
     }
 }
 
