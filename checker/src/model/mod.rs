@@ -69,6 +69,7 @@ mod lists;
 mod lock;
 mod lower;
 mod multi_register;
+mod occupancy;
 mod parts;
 mod queue;
 mod register;

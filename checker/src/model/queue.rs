@@ -7,6 +7,7 @@ use super::collection::{self, Action};
 use super::lower::{
     BadCall, Named, Names, Object, Part, Symbols, answer, inserts_nil, may_have_happened, no_such, objects,
 };
+use super::occupancy::impossible_empty;
 use super::why::{Case, Change, Question, deed, value};
 use super::{Model, Shortcut, TimedOp};
 use crate::budget::{Budget, Spent};
@@ -123,9 +124,6 @@ impl<D: Discipline> Model for Queue<D> {
     }
 
     fn shortcut(&self, ops: &[TimedOp<Op>], budget: &Budget) -> Result<Option<Shortcut>, Spent> {
-        let Some(is_queue) = D::AS_QUEUE else {
-            return Ok(None);
-        };
         let timed = ops.iter().map(|op| collection::Timed {
             action: match op.op {
                 Op::Insert(value) => Action::Insert(value),
@@ -136,7 +134,13 @@ impl<D: Discipline> Model for Queue<D> {
             start: op.start_ns,
             end: op.end_ns.unwrap_or(NEVER),
         });
-        collection::decide(&timed.collect::<Vec<_>>(), is_queue, budget)
+        let timed: Vec<collection::Timed> = timed.collect();
+        if let Some(is_queue) = D::AS_QUEUE
+            && let Some(decided) = collection::decide(&timed, is_queue, budget)?
+        {
+            return Ok(Some(decided));
+        }
+        Ok(impossible_empty(&timed, budget)?.map(|empty| Shortcut::NotLinearizable(vec![empty])))
     }
 
     /// Without a value, what is left comes out in the same order as before, and what was empty still is. A removal of
@@ -211,17 +215,16 @@ impl<D: Discipline> Named for Queue<D> {
         match *case.culprit() {
             Op::Remove(element) => self.why_not_this(case, element),
             Op::Empty => {
-                let (at, _) = case.before().find(|(_, op)| match op.op {
+                let staying = case.before().find(|(_, op)| match op.op {
                     Op::Insert(element) => stays(case, element),
                     _ => false,
-                })?;
-                let reason = format!(
-                    "{} found nothing to {}, but {}, and no op had begun to remove it",
-                    case.who(case.culprit),
-                    case.call(case.culprit).f,
-                    case.returned(at)
-                );
-                Some(reason)
+                });
+                let because = match staying {
+                    Some((at, _)) => format!("{}, and no op had begun to remove it", case.returned(at)),
+                    None => too_few_removals(case)?,
+                };
+                let (who, f) = (case.who(case.culprit), &case.call(case.culprit).f);
+                Some(format!("{who} found nothing to {f}, but {because}"))
             }
             Op::Insert(_) | Op::RemoveSome => None,
         }
@@ -307,6 +310,19 @@ impl<D: Discipline> Queue<D> {
 fn stays(case: &Case<'_, Op>, element: u32) -> bool {
     let removes = |op: &TimedOp<Op>| matches!(op.op, Op::RemoveSome) || op.op == Op::Remove(element);
     !case.others().any(|(_, op)| removes(op))
+}
+
+/// Why indeterminate removals cannot have emptied the collection before the culprit returned.
+fn too_few_removals(case: &Case<'_, Op>) -> Option<String> {
+    let is_left = |(_, op): &(u32, &TimedOp<Op>)| match op.op {
+        Op::Insert(element) => !case.others().any(|(_, other)| other.op == Op::Remove(element)),
+        _ => false,
+    };
+    let left = case.before().filter(is_left).count();
+    let unknown = case.others().filter(|(_, op)| op.op == Op::RemoveSome).count();
+    (left > unknown).then(|| {
+        format!("at least {left} elements had been inserted and not returned, and indeterminate ops can have removed only {unknown}")
+    })
 }
 
 /// Whether the call found that there is nothing to remove.
