@@ -8,12 +8,14 @@ use rustc_hash::FxHashMap;
 
 use super::growing::{Given, went_back};
 use super::{Example, Findings, RuleReport, Stop, Whole};
-use crate::call::{Call, Datum, Process};
+use crate::call::{Call, Calls, Datum, Process};
 use crate::model::lower::{BadCall, answer, int, no_such};
 use crate::sort::SortByInts;
 
 /// What an op takes at most: entries of three tables, and a place among the tokens.
 const BYTES_PER_OP: usize = 256;
+
+const LEASES_UNCHECKED: &str = "overlapping leases were not checked, because their duration is unknown";
 
 /// What is known of a lock.
 #[derive(Default)]
@@ -46,7 +48,7 @@ pub(in crate::model) fn check(whole: &Whole<'_>) -> Result<RuleReport, Stop> {
         note(&mut locks[place], calls, at, &mut findings).map_err(|why| BadCall::of(at, call, why))?;
     }
     for lock in &locks {
-        lock.find_second_holders(calls, &mut findings);
+        lock.find_second_holders(whole.calls, &mut findings);
         for (before, at) in went_back(&lock.tokens, &whole.budget)? {
             let token = |at: u32| answer(&calls[at as usize]).and_then(Datum::as_int);
             // The same one was found above.
@@ -69,7 +71,8 @@ pub(in crate::model) fn check(whole: &Whole<'_>) -> Result<RuleReport, Stop> {
 impl Lock<'_> {
     /// Acquisitions that had returned before an earlier holder's lease can have been over, or anybody had begun to release it. The lease
     /// began after the acquisition.
-    fn find_second_holders(&self, calls: &[Call], findings: &mut Findings) {
+    fn find_second_holders(&self, history: &Calls, findings: &mut Findings) {
+        let calls = &history.calls;
         let mut held: Vec<(i64, u32)> = self.holders.iter().map(|(token, at)| (*token, *at)).collect();
         held.sort_by_ints(|holder| *holder);
         let mut last: Option<(u64, u32)> = None;
@@ -78,17 +81,31 @@ impl Lock<'_> {
             if let (Some((until, before)), Some(end)) = (last, call.end_ns())
                 && end < until
             {
-                findings.found("held-twice", || {
-                    let (one, other) = (who(calls, before), who(calls, at));
-                    let reason =
-                        format!("{other} was granted the lock while {one} held it with an unexpired lease");
-                    example(calls, vec![before, at], reason)
-                });
+                let granted = || {
+                    format!(
+                        "{} was granted the lock while {} held it",
+                        who(calls, at),
+                        who(calls, before)
+                    )
+                };
+                match history.has_times {
+                    true => findings.found("held-twice", || {
+                        example(calls, vec![before, at], format!("{} with an unexpired lease", granted()))
+                    }),
+                    false => findings.doubt(|| {
+                        format!("{}, and without timestamps its lease cannot be checked; record `:time` in nanoseconds", granted())
+                    }),
+                }
             }
             let lease_ms = call.argument.as_int().and_then(|lease| u64::try_from(lease).ok());
-            let over = call
-                .invoked_ns
-                .saturating_add(lease_ms.unwrap_or(0).saturating_mul(1_000_000));
+            if lease_ms.is_none() {
+                findings.warn(LEASES_UNCHECKED);
+            }
+            let over = match lease_ms.unwrap_or(0) {
+                // Event numbers measure no duration, so only a release is known to end the lease.
+                1.. if !history.has_times => u64::MAX,
+                lease_ms => call.invoked_ns.saturating_add(lease_ms.saturating_mul(1_000_000)),
+            };
             let until = over.min(self.released.get(&token).copied().unwrap_or(u64::MAX));
             last = last.max(Some((until, at)));
         }

@@ -89,6 +89,7 @@ fn a_lock_guards_a_register_as_its_definition_says() {
                 }
             },
         );
+        calls.has_times = true;
         // Of one lock or of two.
         let locks = 1 + choices.below(2) as i64;
         for call in &mut calls.calls {

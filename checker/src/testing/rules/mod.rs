@@ -1,6 +1,7 @@
 //! Rules over whole histories: against systems that keep them, whatever becomes of their clients, and against what their
 //! definitions say, pair by pair, on histories that chance put together.
 
+mod examples;
 mod leases;
 mod logs;
 mod registers;

@@ -14,11 +14,16 @@ use super::claim_checker::{ClaimChecker, Context, Finding};
 use super::{JudgeOptions, isolation, judge_calls, run_history};
 use crate::failure::Result;
 use crate::output;
-use crate::workload::Operations;
 use crate::workload::abbreviate::shortened;
 use crate::workload::ops::{EVENTUAL, Effect};
+use crate::workload::{Model, Operations};
 
-pub(super) const LOWER_RATE: &str = "; lower --rate so that there is less to check";
+/// Adds advice to an undecided claim that needs a search. A rule is undecided because evidence is missing.
+pub(super) fn advise_lower_rate(claim: &mut Claim, model: Model) {
+    if !model.has_rule() && claim.claim != EVENTUAL {
+        claim.reason += "; lower --rate so that there is less to check";
+    }
+}
 
 /// The reason why so few `reads` decide nothing. `errors` has the count of each pair of operation and error.
 pub(super) fn too_few_informative(reads: u64, errors: SortedMap<(String, String), u64>) -> String {
@@ -72,7 +77,7 @@ impl CallClaims<'_> {
         }
         let part = Calls {
             calls,
-            has_times: true,
+            has_times: whole.is_none_or(|whole| whole.has_times),
             initial: whole
                 .and_then(|whole| whole.initial.clone())
                 .or(self.ops.initial.map(Datum::Int)),
@@ -138,9 +143,7 @@ impl ClaimChecker for CallClaims<'_> {
                 let strongest = |model| isolation::strongest_held(&self.part(modes).0, model, limits);
                 claim.strongest_model = self.ops.model.built_in().and_then(strongest);
             }
-            ClaimVerdict::Unknown if has_enough_reads => {
-                claim.reason += LOWER_RATE;
-            }
+            ClaimVerdict::Unknown if has_enough_reads => advise_lower_rate(claim, self.ops.model),
             ClaimVerdict::Unknown => {}
         }
     }

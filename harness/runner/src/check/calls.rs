@@ -348,7 +348,7 @@ pub fn judge_calls(
     let (_, judged) = judge(read, calls, file, Consistency::Linearizable, &options)?;
     Ok(JudgedCalls {
         verdict: judged.verdict,
-        reason: judged.reason,
+        reason: [vec![judged.reason], judged.warnings].concat().join("; "),
         allowed: judged.allowed,
         kind: judged.explanation.as_ref().and_then(Explanation::class),
         counterexample: judged.counterexample,

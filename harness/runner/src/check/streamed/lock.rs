@@ -74,6 +74,12 @@ impl Screen for Locks {
         Some(())
     }
 
+    fn finish(&mut self, suspects: &mut Suspects) -> Option<()> {
+        suspects.unchecked = (!self.has_leases)
+            .then_some("overlapping leases were not checked, because their duration is unknown");
+        Some(())
+    }
+
     /// Every acquisition is kept together with its releases.
     fn excerpt(&self, entry: &Entry, suspects: &Suspects) -> Kept {
         let suspect = match (entry.start.f(), entry.ok()) {

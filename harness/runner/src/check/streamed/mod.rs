@@ -32,7 +32,7 @@ use self::log::Logs;
 use self::screen::{Kept, Screen, Stateless, Suspects, UniqueIds};
 use self::set::Set;
 use self::windows::Windows;
-use super::call_claims::{LOWER_RATE, too_few_informative};
+use super::call_claims::{advise_lower_rate, too_few_informative};
 use super::claim_checker::{ClaimChecker, Context, Finding};
 use super::claims::context;
 use super::memory::{self, WithinRoom};
@@ -217,10 +217,15 @@ impl<'a> Streamed<'a> {
         if suspects.is_empty() {
             return Ok(Some(match suspects.doubt {
                 Some(doubt) => plain(ClaimVerdict::Unknown, doubt.to_owned()),
-                None => plain(
-                    ClaimVerdict::Valid,
-                    format!("held over {}", output::plural(ops, "op")),
-                ),
+                None => {
+                    let unchecked = suspects
+                        .unchecked
+                        .map_or(String::new(), |rule| format!("; {rule}"));
+                    plain(
+                        ClaimVerdict::Valid,
+                        format!("held over {}{unchecked}", output::plural(ops, "op")),
+                    )
+                }
             }));
         }
         let finding = self.check_excerpt(screen, &suspects, claim, modes, limits, true)?;
@@ -509,7 +514,7 @@ impl ClaimChecker for Streamed<'_> {
 
     fn describe(&self, claim: &mut Claim, modes: &[usize], has_enough_reads: bool, limits: &JudgeOptions) {
         if claim.verdict == ClaimVerdict::Unknown && has_enough_reads && claim.reason != memory::SHORTAGE {
-            claim.reason += LOWER_RATE;
+            advise_lower_rate(claim, self.ops.model);
         }
         claim.strongest_model = match claim.verdict {
             ClaimVerdict::Valid => Some(claim.claim.clone()),

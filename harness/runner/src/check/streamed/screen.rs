@@ -20,6 +20,8 @@ pub(super) struct Suspects {
     counts: Vec<(&'static str, usize)>,
     /// Why the history proves nothing, even without a violation.
     pub(super) doubt: Option<&'static str>,
+    /// A rule that could not be checked.
+    pub(super) unchecked: Option<&'static str>,
 }
 
 impl Suspects {

@@ -1,0 +1,254 @@
+//! Small histories on both sides of the rules for logs, leases, convergence and queues.
+
+use std::fmt::Write as _;
+
+use crate::codec::{Content, Format, read_bytes};
+use crate::linearizable::Options;
+use crate::model::{BuiltIn, CallVerdict, RuleReport, RuleVerdict, check_calls, check_eventual, check_rule};
+
+/// An op whose invocation has the value `asked`.
+fn op(process: u32, f: &str, asked: &str, outcome: &str, result: &str) -> String {
+    format!(
+        "{{:process {process} :type :invoke :f :{f} :value {asked}}}\n{{:process {process} :type :{outcome} :f :{f} :value {result}}}\n"
+    )
+}
+
+fn ok(process: u32, f: &str, value: &str) -> String {
+    op(process, f, value, "ok", value)
+}
+
+fn info(process: u32, f: &str, value: &str) -> String {
+    op(process, f, value, "info", value)
+}
+
+fn report(model: BuiltIn, ops: &[&str]) -> RuleReport {
+    let read = read_bytes(ops.concat().as_bytes(), Format::JepsenEdn, "h").unwrap();
+    let Content::Calls(calls) = &read.content else {
+        panic!("it has no header")
+    };
+    let check = if model.has_rule() {
+        check_rule
+    } else {
+        check_eventual
+    };
+    check(calls, read.marks(), model, &Options::default()).unwrap()
+}
+
+/// `valid`, `unknown` or the kind of the violation.
+fn verdict(model: BuiltIn, ops: &[&str]) -> &'static str {
+    match report(model, ops).verdict {
+        RuleVerdict::Valid => "valid",
+        RuleVerdict::Unknown(_) => "unknown",
+        RuleVerdict::Invalid(found) => found.kind,
+    }
+}
+
+fn kafka(ops: &[&str]) -> &'static str {
+    verdict(BuiltIn::Kafka, ops)
+}
+
+fn send(log: u32, offset: u32, message: &str) -> String {
+    op(
+        0,
+        "send",
+        &format!("[[:send {log} {message}]]"),
+        "ok",
+        &format!("[[:send {log} [{offset} {message}]]]"),
+    )
+}
+
+fn poll(process: u32, logs: &str) -> String {
+    op(
+        process,
+        "poll",
+        "[[:poll]]",
+        "ok",
+        &format!("[[:poll {{{logs}}}]]"),
+    )
+}
+
+#[test]
+fn the_end_of_a_log_must_be_polled() {
+    let sent = send(1, 0, ":a") + &send(1, 1, ":b") + &poll(1, "1 [[0 :a]]");
+    assert_eq!(kafka(&[&sent]), "unknown");
+    assert_eq!(kafka(&[&sent, &poll(1, "1 [[1 :b]]")]), "valid");
+    assert_eq!(
+        kafka(&[&sent, &poll(1, "1 [[1 :b]]"), &info(2, "send", "[[:send 1 :c]]")]),
+        "valid"
+    );
+}
+
+#[test]
+fn only_a_subscriber_may_move_and_only_between_polls() {
+    let sent =
+        send(1, 0, ":a") + &send(1, 1, ":b") + &send(1, 2, ":c") + &poll(3, "1 [[0 :a] [1 :b] [2 :c]]");
+    let (subscribe, assign) = (ok(1, "subscribe", "[1]"), ok(1, "assign", "[1]"));
+    let (first, last) = (poll(1, "1 [[0 :a]]"), poll(1, "1 [[2 :c]]"));
+    let moved = report(
+        BuiltIn::Kafka,
+        &[&sent, &assign, &subscribe, &first, &last, &first],
+    );
+    assert_eq!(moved.verdict, RuleVerdict::Valid);
+    assert!(moved.warnings[0].contains("only within each poll"), "{moved:?}");
+    assert_eq!(
+        kafka(&[&sent, &subscribe, &poll(1, "1 [[0 :a] [2 :c]]")]),
+        "skipped"
+    );
+    assert_eq!(
+        kafka(&[&sent, &subscribe, &poll(1, "1 [[1 :b] [0 :a]]")]),
+        "reordered"
+    );
+    assert_eq!(kafka(&[&sent, &subscribe, &assign, &first, &last]), "skipped");
+    assert_eq!(
+        kafka(&[&sent, &ok(2, "subscribe", "[1]"), &assign, &last, &first]),
+        "reordered"
+    );
+    assert_eq!(
+        kafka(&[&sent, &subscribe, &info(1, "assign", "[1]"), &last, &first]),
+        "valid"
+    );
+}
+
+#[test]
+fn an_indeterminate_transaction_commits_all_of_its_sends_or_none() {
+    let steps = "[[:send 1 :a] [:send 2 :b]]";
+    let (placed, unplaced) = (
+        op(5, "txn", steps, "info", "[[:send 1 [0 :a]] [:send 2 [0 :b]]]"),
+        info(5, "txn", steps),
+    );
+    let (first, later) = (poll(1, "1 [[0 :a]]"), send(2, 1, ":c") + &poll(2, "2 [[1 :c]]"));
+    for txn in [&placed, &unplaced] {
+        assert_eq!(kafka(&[txn, &later]), "valid");
+        assert_eq!(kafka(&[txn, &first, &poll(3, "2 [[0 :b]]"), &later]), "valid");
+        assert_eq!(kafka(&[txn, &first]), "unknown");
+        assert_eq!(kafka(&[txn, &first, &later]), "torn");
+    }
+    // It may have committed after the later send.
+    assert_eq!(kafka(&[&unplaced, &later, &first]), "unknown");
+    assert_eq!(
+        kafka(&[&placed, &first, &send(2, 0, ":c"), &poll(2, "2 [[0 :c]]")]),
+        "inconsistent-offset"
+    );
+    assert_eq!(
+        kafka(&[
+            &info(5, "txn", "[[:send 1 :a] [:send 1 :b]]"),
+            &poll(1, "1 [[1 :b]]")
+        ]),
+        "torn"
+    );
+    // Another send explains the message that was polled.
+    assert_eq!(
+        kafka(&[&placed, &info(6, "send", "[[:send 1 :a]]"), &first, &later]),
+        "valid"
+    );
+}
+
+#[test]
+fn transactions_do_not_poll_each_other_in_a_cycle() {
+    let invoke = |process: u32| {
+        format!("{{:process {process} :type :invoke :f :txn :value [[:send {process} :m] [:poll]]}}\n")
+    };
+    let complete = |process: u32, polled: Option<u32>| {
+        let polled = polled.map_or(String::new(), |log| format!("{log} [[0 :m]]"));
+        format!(
+            "{{:process {process} :type :ok :f :txn :value [[:send {process} [0 :m]] [:poll {{{polled}}}]]}}\n"
+        )
+    };
+    let (all, read) = (invoke(1) + &invoke(2) + &invoke(3), poll(4, "1 [[0 :m]]"));
+    let chain = complete(1, Some(2)) + &complete(2, Some(3));
+    assert_eq!(kafka(&[&all, &chain, &complete(3, None), &read]), "valid");
+    assert_eq!(kafka(&[&all, &chain, &complete(3, Some(1))]), "G1c");
+    // The first returns before the third, on which it depends through the second, begins.
+    let late = invoke(3) + &complete(3, None) + &complete(2, Some(3));
+    assert_eq!(
+        kafka(&[&invoke(1), &invoke(2), &complete(1, Some(2)), &late, &read]),
+        "G1c"
+    );
+}
+
+#[test]
+fn a_lease_is_measured_only_with_timestamps() {
+    let (first, second) = (op(0, "acquire", "5", "ok", "1"), op(1, "acquire", "5", "ok", "2"));
+    let lock = |ops: &[&str]| verdict(BuiltIn::LeasedLock, ops);
+    assert_eq!(lock(&[&first, &second]), "unknown");
+    assert_eq!(lock(&[&first, &ok(0, "release", "1"), &second]), "valid");
+    assert_eq!(lock(&[&second, &first]), "token-went-back");
+    let timed = |step_ms: u64| {
+        let mut text = String::new();
+        for (at, line) in (0..).zip(first.lines().chain(second.lines())) {
+            writeln!(text, "{{:time {} {}", at * step_ms * 1_000_000, &line[1..]).unwrap();
+        }
+        text
+    };
+    assert_eq!((lock(&[&timed(1)]), lock(&[&timed(2)])), ("held-twice", "valid"));
+    let unlimited = report(BuiltIn::LeasedLock, &[&op(0, "acquire", "nil", "ok", "1")]);
+    assert!(unlimited.warnings[0].contains("not checked"), "{unlimited:?}");
+}
+
+#[test]
+fn the_last_reads_must_agree_about_an_indeterminate_update() {
+    for (model, without, with) in [(BuiltIn::Set, "#{1}", "#{1 2}"), (BuiltIn::Counter, "1", "3")] {
+        let added = ok(0, "add", "1") + &info(9, "add", "2");
+        let after = |reads: &[(u32, &str)]| {
+            let read = |(process, value): &(u32, &str)| op(*process, "read", "nil :final? true", "ok", value);
+            verdict(model, &[&added, &reads.iter().map(read).collect::<String>()])
+        };
+        assert_eq!(after(&[(1, without), (2, without)]), "valid");
+        assert_eq!(after(&[(1, without), (2, with), (1, with)]), "valid");
+        assert_eq!(after(&[(1, with), (2, without)]), "unknown");
+        assert_eq!(after(&[(1, with), (1, without)]), "unknown");
+    }
+}
+
+#[test]
+fn an_indeterminate_dequeue_accounts_for_one_element() {
+    let (sent, timeout) = (ok(0, "enqueue", "1") + &ok(0, "enqueue", "2"), |process| {
+        info(process, "dequeue", "nil")
+    });
+    let (empty, queue) = (ok(1, "dequeue", "nil"), |ops: &[&str]| {
+        verdict(BuiltIn::Queue, ops)
+    });
+    assert_eq!(queue(&[&sent, &timeout(2), &empty]), "lost");
+    assert_eq!(queue(&[&sent, &timeout(2), &timeout(3), &empty]), "unknown");
+    assert_eq!(queue(&[&sent, &timeout(2), &empty, &timeout(3)]), "lost");
+}
+
+#[test]
+fn an_impossible_empty_response_is_found_without_a_search() {
+    for (model, insert, remove) in [
+        (BuiltIn::FifoQueue, "enqueue", "dequeue"),
+        (BuiltIn::Stack, "push", "pop"),
+    ] {
+        for values in [40, 7] {
+            let mut text = String::new();
+            for outcome in ["invoke", "ok"] {
+                for process in 0..40 {
+                    writeln!(
+                        text,
+                        "{{:process {process} :type :{outcome} :f :{insert} :value {}}}",
+                        process % values
+                    )
+                    .unwrap();
+                }
+            }
+            text += &(info(40, remove, "nil") + &info(41, remove, "nil") + &ok(42, remove, "nil"));
+            let Content::Calls(calls) = read_bytes(text.as_bytes(), Format::JepsenEdn, "h")
+                .unwrap()
+                .content
+            else {
+                panic!("it has no header")
+            };
+            let options = Options {
+                memory_limit_bytes: 16 << 20,
+                ..Options::default()
+            };
+            let CallVerdict::Invalid(found) = check_calls(&calls, model, &options).unwrap().verdict else {
+                panic!("{model} with {values} values")
+            };
+            assert!(
+                found.culprit == 42 && found.reason.contains("can have removed only 2"),
+                "{found:?}"
+            );
+        }
+    }
+}
