@@ -13,7 +13,7 @@ pub(crate) const NIL: u32 = 0;
 /// The end of an op of unknown outcome.
 pub(crate) const NEVER: u64 = u64::MAX;
 /// "Precondition failed", the error code of a failed compare.
-const PRECONDITION_FAILED: u16 = 22;
+pub(crate) const PRECONDITION_FAILED: u16 = 22;
 /// How many ops the first key has room for at most, before its list grows.
 const FIRST_KEY_OPS: usize = 256;
 

@@ -272,7 +272,7 @@ impl BuiltIn {
     }
 
     /// That a plain register has no cas, which is all that tells it from the other, and that these are registers at all.
-    fn admits(self, calls: &Calls) -> Result<(), BadCall> {
+    pub(super) fn admits(self, calls: &Calls) -> Result<(), BadCall> {
         let cas = (0..).zip(&calls.calls).find(|(_, call)| &*call.f == "cas");
         match cas {
             Some((at, call)) if self == Self::Register => Err(BadCall {

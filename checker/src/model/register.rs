@@ -4,10 +4,14 @@
 use super::initial::{Touch, unwritten};
 use super::lower::{BadCall, Named, Names, Part, Symbols, answer, may_have_happened, no_such, objects, pair};
 use super::why::{Case, Change, Question, deed, value};
-use super::{Model, TimedOp};
+use super::{Model, Shortcut, TimedOp};
+use crate::budget::{Budget, Spent};
 use crate::call::{Call, Calls, Datum};
-use crate::history::Outcome;
+use crate::history::{Key, Outcome};
+use crate::lower::{Effect, KeyOp, KeyOps, NEVER};
 use crate::necessary::Access;
+use crate::sort::SortByInts;
+use crate::zones;
 
 /// What an op does to the register. Values are numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -52,6 +56,22 @@ impl Model for Register {
 
     fn overwrites(&self, op: &Op) -> bool {
         matches!(op, Op::Write(_))
+    }
+
+    /// Zones decide registers whose values are unique.
+    fn shortcut(&self, ops: &[TimedOp<Op>], budget: &Budget) -> Result<Option<Shortcut>, Spent> {
+        budget.spend_steps(ops.len(), 0)?;
+        let Some(key) = key_ops(ops) else { return Ok(None) };
+        let positions = |ops: &[u32]| ops.iter().map(|at| key.ops[*at as usize].op).collect();
+        Ok(match zones::check(&key) {
+            zones::Answer::NotApplicable => None,
+            zones::Answer::Linearizable => {
+                zones::linearize(&key).map(|order| Shortcut::Linearizable(positions(&order)))
+            }
+            zones::Answer::Violations(witnesses) => {
+                Some(Shortcut::NotLinearizable(positions(&witnesses[0].ops)))
+            }
+        })
     }
 
     fn group(&self, op: &Op) -> Option<u32> {
@@ -140,6 +160,39 @@ impl Named for Register {
             Op::NotHeld(_) => vec![],
         })
     }
+}
+
+/// The ops as zones take them. `None` if the initial value is written again, which zones do not expect.
+fn key_ops(ops: &[TimedOp<Op>]) -> Option<KeyOps> {
+    let after_initial = |time_ns: u64| time_ns.saturating_add(1).min(NEVER - 1);
+    let mut lowered = Vec::with_capacity(ops.len());
+    for (op, timed) in (0..).zip(ops) {
+        let effect = match timed.op {
+            Op::Read(value) => Effect::Read(value),
+            Op::Cas { from, to } if from == to => Effect::Read(from),
+            Op::Write(0) | Op::Cas { to: 0, .. } => return None,
+            Op::Write(value) => Effect::Write(value),
+            Op::Cas { from, to } => Effect::Cas { from, to },
+            Op::NotHeld(value) => Effect::NotHeld(value),
+        };
+        let (start, end) = (
+            after_initial(timed.start_ns),
+            timed.end_ns.map_or(NEVER, after_initial),
+        );
+        lowered.extend((end != NEVER || !effect.is_pure()).then_some(KeyOp {
+            op,
+            effect,
+            start,
+            end,
+        }));
+    }
+    lowered.sort_by_ints(|op| op.start);
+    let key = KeyOps {
+        key: Key(0),
+        ops: lowered,
+        values: 0,
+    };
+    Some(key.compact())
 }
 
 fn op(call: &Call, is_failed_compare: bool, symbols: &mut Symbols) -> Result<Option<Op>, String> {

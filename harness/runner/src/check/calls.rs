@@ -8,7 +8,7 @@ use splitbrain_checker::call::{Calls, Datum};
 use splitbrain_checker::codec::{Content, Imported};
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::{Action, DataModel, History, Op, Parsed, VersionScope};
-use splitbrain_checker::model::{BuiltIn, CallVerdict, check_calls, expand_drains};
+use splitbrain_checker::model::{BuiltIn, CallVerdict, check_calls, check_registers, expand_drains};
 use splitbrain_collections::SortedSet;
 use splitbrain_isolation::{Isolation, Level, Order};
 use splitbrain_reports::results::ClaimVerdict;
@@ -190,7 +190,12 @@ fn by_built_in(
         Some(_) => &options.but_for_part(4),
         None => options,
     };
-    let report = match check_calls(calls, model, &searching.limits()) {
+    let check = if is_register && !options.certifies() {
+        check_registers
+    } else {
+        check_calls
+    };
+    let report = match check(calls, model, &searching.limits()) {
         Ok(report) => report,
         // The search takes no sets, counters or versions, and no registers beside lists.
         Err(_) if isolation::has_transactions(model) => {
