@@ -92,7 +92,9 @@ pub use drain::expand_drains;
 pub use lower::BadCall;
 pub use renumbered::check_registers;
 pub use report::{CallReport, CallVerdict, CallsCounterexample, DeadConfiguration};
-pub use rules::{RuleReport, RuleVerdict, Violation, check_eventual, check_rule, check_sessions};
+pub use rules::{
+    RuleReport, RuleVerdict, Violation, check_eventual, check_rule, check_sequential, check_sessions,
+};
 pub use validate::{Flaw, validate};
 
 use std::fmt::Debug;

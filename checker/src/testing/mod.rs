@@ -8,6 +8,7 @@ pub(crate) mod replicated;
 mod agreement;
 mod atomicity;
 mod certificates;
+mod interleavings;
 mod models;
 mod objects;
 mod ongoing;

@@ -12,6 +12,7 @@ mod echo;
 mod eventual;
 mod findings;
 mod growing;
+mod interleaving;
 mod kafka;
 mod leased_lock;
 mod long_fork;
@@ -160,6 +161,16 @@ pub fn check_sessions(calls: &Calls, model: Consistency, options: &Options) -> R
         &|whole| sessions::check(whole, model),
         options,
     )
+}
+
+/// Checks registers without versions for sequential consistency, with a process as a session. Values may repeat. Unlike the other
+/// rules, this one searches.
+///
+/// # Errors
+/// If a call is not one of a register.
+pub fn check_sequential(calls: &Calls, options: &Options) -> Result<RuleReport, BadCall> {
+    let rule = |whole: &Whole<'_>| interleaving::check(whole, options.shrink_time_limit);
+    run(calls, &Marks::default(), &rule, options)
 }
 
 /// The number that a name stands for: JSON has only strings as keys of maps. Where the number prints as another text, as that of

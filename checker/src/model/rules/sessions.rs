@@ -218,7 +218,7 @@ fn identify(
             (_, []) => findings.found("phantom-value", || {
                 Example::new([number], format!("{} saw a value that no op wrote", deed(call)))
             }),
-            (1.., [write]) if ops[at].end_ns.is_some_and(|end| end < ops[*write].start_ns) => {
+            (1.., [write, ..]) if ops[at].end_ns.is_some_and(|end| end < ops[*write].start_ns) => {
                 findings.found("future-read", || {
                     Example::new(
                         [calls[*write], number],

@@ -136,6 +136,9 @@ fn by_built_in(
         return Ok(judged);
     }
     let is_unversioned = is_register && consistency != Consistency::Linearizable && read.versions.is_none();
+    if is_unversioned && let Some(judged) = unversioned::by_short_search(calls, consistency, options) {
+        return Ok(judged);
+    }
     if let Some(history) = registers(read, model) {
         let mut judged = judge_registers(
             &history,
@@ -143,7 +146,8 @@ fn by_built_in(
             None,
             None,
             consistency,
-            options,
+            // Without versions, this can only show that the history is linearizable or illegal.
+            &options.for_part(if is_unversioned { 4 } else { 1 }),
         );
         if is_unversioned && judged.verdict == ClaimVerdict::Unknown {
             return unversioned::judge(read, calls, file, consistency, options);

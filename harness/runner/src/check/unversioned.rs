@@ -1,12 +1,13 @@
 //! Models weaker than linearizability, on registers that report no versions.
 
 use std::path::Path;
+use std::time::Duration;
 
 use splitbrain_checker::call::{Call, Calls, Datum};
 use splitbrain_checker::codec::Imported;
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::Outcome;
-use splitbrain_checker::model::{BuiltIn, RuleVerdict, check_sessions, decide_calls};
+use splitbrain_checker::model::{BuiltIn, RuleVerdict, check_sequential, check_sessions, decide_calls};
 use splitbrain_collections::SortedMap;
 use splitbrain_isolation::{Isolation, Level, Order, check_level};
 use splitbrain_reports::results::ClaimVerdict;
@@ -21,6 +22,24 @@ const SEQUENTIAL: Level = Level {
     isolation: Isolation::Serializable,
     order: Order::Session,
 };
+
+/// Most sequential histories have an interleaving that is found in this time.
+const SHORT_SEARCH: Duration = Duration::from_secs(2);
+
+/// The result if a short search proves sequential consistency. Other checks explain violations better.
+pub(super) fn by_short_search(calls: &Calls, wanted: Consistency, options: &JudgeOptions) -> Option<Judged> {
+    let mut limits = options.for_part(8).limits();
+    (limits.time_limit, limits.shrink_time_limit) =
+        (limits.time_limit.min(Some(SHORT_SEARCH)), Duration::ZERO);
+    // An interleaving ignores real time, so it does not exclude a read from the future.
+    let holds = wanted == Consistency::Sequential
+        && !matches!(
+            check_sessions(calls, wanted, &limits).ok()?.verdict,
+            RuleVerdict::Invalid(_)
+        )
+        && check_sequential(calls, &limits).ok()?.verdict == RuleVerdict::Valid;
+    holds.then(|| held(calls))
+}
 
 /// Checks `wanted` by the models that it implies, which can refute it, and by those that imply it, which can prove it.
 pub(super) fn judge(
@@ -59,7 +78,7 @@ pub(super) fn judge(
             ClaimVerdict::Invalid => {}
         }
     } else if Consistency::Sequential.implies(wanted) || wanted.implies(Consistency::Sequential) {
-        let mut found = by_level(read, calls, file, SEQUENTIAL, options)?;
+        let mut found = as_transactions(read, calls, file, SEQUENTIAL, options)?;
         found
             .counterexample
             .iter_mut()
@@ -67,22 +86,35 @@ pub(super) fn judge(
         match found.verdict {
             ClaimVerdict::Valid if Consistency::Sequential.implies(wanted) => return Ok(found),
             ClaimVerdict::Invalid if wanted.implies(Consistency::Sequential) => return Ok(found),
-            ClaimVerdict::Unknown => return Ok(found),
+            ClaimVerdict::Unknown => why = found.reason,
             ClaimVerdict::Valid | ClaimVerdict::Invalid => {}
         }
     }
-    Ok(or_linearizable(
-        calls,
-        options,
-        Judged {
-            reason: why,
-            ..Judged::empty(calls.calls.len(), ClaimVerdict::Unknown)
-        },
-    ))
+    let undecided = Judged {
+        reason: why,
+        ..Judged::empty(calls.calls.len(), ClaimVerdict::Unknown)
+    };
+    Ok(by_search(calls, wanted, options, undecided))
+}
+
+/// Checks an isolation level that sequential consistency implies.
+pub(super) fn by_level(
+    read: &Imported,
+    calls: &Calls,
+    file: &Path,
+    level: Level,
+    options: &JudgeOptions,
+) -> Result<Judged> {
+    let judged = as_transactions(read, calls, file, level, options)?;
+    Ok(match judged.verdict {
+        // Like any model that sequential consistency implies, it can be proved by an interleaving, but not refuted.
+        ClaimVerdict::Unknown => by_search(calls, Consistency::Legal, options, judged),
+        ClaimVerdict::Valid | ClaimVerdict::Invalid => judged,
+    })
 }
 
 /// Checks an isolation level, with each op as a transaction.
-pub(super) fn by_level(
+fn as_transactions(
     read: &Imported,
     calls: &Calls,
     file: &Path,
@@ -122,7 +154,7 @@ pub(super) fn by_level(
         "no violation was found, but the value that a cas saw is not known if it failed or timed out"
             .clone_into(&mut judged.reason);
     }
-    Ok(or_linearizable(calls, options, judged))
+    Ok(judged)
 }
 
 /// The reads of a transaction of unknown outcome are ignored, and so would be what a cas expected. This commits each such cas
@@ -178,13 +210,25 @@ fn settle_cas(txns: &mut Calls) -> bool {
     is_settled
 }
 
-/// A history that is linearizable satisfies every weaker model, whatever its values are.
-fn or_linearizable(calls: &Calls, options: &JudgeOptions, judged: Judged) -> Judged {
-    let holds = || decide_calls(calls, BuiltIn::CasRegister, &options.limits()) == Ok(Ok(true));
-    if judged.verdict == ClaimVerdict::Unknown && holds() {
-        held(calls)
-    } else {
-        judged
+/// Searches for a linearization, which proves every model, and for an interleaving. Returns `undecided` if that settles nothing.
+fn by_search(calls: &Calls, wanted: Consistency, options: &JudgeOptions, undecided: Judged) -> Judged {
+    let (proves, refutes) = (
+        Consistency::Sequential.implies(wanted),
+        wanted.implies(Consistency::Sequential),
+    );
+    let linearizing = options.for_part(if proves || refutes { 4 } else { 1 });
+    if decide_calls(calls, BuiltIn::CasRegister, &linearizing.limits()) == Ok(Ok(true)) {
+        return held(calls);
+    }
+    let Some(Ok(report)) = (proves || refutes).then(|| check_sequential(calls, &options.limits())) else {
+        return undecided;
+    };
+    match report.verdict {
+        RuleVerdict::Valid if proves => held(calls),
+        RuleVerdict::Invalid(_) | RuleVerdict::Unknown(_) if refutes => {
+            rules::judged(calls, report, wanted.name(), BuiltIn::CasRegister.into(), true)
+        }
+        _ => undecided,
     }
 }
 
