@@ -12,9 +12,9 @@ use splitbrain_consensus::Role;
 use splitbrain_service::objects::{Content, Kind, Step};
 use splitbrain_service::wire::ErrorCode;
 
-use crate::client::{Calls, Client, Context, before_write, integer, unavailable, unsupported, within};
+use crate::client::{Calls, Client, Context, integer, unavailable, unsupported, within};
 use crate::driver::{Connection, Driver, Endpoint, ReadMode, not_configured};
-use crate::optimistic::Lost;
+use crate::optimistic::{Lost, without_effect};
 use crate::settings::{SettingError, Settings};
 use crate::status::{NodeStatus, StatusError};
 use crate::transcript;
@@ -252,9 +252,17 @@ impl AmqpClient {
         Ok(Some((tag, integer(&body)?)))
     }
 
-    async fn dequeue(&mut self, context: Context<'_>) -> Result<Content, Lost> {
-        // The broker requeues a message that is not acknowledged when its connection closes.
-        let Some((tag, value)) = before_write(context, self.get()).await? else {
+    async fn dequeue(&mut self) -> Result<Content, Lost> {
+        // The broker requeues an unacknowledged message only once it knows that the channel is closed. Until then, a `basic.get`
+        // that the client gave up on hides a message from all others, so its outcome is unknown.
+        let got = self.get().await.map_err(|error| {
+            if self.link.is_closed {
+                without_effect(error)
+            } else {
+                error
+            }
+        });
+        let Some((tag, value)) = got? else {
             return Ok(Content::Nothing);
         };
         transcript::sent(|| "basic.ack".to_owned());
@@ -267,11 +275,57 @@ impl AmqpClient {
 
 #[async_trait]
 impl Client for AmqpClient {
-    async fn execute(&mut self, steps: &[Step], context: Context<'_>) -> Result<Vec<Content>, Lost> {
+    async fn execute(&mut self, steps: &[Step], _context: Context<'_>) -> Result<Vec<Content>, Lost> {
         Ok(vec![match steps {
             [Step::Append(queue, value)] if queue.kind == Kind::Queue => self.enqueue(*value).await?,
-            [Step::Take(_)] => self.dequeue(context).await?,
+            [Step::Take(_)] => self.dequeue().await?,
             _ => return Err(unsupported()),
         }])
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use splitbrain_service::wire::{Outcome, RequestBody};
+    use tokio::io::AsyncWriteExt as _;
+    use tokio::net::TcpListener;
+
+    use super::*;
+    use crate::call::Call;
+
+    /// The outcome of a dequeue to which the broker responds with these bytes, and then nothing more.
+    async fn dequeue(response: &[u8], timeout: Duration) -> Outcome {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let link = Link::open(listener.local_addr().unwrap()).await.unwrap();
+        let (mut broker, _) = listener.accept().await.unwrap();
+        broker.write_all(response).await.unwrap();
+        let config = Arc::new(Config {
+            user: String::new(),
+            password: String::new(),
+            vhost: String::new(),
+            queue: "q".to_owned(),
+            arguments: Map::new(),
+        });
+        let body = RequestBody::Other {
+            body: Map::from_iter([("type".to_owned(), json!("dequeue"))]),
+            is_read: false,
+        };
+        Calls::of(AmqpClient { config, link })
+            .call(&Call { body, timeout })
+            .await
+            .outcome
+    }
+
+    #[tokio::test]
+    async fn a_get_fails_only_if_the_broker_closed_its_channel() {
+        let (empty, not_found) = (
+            b"\x01\0\x01\0\0\0\x05\0\x3c\0\x48\0\xce",
+            b"\x01\0\x01\0\0\0\x07\0\x14\0\x28\x01\x94\0\xce",
+        );
+        assert_eq!(dequeue(empty, Duration::from_secs(60)).await, Outcome::Ok);
+        assert_eq!(dequeue(not_found, Duration::from_secs(60)).await, Outcome::Fail);
+        assert_eq!(dequeue(b"", Duration::from_millis(10)).await, Outcome::Info);
     }
 }

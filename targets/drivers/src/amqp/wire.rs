@@ -72,6 +72,8 @@ pub(super) struct Link {
     stream: BufReader<TcpStream>,
     /// Frames that are not sent yet.
     pending: Vec<u8>,
+    /// Whether the broker has closed the channel or the connection.
+    pub(super) is_closed: bool,
 }
 
 impl Link {
@@ -80,6 +82,7 @@ impl Link {
             addr,
             stream: BufReader::new(dial(addr).await?),
             pending: b"AMQP\x00\x00\x09\x01".to_vec(),
+            is_closed: false,
         })
     }
 
@@ -160,6 +163,7 @@ impl Link {
         match arguments {
             _ if expected.contains(&method) => Ok((method, arguments.to_vec())),
             [high, low, length, text @ ..] if CLOSES.contains(&method) => {
+                self.is_closed = true;
                 let text = transcript::excerpt(&text[..text.len().min((*length).into())]);
                 transcript::received(|| format!("close: {text}"));
                 Err(match REFUSALS.contains(&u16::from_be_bytes([*high, *low])) {
