@@ -90,17 +90,20 @@ impl MongoClient {
     /// Runs one command outside a transaction.
     async fn run(&mut self, (name, mut fields): Request, context: Context<'_>) -> Result<Value, Lost> {
         fields["$db"] = self.config.database.as_str().into();
-        if name == "find" {
-            let left = context.deadline.saturating_duration_since(Instant::now());
-            fields["maxTimeMS"] = (left.as_millis() as u64 + 1).into();
-            match context.read_mode {
-                SECONDARY => fields["$readPreference"] = json!({"mode": "secondaryPreferred"}),
-                level => fields["readConcern"] = json!({"level": level}),
-            }
-        } else {
-            fields["writeConcern"] = self.config.write_concern.clone();
+        let write_concern = self.config.write_concern.clone();
+        let link = self.link(context).await?;
+        if name != "find" {
+            fields["writeConcern"] = write_concern;
+            return link.succeed(name, &fields).await;
         }
-        self.link(context).await?.succeed(name, &fields).await
+        let left = context.deadline.saturating_duration_since(Instant::now());
+        fields["maxTimeMS"] = (left.as_millis() as u64 + 1).into();
+        match context.read_mode {
+            SECONDARY => fields["$readPreference"] = json!({"mode": "secondaryPreferred"}),
+            "linearizable" | "majority" if link.is_standalone => return durable_find(link, &fields).await,
+            level => fields["readConcern"] = json!({"level": level}),
+        }
+        link.succeed(name, &fields).await
     }
 
     async fn transaction(&mut self, steps: &[Step], context: Context<'_>) -> Result<Vec<Content>, Lost> {
@@ -114,6 +117,10 @@ impl MongoClient {
             fields
         };
         let link = self.link(context).await?;
+        if link.is_standalone {
+            let text = "a standalone MongoDB server has no transactions; start it with --replSet, or choose another workload";
+            return Err((ErrorCode::NOT_SUPPORTED, text.to_owned()));
+        }
         let mut contents = Vec::new();
         for step in steps {
             let (name, fields) = request_of(step)?;
@@ -139,6 +146,16 @@ impl MongoClient {
             .map(|_| contents)
             .map_err(|(_, text)| (ErrorCode::CRASH, text))
     }
+}
+
+/// A standalone server has only the read concern `local`, which can return a write that a crash then undoes. As the read concern
+/// `linearizable` does, this waits for a later write to become durable.
+async fn durable_find(link: &mut Link, fields: &Value) -> Result<Value, Lost> {
+    let response = link.succeed("find", fields).await?;
+    let (name, mut barrier) = update(&json!({"_id": "barrier"}), &json!({"$inc": {"v": 1}}), true);
+    barrier["$db"] = fields["$db"].clone();
+    barrier["writeConcern"] = json!({"w": 1, "j": true});
+    link.succeed(name, &barrier).await.map(|_| response)
 }
 
 /// The name of a command, and its fields.

@@ -2,6 +2,8 @@
 
 mod bson;
 mod client;
+#[cfg(test)]
+mod tests;
 mod wire;
 
 use std::io;
@@ -168,10 +170,17 @@ impl Driver for MongoDb {
     fn configure(&self, settings: &Settings<'_>) -> Result<Option<Box<dyn Driver>>, SettingError> {
         let table = &settings.table;
         table.only(&["database", "write-concern", "replica-set"])?;
+        let w = scalar(table.text_or("write-concern", "majority")?);
+        if w == 0 {
+            return Err(table.error(
+                "write-concern",
+                "with w=0, a response says nothing about the outcome of a write, so none can be checked; use 1 or \"majority\"",
+            ));
+        }
         Ok(Some(Box::new(Self(Some(Arc::new(Config {
             hosts: settings.hosts.clone(),
             database: table.text_or("database", "splitbrain")?,
-            write_concern: json!({"w": scalar(table.text_or("write-concern", "majority")?)}),
+            write_concern: json!({"w": w}),
             replica_set: table.values("replica-set")?,
             transactions: AtomicI64::new(0),
         }))))))

@@ -26,6 +26,8 @@ const NOT_WRITABLE_PRIMARY: i64 = 10_107;
 pub(super) struct Link {
     pub(super) addr: SocketAddr,
     stream: BufReader<TcpStream>,
+    /// Whether the server is neither a member of a replica set nor a router, according to `hello`.
+    pub(super) is_standalone: bool,
 }
 
 impl Link {
@@ -33,6 +35,7 @@ impl Link {
         Ok(Self {
             addr,
             stream: BufReader::new(dial(addr).await?),
+            is_standalone: false,
         })
     }
 
@@ -83,8 +86,12 @@ impl Link {
     /// The server's view of its replica set.
     pub(super) async fn hello(&mut self) -> Result<Value, Lost> {
         // `hello` is missing before 4.2.10, and all versions accept the older name.
-        self.succeed("isMaster", &json!({"isMaster": 1, "$db": "admin"}))
-            .await
+        let hello = self
+            .succeed("isMaster", &json!({"isMaster": 1, "$db": "admin"}))
+            .await?;
+        self.is_standalone =
+            hello["ismaster"] == true && hello.get("setName").is_none() && hello["msg"] != "isdbgrid";
+        Ok(hello)
     }
 }
 
