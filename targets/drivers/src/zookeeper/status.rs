@@ -45,7 +45,7 @@ fn standing(text: &str, node: NodeId) -> Option<NodeStatus> {
         (Role::Candidate, 0)
     } else {
         let role = match field("Mode:")? {
-            "leader" => Role::Leader,
+            "leader" | "standalone" => Role::Leader,
             "follower" => Role::Follower,
             "observer" => Role::Observer,
             _ => return None,
@@ -59,7 +59,8 @@ fn standing(text: &str, node: NodeId) -> Option<NodeStatus> {
     let seen = Version(if is_write { zxid } else { 0 });
     Some(NodeStatus {
         role,
-        term: epoch(zxid.cast_signed()),
+        // A standalone server stays in epoch 0.
+        term: epoch(zxid.cast_signed()).max(u64::from(role == Role::Leader)),
         leader: (role == Role::Leader).then_some(node),
         committed: seen,
         applied: seen,
@@ -91,6 +92,15 @@ mod tests {
     fn a_leader_that_has_written_nothing_yet_has_nothing_that_others_lack() {
         let status = standing("Zxid: 0x200000000\nMode: leader\n", NodeId(1)).unwrap();
         assert_eq!((status.term, status.committed), (2, Version(0)));
+    }
+
+    #[test]
+    fn a_standalone_server_is_the_leader() {
+        let status = standing("Zxid: 0x7\nMode: standalone\n", NodeId(1)).unwrap();
+        assert_eq!(
+            (status.role, status.term, status.applied),
+            (Role::Leader, 1, Version(7))
+        );
     }
 
     #[test]
