@@ -148,7 +148,12 @@ pub(crate) async fn status(
     let mut conn = EtcdConn::connect(addr, node, within).await?;
     conn.deadline = Instant::now() + within;
     let answer = conn.ask(gateway::status()).await;
-    let answer = answer.map_err(|(_, text)| StatusError::NoAnswer(text))?;
+    let answer = answer.map_err(|(code, text)| match code {
+        ErrorCode::NOT_SUPPORTED => StatusError::Rejected(format!(
+            "{text}; the etcd driver needs the JSON gateway at /v3, so use etcd 3.4 or later with --enable-grpc-gateway=true"
+        )),
+        _ => StatusError::NoAnswer(text),
+    })?;
     let role = match answer.leader {
         0 => Role::Candidate,
         leader if leader == answer.header.member_id => Role::Leader,
