@@ -1,5 +1,6 @@
 //! The driver for MySQL and MariaDB.
 
+mod replication;
 mod wire;
 
 use std::io;
@@ -9,6 +10,7 @@ use async_trait::async_trait;
 use splitbrain_consensus::{NodeId, Role};
 use tokio::time::timeout;
 
+use self::replication::{LOG_BIN, READ_ONLY, REPLICATION, Replication};
 use self::wire::{Client, Error, Login, Row, Statement};
 use super::transaction::{Session, Trouble, complete};
 use super::{ALL_WORKLOADS, Account, CHECK_ACCOUNT, SINGLE_ROW, isolation_level};
@@ -119,27 +121,25 @@ impl Driver for MySql {
     }
 
     async fn status(&self, of: Endpoint) -> Result<NodeStatus, StatusError> {
-        let rows = query(&self.account, true, of, &[IS_THERE, "SELECT @@read_only"]).await?;
-        let is_read_only = rows
-            .iter()
-            .flatten()
-            .flatten()
-            .any(|value| value == "1" || value == "ON");
+        let rows = query(&self.account, true, of, &[IS_THERE, READ_ONLY, REPLICATION]).await?;
+        let is_leader = Replication::of(&rows).is_primary();
         Ok(NodeStatus {
-            leader: (!is_read_only).then_some(of.node),
-            ..NodeStatus::new(
-                if is_read_only {
-                    Role::Follower
-                } else {
-                    Role::Leader
-                },
-                1,
-            )
+            leader: is_leader.then_some(of.node),
+            ..NodeStatus::new(if is_leader { Role::Leader } else { Role::Follower }, 1)
         })
     }
 
     async fn leaderless_status(&self, of: Endpoint) -> Result<NodeStatus, StatusError> {
-        query(&self.account, true, of, &[IS_THERE]).await?;
+        // The built-in systems have no replicas.
+        let statements = match self.creates_schema {
+            true => &[IS_THERE, READ_ONLY, REPLICATION, LOG_BIN][..],
+            false => &[IS_THERE],
+        };
+        if Replication::of(&query(&self.account, true, of, statements).await?).keeps_writes_to_itself() {
+            return Err(StatusError::Rejected(
+                "it is a replica that accepts writes but cannot replicate them; remove `leader = false` from the system file".to_owned(),
+            ));
+        }
         Ok(NodeStatus::new(Role::Follower, 1))
     }
 
@@ -148,15 +148,11 @@ impl Driver for MySql {
             return Ok(());
         }
         // An administrator can write to a replica, which would then diverge.
-        let rows = query(
-            &self.account,
-            false,
-            at,
-            &["SELECT 1 FROM DUAL WHERE NOT @@read_only"],
-        )
-        .await?;
-        if rows.is_empty() {
-            return Err(StatusError::NoAnswer("the server is read-only".to_owned()));
+        let rows = query(&self.account, false, at, &[READ_ONLY, REPLICATION]).await?;
+        if !Replication::of(&rows).is_primary() {
+            return Err(StatusError::NoAnswer(
+                "the server is read-only or a replica".to_owned(),
+            ));
         }
         let name = self.account.database.replace('`', "``");
         let database = format!("CREATE DATABASE IF NOT EXISTS `{name}`");
@@ -190,8 +186,8 @@ pub(super) struct MariaDbConn {
 }
 
 async fn open(account: &Account, uses_database: bool, addr: SocketAddr) -> io::Result<Client> {
-    /// Access is denied to the database, the user or the host.
-    const DENIED: [u16; 4] = [1044, 1045, 1130, 1698];
+    /// Access is denied to the database, the user or the host; the host or the account is blocked; or the password has expired.
+    const DENIED: [u16; 9] = [1044, 1045, 1129, 1130, 1698, 1862, 3118, 4150, 4151];
     let login = Login {
         user: &account.user,
         password: account.password.as_deref(),
@@ -346,7 +342,7 @@ impl Session for MariaDbConn {
     }
 }
 
-/// Runs statements on a new connection, and returns the rows of the last one.
+/// Runs statements on a new connection, and returns the rows of all.
 async fn query(
     account: &Account,
     uses_database: bool,
@@ -360,9 +356,12 @@ async fn query(
     for sql in statements {
         let response = timeout(at.timeout, client.query(sql)).await;
         let response = response.map_err(|_| StatusError::NoAnswer("the request timed out".to_owned()))?;
-        rows = response
-            .map_err(|error| StatusError::NoAnswer(error.to_string()))?
-            .rows;
+        match response {
+            Ok(response) => rows.extend(response.rows),
+            // A compatible server need not implement these.
+            Err(Error::Server { .. }) if [LOG_BIN, REPLICATION].contains(sql) => {}
+            Err(error) => return Err(StatusError::NoAnswer(error.to_string())),
+        }
     }
     Ok(rows)
 }

@@ -50,8 +50,7 @@ pub(super) async fn log_in(client: &mut Client, login: Login<'_>) -> Result<(), 
             [AUTH_MORE_DATA, PERFORM_FULL_AUTHENTICATION] => {
                 return Err(Error::Unsupported(format!(
                     "the server requires full caching_sha2_password authentication for user `{}`, which is not \
-                     supported; check the password, and log in once with the `mysql` client to fill the server's \
-                     cache, or use an account with mysql_native_password",
+                     supported; check the password, and use an account with mysql_native_password or without a password",
                     login.user
                 )));
             }
