@@ -5,12 +5,13 @@ use std::io;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use splitbrain_drivers::StatusError;
 use splitbrain_systems::System;
 use tokio::task::spawn_blocking;
 
 use super::host_load::Strain;
 use super::nodes::Cluster;
-use super::view::View;
+use super::view::{View, ask};
 use crate::config::time_scale::TimeScale;
 
 /// After this time a bundled system counts as never recovering. Its elections take less than a second.
@@ -108,6 +109,9 @@ pub(crate) async fn recover(
     if system.properties().file.is_some() && view.fell_silent.load(Ordering::Relaxed) {
         return undecided(Some(SILENT.to_owned()));
     }
+    if let Some(rejection) = rejection(view, cluster).await {
+        return undecided(Some(rejection));
+    }
     if !is_certain() {
         return undecided(None);
     }
@@ -132,6 +136,9 @@ pub(crate) async fn recover(
         if began.elapsed() < limits.total {
             continue;
         }
+        if let Some(rejection) = rejection(view, cluster).await {
+            return undecided(Some(rejection));
+        }
         if !limits.is_final || !is_certain() {
             return undecided(Some(format!("nor did it within {} s", limits.total.as_secs())));
         }
@@ -143,6 +150,18 @@ pub(crate) async fn recover(
             },
         };
     }
+}
+
+/// A node that rejects the driver, for example its login, is running, and may well serve other clients.
+async fn rejection(view: &View, cluster: &Cluster) -> Option<String> {
+    for at in cluster.with_clients() {
+        if let Err(StatusError::Rejected(why)) =
+            ask(cluster.driver(), view.has_leader, *at, PROBE_INTERVAL).await
+        {
+            return Some(format!("the driver cannot use {}: {why}", at.id));
+        }
+    }
+    None
 }
 
 fn describe(problems: &[String], after: Duration) -> String {
