@@ -148,7 +148,8 @@ impl Stage<'_> {
         problem += &format!(". Check the last log lines for the cause. {}", more_time(system));
         problem += &check_driver(system);
         if has_leader && system.properties().file.is_some() {
-            problem += "; if it has no leader, set `leader = false`";
+            problem +=
+                "; set `leader = false` only if every node accepts writes and replicates them to the others";
         }
         Failure::host(problem)
     }
