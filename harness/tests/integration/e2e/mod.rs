@@ -8,6 +8,7 @@ mod containers;
 mod counterexamples;
 mod coverage;
 mod deploy;
+mod drivers;
 mod evidence;
 mod hunt;
 mod long_runs;
