@@ -13,6 +13,7 @@ use crate::graph;
 use crate::history::{Action, History, Outcome, Value};
 use crate::linearizable::{Algorithm, Decision, UnknownReason};
 use crate::lower::{Effect, KeyOp, KeyOps};
+use crate::sort::SortByInts;
 use crate::wing_gong;
 use crate::zones::{self, Witness};
 
@@ -34,7 +35,10 @@ pub(crate) fn explain(
     budget: &Budget,
 ) -> Result<Counterexample, UnknownReason> {
     let parts: Vec<KeyOps> = match decision {
-        Decision::Witnesses(witnesses) => witnesses.iter().map(|w| part(key, w)).collect(),
+        Decision::Witnesses(witnesses) => {
+            let earliest = earliest(key, &shrinking.share(1, 4));
+            witnesses.iter().map(|w| part(key, w)).chain(earliest).collect()
+        }
         Decision::Culprit(op) => vec![prefix(key, *op)],
         Decision::Linearizable | Decision::GaveUp(_) => Vec::new(),
     };
@@ -64,6 +68,29 @@ pub(crate) fn explain(
     let (mut best, part) = best.ok_or(UnknownReason::Disagreement { key: key.key })?;
     best.proof = proof(history, key, &part);
     Ok(best)
+}
+
+/// The witness of the shortest prefix that zones refute, found by bisection. Over a whole key, they use only the last read of a value.
+fn earliest(key: &KeyOps, budget: &Budget) -> Option<KeyOps> {
+    let mut returns: Vec<u32> = (0..key.ops.len() as u32)
+        .filter(|op| !key.ops[*op as usize].is_optional())
+        .collect();
+    returns.sort_by_ints(|op| key.ops[*op as usize].end);
+    let (mut low, mut high, mut found) = (0, returns.len(), None);
+    while low < high && budget.look().is_ok() {
+        let middle = low.midpoint(high);
+        let cut = prefix(key, returns[middle]);
+        match zones::check(&cut) {
+            zones::Answer::NotApplicable | zones::Answer::Linearizable => low = middle + 1,
+            zones::Answer::Violations(witnesses) => {
+                let smallest = witnesses.iter().min_by_key(|w| w.ops.len());
+                // A single op saw a value that the prefix lacks. Only the whole key shows whether it was written later.
+                found = smallest.filter(|w| w.ops.len() > 1).map(|w| part(&cut, w));
+                high = middle;
+            }
+        }
+    }
+    found
 }
 
 /// The ops of a witness.

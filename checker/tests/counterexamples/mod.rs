@@ -33,6 +33,18 @@ fn a_stale_read_is_shown_by_three_ops() {
 }
 
 #[test]
+fn the_earliest_of_several_stale_reads_is_shown() {
+    let reads = (1..=5).map(|process| read(process, 1, 10 * process, 10 * process + 1));
+    let c = found(
+        [write(0, 1, 0, 1), write(0, 2, 2, 3)]
+            .into_iter()
+            .chain(reads)
+            .collect(),
+    );
+    assert_eq!(c.culprit, OpIndex(2));
+}
+
+#[test]
 fn a_cas_of_unknown_outcome_did_not_happen_because_others_write_its_value() {
     let c = found(vec![
         write(1, 1, 0, 1),

@@ -236,10 +236,7 @@ fn a_write_that_was_seen_and_is_gone_for_good_is_called_lost_and_a_stale_read_is
     );
     assert_eq!(
         named(&ending([of(1, read(1, (70, 80))), of(2, read(1, (70, 80)))])),
-        (
-            AnomalyClass::LostWrite,
-            format!("write 2 was lost: {}", stale.replace("process 50", "process 70"))
-        )
+        (AnomalyClass::LostWrite, format!("write 2 was lost: {stale}"))
     );
 }
 
