@@ -173,8 +173,8 @@ impl Record {
     #[must_use]
     pub fn missing_evidence(&self) -> Option<String> {
         match (self.runs, self.failovers) {
-            (0, _) => Some("No run ended with a claim that could be checked.".to_owned()),
             _ if self.complete_runs == 0 && self.incomplete_runs > 0 => self.incomplete(),
+            (0, _) => Some("No run ended with a claim that could be checked.".to_owned()),
             _ if self.only_crash_points && !self.crash_points.iter().any(|point| point.one || point.all) => {
                 Some(match self.crash_points.is_empty() {
                     true => "No crash point was covered. Raise --budget, and check that the nodes write to their data directories.",
