@@ -19,8 +19,8 @@ use crate::workload::mix_seed;
 /// Clients wait for at least this many message latencies.
 const LATENCIES_PER_TIMEOUT: u64 = 10;
 
-/// The absolute path of the program.
-fn program(bin: &Path) -> Result<PathBuf> {
+/// The absolute path of the program, and whether it is a script without `#!`. Maelstrom's JVM runs such a script with `sh`.
+fn program(bin: &Path) -> Result<(PathBuf, bool)> {
     let shown = quoted(&bin.to_string_lossy());
     let invalid = |problem: &str| Failure::Usage(format!("cannot run --bin {shown}: {problem}"));
     let path = fs::canonicalize(bin).map_err(|error| {
@@ -42,12 +42,14 @@ fn program(bin: &Path) -> Result<PathBuf> {
             "its first line ends with a carriage return; save it with Unix line endings",
         ));
     }
-    if !is_script && !content.starts_with(b"\x7fELF") {
+    let needs_shell = !is_script && !content.starts_with(b"\x7fELF");
+    // A shell script may carry binary data, but not in its first line.
+    if needs_shell && (content.is_empty() || first_line.contains(&0)) {
         return Err(invalid(
             "it is not a Linux program; build it for Linux, or begin a script with a line such as `#!/usr/bin/env python3`",
         ));
     }
-    Ok(path)
+    Ok((path, needs_shell))
 }
 
 /// The name of the system: that of the program's file, as far as a system's name allows.
@@ -75,7 +77,7 @@ pub(super) fn write(
     (nodes, first_node): (u16, u16),
     claim: Option<&str>,
 ) -> Result<PathBuf> {
-    let program = program(&args.bin)?;
+    let (program, needs_shell) = program(&args.bin)?;
     let (Some(dir), Some(file)) = (
         program.parent().and_then(Path::to_str),
         program.file_name().and_then(|name| name.to_str()),
@@ -86,7 +88,11 @@ pub(super) fn write(
         )));
     };
     // Braces in a command would be placeholders, but not those in the value of an option.
-    let (mut command, mut options) = (vec![format!("./{file}")], serde_json::Map::new());
+    let mut options = serde_json::Map::new();
+    let mut command = match needs_shell {
+        true => vec!["/bin/sh".to_owned(), format!("{{dir}}/{file}")],
+        false => vec![format!("./{file}")],
+    };
     for argument in &args.arguments {
         let option = format!("argument-{}", command.len());
         command.push(match argument.contains('{') {

@@ -112,3 +112,20 @@ fn messages_to_n0_in_a_cluster_without_it_are_no_violation() {
     let (_, output) = workspace.run("relay.toml --nodes 2 --rate 30 --time-limit 1s", 3);
     assert_contains(&output, &["maelstrom.first-node = 0"]);
 }
+
+#[test]
+#[ignore = "needs Python; run make test-systems"]
+fn a_script_without_an_interpreter_line_runs_in_the_shell() {
+    let workspace = workspace();
+    workspace.write("wrapper", "exec \"${0%/*}/relay.py\" \"$@\"\n");
+    workspace.write("foreign", "MZ\0\0");
+    super::deploy::shell(&workspace, "chmod +x wrapper foreign");
+    let test =
+        "maelstrom test -w unique-ids --node-count 2 --rate 50 --time-limit 1 --availability total --bin";
+    workspace.expect(&format!("{test} wrapper"), 0);
+    workspace.expect(&format!("{test} wrapper refuses"), 1);
+    assert_contains(
+        &workspace.expect(&format!("{test} foreign"), 2),
+        &["not a Linux program"],
+    );
+}
