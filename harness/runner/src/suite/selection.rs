@@ -38,9 +38,14 @@ impl Role {
         )
     }
 
+    /// Whether it is a template's command that runs during the faults.
+    pub(super) fn is_template_load(self) -> bool {
+        self.is_driver() || self == Self::Anytime
+    }
+
     /// Whether it runs during the faults.
     pub(super) fn is_load(self) -> bool {
-        self.is_driver() || matches!(self, Self::Anytime | Self::Declared(Phase::During))
+        self.is_template_load() || self == Self::Declared(Phase::During)
     }
 }
 

@@ -24,6 +24,8 @@ const TICK: Duration = Duration::from_millis(20);
 /// The least time between two starts of the checks that run during the faults.
 const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 const PARALLEL_DRIVERS_MAX: usize = 3;
+/// If no driver has completed, the end of a run waits for one this long, or as long as the load lasted.
+const FIRST_COMPLETION_WAIT: Duration = Duration::from_secs(10);
 
 /// Why a suite stops before its last step.
 enum Stop {
@@ -45,6 +47,8 @@ struct Steps<'a> {
     /// The commands of this run.
     commands: Vec<TestCommand>,
     random: Random,
+    /// How long the load lasted.
+    load_time: Duration,
 }
 
 /// Takes the steps as they are ordered.
@@ -60,6 +64,7 @@ pub(super) fn run(context: &Context) -> Outcome {
             })
             .collect(),
         random: Random::new(context.settings.seed, "suite"),
+        load_time: Duration::ZERO,
     };
     let taken = steps.take_all();
     let mut executor = steps.executor;
@@ -275,7 +280,7 @@ impl Steps<'_> {
     }
 
     fn load(&mut self) -> Result {
-        let mut drivers = self.with_role(Role::is_driver);
+        let (mut drivers, began) = (self.with_role(Role::is_driver), Instant::now());
         let (anytime, checks) = (
             self.with_role(|role| role == Role::Anytime),
             self.with_role(|role| role == Role::Declared(Phase::During)),
@@ -308,18 +313,59 @@ impl Steps<'_> {
             has_overlapped |= !self.executor.running.is_empty() && self.context.log.has_active_fault();
             self.tick()?;
         }
+        self.load_time = began.elapsed();
         let has_load = self.commands.iter().any(|command| command.role.is_load());
         self.executor.ledger.outcome.overlapped_faults = has_load.then_some(has_overlapped);
         Ok(())
     }
 
-    fn check_that_it_tested(&mut self) {
-        let (drivers, cluster) = (self.with_role(Role::is_driver), &self.context.cluster);
+    /// Whether a command with such a role has completed.
+    fn has_completed(&mut self, is_meant: fn(Role) -> bool) -> bool {
         let ledger = &mut self.executor.ledger;
-        let is_unreached =
-            |driver: &TestCommand| ledger.entry(COMMAND, &driver.task.name).status == Status::Unreached;
-        if self.executor.interrupted > 0 && !drivers.is_empty() && drivers.iter().all(is_unreached) {
-            ledger.doubt("no driver completed, because faults hit its node".to_owned());
+        let mut meant = self.commands.iter().filter(|command| is_meant(command.role));
+        meant.any(|command| ledger.entry(COMMAND, &command.task.name).status != Status::Unreached)
+    }
+
+    /// Delays the cancellation of the drivers until one has completed, because a slow driver is no evidence before that.
+    fn await_first_completion(&mut self) -> Result {
+        let limit = FIRST_COMPLETION_WAIT
+            .max(self.load_time)
+            .min(self.context.settings.test_timeout);
+        let began = Instant::now();
+        while !self.has_completed(Role::is_template_load)
+            && self.count_running(&|command| command.role.is_template_load()) > 0
+            && !self.executor.ledger.has_violation
+            && began.elapsed() < limit
+        {
+            self.tick()?;
+        }
+        Ok(())
+    }
+
+    fn check_that_it_tested(&mut self) {
+        let cluster = &self.context.cluster;
+        let has = |is: fn(Role) -> bool| self.commands.iter().any(|command| is(command.role));
+        let (has_load, has_template) = (
+            has(Role::is_template_load),
+            has(|role| !matches!(role, Role::Declared(_))),
+        );
+        let doubt = if has_load && !self.has_completed(Role::is_template_load) {
+            Some(match self.executor.interrupted {
+                0 => {
+                    "no driver or `anytime_` command completed; make them finish sooner, or raise --time-limit"
+                }
+                _ => "no driver completed, because faults hit its node",
+            })
+        } else if has_template && cluster.with_clients().is_empty() && !self.has_completed(Role::is_load) {
+            Some(
+                "the test template has no driver or `anytime_` command, so it put no load on the system; add one",
+            )
+        } else {
+            None
+        };
+        let ledger = &mut self.executor.ledger;
+        if let Some(doubt) = doubt {
+            ledger.doubt(doubt.to_owned());
         }
         let targets = cluster
             .all_nodes()
@@ -347,6 +393,7 @@ impl Steps<'_> {
             .as_ref()
             .is_some_and(|ending| ending.role == Role::Eventually)
         {
+            self.await_first_completion()?;
             self.executor
                 .cancel(|command| !matches!(command.role, Role::Declared(_)))?;
         }

@@ -270,3 +270,31 @@ fn a_suite_whose_servers_exit_or_whose_driver_is_killed_does_not_pass() {
     workspace.write("compose.yaml", file);
     assert_contains(&expect(&workspace, &run, 3), &["subject to faults has exited"]);
 }
+
+/// Replaces the template `main` with these commands, which run on the clients' side, and runs it.
+fn template(workspace: &Workspace, commands: &[(&str, &str)], keys: &str, code: i32) -> String {
+    let _ = std::fs::remove_dir_all(workspace.path("templates"));
+    for (name, script) in commands {
+        write_script(workspace, &format!("templates/main/{name}"), script);
+    }
+    system(workspace, &format!("test-templates = 'templates'\n{keys}"), code)
+}
+
+#[test]
+fn a_template_needs_a_driver_that_completed() {
+    let workspace = Workspace::with_faults(&["pause one 300ms 1s"]);
+    let check = ("eventually_up", "true");
+    let output = template(
+        &workspace,
+        &[("serial_driver_a", "sleep 1000"), check],
+        "test-timeout = '1s'",
+        3,
+    );
+    assert_contains(&output, &["no driver or `anytime_` command completed"]);
+    assert_contains(
+        &template(&workspace, &[check], "", 3),
+        &["put no load on the system"],
+    );
+    // It outlasts the load.
+    template(&workspace, &[("singleton_driver_a", "sleep 7"), check], "", 0);
+}
