@@ -42,6 +42,8 @@ pub(super) struct Ledger {
     pub(super) outcome: Outcome,
     pub(super) has_setup_signal: bool,
     pub(super) has_violation: bool,
+    /// Why a failure from now on need not be the system's fault, which makes it a doubt.
+    pub(super) excuse: Option<String>,
 }
 
 impl Ledger {
@@ -80,6 +82,15 @@ impl Ledger {
     }
 
     pub(super) fn fail(&mut self, kind: &str, id: &str, violation: &dyn Fn() -> Violation) {
+        if let Some(excuse) = self.excuse.clone() {
+            let assertion = self.entry(kind, id);
+            assertion.failures += 1;
+            if assertion.status != Status::Failed {
+                assertion.status = Status::Unsatisfied;
+            }
+            let doubt = format!("{} failed, but {excuse}", assertion.title());
+            return self.doubt(doubt);
+        }
         let assertion = self.entry(kind, id);
         (assertion.status, assertion.failures) = (Status::Failed, assertion.failures + 1);
         assertion.violation.get_or_insert_with(violation);

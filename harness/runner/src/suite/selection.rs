@@ -1,5 +1,6 @@
 //! The commands of one run: those of the system file, and a selection from one Antithesis test template.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use splitbrain_systems::{Phase, Task};
@@ -81,7 +82,7 @@ pub(super) fn pick<'a, T>(choices: &'a [T], random: &mut Random) -> Option<&'a T
 }
 
 /// Selects what one timeline of Antithesis runs: one template, one of its `first_` commands, and either one singleton driver or the
-/// other drivers. Which command ends the run is decided later.
+/// other drivers.
 pub(super) fn select(mut commands: Vec<TestCommand>, random: &mut Random) -> Vec<TestCommand> {
     let mut templates: Vec<_> = commands.iter().map(TestCommand::template).collect();
     templates.sort_unstable();
@@ -101,10 +102,25 @@ pub(super) fn select(mut commands: Vec<TestCommand>, random: &mut Random) -> Vec
     first.into_iter().chain(singleton).chain(commands).collect()
 }
 
+/// A note that names the templates of `all` that were not `selected`.
+pub(super) fn other_templates(all: &[TestCommand], selected: &[TestCommand]) -> Option<String> {
+    let own = selected.first()?.template()?;
+    let others = all
+        .iter()
+        .filter_map(TestCommand::template)
+        .filter(|template| *template != own);
+    let others: BTreeSet<String> = others.map(|template| template.display().to_string()).collect();
+    (!others.is_empty()).then(|| {
+        format!(
+            "only the test template {} ran; other seeds, or `hunt`, run {}",
+            own.display(),
+            Vec::from_iter(others).join(", ")
+        )
+    })
+}
+
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-
     use super::*;
 
     #[test]

@@ -13,7 +13,7 @@ use splitbrain_systems::Phase;
 
 use super::commands::Executor;
 use super::ledger::{COMMAND, FORBIDDEN_LOG};
-use super::selection::{Role, TestCommand, pick, select};
+use super::selection::{Role, TestCommand, other_templates, pick, select};
 use super::{Context, Outcome, Step};
 use crate::cluster::sdk;
 use crate::cluster::supervisor::{self, REPEAT_DELAY};
@@ -216,7 +216,13 @@ impl Steps<'_> {
         for command in self.commands.iter().chain(&found) {
             self.executor.ledger.entry(COMMAND, &command.task.name);
         }
-        self.commands.extend(select(found, &mut self.random));
+        let selected = select(found.clone(), &mut self.random);
+        self.executor
+            .ledger
+            .outcome
+            .notes
+            .extend(other_templates(&found, &selected));
+        self.commands.extend(selected);
         let precedes =
             |command: &TestCommand| matches!(command.role, Role::First | Role::Declared(Phase::Before));
         self.executor.ledger.outcome.only_precedes_faults =
@@ -385,35 +391,35 @@ impl Steps<'_> {
         }
     }
 
-    /// Only one `eventually_` or `finally_` command runs, because it may be destructive.
+    /// Runs all final checks. Antithesis runs each on its own copy of the system, and lets it be destructive, so only the first
+    /// one is certain to find the state that it expects.
     fn last(&mut self) -> Result {
-        let endings = self.with_role(|role| matches!(role, Role::Eventually | Role::Finally));
-        let mut ending = pick(&endings, &mut self.random).cloned();
-        if ending
-            .as_ref()
-            .is_some_and(|ending| ending.role == Role::Eventually)
-        {
+        let mut checks = self.with_role(|role| matches!(role, Role::Eventually | Role::Finally));
+        // The main stream has been advanced by a number of drivers that depends on timing.
+        let first = Random::new(self.context.settings.seed, "final checks").below(checks.len().max(1) as u64);
+        checks.rotate_left(first as usize);
+        if !checks.is_empty() && checks.iter().all(|check| check.role == Role::Eventually) {
             self.await_first_completion()?;
             self.executor
                 .cancel(|command| !matches!(command.role, Role::Declared(_)))?;
         }
         let all_completed = self.drain()? && self.executor.interrupted == 0;
         self.check_that_it_tested();
-        if let Some(finally) = ending.take_if(|ending| ending.role == Role::Finally && !all_completed) {
-            ending = pick(&self.with_role(|role| role == Role::Eventually), &mut self.random).cloned();
-            if ending.is_none() {
-                self.executor.ledger.doubt(format!(
-                    "`{}` was skipped, because not all earlier commands completed",
-                    finally.task.name
-                ));
-            }
+        for command in self.with_role(|role| role == Role::Declared(Phase::After)) {
+            self.run_alone(&command)?;
         }
-        for command in self
-            .with_role(|role| role == Role::Declared(Phase::After))
-            .iter()
-            .chain(&ending)
-        {
-            self.run_alone(command)?;
+        let lacks_premise = |check: &TestCommand| check.role == Role::Finally && !all_completed;
+        checks.sort_by_key(lacks_premise);
+        for (index, check) in checks.iter().enumerate() {
+            self.executor.ledger.excuse = match index {
+                _ if lacks_premise(check) => Some("not all earlier commands completed".to_owned()),
+                0 => None,
+                _ => Some(format!(
+                    "`{}` ran before and may have changed the system; other seeds run the final checks in another order",
+                    checks[0].task.name
+                )),
+            };
+            self.run_alone(check)?;
         }
         for command in self.with_role(|role| matches!(role, Role::Declared(_))) {
             if self.executor.ledger.entry(COMMAND, &command.task.name).status == Status::Unreached {

@@ -181,7 +181,7 @@ fn system(workspace: &Workspace, keys: &str, code: i32) -> String {
         &format!("name = 'plain'\nnodes = 1\n{process}\n{keys}"),
     );
     workspace
-        .expect(&format!("run system.toml {RUN}"), code)
+        .expect(&format!("run system.toml {RUN} --seed 1"), code)
         .split_whitespace()
         .collect::<Vec<_>>()
         .join(" ")
@@ -297,4 +297,26 @@ fn a_template_needs_a_driver_that_completed() {
     );
     // It outlasts the load.
     template(&workspace, &[("singleton_driver_a", "sleep 7"), check], "", 0);
+}
+
+#[test]
+fn every_final_check_runs_and_only_the_first_can_find_a_violation() {
+    let workspace = Workspace::with_faults(&["pause one 300ms 1s"]);
+    let driver = ("parallel_driver_a", "sleep 0.1");
+    let run = |eventually, finally, code| {
+        let commands = [driver, ("eventually_b", eventually), ("finally_c", finally)];
+        template(&workspace, &commands, "", code)
+    };
+    run("true", "true", 0);
+    assert!(statuses(&workspace).iter().all(|it| it.1 == Status::Passed));
+    let log = workspace.read("store/latest/commands.log");
+    let (first_fails, second_fails) = match log.find("eventually_b") < log.find("finally_c") {
+        true => (("false", "true"), ("true", "false")),
+        false => (("true", "false"), ("false", "true")),
+    };
+    run(first_fails.0, first_fails.1, 1);
+    assert_contains(
+        &run(second_fails.0, second_fails.1, 3),
+        &["may have changed the system"],
+    );
 }
