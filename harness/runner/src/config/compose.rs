@@ -33,7 +33,7 @@ pub fn project(path: &Path) -> Result<Project> {
     Project::read(path, variables).map_err(|problem| invalid(path, &problem))
 }
 
-/// The system that a compose file describes. Its warnings are printed. Without a driver, its images are searched for test templates.
+/// The system that a compose file describes. Its warnings are printed. Its images are searched for test templates.
 ///
 /// # Errors
 /// [`Failure::Usage`] if it is invalid or unsupported, and any failure to get an image.

@@ -47,7 +47,14 @@ impl Project {
         let (with_clients, exempt) = (named("nodes")?, named("exempt")?);
 
         let has_driver = settings.contains_key("client") || settings.contains_key("read-mode");
-        let testers = self.find_suite(&mut settings, &services, has_driver, has_directory)?;
+        let mut testers = self.find_suite(&mut settings, &services, has_driver, has_directory)?;
+        if has_driver {
+            // The image of the servers may contain the templates too.
+            let likely = default_nodes(&services, &[], true);
+            let is_cluster = likely.iter().map(|name| replicas(&services[name])).sum::<usize>() > 1;
+            let servers = with_clients.clone().or(is_cluster.then_some(likely));
+            testers.retain(|name| !servers.iter().flatten().any(|server| server == name));
+        }
         let is_job = |name: &String| is_job(name, &services);
         let has_server = services
             .keys()
@@ -131,15 +138,16 @@ impl Project {
         let mut testers = Vec::new();
         let templates = settings
             .get("test-templates")
-            .map(text)
-            .or((!has_driver).then(|| TEMPLATES.to_owned()));
+            .map_or_else(|| TEMPLATES.to_owned(), text);
+        // Next to a driver, the default templates are optional, and the run reports a missing image.
+        let without_image = (has_driver && !settings.contains_key("test-templates")).then_some(false);
         for (name, service) in services {
             // Its errors come before those of a missing image.
             self.mounts(service)?;
-            if let Some(dir) = &templates
-                && (mounts_within(service, dir)
-                    || has_directory(&self.image(name, service), &self.build(name, service), dir)
-                        .ok_or("an image is unavailable")?)
+            if mounts_within(service, &templates)
+                || has_directory(&self.image(name, service), &self.build(name, service), &templates)
+                    .or(without_image)
+                    .ok_or("an image is unavailable")?
             {
                 testers.push(name.clone());
             }
@@ -147,12 +155,11 @@ impl Project {
         if !testers.is_empty() {
             settings.insert("test-templates".to_owned(), templates.into());
         }
-        if !has_driver
-            && (!testers.is_empty()
-                || !["test", "forbidden-logs"]
-                    .iter()
-                    .any(|key| settings.contains_key(*key)))
-        {
+        let has_checks = has_driver
+            || ["test", "forbidden-logs"]
+                .iter()
+                .any(|key| settings.contains_key(*key));
+        if !testers.is_empty() || !has_checks {
             settings.insert("assertions".to_owned(), true.into());
             if settings.entry("setup-signal").or_insert(true.into()) == true && testers.is_empty() {
                 self.warn(format!(

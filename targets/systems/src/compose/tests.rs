@@ -204,6 +204,24 @@ fn a_service_with_test_templates_is_exempt_from_faults() {
 }
 
 #[test]
+fn test_templates_run_next_to_a_driver() {
+    for (services, with_faults) in [
+        ("db: { image: db }, load: { image: tester }", (Some(1), 0)),
+        (
+            "db: { image: tester, scale: 3 }, proxy: { image: proxy }",
+            (Some(3), 1),
+        ),
+    ] {
+        let (file, _) = system(&format!(
+            "services: {{ {services} }}\nx-splitbrain: {{ client: {{ driver: etcd }} }}"
+        ))
+        .unwrap();
+        assert!(!file.is_driverless() && file.setup_signal && file.test_templates.is_some());
+        assert_eq!((file.nodes, file.group_nodes(true)), with_faults);
+    }
+}
+
+#[test]
 fn what_cannot_be_run_is_named() {
     for (keys, expected) in [
         ("network_mode: host", "`network_mode: host` is unsupported"),
