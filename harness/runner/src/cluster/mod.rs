@@ -15,6 +15,7 @@ pub(crate) mod nodes;
 pub(crate) mod readiness;
 pub(crate) mod recovery;
 pub(crate) mod replicas;
+pub(crate) mod restarts;
 pub(crate) mod sdk;
 pub(crate) mod supervisor;
 pub(crate) mod view;

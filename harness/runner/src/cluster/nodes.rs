@@ -21,7 +21,7 @@ use splitbrain_systems::{
     CLIENT_PORT, Clocks, NodeAddrs, NodePlan, NodeSpec, Phase, Plan, Site, System, SystemFile, Task,
 };
 
-use super::{container, exec, host_names, maelstrom, sdk, supervisor};
+use super::{container, exec, host_names, maelstrom, restarts, sdk, supervisor};
 use crate::config::catalog;
 use crate::config::test_file::Test;
 use crate::config::upgrade::{check_programs, upgraded};
@@ -346,6 +346,21 @@ impl Cluster {
     pub(crate) fn pending(&self) -> Vec<(Node, String)> {
         (self.all_nodes().into_iter())
             .filter_map(|node| Some((node, supervisor::pending(NodeId(node.0))?)))
+            .collect()
+    }
+
+    /// Why nodes that are subject to faults have not recovered from a restart, a sentence each.
+    pub(crate) fn restarting(&self) -> Vec<String> {
+        let problem = |at: &NodeAddrs| {
+            Some(format!(
+                "on {}, {}",
+                self.label(node_of(at)),
+                restarts::problem(at.id)?
+            ))
+        };
+        self.set_up
+            .iter()
+            .flat_map(|_| self.addrs.iter().filter_map(problem))
             .collect()
     }
 

@@ -17,11 +17,11 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(15);
 /// Makes the command that runs these words on the node, in the environment of a task.
 pub(super) type CommandOf<'a> = &'a dyn Fn(&Task, &[String]) -> io::Result<std::process::Command>;
 
-/// The first readiness check of a process that does not succeed yet.
+/// The first readiness check of a process that does not succeed yet. Without `output`, the log is not checked.
 pub(super) fn failing_check(
     plan: &NodePlan,
     task: &Task,
-    output: &mut Output,
+    output: Option<&mut Output>,
     probe: &mut Probe,
     command_of: CommandOf<'_>,
 ) -> io::Result<Option<String>> {
@@ -39,7 +39,9 @@ pub(super) fn failing_check(
             }
         }
     }
-    if let Some(text) = ready.log.as_ref().filter(|text| !output.contains(text)) {
+    if let Some((text, output)) = ready.log.as_ref().zip(output)
+        && !output.contains(text)
+    {
         return Ok(Some(format!("its output does not contain `{text}`")));
     }
     let is_ready = ready.command.is_empty() || probe.has_succeeded(task, command_of)?;

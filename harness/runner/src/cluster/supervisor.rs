@@ -3,6 +3,7 @@
 //!
 //! Faults signal every process of a node directly, so the supervisor forwards nothing but the stop signal of a container.
 
+use std::collections::BTreeMap;
 use std::ffi::CString;
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write as _};
@@ -19,10 +20,11 @@ use nix::sys::prctl;
 use nix::sys::resource::{Resource, setrlimit};
 use nix::sys::signal::{SigHandler, Signal, raise, signal};
 use splitbrain_consensus::NodeId;
-use splitbrain_systems::{Container, NodePlan, Task, state_dir};
+use splitbrain_systems::{Container, NodePlan, Ready, Task, state_dir};
 
 use super::container::{self, Entered};
 use super::readiness::{Output, Probe, cannot_start, failing_check};
+use super::restarts::{self, Attempt};
 use super::{exec, isolation, sdk};
 
 /// Files in a node's state directory: its plan, whether its set-up is done, and what it waits for (nothing, once it is ready).
@@ -94,6 +96,7 @@ pub fn supervise(dir: &Path) -> ExitCode {
             plan: &plan,
             dir,
             running: Vec::new(),
+            attempts: BTreeMap::new(),
             spawned: 0,
             container: None,
             has_forwarded: false,
@@ -134,6 +137,8 @@ struct Supervisor<'a> {
     dir: &'a Path,
     /// Each process by its index in the plan, and since when it is due to be restarted.
     running: Vec<(usize, Child, Option<Instant>)>,
+    /// The processes that have a restart policy and have yet to recover, by their indexes.
+    attempts: BTreeMap<usize, Attempt>,
     /// How many processes it has started.
     spawned: u64,
     container: Option<Entered>,
@@ -162,7 +167,8 @@ impl Supervisor<'_> {
         unsafe { signal(Signal::SIGTERM, SigHandler::Handler(note_termination)) }?;
         // A container's `/proc` does not show this process.
         let mut output = Output::open();
-        if let Some(exited) = self.set_up()? {
+        let is_first = !self.dir.join(SET_UP).exists();
+        if let Some(exited) = self.set_up(is_first)? {
             return Ok(Some(exited));
         }
         for (index, task) in self.plan.processes.iter().enumerate() {
@@ -172,13 +178,20 @@ impl Supervisor<'_> {
             output.skip();
             let (child, mut probe) = (self.spawn(task)?, Probe::default());
             self.running.push((index, child, None));
+            // Without a readiness check, only time shows that it can start with what a fault left behind.
+            if task.repeats && !is_first && task.ready == Ready::default() {
+                self.attempts
+                    .insert(index, Attempt::new("a fault".to_owned(), Probe::default()));
+            }
             fs::write(self.dir.join(STARTED), "")?;
             while !self.completion(index).exists() {
                 let check = match task.oneshot {
                     true => Some("it has not completed".to_owned()),
-                    false => failing_check(self.plan, task, &mut output, &mut probe, &|task, words| {
-                        self.command(task, words)
-                    })?,
+                    false => {
+                        failing_check(self.plan, task, Some(&mut output), &mut probe, &|task, words| {
+                            self.command(task, words)
+                        })?
+                    }
                 };
                 let Some(check) = check else { break };
                 self.wait_for(&format!("the process `{}` to be ready: {check}", task.name))?;
@@ -187,14 +200,47 @@ impl Supervisor<'_> {
                 }
             }
         }
+        let mut published = self.check_attempts()?;
+        restarts::publish(self.dir, published.as_ref())?;
         self.wait_for("")?;
         let mut server = exec::Server::default();
         loop {
+            let problem = self.check_attempts()?;
+            if problem != published {
+                restarts::publish(self.dir, problem.as_ref())?;
+                published = problem;
+            }
             server.serve(self.dir, &|task, words| self.command(task, words), is_terminating)?;
             if let Some(exited) = self.poll()? {
                 return Ok(exited);
             }
         }
+    }
+
+    /// Forgets the attempts that have succeeded. Returns why another has not.
+    fn check_attempts(&mut self) -> io::Result<Option<String>> {
+        let mut first_problem = None;
+        for (index, mut attempt) in std::mem::take(&mut self.attempts) {
+            let task = &self.plan.processes[index];
+            let command_of = |task: &Task, words: &[String]| self.command(task, words);
+            let is_down = self
+                .running
+                .iter()
+                .any(|(other, _, due)| *other == index && due.is_some());
+            if let Some(probe) = attempt.probe.as_mut().filter(|_| !is_down)
+                && failing_check(self.plan, task, None, probe, &command_of)?.is_none()
+            {
+                attempt.probe = None;
+            }
+            if let Some(problem) = attempt
+                .problem(&task.name)
+                .filter(|_| !self.completion(index).exists())
+            {
+                first_problem.get_or_insert(problem);
+                self.attempts.insert(index, attempt);
+            }
+        }
+        Ok(first_problem)
     }
 
     fn wait_for(&self, what: &str) -> io::Result<()> {
@@ -233,8 +279,8 @@ impl Supervisor<'_> {
         Ok(())
     }
 
-    fn set_up(&mut self) -> io::Result<Exited> {
-        let (plan, is_first) = (self.plan, !self.dir.join(SET_UP).exists());
+    fn set_up(&mut self, is_first: bool) -> io::Result<Exited> {
+        let plan = self.plan;
         if is_first {
             self.await_dependencies()?;
         }
@@ -360,6 +406,8 @@ impl Supervisor<'_> {
                     continue;
                 }
                 Some(status) if task.repeats && status.signal().is_none() => {
+                    self.attempts
+                        .insert(index, Attempt::new(status.to_string(), Probe::default()));
                     let waited = due.get_or_insert_with(Instant::now).elapsed();
                     if waited >= REPEAT_DELAY {
                         eprintln!("splitbrain: restarting `{}` after {status}", task.name);

@@ -21,6 +21,7 @@ use crate::cluster::membership::{self, Roster};
 use crate::cluster::nodes::Cluster;
 use crate::cluster::recovery::{Limits, Recovery, recover};
 use crate::cluster::replicas::{Comparison, LastReads};
+use crate::cluster::restarts::STABLE_AFTER;
 use crate::cluster::view::View;
 use crate::config::control::Control;
 use crate::config::test_file::Test;
@@ -433,6 +434,10 @@ impl Stage<'_> {
                 while may_go_on && (awaits_service() || awaits_node() || awaits_process()) {
                     time::sleep(TICK).await;
                 }
+                while !cluster.restarting().is_empty() && Instant::now() < deadline + STABLE_AFTER {
+                    time::sleep(TICK).await;
+                }
+                recovery.doubts.extend(cluster.restarting());
                 let doubt = |(node, what)| format!("{node} still waited for {what}");
                 recovery.doubts.extend(pending().into_iter().map(doubt));
             }

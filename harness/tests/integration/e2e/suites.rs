@@ -320,3 +320,30 @@ fn every_final_check_runs_and_only_the_first_can_find_a_violation() {
         &["may have changed the system"],
     );
 }
+
+#[test]
+fn a_process_with_a_restart_policy_must_recover() {
+    for (later_starts, code) in [
+        ("sleep 3; exit 2", 3),
+        ("[ -e retried ] || { : >retried; exit 2; }", 0),
+    ] {
+        let workspace = Workspace::with_faults(&["kill one 500ms 1s"]);
+        let file = format!(
+            r#"name = "plain"
+            nodes = 1
+            forbidden-logs = ["panic"]
+            setup = [{{ on-node = true, command = ["sh", "-c", "until [ -e started ]; do sleep 0.05; done"] }}]
+            [[process]]
+            restart = true
+            command = ["sh", "-c", "if [ -e started ]; then {later_starts}; fi; : >started; exec sleep 1000"]"#
+        );
+        workspace.write("system.toml", &file);
+        let output = expect(
+            &workspace,
+            "run system.toml --schedule faults.toml --time-limit 1s",
+            code,
+        );
+        assert_contains(&output, &["was restarted after exit status: 2"]);
+        assert_eq!(output.contains("did not stay up"), code == 3, "{output}");
+    }
+}
