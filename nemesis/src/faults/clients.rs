@@ -60,7 +60,10 @@ impl Fault for Clients {
         let mut members = arena.members();
         leave_alone(arena.cut_off, &mut members);
         self.nodes = without_clients(&self.scheduled.nodes, &members, &mut rng);
-        let plan = self.nodes.iter().map(|node| (*node, vec![HARNESS_ADDRESS]));
+        let plan = self
+            .nodes
+            .iter()
+            .map(|node| (*node, arena.network.client_addresses()));
         let drops = Treated::new(Firewall::find()?, Treatment::SeverBothWays, plan.collect());
         self.drops.insert(drops).apply(arena.network)?;
         Ok(self.nodes.clone())

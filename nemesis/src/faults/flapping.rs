@@ -16,7 +16,7 @@ use splitbrain_collections::SortedSet;
 
 use super::partition::{evidence_of_healing, probe};
 use super::treated::Treated;
-use super::{Arena, Evidence, Fault, FaultError};
+use super::{Arena, Evidence, Fault, FaultError, workloads};
 use crate::conductor::StopRequest;
 use crate::firewall::{Firewall, Treatment};
 use crate::grudge::{Grudge, flapping_links};
@@ -93,7 +93,8 @@ impl Fault for Flapping {
     fn start(&mut self, arena: Arena<'_>) -> Result<Vec<Node>, FaultError> {
         let mut rng = rng::from_seed(self.seed);
         self.grudge = flapping_links(&arena.members(), &mut rng);
-        let drops = Treated::by_grudge(Treatment::Sever, &self.grudge, arena.network)?;
+        let (with_workloads, _) = workloads::place(&self.grudge, arena, self.seed);
+        let drops = Treated::by_grudge(Treatment::Sever, &with_workloads, arena.network)?;
         let seen = Seen {
             grudge: self.grudge.clone(),
             downs: 1,

@@ -5,7 +5,6 @@
 
 use std::fs;
 use std::io;
-use std::net::Ipv4Addr;
 use std::time::{Duration, Instant};
 
 use splitbrain_collections::SortedMap;
@@ -158,8 +157,8 @@ impl Fault for Impaired {
         self.plan = nodes.iter().map(|to| (*to, sources(to))).collect();
         self.refused = refused(arena.network)?;
         self.in_force = true;
-        let results = parallel::for_each(&self.plan, |(to, sources)| {
-            let sources: Vec<Ipv4Addr> = sources.iter().map(|from| arena.network.address(*from)).collect();
+        let results = parallel::for_each(&arena.network.hosts(), |to| {
+            let sources = arena.network.affected_peers(*to, &self.struck);
             // Each node draws for itself.
             let rng = rng::from_seed_and_stream(self.scheduled.seed, u64::from(to.0));
             Ok(arena.network.impairer(*to).add(self.effect, &sources, rng)?)
@@ -204,7 +203,7 @@ impl Fault for Impaired {
     }
 
     fn stop(&mut self, arena: Arena<'_>) -> Result<(), FaultError> {
-        let results = parallel::for_each(&self.plan, |(to, _)| {
+        let results = parallel::for_each(&arena.network.hosts(), |to| {
             Ok(arena.network.impairer(*to).remove(self.effect.channel())?)
         });
         // What failed is tried again at the next call.

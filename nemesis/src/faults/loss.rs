@@ -108,11 +108,8 @@ impl Fault for Loss {
         self.ways = pairs
             .filter(|(from, by)| from != by && (struck.contains(from) || struck.contains(by)))
             .collect();
-        let sources = |by: &Node| {
-            let from = self.ways.iter().filter(|(_, to)| to == by);
-            from.map(|(from, _)| arena.network.address(*from)).collect()
-        };
-        let plan = nodes.iter().map(|by| (*by, sources(by))).collect();
+        let with_sources = |by: Node| (by, arena.network.affected_peers(by, &struck));
+        let plan = arena.network.hosts().into_iter().map(with_sources).collect();
         let treatment = Treatment::DropShare(self.variant.percent());
         let losses = Treated::new(Firewall::find()?, treatment, plan);
         self.losses.insert(losses).apply(arena.network)?;

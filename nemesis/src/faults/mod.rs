@@ -43,6 +43,7 @@ mod traitor;
 mod treated;
 mod upgrade;
 mod whole;
+mod workloads;
 
 use std::io;
 

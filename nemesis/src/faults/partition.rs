@@ -18,7 +18,7 @@ use splitbrain_collections::SortedMap;
 
 use super::aim::{find_leaders, instead_of_leader, leader_patience};
 use super::treated::Treated;
-use super::{Arena, Evidence, Fault, FaultError};
+use super::{Arena, Evidence, Fault, FaultError, workloads};
 use crate::firewall::{Firewall, Treatment};
 use crate::grudge::{Grudge, PartitionShape};
 use crate::network::{Channel, Endpoint, Network, ProbeRound};
@@ -44,6 +44,8 @@ pub(super) struct Partition {
     /// The member that is isolated instead of whom the draw would have struck, where no two members would have been parted.
     instead: Option<Node>,
     grudge: Grudge,
+    /// Which nodes each workload was partitioned from.
+    of_workloads: Vec<String>,
     drops: Option<Treated>,
 }
 
@@ -60,6 +62,7 @@ impl Partition {
             leaderless: false,
             instead: None,
             grudge: Grudge::default(),
+            of_workloads: Vec::new(),
             drops: None,
         }
     }
@@ -90,7 +93,11 @@ impl Partition {
 
     /// Puts in force what was chosen. Returns the nodes struck.
     pub(super) fn part(&mut self, arena: Arena<'_>) -> Result<Vec<Node>, FaultError> {
-        let drops = Treated::by_grudge(self.treatment, &self.grudge, arena.network)?;
+        let mut grudge = self.grudge.clone();
+        if !workloads::spares_clients(self.scheduled.variant, arena.has_leader) {
+            (grudge, self.of_workloads) = workloads::place(&grudge, arena, self.scheduled.seed);
+        }
+        let drops = Treated::by_grudge(self.treatment, &grudge, arena.network)?;
         self.drops.insert(drops).apply(arena.network)?;
         Ok(self.grudge.struck(arena.network.nodes()))
     }
@@ -157,6 +164,7 @@ impl Fault for Partition {
             };
             cut.weigh(&mut evidence);
         }
+        evidence.sentences.extend(self.of_workloads.iter().cloned());
         if self.leaderless {
             let isolated = self.grudge.struck(arena.network.nodes());
             evidence.sentences.push(instead_of_leader(&isolated, "isolated"));

@@ -1,5 +1,5 @@
 //! Slow links: nodes send to others no more than 1 Mbit/s, all of it together, as over a line that is too thin or too
-//! full. What they send to clients is not limited.
+//! full. What they send to the harness is not limited.
 //!
 //! # When it is proven
 //!
@@ -10,7 +10,6 @@
 //! what the harness sent in the same round was more than twice the bound, as nothing limits it. After healing,
 //! what each node sends must be so.
 
-use std::net::Ipv4Addr;
 use std::time::{Duration, Instant};
 
 use splitbrain_collections::SortedMap;
@@ -113,10 +112,9 @@ impl Fault for Slow {
             Ok(shaper.add(Some(arena.network.namespace(*node)), NODE_LINK, BITS_PER_S)?)
         });
         results.into_iter().collect::<Result<Vec<()>, _>>()?;
-        let plan = self.plan.iter().map(|(from, receivers)| {
-            let receivers: Vec<Ipv4Addr> = receivers.iter().map(|to| arena.network.address(*to)).collect();
-            (*from, receivers)
-        });
+        let plan = nodes
+            .iter()
+            .map(|from| (*from, arena.network.affected_peers(*from, struck)));
         let classified = Treated::new(Firewall::find()?, TREATMENT, plan.collect());
         self.classified.insert(classified).apply(arena.network)?;
         Ok(self.struck.clone())

@@ -12,7 +12,8 @@ pub(crate) fn check_network_is_whole(arena: Arena<'_>) -> Result<Vec<String>, Fa
     let firewall = Firewall::find()?;
     // Where it is not installed, no link was limited.
     let shaper = Shaper::find().ok();
-    let results = parallel::for_each(arena.network.nodes(), |node| {
+    let hosts = arena.network.hosts();
+    let results = parallel::for_each(&hosts, |node| {
         let namespace = Some(arena.network.namespace(*node));
         let limited = match &shaper {
             Some(shaper) => shaper.is_shaped(namespace, NODE_LINK)?,
@@ -20,7 +21,7 @@ pub(crate) fn check_network_is_whole(arena: Arena<'_>) -> Result<Vec<String>, Fa
         };
         Ok((firewall.has_chains(namespace)?, limited))
     });
-    for (node, result) in arena.network.nodes().iter().zip(results) {
+    for (node, result) in hosts.iter().zip(results) {
         let (has_chains, limited) = result?;
         if has_chains {
             objections.push(format!("the firewall of {node} still has fault injection rules"));

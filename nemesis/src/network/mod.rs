@@ -85,6 +85,7 @@ pub enum NetworkError {
 #[derive(Clone, Debug)]
 pub struct Network {
     nodes: Vec<Node>,
+    workloads: Vec<Node>,
     namespaces: Vec<Namespace>,
     probes: Arc<[Probes]>,
     impairers: Arc<[Impairer]>,
@@ -103,7 +104,7 @@ impl Network {
     }
 
     /// The same with `exempt` more nodes. They have a [namespace](Self::namespace) and an address, but are not among the
-    /// [nodes](Self::nodes), so no fault affects their traffic.
+    /// [nodes](Self::nodes), so no fault affects their traffic unless they are [workloads](Self::with_workloads).
     ///
     /// # Errors
     /// As [`new`](Self::new).
@@ -126,25 +127,63 @@ impl Network {
             .into_iter()
             .collect::<io::Result<_>>()
             .map_err(io("opening a socket for probes"))?;
-        let events = Events::default();
-        let impairer = |(node, namespace): (&Node, &Namespace)| {
-            let peers = nodes.iter().filter(|peer| *peer != node);
-            Impairer::new(
-                namespace.clone(),
-                peers.map(|peer| address(*peer)).collect(),
-                events.clone(),
-            )
-        };
         let network = Self {
-            impairers: nodes.iter().zip(&namespaces).map(impairer).collect(),
+            impairers: Arc::new([]),
             nodes,
+            workloads: Vec::new(),
             namespaces,
             probes,
             blocked: Arc::default(),
-            events,
+            events: Events::default(),
         };
         network.wait_until_ready()?;
-        Ok(network)
+        Ok(network.with_workloads(Vec::new()))
+    }
+
+    /// The same network, in which these exempt nodes run clients. Network faults affect their links to the [nodes](Self::nodes),
+    /// but never target them. No fault may be active.
+    #[must_use]
+    pub fn with_workloads(mut self, workloads: Vec<Node>) -> Self {
+        let impairer = |(node, namespace): (Node, &Namespace)| {
+            let peers = self.nodes.iter().chain(&workloads).filter(|peer| **peer != node);
+            Impairer::new(
+                namespace.clone(),
+                peers.map(|peer| address(*peer)).collect(),
+                self.events.clone(),
+            )
+        };
+        self.impairers = (1..).map(Node).zip(&self.namespaces).map(impairer).collect();
+        Self { workloads, ..self }
+    }
+
+    /// The exempt nodes that run clients.
+    #[must_use]
+    pub fn workloads(&self) -> &[Node] {
+        &self.workloads
+    }
+
+    /// The nodes and the workloads.
+    pub(crate) fn hosts(&self) -> Vec<Node> {
+        [&self.nodes[..], &self.workloads].concat()
+    }
+
+    /// The addresses of the clients: the harness and the workloads.
+    pub(crate) fn client_addresses(&self) -> Vec<Ipv4Addr> {
+        self.workloads
+            .iter()
+            .map(|node| address(*node))
+            .chain([HARNESS_ADDRESS])
+            .collect()
+    }
+
+    /// The peers of `host` whose link to it is affected by a fault of the links of `targets`.
+    pub(crate) fn affected_peers(&self, host: Node, targets: &[Node]) -> Vec<Ipv4Addr> {
+        let is_affected = |peer: &Node| *peer != host && (targets.contains(peer) || targets.contains(&host));
+        self.hosts()
+            .into_iter()
+            .filter(is_affected)
+            .map(address)
+            .collect()
     }
 
     fn wait_until_ready(&self) -> Result<(), NetworkError> {

@@ -84,6 +84,13 @@ impl Cluster {
         let file = system.properties().file;
         let network = Network::with_exempt(count, file.map_or(0, |file| file.group_nodes(false)));
         let network = network.map_err(|error| host("creating the network", &error))?;
+        let options: Vec<_> = test.options.clone().into_iter().collect();
+        let workloads = file.map(|file| {
+            file.workload_nodes(count, &options)
+                .map_err(|error| Failure::Usage(file.explain(&error)))
+        });
+        let network =
+            network.with_workloads(workloads.transpose()?.into_iter().flatten().map(Node).collect());
         let all = Node::range(count + file.map_or(0, |file| file.group_nodes(false)));
         // A file system of our own costs time: where no fault needs it, the nodes use the host's.
         let needs_disks = test.schedule.needs(Facility::Disks);
@@ -141,7 +148,6 @@ impl Cluster {
         let ids = |addrs: &[NodeAddrs]| addrs.iter().map(|addrs| addrs.id).collect::<Vec<_>>();
         let (voters, others) = addrs.split_at(test.layout().voters);
         let (voters, observers) = (ids(voters), ids(&others[..test.observers]));
-        let options: Vec<_> = test.options.clone().into_iter().collect();
         std::fs::create_dir_all(CLOCKS).map_err(|error| host("creating a directory", &error))?;
         let bends_clocks = test.schedule.kinds().into_iter().any(FaultKind::strikes_clocks);
         let model = match system.is_bundled() {

@@ -347,3 +347,33 @@ fn a_process_with_a_restart_policy_must_recover() {
         assert_eq!(output.contains("did not stay up"), code == 3, "{output}");
     }
 }
+
+/// Two servers, and a workload that fails if it cannot connect to one within 2 s.
+fn connecting_suite(fault: &str, settings: &str) -> Workspace {
+    let workspace = Workspace::with_faults(&[fault]);
+    // A refused connection ends at once, and one whose packets are dropped times out.
+    let connect =
+        r#"for host in a b; do timeout 2 bash -c ": </dev/tcp/$host/80" || [ $? = 1 ]; done; sleep 0.1"#;
+    write_script(&workspace, "main/serial_driver_connect", connect);
+    build(&workspace, "box", r#"{"Cmd": ["sleep", "1000"]}"#, "bash timeout");
+    let services = "a: { image: box }, b: { image: box }, load: { image: box, volumes: ['./main:/opt/antithesis/test/v1/main:ro'] }";
+    let file = format!("services: {{ {services} }}\nx-splitbrain: {{ setup-signal: false, {settings} }}");
+    workspace.write("compose.yaml", &file);
+    workspace
+}
+
+#[test]
+fn network_faults_reach_the_workload_unless_it_is_exempt() {
+    for (fault, settings, code) in [
+        ("cut clients 300ms 4s", "", 1),
+        ("partition halves 300ms 4s", "", 1),
+        ("partition one-way 300ms 4s", "", 0),
+        ("partition halves 300ms 4s", "exempt: [load]", 0),
+    ] {
+        expect(
+            &connecting_suite(fault, settings),
+            &format!("run compose.yaml {RUN}"),
+            code,
+        );
+    }
+}

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::node::{Node, is_job, replicas};
 use super::{Object, Project, dir_of, fields, list, text, texts};
-use crate::file::{Group, SystemFile, TAKEN};
+use crate::file::{Group, SystemFile, TAKEN, WORKLOAD_GROUPS};
 
 /// The extension that holds the settings of a test.
 const EXTENSION: &str = "x-splitbrain";
@@ -68,10 +68,13 @@ impl Project {
                 > 1
         {
             self.warn(format!(
-                "no fault affects {}, because they have test templates; set `{EXTENSION}.exempt` to confirm or change that",
+                "only network faults affect {}, because they have test templates; set `{EXTENSION}.exempt` to confirm or change that",
                 testers.join(", ")
             ));
         }
+        // A service that the user has exempted is spared network faults too.
+        let workloads = testers.iter().filter(|_| has_server && exempt.is_none());
+        let workloads: Vec<String> = workloads.map(|name| name.replace('.', "_")).collect();
         let mut exempt = exempt.unwrap_or_else(|| {
             let tools = services
                 .iter()
@@ -111,6 +114,12 @@ impl Project {
         let mut file = SystemFile::from_json(&settings).map_err(|error| format!("{EXTENSION}: {error}"))?;
         file.nodes = u16::try_from(nodes.iter().filter(|node| node.group.is_none()).count()).ok();
         (file.fixed_size, file.folder, file.file) = (true, dir_of(&self.path).to_owned(), self.path.clone());
+        if !workloads.is_empty() {
+            file.options
+                .0
+                .entry(WORKLOAD_GROUPS.to_owned())
+                .or_insert(workloads.join(","));
+        }
         for node in &nodes {
             if let (Some(name), 1) = (node.group.clone(), node.replica) {
                 let faults = !exempt.iter().any(|name| name == node.service);

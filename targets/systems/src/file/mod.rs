@@ -29,6 +29,7 @@ pub(crate) use containers::{dependency_cycle, is_name};
 pub use maelstrom::{LatencyDistribution, Maelstrom, Topology};
 pub use placeholders::PLACEHOLDERS;
 pub use plan::{NodePlan, Plan, Site, Task, state_dir};
+pub(crate) use suite::WORKLOAD_GROUPS;
 pub use suite::{Phase, TestCommand};
 pub use system::register;
 pub use tables::{

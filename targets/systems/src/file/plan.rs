@@ -290,6 +290,7 @@ impl SystemFile {
     /// If one is invalid, or the driver rejects its settings.
     pub fn plan(&self, driver: &'static dyn Driver, site: &Site<'_>) -> Result<Plan, SettingError> {
         let (mut hosts, groups) = self.hosts(site)?;
+        self.workload_nodes(0, site.options)?;
         let (mut nodes, mut after_start, mut version) = (Vec::new(), Vec::new(), None);
         if !self.processes.is_empty() {
             for (host, group) in hosts.0.iter_mut().zip(&groups) {

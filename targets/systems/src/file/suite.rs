@@ -5,6 +5,9 @@ use splitbrain_drivers::settings::{Hosts, SettingError};
 
 use super::{Process, SystemFile, Task, is_default};
 
+/// The option that lists the exempt groups whose nodes run clients, separated by commas.
+pub(crate) const WORKLOAD_GROUPS: &str = "workload-groups";
+
 /// A command that must succeed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields, default)]
@@ -67,6 +70,41 @@ impl SystemFile {
             && self.read_modes.is_empty()
             && self.as_maelstrom().is_none()
             && self.declares_tests()
+    }
+
+    /// The numbers of the exempt nodes that run clients, whose links are subject to network faults. `with_faults` nodes precede the
+    /// exempt ones, and `chosen` are the options of the run.
+    ///
+    /// # Errors
+    /// If the option that lists their groups names another.
+    pub fn workload_nodes(
+        &self,
+        with_faults: u16,
+        chosen: &[(String, String)],
+    ) -> Result<Vec<u16>, SettingError> {
+        let listed = self
+            .options_with(chosen)
+            .remove(WORKLOAD_GROUPS)
+            .unwrap_or_default();
+        let listed: Vec<&str> = listed
+            .split(',')
+            .map(str::trim)
+            .filter(|name| !name.is_empty())
+            .collect();
+        let exempt = || self.groups.iter().filter(|group| !group.faults);
+        if let Some(name) = listed
+            .iter()
+            .find(|name| exempt().all(|group| group.name != **name))
+        {
+            let message = format!("`{name}` is not exempt from faults; remove it from `{WORKLOAD_GROUPS}`");
+            return Err(SettingError::at(&["options", WORKLOAD_GROUPS], message));
+        }
+        let groups = exempt().flat_map(|group| vec![group.name.as_str(); group.count.into()]);
+        let nodes = (with_faults + 1..).zip(groups);
+        Ok(nodes
+            .filter(|(_, group)| listed.contains(group))
+            .map(|(node, _)| node)
+            .collect())
     }
 
     /// Gives a process to the nodes that have only an image.
