@@ -19,6 +19,8 @@ use crate::network::{Channel, Namespace};
 
 /// With what the names of all our chains begin.
 const PREFIX: &str = "SPLITBRAIN";
+/// The chain that only counts packets. It lacks the prefix, because it outlasts the faults.
+const METER: &str = "METER";
 
 /// What is done to some packets. Each is a chain of its own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -244,6 +246,28 @@ impl Firewall {
         treatment: Treatment,
     ) -> Result<SortedMap<Ipv4Addr, Count>, FirewallError> {
         Ok(parse_counters(&self.saved(namespace)?, &treatment.chain()))
+    }
+
+    /// Counts the packets from `sources`, other than probes and ICMP errors, whether or not a fault drops them.
+    pub(crate) fn add_meter(&self, namespace: &Namespace, sources: &[Ipv4Addr]) -> Result<(), FirewallError> {
+        let ignored = Channel::ALL.map(|channel| format!("-p udp --dport {} -j RETURN", channel.port()));
+        let counted = sources.iter().map(|source| format!("-s {source}/32 ! -p icmp"));
+        let rules: String = ignored
+            .into_iter()
+            .chain(counted)
+            .map(|rule| format!("-A {METER} {rule}\n"))
+            .collect();
+        self.transact(
+            Some(namespace),
+            "mangle",
+            &format!(":{METER} - [0:0]\n{rules}-I PREROUTING 1 -j {METER}\n"),
+        )
+    }
+
+    /// How many packets the [meter](Self::add_meter) has counted.
+    pub(crate) fn metered(&self, namespace: &Namespace) -> Result<u64, FirewallError> {
+        let counts = parse_counters(&self.saved(Some(namespace))?, METER);
+        Ok(counts.values().map(|count| count.seen).sum())
     }
 
     /// Whether any chain of ours is there, in any table, or anything that refers to one.

@@ -71,6 +71,12 @@ impl Aim {
         if self.set != NodeSet::All {
             let members = arena.members();
             candidates.retain(|node| members.contains(node));
+            // As below, a minority of fewer than three nodes is one node.
+            let completed = all
+                .iter()
+                .filter(|node| arena.nodes.has_completed(**node))
+                .count();
+            count = (count - completed).max(count.min(3));
         }
         if let (NodeSet::Minority | NodeSet::Majority, Some(voters)) = (self.set, arena.membership.voters()) {
             // Of what they are a part changes with the members. Where one of three has left, two have no minority: then it is

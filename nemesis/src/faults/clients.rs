@@ -50,14 +50,17 @@ impl Clients {
 }
 
 impl Fault for Clients {
-    fn set_up(&mut self, _arena: Arena<'_>) -> Result<(), FaultError> {
-        Ok(Firewall::find().map(|_| ())?)
+    fn set_up(&mut self, arena: Arena<'_>) -> Result<(), FaultError> {
+        Ok(arena.network.count_client_packets()?)
     }
 
     fn start(&mut self, arena: Arena<'_>) -> Result<Vec<Node>, FaultError> {
         let mut rng = rng::from_seed(self.scheduled.seed);
         // Who is cut off from the other nodes keeps its clients: they are the ones that hear what it says.
         let mut members = arena.members();
+        if self.scheduled.nodes.is_empty() {
+            leave_alone(&arena.network.nodes_without_clients()?, &mut members);
+        }
         leave_alone(arena.cut_off, &mut members);
         self.nodes = without_clients(&self.scheduled.nodes, &members, &mut rng);
         let plan = self

@@ -90,12 +90,13 @@ pub struct Arena<'a> {
 }
 
 impl Arena<'_> {
-    /// The nodes that belong to the cluster just now: neither those that could join it, nor those that have left. What
-    /// strikes none of these tests nothing.
+    /// The nodes that belong to the cluster just now: not those that could join it, have left or have completed. A fault
+    /// that affects none of these tests nothing.
     pub(crate) fn members(&self) -> Vec<Node> {
         let (can_change, members) = (self.membership.can_change(), self.membership.in_force().members);
         let mut nodes = self.nodes.nodes();
         nodes.retain(|node| !can_change.contains(node) || members.contains(node));
+        nodes.retain(|node| !self.nodes.has_completed(*node));
         nodes
     }
 }

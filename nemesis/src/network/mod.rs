@@ -13,6 +13,7 @@
 //! every way.
 
 mod blocked;
+mod client_links;
 pub mod ear;
 mod links;
 pub(crate) mod loopback;
@@ -33,6 +34,7 @@ use crate::events::Events;
 use crate::impair::Impairer;
 use crate::node::Node;
 use blocked::BlockedLinks;
+use client_links::ClientLinks;
 use probe::Probes;
 
 /// The greatest number of nodes. Every node knows every other's hardware address, so the work of building the
@@ -86,6 +88,7 @@ pub enum NetworkError {
 pub struct Network {
     nodes: Vec<Node>,
     workloads: Vec<Node>,
+    client_links: ClientLinks,
     namespaces: Vec<Namespace>,
     probes: Arc<[Probes]>,
     impairers: Arc<[Impairer]>,
@@ -131,6 +134,7 @@ impl Network {
             impairers: Arc::new([]),
             nodes,
             workloads: Vec::new(),
+            client_links: ClientLinks::default(),
             namespaces,
             probes,
             blocked: Arc::default(),

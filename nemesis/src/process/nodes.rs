@@ -78,6 +78,11 @@ pub trait Nodes: Sync {
     /// The disk that its data folder is on, if it is one that can fail.
     fn disk(&self, node: Node) -> Option<Disk>;
 
+    /// Whether its programs have finished their work and exited, so that a fault would have no effect on it.
+    fn has_completed(&self, _node: Node) -> bool {
+        false
+    }
+
     /// Its log files.
     fn logs(&self, node: Node) -> Option<LogFiles>;
 
@@ -95,6 +100,7 @@ pub trait Nodes: Sync {
 #[derive(Debug)]
 pub struct NodeProcesses {
     processes: Vec<(Node, Mutex<NodeProcess>)>,
+    has_completed: fn(Node) -> bool,
 }
 
 impl NodeProcesses {
@@ -106,6 +112,16 @@ impl NodeProcesses {
                 .into_iter()
                 .map(|process| (process.node(), Mutex::new(process)))
                 .collect(),
+            has_completed: |_| false,
+        }
+    }
+
+    /// The same, with the function that implements [`Nodes::has_completed`].
+    #[must_use]
+    pub fn with_completion(self, has_completed: fn(Node) -> bool) -> Self {
+        Self {
+            has_completed,
+            ..self
         }
     }
 
@@ -187,6 +203,10 @@ impl NodeProcesses {
 }
 
 impl Nodes for NodeProcesses {
+    fn has_completed(&self, node: Node) -> bool {
+        (self.has_completed)(node)
+    }
+
     fn nodes(&self) -> Vec<Node> {
         self.processes.iter().map(|(node, _)| *node).collect()
     }

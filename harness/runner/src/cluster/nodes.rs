@@ -21,7 +21,7 @@ use splitbrain_systems::{
     CLIENT_PORT, Clocks, NodeAddrs, NodePlan, NodeSpec, Phase, Plan, Site, System, SystemFile, Task,
 };
 
-use super::{container, exec, host_names, maelstrom, restarts, sdk, supervisor};
+use super::{container, exec, host_names, maelstrom, reach, restarts, sdk, supervisor};
 use crate::config::catalog;
 use crate::config::test_file::Test;
 use crate::config::upgrade::{check_programs, upgraded};
@@ -91,6 +91,11 @@ impl Cluster {
         });
         let network =
             network.with_workloads(workloads.transpose()?.into_iter().flatten().map(Node).collect());
+        let polled = match test.is_driverless() {
+            true => Vec::new(),
+            false => Node::range(count - file.map_or(0, |file| file.group_nodes(true))),
+        };
+        let network = network.with_clients(&reach::nodes_with_clients(test), &polled);
         let all = Node::range(count + file.map_or(0, |file| file.group_nodes(false)));
         // A file system of our own costs time: where no fault needs it, the nodes use the host's.
         let needs_disks = test.schedule.needs(Facility::Disks);
@@ -219,16 +224,17 @@ impl Cluster {
         Ok(Self {
             network,
             exempt: NodeProcesses::new(processes.split_off(count.into())),
-            processes: NodeProcesses::new(processes),
+            // Without a driver, nothing shows that the node that exited was not the server, so faults do not avoid it.
+            processes: NodeProcesses::new(processes).with_completion(match test.is_driverless() {
+                true => |_| false,
+                false => |node| supervisor::has_completed(NodeId(node.0)),
+            }),
             driver,
             set_up,
             hosts,
             plans,
             tests,
-            with_clients: match test.is_driverless() {
-                true => 0,
-                false => addrs.len() - usize::from(file.map_or(0, |file| file.group_nodes(true))),
-            },
+            with_clients: polled.len(),
             disks: Mutex::new(disks),
             data: Node::range(count).into_iter().map(data_of).collect(),
             addrs,

@@ -68,6 +68,15 @@ pub(crate) fn has_completed(node: NodeId) -> bool {
     state_dir(node).join(COMPLETED).exists()
 }
 
+/// How long ago that happened.
+pub(super) fn completed_since(node: NodeId) -> Option<Duration> {
+    let modified = fs::metadata(state_dir(node).join(COMPLETED))
+        .ok()?
+        .modified()
+        .ok()?;
+    Some(modified.elapsed().unwrap_or_default())
+}
+
 /// The files of the test templates in the container of a node that is ready.
 pub(crate) fn template_files(node: NodeId) -> Vec<PathBuf> {
     let text = fs::read_to_string(state_dir(node).join(TEMPLATES)).unwrap_or_default();

@@ -30,7 +30,7 @@ use crate::report::write;
 use crate::store::RunFolder;
 use crate::verdict::decision::{self, Stakes};
 use crate::verdict::evidence::{self, CLIENTS_MOVED, FAILOVER, Observed};
-use crate::verdict::suite;
+use crate::verdict::{reach, suite};
 
 /// Checks what was recorded and writes the files of the run. Errors in writing are returned beside the results: they keep a run
 /// from passing, but hide no violation. `dropped` describes the logs and data that exceeded their limits.
@@ -118,6 +118,12 @@ pub(super) fn conclude(
             advice,
         )
     }));
+    evidence.extend(
+        after
+            .reach
+            .iter()
+            .flat_map(|it| reach::conditions(test, it, &faults)),
+    );
     // Without the history, nothing is known about the clients.
     evidence.retain(|condition| {
         examined.shortage.is_none() && !test.is_driverless() || !condition.name.starts_with("served")

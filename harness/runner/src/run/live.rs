@@ -19,6 +19,7 @@ use crate::cluster::crashes::Symptoms;
 use crate::cluster::host_load::CpuWait;
 use crate::cluster::membership::{self, Roster};
 use crate::cluster::nodes::Cluster;
+use crate::cluster::reach::Reach;
 use crate::cluster::recovery::{Limits, Recovery, recover};
 use crate::cluster::replicas::{Comparison, LastReads};
 use crate::cluster::restarts::STABLE_AFTER;
@@ -115,6 +116,8 @@ pub(super) struct Aftermath {
     pub(super) failovers: Option<Vec<Change>>,
     /// Whether the cluster recovered in the end; none if that was not awaited.
     pub(super) recovery: Option<Recovery>,
+    /// What the faults could reach; none if the load did not run to its end.
+    pub(super) reach: Option<Reach>,
     /// The nodes that a fault had to keep down.
     pub(super) kept_down: Vec<Node>,
     /// What the final reads failed to read, a sentence each; none if they were not tried.
@@ -155,6 +158,7 @@ impl Stage<'_> {
             notes: Vec::new(),
             failovers: None,
             recovery: None,
+            reach: None,
             kept_down: Vec::new(),
             final_reads: None,
             unread: None,
@@ -281,6 +285,10 @@ impl Stage<'_> {
         if is_whole(after) {
             let start_up = Duration::from_nanos(start_ns - after.cluster_start_ns);
             after.recovery = self.await_recovery(view, &load, start_up).await;
+            match Reach::observe(&self.cluster, clock.now_ns()) {
+                Ok(reach) => after.reach = Some(reach),
+                Err(failure) => after.troubles.push(failure.to_string()),
+            }
         }
         after.load_end_ns = clock.now_ns();
         if !self.test.is_driverless() {

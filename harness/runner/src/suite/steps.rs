@@ -373,21 +373,9 @@ impl Steps<'_> {
         if let Some(doubt) = doubt {
             ledger.doubt(doubt.to_owned());
         }
-        let targets = cluster
-            .all_nodes()
-            .into_iter()
-            .filter(|node| cluster.has_faults(*node));
-        let (exited, running): (Vec<_>, Vec<_>) =
-            targets.partition(|node| supervisor::has_completed(NodeId(node.0)));
-        if running.is_empty() {
+        let mut targets = cluster.network().nodes().iter();
+        if targets.all(|node| supervisor::has_completed(NodeId(node.0))) {
             ledger.doubt("every service that is subject to faults has exited".to_owned());
-        }
-        for node in exited {
-            let note = format!(
-                "faults on {} had no effect after it exited; exempt it from faults",
-                cluster.label(node)
-            );
-            ledger.outcome.notes.push(note);
         }
     }
 

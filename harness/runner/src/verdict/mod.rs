@@ -3,4 +3,5 @@
 pub mod decision;
 pub(crate) mod early;
 pub mod evidence;
+pub(crate) mod reach;
 pub(crate) mod suite;

@@ -3,7 +3,7 @@
 use splitbrain_reports::assertions::Status;
 
 use super::containers::{build, expect, write_script};
-use crate::support::{Workspace, assert_contains};
+use crate::support::{Workspace, assert_contains, schedule};
 
 const RUN: &str = "--schedule faults.toml --time-limit 4s --junit junit.xml";
 /// A shell function that reports an assertion, given its type, its message, its condition, and whether it is a hit.
@@ -374,6 +374,51 @@ fn network_faults_reach_the_workload_unless_it_is_exempt() {
             &connecting_suite(fault, settings),
             &format!("run compose.yaml {RUN}"),
             code,
+        );
+    }
+}
+
+#[test]
+fn a_cut_of_a_link_that_no_client_uses_does_not_count() {
+    let run = format!("run compose.yaml {RUN}");
+    let workspace = connecting_suite("cut clients 300ms 1s", "exempt: [load]");
+    assert_contains(&expect(&workspace, &run, 3), &["no client used"]);
+    let workspace = connecting_suite("cut clients 300ms 1s n1", "");
+    write_script(
+        &workspace,
+        "main/serial_driver_connect",
+        "timeout 1 bash -c ': </dev/tcp/a/80' || sleep 0.1",
+    );
+    expect(&workspace, &run, 0);
+    workspace.write("faults.toml", &schedule(&["cut clients 300ms 1s n2"]));
+    assert_contains(&expect(&workspace, &run, 3), &["no client used n2"]);
+}
+
+#[test]
+fn a_fault_of_a_node_that_has_exited_does_not_count() {
+    let file = r#"
+        name = "plain"
+        nodes = 3
+        forbidden-logs = ["panic"]
+        process = [
+            { if = "index < 2", may-exit = true, ready.log = "up", command = ["sh", "-c", "[ -e stop ] || { : >stop; echo up; exec sleep 1000; }"] },
+            { if = "index == 2", oneshot = true, command = ["true"] },
+        ]"#;
+    for (fault, code, text) in [
+        ("pause one 300ms 1s n1", 0, "pass"),
+        ("pause one 300ms 1s n3", 3, "no effect, because n3 had exited"),
+        ("partition one 300ms 1s n3", 3, "no effect, because n3 had exited"),
+        ("kill one 300ms 1s n1", 3, "n1 exited after the faults began"),
+    ] {
+        let workspace = Workspace::with_faults(&[fault]);
+        workspace.write("system.toml", file);
+        assert_contains(
+            &expect(
+                &workspace,
+                "run system.toml --schedule faults.toml --time-limit 1s",
+                code,
+            ),
+            &[text],
         );
     }
 }

@@ -1,0 +1,53 @@
+//! What the faults of a run could reach. `verdict/reach.rs` decides whether they did.
+
+use splitbrain_consensus::NodeId;
+use splitbrain_nemesis::node::Node;
+
+use super::nodes::Cluster;
+use super::supervisor;
+use crate::config::test_file::Test;
+use crate::failure::{Result, host};
+
+/// The state of a cluster at the end of the load.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Reach {
+    /// The nodes that are subject to faults and whose programs exited for good, each with the time on the history's clock.
+    pub(crate) exits_ns: Vec<(Node, u64)>,
+    /// The nodes that no client used.
+    pub(crate) without_clients: Vec<Node>,
+    /// Whether network faults also affect a node that runs clients.
+    pub(crate) has_workloads: bool,
+}
+
+impl Reach {
+    pub(crate) fn observe(cluster: &Cluster, now_ns: u64) -> Result<Self> {
+        let network = cluster.network();
+        let exit = |node: &Node| {
+            let age = supervisor::completed_since(NodeId(node.0))?;
+            Some((*node, now_ns.saturating_sub(age.as_nanos() as u64)))
+        };
+        let without_clients = network.nodes_without_clients();
+        Ok(Self {
+            exits_ns: network.nodes().iter().filter_map(exit).collect(),
+            without_clients: without_clients
+                .map_err(|error| host("counting the packets of clients", &error))?,
+            has_workloads: !network.workloads().is_empty(),
+        })
+    }
+}
+
+/// The nodes to which the driver's clients send requests.
+pub(super) fn nodes_with_clients(test: &Test) -> Vec<Node> {
+    let (layout, mut nodes) = (test.layout(), Vec::new());
+    if test.is_driverless() {
+        return nodes;
+    }
+    for place in test.placements() {
+        let indexes = match test.move_every {
+            Some(_) => layout.nodes_asked(place.read_mode),
+            None => place.node..place.node + 1,
+        };
+        nodes.extend(indexes.map(|index| Node(index as u16 + 1)));
+    }
+    nodes
+}
