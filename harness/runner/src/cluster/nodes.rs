@@ -249,8 +249,14 @@ impl Cluster {
     ///
     /// # Errors
     /// [`Failure::Host`] if a disk does not.
-    pub(crate) fn settle(&self, system: &dyn System) -> Result<()> {
+    pub(crate) fn settle(&self, system: &dyn System, start_time: Duration) -> Result<()> {
         let disks = self.disks.lock().unwrap_or_else(PoisonError::into_inner);
+        for (plan, at) in self.plans.iter().zip(&self.addrs).take(disks.len()) {
+            if plan.container.is_some() {
+                container::layer::watch(at.id, start_time)
+                    .map_err(|error| host("watching a container", &error))?;
+            }
+        }
         let mut disks = disks.iter().filter(|_| !system.is_bundled());
         disks
             .try_for_each(|(mount, _)| mount.disk().settle())

@@ -1,8 +1,11 @@
 //! What the faults of a run could reach. `verdict/reach.rs` decides whether they did.
 
+use std::path::PathBuf;
+
 use splitbrain_consensus::NodeId;
 use splitbrain_nemesis::node::Node;
 
+use super::container::layer;
 use super::nodes::Cluster;
 use super::supervisor;
 use crate::config::test_file::Test;
@@ -17,6 +20,8 @@ pub(crate) struct Reach {
     pub(crate) without_clients: Vec<Node>,
     /// Whether network faults also affect a node that runs clients.
     pub(crate) has_workloads: bool,
+    /// The files that containers wrote outside their disks: the node, the path in its container, and that in the sandbox.
+    pub(crate) off_disk: Vec<(Node, PathBuf, PathBuf)>,
 }
 
 impl Reach {
@@ -27,7 +32,14 @@ impl Reach {
             Some((*node, now_ns.saturating_sub(age.as_nanos() as u64)))
         };
         let without_clients = network.nodes_without_clients();
+        let mut off_disk = Vec::new();
+        for node in network.nodes() {
+            let files = layer::written(NodeId(node.0))
+                .map_err(|error| host("listing the files of a container", &error))?;
+            off_disk.extend(files.into_iter().map(|(path, file)| (*node, path, file)));
+        }
         Ok(Self {
+            off_disk,
             exits_ns: network.nodes().iter().filter_map(exit).collect(),
             without_clients: without_clients
                 .map_err(|error| host("counting the packets of clients", &error))?,

@@ -9,7 +9,6 @@ use std::time::Duration;
 use splitbrain_nemesis::conductor::{ConductError, Conducted, Held, Hold, StopRequest, conduct_holding};
 use splitbrain_nemesis::faults::Arena;
 use splitbrain_nemesis::schedule::Schedule;
-use splitbrain_systems::SystemFile;
 
 use super::actions::Administrator;
 use super::control::Applying;
@@ -90,13 +89,7 @@ impl Context {
         if self.test.writes_avoid_faults {
             self.load.avoided.get_or_init(|| Arc::clone(&self.log));
         }
-        if self.test.sights
-            || self
-                .test
-                .own_system
-                .as_ref()
-                .is_some_and(SystemFile::has_containers)
-        {
+        if self.test.sights || self.test.own_system.is_some() {
             events.record_files();
         }
         let mut schedule = self.test.schedule.clone();

@@ -96,12 +96,7 @@ pub(super) fn conclude(
             .filter(|error| !troubles.contains(error)),
     );
     let mut evidence = conditions(test, recorded, history, &faults)?;
-    evidence.extend(suite::conditions(
-        test,
-        &after.suite,
-        &faults,
-        &recorded.file_events,
-    ));
+    evidence.extend(suite::conditions(test, &after.suite, &faults));
     evidence.extend(test.availability.map(|required| {
         let doubt = served.doubt(required);
         evidence::condition("availability-tested", "enough requests succeeded without waiting for a fault to end", doubt.as_slice(), || {
@@ -122,7 +117,7 @@ pub(super) fn conclude(
         after
             .reach
             .iter()
-            .flat_map(|it| reach::conditions(test, it, &faults)),
+            .flat_map(|it| reach::conditions(test, it, &faults, &recorded.file_events)),
     );
     // Without the history, nothing is known about the clients.
     evidence.retain(|condition| {

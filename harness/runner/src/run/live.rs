@@ -222,7 +222,8 @@ impl Stage<'_> {
         if !self.run_first_commands().await? {
             return Ok(());
         }
-        self.cluster.settle(self.system)?;
+        let start_time = Duration::from_nanos(self.pen.clock().now_ns() - after.cluster_start_ns);
+        self.cluster.settle(self.system, start_time)?;
         self.suite.iter().for_each(|suite| suite.order(Step::Load));
         let clock = self.pen.clock();
         // Before the clients: no request may come before the load has begun.

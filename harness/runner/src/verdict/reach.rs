@@ -1,15 +1,18 @@
 //! Whether each fault reached something that the test depends on. The nemesis confirms only that it was injected.
 
+use splitbrain_nemesis::events::FileEvent;
+use splitbrain_nemesis::facility::Facility;
 use splitbrain_nemesis::grudge::CutShape;
 use splitbrain_nemesis::node::{Node, names};
-use splitbrain_nemesis::schedule::{FaultVariant, ScheduledFault};
+use splitbrain_nemesis::schedule::{FaultVariant, FileOp, ScheduledFault};
 use splitbrain_reports::results::{Condition, Fault};
 
 use super::evidence::condition;
+use crate::cluster::container::{self, layer};
 use crate::cluster::reach::Reach;
 use crate::config::test_file::Test;
 
-/// How many faults a condition lists.
+/// How many faults or files a condition lists.
 const LISTED_MAX: usize = 3;
 
 /// A fault as it was scheduled and injected.
@@ -51,7 +54,12 @@ impl Injected<'_> {
 }
 
 /// The conditions that are not met.
-pub(crate) fn conditions(test: &Test, reach: &Reach, faults: &[Fault]) -> Vec<Condition> {
+pub(crate) fn conditions(
+    test: &Test,
+    reach: &Reach,
+    faults: &[Fault],
+    files: &[FileEvent],
+) -> Vec<Condition> {
     let injected = |fault: &Fault| {
         let events = &test.schedule.events;
         let by_index = events.get(fault.id as usize).filter(|it| it.id == fault.id);
@@ -63,7 +71,11 @@ pub(crate) fn conditions(test: &Test, reach: &Reach, faults: &[Fault]) -> Vec<Co
     };
     let faults: Vec<Injected<'_>> = faults.iter().filter_map(injected).collect();
     let all = Node::range(test.all_nodes().len() as u16);
-    let conditions = [running(&faults, &all, reach), client_links(&faults, reach)];
+    let conditions = [
+        running(&faults, &all, reach),
+        client_links(&faults, reach),
+        disks(test, &faults, reach, files),
+    ];
     conditions
         .into_iter()
         .filter(|condition| !condition.met)
@@ -125,4 +137,83 @@ fn client_links(faults: &[Injected<'_>], reach: &Reach) -> Condition {
     condition("client-links-used", "", &problems, || {
         "omit cut:clients, or target a node with clients; the clients in an exempt service count only if `workload-groups` lists it".to_owned()
     })
+}
+
+/// Built-in systems are known to use their data directories.
+fn disks(test: &Test, faults: &[Injected<'_>], reach: &Reach, files: &[FileEvent]) -> Condition {
+    let is_of_disks =
+        |fault: &&Injected<'_>| fault.scheduled.variant.kind().needs().contains(&Facility::Disks);
+    let faults: Vec<&Injected<'_>> = faults.iter().filter(is_of_disks).collect();
+    let has_containers = test.own_system.as_ref().is_some_and(|file| file.has_containers());
+    let problems = match test.own_system.is_some() && !faults.is_empty() {
+        true => disk_problems(test, &faults, reach, files, has_containers),
+        false => Vec::new(),
+    };
+    condition("data-on-disk", "", &problems, || {
+        match has_containers {
+        true => "give each service a volume of its own at every directory with data, and a tmpfs for temporary files".to_owned(),
+        false => "make the server keep its files in its data directory, or omit the disk faults".to_owned(),
+    }
+    })
+}
+
+fn disk_problems(
+    test: &Test,
+    faults: &[&Injected<'_>],
+    reach: &Reach,
+    files: &[FileEvent],
+    has_containers: bool,
+) -> Vec<String> {
+    if has_containers && container::without_volumes(test).1 {
+        return vec![
+            "no container has a volume of its own, so disk faults cannot affect its data".to_owned(),
+        ];
+    }
+    if !files
+        .iter()
+        .any(|event| event.node.index() < test.layout().voters)
+    {
+        let what = if has_containers {
+            "no container wrote to its volumes"
+        } else {
+            "no node wrote to its data directory"
+        };
+        return vec![format!("{what}, so the disk faults affected no data")];
+    }
+    let has_written = |node: &Node| files.iter().any(|event| event.node == *node);
+    let mut problems = Vec::new();
+    for kind in test.schedule.kinds() {
+        let mut of_kind = faults
+            .iter()
+            .filter(|fault| fault.scheduled.variant.kind() == kind)
+            .peekable();
+        if of_kind.peek().is_some() && !of_kind.any(|fault| fault.targets.iter().any(has_written)) {
+            problems.push(format!("no {kind} fault targeted a node that wrote to its disk"));
+        }
+    }
+    for node in Node::range(test.all_nodes().len() as u16) {
+        if !faults.iter().any(|fault| fault.targets.contains(&node)) {
+            continue;
+        }
+        let data = reach
+            .off_disk
+            .iter()
+            .filter(|(of, path, file)| *of == node && !layer::is_diagnostic(path, file));
+        let paths: Vec<String> = data
+            .take(LISTED_MAX)
+            .map(|(_, path, _)| path.display().to_string())
+            .collect();
+        let has_synced = files
+            .iter()
+            .any(|event| event.node == node && event.op == FileOp::Fsync);
+        if !paths.is_empty() {
+            problems.push(format!(
+                "{node} wrote {} outside its volumes, where disk faults have no effect",
+                paths.join(", ")
+            ));
+        } else if has_written(&node) && !has_synced && container::shares_volumes(test, node.index()) {
+            problems.push(format!("{node} synced nothing on its own volumes, so its data may be on a shared one, where disk faults have no effect"));
+        }
+    }
+    problems
 }

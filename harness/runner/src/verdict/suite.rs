@@ -1,13 +1,9 @@
 //! What a test suite contributes to the verdict.
 
-use splitbrain_nemesis::events::FileEvent;
-use splitbrain_nemesis::facility::Facility;
 use splitbrain_reports::assertions::{Assertion, SATISFIED, Status};
 use splitbrain_reports::results::{Claim, ClaimVerdict, Condition, Fault, LatencyMs, StalenessFigures};
-use splitbrain_systems::SystemFile;
 
 use super::evidence::{SUITE, condition};
-use crate::cluster::container;
 use crate::config::test_file::Test;
 use crate::suite::Outcome;
 
@@ -91,12 +87,7 @@ fn could_have_failed(assertion: &Assertion) -> bool {
 }
 
 /// The conditions for a pass.
-pub(crate) fn conditions(
-    test: &Test,
-    suite: &Outcome,
-    faults: &[Fault],
-    files: &[FileEvent],
-) -> Vec<Condition> {
+pub(crate) fn conditions(test: &Test, suite: &Outcome, faults: &[Fault]) -> Vec<Condition> {
     let mut problems = suite.doubts.clone();
     // An `unreachable` assertion passes even if its program does nothing.
     let was_evaluated = |assertion: &Assertion| {
@@ -136,21 +127,6 @@ pub(crate) fn conditions(
             problem.as_slice(),
             advice,
         ));
-    }
-    if test.schedule.needs(Facility::Disks)
-        && test.own_system.as_ref().is_some_and(SystemFile::has_containers)
-    {
-        let is_written = files
-            .iter()
-            .any(|event| event.node.index() < test.layout().voters);
-        let problem = match container::without_volumes(test).1 {
-            true => Some("no container has a volume of its own, so disk faults cannot affect its data"),
-            false => (!is_written)
-                .then_some("no container wrote to its volumes, so the disk faults affected no data"),
-        };
-        let advice = || "give each service a volume at its data directory".to_owned();
-        conditions
-            .extend(problem.map(|problem| condition("data-on-disk", "", &[problem.to_owned()], advice)));
     }
     conditions
 }

@@ -228,6 +228,33 @@ x-splitbrain:
 }
 
 #[test]
+#[ignore = "needs /dev/fuse; run make test-systems"]
+fn data_outside_the_volumes_is_not_tested_by_disk_faults() {
+    let workspace = Workspace::with_faults(&["power all 1500ms 2s"]);
+    build(&workspace, "box", IDLE, "");
+    for (data, code) in [("/data/rows", 0), ("/tmp/rows", 3), ("/tmp/wal.log", 3)] {
+        let server = format!(
+            "cat {data}; echo >/tmp/config; while sleep 0.05; do for file in {data} /data/own /tmp/debug.log /tmp/db.pid; do echo >>$$file; done; done"
+        );
+        let file = format!(
+            "services: {{ db: {{ image: box, volumes: [/data], command: [sh, -c, '{server}'], healthcheck: {{ test: test -e /tmp/db.pid }} }} }}\n\
+             x-splitbrain: {{ forbidden-logs: [panic] }}"
+        );
+        workspace.write("compose.yaml", &file);
+        let output = expect(
+            &workspace,
+            "run compose.yaml --schedule faults.toml --time-limit 2s",
+            code,
+        );
+        assert_eq!(
+            output.contains(&format!("n1 wrote {data} outside")),
+            code == 3,
+            "{output}"
+        );
+    }
+}
+
+#[test]
 fn a_name_is_pulled_once_through_an_engine() {
     let workspace = Workspace::new();
     build(&workspace, "box", IDLE, "");

@@ -22,7 +22,7 @@ use nix::unistd::{ForkResult, chdir, dup2_stderr, dup2_stdout, fork, pause, pivo
 use splitbrain_systems::NodePlan;
 
 use super::user::User;
-use super::{Runtime, runtime_file, volumes};
+use super::{Runtime, layer, runtime_file, volumes};
 use crate::cluster::sdk;
 use crate::fetch::image::paths::resolve;
 
@@ -56,6 +56,7 @@ pub(in crate::cluster) fn enter(
     is_upgraded: bool,
 ) -> io::Result<Entered> {
     let runtime: Runtime = serde_json::from_slice(&fs::read(state.join(runtime_file(is_upgraded)))?)?;
+    layer::note_start(state)?;
     let (root, pipes) = (Root(&runtime.root), [io::pipe()?, io::pipe()?]);
     for (_, writer) in &pipes {
         fchmod(writer, Mode::from_bits_truncate(0o666))?;

@@ -6,6 +6,7 @@
 //! never reach the host.
 
 mod enter;
+pub(crate) mod layer;
 mod prepare;
 mod user;
 mod volumes;
@@ -16,7 +17,7 @@ use serde::{Deserialize, Serialize};
 
 pub(super) use enter::{Entered, enter};
 pub(super) use prepare::{DATA, prepare};
-pub(crate) use prepare::{describe, host_paths, provide, without_volumes};
+pub(crate) use prepare::{describe, host_paths, provide, shares_volumes, without_volumes};
 pub(crate) use user::has_all_ids;
 pub(super) use volumes::save;
 

@@ -142,6 +142,20 @@ pub(crate) fn without_volumes(test: &Test) -> (Vec<String>, bool) {
     (names, !is_used)
 }
 
+/// Whether a node that is subject to faults can write to a volume that is on no node's disk.
+pub(crate) fn shares_volumes(test: &Test, index: usize) -> bool {
+    let nodes = sample(test).unwrap_or_default();
+    let is_shared = |mount: &Mount| {
+        !mount.is_read_only
+            && mount
+                .source
+                .as_ref()
+                .is_some_and(|it| it.starts_with(volumes::SHARED))
+    };
+    index < nodes.len()
+        && mounts(&nodes, index, test.all_nodes().len()).is_ok_and(|mounts| mounts.iter().any(is_shared))
+}
+
 fn words(list: &Value) -> Vec<String> {
     let items = list.as_array().into_iter().flatten();
     items.filter_map(Value::as_str).map(str::to_owned).collect()

@@ -15,7 +15,7 @@ use super::{DATA, Mount};
 use crate::workload::mix_seed;
 
 /// The volumes that belong to no node.
-const SHARED: &str = "/run/volumes";
+pub(super) const SHARED: &str = "/run/volumes";
 /// The size limit of a copied directory. The copy is in memory.
 const COPY_MIB_MAX: u64 = 1 << 10;
 
