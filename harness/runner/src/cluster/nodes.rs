@@ -53,6 +53,8 @@ pub(crate) struct Cluster {
     driver: &'static dyn Driver,
     /// The commands to run when all nodes are ready, if supervisors start them.
     set_up: Option<Vec<Task>>,
+    /// How long the timing of health checks may delay the start.
+    pub(crate) health_wait: Duration,
     /// The variables of the templates of a system file.
     hosts: Option<Hosts>,
     /// The plans of the supervised nodes, and the test commands.
@@ -108,7 +110,7 @@ impl Cluster {
             false => folder.node(&node.to_string()).join(DATA),
         };
         let (mut driver, mut port, mut set_up) = (system.properties().driver, CLIENT_PORT, None);
-        let mut hosts = None;
+        let (mut hosts, mut health_wait) = (None, Duration::ZERO);
         let (mut plans, mut tests) = (Vec::new(), Vec::new());
         if let Some(file) = file.filter(|file| file.has_suite()) {
             tests = plan(file, test, folder, &data_of)?.tests;
@@ -119,7 +121,7 @@ impl Cluster {
         }
         if let Some(file) = file.filter(|file| file.client.is_some() || !file.processes.is_empty()) {
             let mut plan = plan(file, test, folder, &data_of)?;
-            container::prepare(&mut plan.nodes, count.into(), false)?;
+            health_wait = container::prepare(&mut plan.nodes, count.into(), false)?;
             host_names::publish(&all, &plan.nodes).map_err(|error| host("mounting /etc/hosts", &error))?;
             for (id, node) in (1..).map(NodeId).zip(&plan.nodes) {
                 supervisor::prepare(id, node).map_err(|error| host("preparing a node", &error))?;
@@ -231,6 +233,7 @@ impl Cluster {
             }),
             driver,
             set_up,
+            health_wait,
             hosts,
             plans,
             tests,

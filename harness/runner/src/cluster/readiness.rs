@@ -7,12 +7,15 @@ use std::path::PathBuf;
 use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 
+use serde::{Deserialize, Serialize};
 use splitbrain_systems::{NodePlan, Task};
 
 const CHECK_TIMEOUT: Duration = Duration::from_secs(1);
-/// A command is started at this interval at most, and is killed after the timeout.
+/// The [`Timing`] of a command that is no health check.
 const COMMAND_INTERVAL: Duration = Duration::from_millis(500);
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(15);
+/// Files give a huge number of retries to mean no limit.
+const RETRIES_AWAITED_MAX: u32 = 30;
 
 /// Makes the command that runs these words on the node, in the environment of a task.
 pub(super) type CommandOf<'a> = &'a dyn Fn(&Task, &[String]) -> io::Result<std::process::Command>;
@@ -66,26 +69,96 @@ fn http_status(mut stream: TcpStream, path: &str) -> io::Result<String> {
     Ok(String::from_utf8_lossy(&line[9..]).into_owned())
 }
 
-/// The last run of a readiness command, and when it was started.
-#[derive(Default)]
-pub(super) struct Probe(Option<(Child, Instant)>);
+/// When a readiness command runs.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(super) struct Timing {
+    /// The time before the first run, and between those within the start period.
+    pub(super) delay: Duration,
+    /// The time from the end of one later run to the next.
+    pub(super) interval: Duration,
+    /// When a run is killed, and fails.
+    pub(super) timeout: Duration,
+    /// How long failures do not count.
+    pub(super) start_period: Duration,
+    /// How many failures make the process unhealthy, if that ends the start of the cluster.
+    pub(super) retries: Option<u32>,
+}
 
-impl Probe {
-    fn has_succeeded(&mut self, task: &Task, command_of: CommandOf<'_>) -> io::Result<bool> {
-        if let Some((child, started)) = &mut self.0 {
-            match child.try_wait()? {
-                Some(status) if status.success() => return Ok(true),
-                Some(_) if started.elapsed() >= COMMAND_INTERVAL => {}
-                None if started.elapsed() >= COMMAND_TIMEOUT => return child.kill().map(|()| false),
-                _ => return Ok(false),
+impl Default for Timing {
+    fn default() -> Self {
+        Self {
+            delay: Duration::ZERO,
+            interval: COMMAND_INTERVAL,
+            timeout: COMMAND_TIMEOUT,
+            start_period: Duration::ZERO,
+            retries: None,
+        }
+    }
+}
+
+impl Timing {
+    /// How much the start timeout is extended for it.
+    pub(super) fn allowance(&self) -> Duration {
+        match self.delay.is_zero() {
+            true => Duration::ZERO,
+            false => {
+                self.start_period
+                    + self.delay.max(self.interval) * self.retries.unwrap_or(1).min(RETRIES_AWAITED_MAX)
             }
         }
-        let mut command = command_of(task, &task.ready.command)?;
-        let child = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn();
-        self.0 = Some((
-            child.map_err(|error| cannot_start(&task.ready.command[0], &error))?,
-            Instant::now(),
-        ));
+    }
+}
+
+/// The runs of a readiness command since the start of its process.
+pub(super) struct Probe {
+    timing: Timing,
+    began: Instant,
+    /// The current run, if any. `due` is its timeout, or else the time of the next.
+    child: Option<Child>,
+    due: Instant,
+    failures: u32,
+}
+
+impl Probe {
+    pub(super) fn new(timing: Timing) -> Self {
+        let began = Instant::now();
+        Self {
+            timing,
+            began,
+            child: None,
+            due: began + timing.delay,
+            failures: 0,
+        }
+    }
+
+    /// The number of failures, if it is as high as the timing allows.
+    pub(super) fn unhealthy_after(&self) -> Option<u32> {
+        self.timing.retries.filter(|retries| self.failures >= *retries)
+    }
+
+    fn has_succeeded(&mut self, task: &Task, command_of: CommandOf<'_>) -> io::Result<bool> {
+        let now = Instant::now();
+        match self.child.as_mut().map(Child::try_wait).transpose()? {
+            Some(Some(status)) if status.success() => return Ok(true),
+            Some(Some(_)) => {
+                let period_end = self.began + self.timing.start_period;
+                self.failures += u32::from(self.due - self.timing.timeout >= period_end);
+                let pause = if now < period_end {
+                    self.timing.delay
+                } else {
+                    self.timing.interval
+                };
+                (self.child, self.due) = (None, now + pause);
+            }
+            _ if now < self.due => {}
+            Some(None) => self.child.iter_mut().try_for_each(Child::kill)?,
+            None => {
+                let mut command = command_of(task, &task.ready.command)?;
+                let child = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn();
+                self.child = Some(child.map_err(|error| cannot_start(&task.ready.command[0], &error))?);
+                self.due = now + self.timing.timeout;
+            }
+        }
         Ok(false)
     }
 }

@@ -23,7 +23,7 @@ use splitbrain_consensus::NodeId;
 use splitbrain_systems::{Container, NodePlan, Ready, Task, state_dir};
 
 use super::container::{self, Entered};
-use super::readiness::{Output, Probe, cannot_start, failing_check};
+use super::readiness::{Output, Probe, Timing, cannot_start, failing_check};
 use super::restarts::{self, Attempt};
 use super::{exec, isolation, sdk};
 
@@ -34,6 +34,8 @@ const PENDING: &str = "pending";
 /// These two are named after the conditions of `depends-on`.
 const STARTED: &str = "started";
 const COMPLETED: &str = "completed";
+/// Why the health check of a node that another waits for has failed for good.
+const UNHEALTHY: &str = "unhealthy";
 const NOTES: &str = "notes";
 const TEMPLATES: &str = "templates";
 
@@ -61,6 +63,11 @@ pub(super) fn prepare_upgrade(node: NodeId, plan: &NodePlan) -> io::Result<()> {
 pub(crate) fn pending(node: NodeId) -> Option<String> {
     let pending = fs::read_to_string(state_dir(node).join(PENDING));
     Some(pending.unwrap_or_else(|_| "its start".to_owned())).filter(|pending| !pending.is_empty())
+}
+
+/// Why a node will not become healthy, if that is so.
+pub(crate) fn unhealthy(node: NodeId) -> Option<String> {
+    fs::read_to_string(state_dir(node).join(UNHEALTHY)).ok()
 }
 
 /// Whether all processes of a node have exited for good.
@@ -185,15 +192,22 @@ impl Supervisor<'_> {
                 continue;
             }
             output.skip();
-            let (child, mut probe) = (self.spawn(task)?, Probe::default());
+            let child = self.spawn(task)?;
+            let (mut probe, mut probed) = (self.probe(index, is_first), self.spawned);
             self.running.push((index, child, None));
             // Without a readiness check, only time shows that it can start with what a fault left behind.
             if task.repeats && !is_first && task.ready == Ready::default() {
-                self.attempts
-                    .insert(index, Attempt::new("a fault".to_owned(), Probe::default()));
+                self.attempts.insert(
+                    index,
+                    Attempt::new("a fault".to_owned(), self.probe(index, false)),
+                );
             }
             fs::write(self.dir.join(STARTED), "")?;
             while !self.completion(index).exists() {
+                // As in Docker, a restart resets the health check.
+                if std::mem::replace(&mut probed, self.spawned) != self.spawned {
+                    probe = self.probe(index, is_first);
+                }
                 let check = match task.oneshot {
                     true => Some("it has not completed".to_owned()),
                     false => {
@@ -203,6 +217,10 @@ impl Supervisor<'_> {
                     }
                 };
                 let Some(check) = check else { break };
+                if let Some(failures) = probe.unhealthy_after() {
+                    let reason = format!("{check}, and has used up its `retries` ({failures})");
+                    exec::write_atomically(&self.dir.join(UNHEALTHY), reason.as_bytes())?;
+                }
                 self.wait_for(&format!("the process `{}` to be ready: {check}", task.name))?;
                 if let Some(exited) = self.poll()? {
                     return Ok(exited);
@@ -224,6 +242,21 @@ impl Supervisor<'_> {
                 return Ok(exited);
             }
         }
+    }
+
+    /// Only the first start orders the nodes, so later ones need not wait for the intervals of a health check.
+    fn probe(&self, index: usize, is_first: bool) -> Probe {
+        let timing = self
+            .container
+            .as_ref()
+            .map_or_else(Timing::default, |container| container.health(index));
+        Probe::new(match is_first {
+            true => timing,
+            false => Timing {
+                timeout: timing.timeout,
+                ..Timing::default()
+            },
+        })
     }
 
     /// Forgets the attempts that have succeeded. Returns why another has not.
@@ -416,7 +449,7 @@ impl Supervisor<'_> {
                 }
                 Some(status) if task.repeats && status.signal().is_none() => {
                     self.attempts
-                        .insert(index, Attempt::new(status.to_string(), Probe::default()));
+                        .insert(index, Attempt::new(status.to_string(), self.probe(index, false)));
                     let waited = due.get_or_insert_with(Instant::now).elapsed();
                     if waited >= REPEAT_DELAY {
                         eprintln!("splitbrain: restarting `{}` after {status}", task.name);

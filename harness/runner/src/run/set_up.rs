@@ -5,7 +5,9 @@ use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use splitbrain_consensus::NodeId;
 use splitbrain_drivers::StatusError;
+use splitbrain_nemesis::node::Node;
 use splitbrain_systems::{System, Task};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
@@ -14,6 +16,7 @@ use super::live::{Stage, UNTOLD, ticks};
 use super::start_up::{REJECTION_LIMIT, check_driver, more_time};
 use crate::cluster::command::Logged;
 use crate::cluster::nodes::Cluster;
+use crate::cluster::supervisor;
 use crate::config::test_file::Test;
 use crate::failure::{Failure, Result};
 
@@ -92,7 +95,7 @@ impl SetUp<'_> {
     }
 
     async fn wait_until_ready(&self) -> Result<()> {
-        let began = Instant::now();
+        let (began, limit) = (Instant::now(), self.limit + self.cluster.health_wait);
         // A node that waits for another is not the cause.
         while let Some((node, what)) = self
             .cluster
@@ -100,11 +103,18 @@ impl SetUp<'_> {
             .iter()
             .min_by_key(|(_, what)| !what.starts_with("the "))
         {
+            let unhealthy = |node: Node| Some((node, supervisor::unhealthy(NodeId(node.0))?));
+            if let Some((node, reason)) = self.cluster.all_nodes().into_iter().find_map(unhealthy) {
+                return Err(Failure::host(format!(
+                    "{} is unhealthy, and another node depends on it: {reason}. Check its log; if it is only slow, raise `start_period` or `retries`",
+                    self.cluster.label(node)
+                )));
+            }
             let node = self.cluster.label(*node);
-            if began.elapsed() >= self.limit {
+            if began.elapsed() >= limit {
                 return Err(Failure::host(format!(
                     "after {} s, {node} still waits for {what}. Check its log, and `ready` in the system file. {}",
-                    self.limit.as_secs(),
+                    limit.as_secs(),
                     more_time(self.system)
                 )));
             }

@@ -3,6 +3,7 @@
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt as _;
 use std::process::Command;
+use std::time::{Duration, Instant};
 
 use nix::sys::signal::Signal;
 use splitbrain_reports::assertions::Status;
@@ -112,7 +113,7 @@ services:
   db:
     <<: *box
     command: sh -c 'sleep 0.1; echo db >>/shared/order; exec sleep 1000'
-    healthcheck: { test: grep db /shared/order }
+    healthcheck: { test: grep db /shared/order, interval: 100ms, retries: 500 }
     depends_on: { init: { condition: service_completed_successfully } }
     ports: ["80:80"]
   app:
@@ -134,6 +135,38 @@ x-splitbrain:
     );
     assert_eq!(shell(&workspace, "cat in/* out/*"), "original\noriginal\n");
     assert!(!workspace.path("absent").exists());
+}
+
+#[test]
+fn a_health_check_follows_its_timing() {
+    let workspace = Workspace::new();
+    build(&workspace, "box", IDLE, "");
+    let run = |check: &str, code| {
+        let file = format!(
+            "services: {{ db: {{ image: box, healthcheck: {{ {check} }} }}, app: {{ image: box, depends_on: {{ db: {{ condition: service_healthy }} }} }} }}\n\
+             x-splitbrain: {{ forbidden-logs: [panic], start-timeout: 20s }}"
+        );
+        workspace.write("compose.yaml", &file);
+        expect(&workspace, "run compose.yaml --time-limit 100ms", code)
+    };
+    let began = Instant::now();
+    assert!(!run("test: 'true', interval: 3s", 0).contains("ignored keys"));
+    assert!(began.elapsed() >= Duration::from_secs(3));
+    let third_succeeds = "test: 'echo >>/tmp/runs; test $$(grep -c ^ /tmp/runs) = 3', interval: 50ms";
+    run(&format!("{third_succeeds}, retries: 3"), 0);
+    assert_contains(
+        &run(&format!("{third_succeeds}, retries: 2"), 4),
+        &["(db) is unhealthy"],
+    );
+    run(
+        &format!("{third_succeeds}, retries: 1, start_period: 1m, start_interval: 50ms"),
+        0,
+    );
+    assert_contains(
+        &run("test: [CMD, sleep, '5'], interval: 50ms, timeout: 50ms", 4),
+        &["is unhealthy"],
+    );
+    assert_contains(&run("test: 'true', interval: soon", 2), &["1m30s"]);
 }
 
 #[test]

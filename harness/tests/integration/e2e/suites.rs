@@ -40,7 +40,7 @@ fn suite(faults: &[&str], commands: &[(&str, &str)]) -> Workspace {
     );
     let file = "
 services:
-  db: { image: db, volumes: ['shared:/shared'], healthcheck: { test: test -s /shared/starts } }
+  db: { image: db, volumes: ['shared:/shared'], healthcheck: { test: test -s /shared/starts, interval: 100ms, retries: 500 } }
   client: { image: client, volumes: ['shared:/shared'], depends_on: { db: { condition: service_healthy } } }
 volumes: { shared: }";
     workspace.write("compose.yaml", file);

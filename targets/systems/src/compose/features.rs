@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
+use super::node::HEALTH_OPTIONS;
 use super::{Project, SECTIONS, fields, is_true, list, text, texts};
 use crate::file::is_name;
 
@@ -112,7 +113,7 @@ impl Project {
             };
             within("", service, &["deploy", "healthcheck"]);
             within("deploy.", &service["deploy"], &[]);
-            within("healthcheck.", &service["healthcheck"], &[]);
+            within("healthcheck.", &service["healthcheck"], &HEALTH_OPTIONS);
             fields(&service["networks"])
                 .values()
                 .for_each(|it| within("networks.", it, &["aliases", "ipv4_address"]));

@@ -3,9 +3,14 @@
 use serde_json::Value;
 
 use super::{Object, Project, fields, is_true, list, text, texts};
-use crate::file::{ConfigFile, Container, NO_HEALTH_CHECK, Process, Setup, SystemFile, Volume, When};
+use crate::file::{
+    ConfigFile, Container, HEALTH_CHECK, NO_HEALTH_CHECK, Process, Setup, SystemFile, Volume, When,
+};
 
 const REPLICAS_MAX: usize = 100;
+/// The keys of `healthcheck` that set its timing.
+pub(super) const HEALTH_OPTIONS: [&str; 5] =
+    ["interval", "timeout", "retries", "start_period", "start_interval"];
 
 /// One replica of a service.
 pub(super) struct Node<'a> {
@@ -229,18 +234,7 @@ impl Project {
             .iter()
             .map(|(name, value)| (name.clone(), plain(value)))
             .collect();
-        process.ready.command = match list(&spec["healthcheck"]["test"]) {
-            _ if is_true(&spec["healthcheck"]["disable"]) => vec![NO_HEALTH_CHECK.to_owned()],
-            [kind, rest @ ..] if kind == "CMD" => words(rest),
-            [kind, rest @ ..] if kind == "CMD-SHELL" => {
-                words(&[&["/bin/sh".into(), "-c".into()], rest].concat())
-            }
-            [kind, ..] if kind == NO_HEALTH_CHECK => vec![NO_HEALTH_CHECK.to_owned()],
-            [] => Vec::new(),
-            _ => {
-                return Err("`healthcheck.test` is invalid; begin it with CMD, CMD-SHELL or NONE".to_owned());
-            }
-        };
+        process.ready.command = words(&health_check(&spec["healthcheck"])?);
         file.setup
             .extend(list(&spec["post_start"]).iter().map(|hook| Setup {
                 command: words(list(&hook["command"])),
@@ -255,6 +249,27 @@ impl Project {
         file.processes.push(process);
         Ok(())
     }
+}
+
+/// The readiness command for a `healthcheck`.
+fn health_check(check: &Value) -> Result<Vec<Value>, String> {
+    let test = list(&check["test"]);
+    if is_true(&check["disable"]) || test.first().is_some_and(|kind| kind == NO_HEALTH_CHECK) {
+        return Ok(vec![NO_HEALTH_CHECK.into()]);
+    }
+    if test
+        .first()
+        .is_some_and(|kind| kind != "CMD" && kind != "CMD-SHELL")
+    {
+        return Err("`healthcheck.test` is invalid; begin it with CMD, CMD-SHELL or NONE".to_owned());
+    }
+    let keys = HEALTH_OPTIONS.iter().filter(|key| !check[**key].is_null());
+    let options = keys.map(|key| format!("--{}={}", key.replace('_', "-"), text(&check[*key])).into());
+    let mut words: Vec<Value> = options.chain(test.iter().cloned()).collect();
+    if !words.is_empty() {
+        words.insert(0, HEALTH_CHECK.into());
+    }
+    Ok(words)
 }
 
 const COMPLETED: &str = "service_completed_successfully";

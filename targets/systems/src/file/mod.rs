@@ -33,8 +33,8 @@ pub(crate) use suite::WORKLOAD_GROUPS;
 pub use suite::{Phase, TestCommand};
 pub use system::register;
 pub use tables::{
-    ConfigFile, FileClient, FileReadMode, Group, Install, NO_HEALTH_CHECK, Process, Protocol, Ready, Setup,
-    Strings, When,
+    ConfigFile, FileClient, FileReadMode, Group, HEALTH_CHECK, Install, NO_HEALTH_CHECK, Process, Protocol,
+    Ready, Setup, Strings, When,
 };
 
 use crate::input_file::{self, CONFIG_MIB_MAX};

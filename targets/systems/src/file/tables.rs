@@ -145,6 +145,9 @@ pub struct Process {
 /// The readiness command that disables the health check of an image.
 pub const NO_HEALTH_CHECK: &str = "NONE";
 
+/// The first word of a container's readiness command that has the options and the timing of Docker's instruction.
+pub const HEALTH_CHECK: &str = "HEALTHCHECK";
+
 /// When a process is ready: all checks that are set must succeed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]

@@ -23,6 +23,7 @@ use splitbrain_systems::NodePlan;
 
 use super::user::User;
 use super::{Runtime, layer, runtime_file, volumes};
+use crate::cluster::readiness::Timing;
 use crate::cluster::sdk;
 use crate::fetch::image::paths::resolve;
 
@@ -317,6 +318,11 @@ fn make_read_only(point: &Path) -> io::Result<()> {
 impl Entered {
     pub(in crate::cluster) fn stop_signal(&self) -> i32 {
         self.runtime.stop_signal
+    }
+
+    /// The timing of the readiness command of the process with this index.
+    pub(in crate::cluster) fn health(&self, index: usize) -> Timing {
+        self.runtime.health[index]
     }
 
     /// Gives a command the container's user, directory, output and environment.

@@ -6,6 +6,7 @@
 //! never reach the host.
 
 mod enter;
+mod health;
 pub(crate) mod layer;
 mod prepare;
 mod user;
@@ -15,6 +16,7 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
+use super::readiness::Timing;
 pub(super) use enter::{Entered, enter};
 pub(super) use prepare::{DATA, prepare};
 pub(crate) use prepare::{describe, host_paths, provide, shares_volumes, without_volumes};
@@ -39,6 +41,8 @@ struct Runtime {
     workdir: PathBuf,
     env: Vec<(String, String)>,
     stop_signal: i32,
+    /// The timing of each process's readiness command at the first start.
+    health: Vec<Timing>,
     /// Outer mount points come first.
     mounts: Vec<Mount>,
 }

@@ -4,14 +4,16 @@ use std::fs::{self, Permissions};
 use std::io;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, lchown, symlink};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use nix::mount::{MsFlags, mount};
 use nix::sys::signal::Signal;
 use serde_json::Value;
 use splitbrain_consensus::NodeId;
-use splitbrain_systems::{Container, NO_HEALTH_CHECK, NodePlan, Site, Volume, state_dir};
+use splitbrain_systems::{Container, NodePlan, Site, Volume, state_dir};
 
-use super::{Mount, Runtime, runtime_file, user, volumes};
+use super::{Mount, Runtime, health, runtime_file, user, volumes};
+use crate::cluster::readiness::Timing;
 use crate::config::catalog;
 use crate::config::test_file::Test;
 use crate::failure::{Failure, Result};
@@ -55,7 +57,7 @@ pub(crate) fn provide(test: &Test) -> Result<()> {
         if let Some(container) = node.container.clone() {
             let checked = volumes::check(&node, &container);
             checked.map_err(|problem| Failure::Usage(format!("{}: {problem}", container.hostname)))?;
-            configure(&mut node, &container)?;
+            configure(&mut node, &container, false)?;
         }
     }
     Ok(())
@@ -156,7 +158,7 @@ pub(crate) fn shares_volumes(test: &Test, index: usize) -> bool {
         && mounts(&nodes, index, test.all_nodes().len()).is_ok_and(|mounts| mounts.iter().any(is_shared))
 }
 
-fn words(list: &Value) -> Vec<String> {
+pub(super) fn words(list: &Value) -> Vec<String> {
     let items = list.as_array().into_iter().flatten();
     items.filter_map(Value::as_str).map(str::to_owned).collect()
 }
@@ -179,7 +181,7 @@ fn signal(name: &str) -> Option<i32> {
 }
 
 /// Completes the processes of a node with the entrypoint, the command and the health check of its image.
-fn configure(node: &mut NodePlan, container: &Container) -> Result<Runtime> {
+fn configure(node: &mut NodePlan, container: &Container, is_awaited: bool) -> Result<Runtime> {
     let image = image_of(node, container)?;
     let invalid = |problem: String| Failure::Usage(format!("{}: {problem}", container.hostname));
     let setting = |own: &str, key: &str, default: &str| {
@@ -190,6 +192,7 @@ fn configure(node: &mut NodePlan, container: &Container) -> Result<Runtime> {
             .unwrap_or_default()
             .to_owned()
     };
+    let mut health = Vec::new();
     for task in &mut node.processes {
         if task.words.is_empty() && container.entrypoint.is_none() {
             task.words = words(&image.config["Cmd"]);
@@ -215,17 +218,9 @@ fn configure(node: &mut NodePlan, container: &Container) -> Result<Runtime> {
                 .unwrap_or_default()
                 .clone_into(&mut task.name);
         }
-        if task.ready.command == [NO_HEALTH_CHECK] {
-            task.ready.command.clear();
-        } else if task.ready == Default::default() {
-            task.ready.command = match words(&image.config["Healthcheck"]["Test"]).split_first() {
-                Some((kind, rest)) if kind == "CMD" => rest.to_vec(),
-                Some((kind, rest)) if kind == "CMD-SHELL" => {
-                    [&["/bin/sh".to_owned(), "-c".to_owned()], rest].concat()
-                }
-                _ => Vec::new(),
-            };
-        }
+        health.push(
+            health::resolve(&mut task.ready, &image.config["Healthcheck"], is_awaited).map_err(invalid)?,
+        );
     }
     let mut env = vec![
         ("PATH".to_owned(), PATH.to_owned()),
@@ -248,6 +243,7 @@ fn configure(node: &mut NodePlan, container: &Container) -> Result<Runtime> {
         user: setting(&container.user, "User", "0"),
         workdir: Path::new("/").join(setting(&container.workdir, "WorkingDir", "/")),
         env,
+        health,
         stop_signal: signal(&stop_signal).ok_or_else(|| {
             invalid(format!(
                 "`{stop_signal}` is not a signal; name one such as SIGINT"
@@ -259,18 +255,22 @@ fn configure(node: &mut NodePlan, container: &Container) -> Result<Runtime> {
 }
 
 /// Mounts the overlays, and stores each container's [`Runtime`]. The first `with_faults` nodes are subject to faults. As with Docker, an
-/// upgraded node has a new overlay and its old volumes.
+/// upgraded node has a new overlay and its old volumes. Returns how long the timing of the health checks may delay the start.
 pub(in crate::cluster) fn prepare(
     nodes: &mut [NodePlan],
     with_faults: usize,
     is_upgraded: bool,
-) -> Result<()> {
+) -> Result<Duration> {
+    let mut waits = vec![Duration::ZERO; nodes.len()];
     for (index, id) in (0..nodes.len()).zip((1..).map(NodeId)) {
         let Some(container) = nodes[index].container.clone() else {
             continue;
         };
         let image = image_of(&nodes[index], &container)?;
-        let mut runtime = configure(&mut nodes[index], &container)?;
+        let mut awaited = nodes.iter().flat_map(|node| &node.awaits);
+        let is_awaited = awaited.any(|(other, _, condition)| *other == index && condition == "healthy");
+        let mut runtime = configure(&mut nodes[index], &container, is_awaited)?;
+        waits[index] = runtime.health.iter().map(Timing::allowance).sum();
         runtime.mounts = mounts(nodes, index, with_faults)?;
         runtime.root = Path::new(OVERLAYS)
             .join(format!("{id}-{}", u8::from(is_upgraded)))
@@ -288,7 +288,13 @@ pub(in crate::cluster) fn prepare(
         };
         store().map_err(|error| crate::failure::host("preparing a container", &error))?;
     }
-    Ok(())
+    // The longest chain of dependencies.
+    let mut totals = waits.clone();
+    for index in (0..nodes.len()).flat_map(|_| 0..nodes.len()) {
+        let before = nodes[index].awaits.iter().map(|(other, ..)| totals[*other]).max();
+        totals[index] = waits[index] + before.unwrap_or_default();
+    }
+    Ok(totals.into_iter().max().unwrap_or_default())
 }
 
 fn mount_overlay(image: &Image, root: &Path) -> io::Result<()> {
