@@ -68,6 +68,31 @@ fn build_all(nodes: &[Node], namespaces: &[Namespace]) -> Result<(), NetworkErro
     Ok(())
 }
 
+/// Routes all other addresses of a namespace through the bridge.
+pub(super) fn add_default_route(namespace: &Namespace) -> Result<(), NetworkError> {
+    // A router reports that it has no route, whereas a host drops the packet and the sender waits. This only saves time.
+    let _ = std::fs::write(format!("/proc/sys/net/ipv4/conf/{BRIDGE}/forwarding"), "1");
+    let parts: [&[u8]; _] = [
+        // `rtmsg`: the family, prefix lengths and type of service, then the table, protocol, scope, type and flags.
+        &[libc::AF_INET as u8, 0, 0, 0],
+        &[
+            libc::RT_TABLE_MAIN,
+            libc::RTPROT_BOOT,
+            libc::RT_SCOPE_UNIVERSE,
+            libc::RTN_UNICAST,
+        ],
+        &[0; 4],
+        &attribute(libc::RTA_GATEWAY, &HARNESS_ADDRESS.octets()),
+    ];
+    let socket = namespace.run(|| netlink::open(SockProtocol::NetlinkRoute));
+    RouteSocket(socket.map_err(failed("opening netlink"))?).request(
+        "adding a route",
+        libc::RTM_NEWROUTE,
+        CREATE,
+        &parts,
+    )
+}
+
 /// A `NETLINK_ROUTE` socket.
 struct RouteSocket(OwnedFd);
 

@@ -160,6 +160,15 @@ impl Network {
         Self { workloads, ..self }
     }
 
+    /// Gives a node a default route through the harness, for programs that find their own address by it. The network namespace of
+    /// the sandbox has no other link, so the route leads nowhere.
+    ///
+    /// # Errors
+    /// If the kernel refuses it.
+    pub fn add_default_route(&self, node: Node) -> Result<(), NetworkError> {
+        links::add_default_route(self.namespace(node))
+    }
+
     /// The exempt nodes that run clients.
     #[must_use]
     pub fn workloads(&self) -> &[Node] {

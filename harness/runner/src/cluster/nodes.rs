@@ -122,6 +122,7 @@ impl Cluster {
         if let Some(file) = file.filter(|file| file.client.is_some() || !file.processes.is_empty()) {
             let mut plan = plan(file, test, folder, &data_of)?;
             health_wait = container::prepare(&mut plan.nodes, count.into(), false)?;
+            container::connect(&plan.nodes, &network)?;
             host_names::publish(&all, &plan.nodes).map_err(|error| host("mounting /etc/hosts", &error))?;
             for (id, node) in (1..).map(NodeId).zip(&plan.nodes) {
                 supervisor::prepare(id, node).map_err(|error| host("preparing a node", &error))?;

@@ -170,6 +170,32 @@ fn a_health_check_follows_its_timing() {
 }
 
 #[test]
+fn a_container_has_names_a_route_and_interfaces_of_its_own() {
+    let workspace = Workspace::new();
+    build(&workspace, "box", IDLE, "getent");
+    let file = r#"
+name: shop
+services:
+  db: { image: box, scale: 2, networks: { back: { aliases: [store] } } }
+  app: { image: box, user: app }
+networks: { back: }
+x-splitbrain:
+  test:
+    - { service: app, command: [sh, -c, 'test $$(getent -s dns hosts store.shop_back | grep -c 10.77) = 2'] }
+    - { service: app, command: [sh, -c, 'getent -s dns hosts 10.77.0.2 | grep db-1 && getent hosts app.shop_default'] }
+    - { service: app, command: [sh, -c, '! getent -s dns hosts absent'] }
+    - { service: app, command: [grep, '^eth0.00000000.FE004D0A', /proc/net/route] }
+    - { service: app, command: [sh, -c, 'cd /sys/class/net; test -e lo && ! test -e sb0 && grep 02:53:0a:4d:00:01 eth0/address'] }
+    - { name: the gateway has no other route, command: [sh, -c, 'test $$(grep -c ^ /proc/net/route) = 2 && grep ^sb0.00004D0A /proc/net/route'] }
+"#;
+    workspace.write("compose.yaml", file);
+    assert_contains(
+        &expect(&workspace, "run compose.yaml --time-limit 100ms", 0),
+        &["6 passed"],
+    );
+}
+
+#[test]
 fn a_link_of_a_container_does_not_lead_to_the_host_at_a_restart() {
     let workspace = Workspace::with_faults(&["kill one 200ms 500ms"]);
     build(&workspace, "box", IDLE, "ln");

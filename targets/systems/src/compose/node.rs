@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use super::{Object, Project, fields, is_true, list, text, texts};
 use crate::file::{
-    ConfigFile, Container, HEALTH_CHECK, NO_HEALTH_CHECK, Process, Setup, SystemFile, Volume, When,
+    ConfigFile, Container, HEALTH_CHECK, NO_HEALTH_CHECK, Process, Setup, SystemFile, Volume, When, is_name,
 };
 
 const REPLICAS_MAX: usize = 100;
@@ -136,6 +136,16 @@ impl Project {
         Ok(())
     }
 
+    /// The name that Compose gives to the network with this key.
+    fn network_name(&self, key: &str) -> String {
+        let network = &self.model["networks"][key];
+        match network["name"].as_str().or(network["external"]["name"].as_str()) {
+            Some(name) => name.to_owned(),
+            None if is_true(&network["external"]) => key.to_owned(),
+            None => format!("{}_{key}", self.name()),
+        }
+    }
+
     fn aliases(&self, node: &Node<'_>) -> Vec<String> {
         let (name, spec, project) = (node.service, node.spec, self.name());
         let mut aliases = vec![name.to_owned(), format!("{project}-{name}-{}", node.replica)];
@@ -149,6 +159,17 @@ impl Project {
             .values()
             .flat_map(|other| texts(&other["links"]));
         aliases.extend(links.filter_map(|link| Some(link.strip_prefix(name)?.strip_prefix(':')?.to_owned())));
+        let mut networks: Vec<&str> = fields(&spec["networks"]).keys().map(String::as_str).collect();
+        networks.extend(networks.is_empty().then_some("default"));
+        let names = [&aliases[..], &[hostname(node)]].concat();
+        for network in networks.into_iter().map(|key| self.network_name(key)) {
+            aliases.extend(
+                names
+                    .iter()
+                    .map(|name| format!("{name}.{network}"))
+                    .filter(|name| is_name(name)),
+            );
+        }
         aliases.extend(
             texts(&spec["domainname"])
                 .iter()

@@ -22,7 +22,7 @@ use nix::unistd::{ForkResult, chdir, dup2_stderr, dup2_stdout, fork, pause, pivo
 use splitbrain_systems::NodePlan;
 
 use super::user::User;
-use super::{Runtime, layer, runtime_file, volumes};
+use super::{Runtime, dns, layer, runtime_file, volumes};
 use crate::cluster::readiness::Timing;
 use crate::cluster::sdk;
 use crate::fetch::image::paths::resolve;
@@ -67,7 +67,7 @@ pub(in crate::cluster) fn enter(
     let _ = fs::write("/proc/sys/net/ipv4/ip_unprivileged_port_start", "0");
     let user = User::find(&runtime.user, root.0)?;
     root.mount_devices()?;
-    root.bind(Path::new("/sys"), "/sys", true)?;
+    root.mount_sys(&state.join("sys"))?;
     root.write_network_files(plan.hostname())?;
     root.mount_volumes(&runtime, &user, is_first)?;
     give_files(plan, &user, is_first)?;
@@ -249,14 +249,34 @@ impl Root<'_> {
         self.tmpfs(Path::new("/dev/shm"), "mode=1777").map(drop)
     }
 
+    /// Mounts the host's `/sys`, in which programs find their resource limits, with the node's own network interfaces.
+    fn mount_sys(&self, own: &Path) -> io::Result<()> {
+        self.bind(Path::new("/sys"), "/sys", true)?;
+        fs::create_dir_all(own)?;
+        let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_NOEXEC | MsFlags::MS_RDONLY;
+        // A user namespace may not mount sysfs if the host hides a part of its own, as container runtimes do.
+        if mount(Some("sysfs"), own, Some("sysfs"), flags, NONE).is_err() {
+            describe_interfaces(&own.join("class/net"))?;
+        }
+        for dir in ["class/net", "devices/virtual/net"] {
+            let target = Path::new("/sys").join(dir);
+            if own.join(dir).exists() && target.exists() {
+                self.bind(&own.join(dir), target, true)?;
+            }
+        }
+        Ok(())
+    }
+
     fn write_network_files(&self, hostname: &str) -> io::Result<()> {
         let hosts =
             fs::read_to_string(crate::cluster::host_names::NODES)? + "127.0.0.1 localhost\n::1 localhost\n";
-        // No name server listens there, so other names fail at once.
         for (name, text) in [
             ("hosts", &*hosts),
             ("hostname", &format!("{hostname}\n")),
-            ("resolv.conf", "nameserver 127.0.0.1\n"),
+            (
+                "resolv.conf",
+                &format!("nameserver {}\noptions ndots:0\n", dns::ADDRESS),
+            ),
         ] {
             let path = self.mount_point(Path::new("/etc"), true)?.join(name);
             let _ = fs::remove_file(&path);
@@ -294,6 +314,34 @@ impl Root<'_> {
         }
         Ok(())
     }
+}
+
+/// Writes the most used attributes of this namespace's network interfaces into a directory, as sysfs has them.
+fn describe_interfaces(dir: &Path) -> io::Result<()> {
+    for interface in nix::ifaddrs::getifaddrs()? {
+        let Some(link) = interface.address.as_ref().and_then(|it| it.as_link_addr()) else {
+            continue;
+        };
+        let is_loopback = link.hatype() == libc::ARPHRD_LOOPBACK;
+        let dir = dir.join(&interface.interface_name);
+        fs::create_dir_all(&dir)?;
+        for (name, value) in [
+            (
+                "address",
+                link.addr()
+                    .unwrap_or_default()
+                    .map(|byte| format!("{byte:02x}"))
+                    .join(":"),
+            ),
+            ("ifindex", link.ifindex().to_string()),
+            ("type", link.hatype().to_string()),
+            ("mtu", if is_loopback { "65536" } else { "1500" }.to_owned()),
+            ("operstate", if is_loopback { "unknown" } else { "up" }.to_owned()),
+        ] {
+            fs::write(dir.join(name), value + "\n")?;
+        }
+    }
+    Ok(())
 }
 
 /// Makes a mount and all mounts below it read-only, including their devices.

@@ -5,6 +5,7 @@
 //! container. Everything writable is in the sandbox's memory or on a fault-injecting disk, so files that belong to subordinate IDs
 //! never reach the host.
 
+mod dns;
 mod enter;
 mod health;
 pub(crate) mod layer;
@@ -18,7 +19,7 @@ use serde::{Deserialize, Serialize};
 
 use super::readiness::Timing;
 pub(super) use enter::{Entered, enter};
-pub(super) use prepare::{DATA, prepare};
+pub(super) use prepare::{DATA, connect, prepare};
 pub(crate) use prepare::{describe, host_paths, provide, shares_volumes, without_volumes};
 pub(crate) use user::has_all_ids;
 pub(super) use volumes::save;

@@ -10,9 +10,11 @@ use nix::mount::{MsFlags, mount};
 use nix::sys::signal::Signal;
 use serde_json::Value;
 use splitbrain_consensus::NodeId;
+use splitbrain_nemesis::network::Network;
+use splitbrain_nemesis::node::Node;
 use splitbrain_systems::{Container, NodePlan, Site, Volume, state_dir};
 
-use super::{Mount, Runtime, health, runtime_file, user, volumes};
+use super::{Mount, Runtime, dns, health, runtime_file, user, volumes};
 use crate::cluster::readiness::Timing;
 use crate::config::catalog;
 use crate::config::test_file::Test;
@@ -295,6 +297,26 @@ pub(in crate::cluster) fn prepare(
         totals[index] = waits[index] + before.unwrap_or_default();
     }
     Ok(totals.into_iter().max().unwrap_or_default())
+}
+
+/// Gives each container a default route and a name server.
+pub(in crate::cluster) fn connect(nodes: &[NodePlan], network: &Network) -> Result<()> {
+    let mut namespaces = Vec::new();
+    for (node, _) in (1..)
+        .map(Node)
+        .zip(nodes)
+        .filter(|(_, plan)| plan.container.is_some())
+    {
+        network
+            .add_default_route(node)
+            .map_err(|error| crate::failure::host("adding a default route", &error))?;
+        namespaces.push(network.namespace(node));
+    }
+    match namespaces.is_empty() {
+        true => Ok(()),
+        false => dns::serve(nodes, &namespaces)
+            .map_err(|error| crate::failure::host("starting the name server", &error)),
+    }
 }
 
 fn mount_overlay(image: &Image, root: &Path) -> io::Result<()> {
