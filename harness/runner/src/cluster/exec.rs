@@ -6,6 +6,7 @@
 //! ```text
 //! ID.PID      the task, for the supervisor with this process ID. A restarted node never runs it
 //! ID.log      the output
+//! ID.pipe     the pipe through which the supervisor receives that output
 //! ID.cancel   asks the supervisor to kill it
 //! ID.status   the wait status, or why it could not be started
 //! ```
@@ -26,7 +27,7 @@ use splitbrain_systems::{Task, state_dir};
 
 use super::nodes::Cluster;
 use super::readiness::{CommandOf, cannot_start};
-use super::sdk;
+use super::{fifo, sdk};
 
 /// The state directory of a task's node, or of the clients' side.
 pub(crate) fn state_of(node: Option<u16>) -> PathBuf {
@@ -42,12 +43,20 @@ pub(super) fn write_atomically(path: &Path, content: &[u8]) -> io::Result<()> {
     fs::write(&new, content).and_then(|()| fs::rename(new, path))
 }
 
+fn open_log(base: &Path) -> io::Result<File> {
+    File::options().append(true).open(base.with_extension("log"))
+}
+
+/// Completes the log of a running command with the output that its supervisor has not copied yet.
+pub(crate) fn flush(log: &Path) {
+    if let (Ok(pipe), Ok(log)) = (fifo::open(&log.with_extension("pipe")), open_log(log)) {
+        fifo::drain(&pipe, &log);
+    }
+}
+
 /// Starts a command in its own process group, with its output in `log` or else in the log at `base`.
 fn spawn(mut command: Command, state: &Path, base: &Path, log: Option<&File>) -> io::Result<Child> {
-    let log = log.map_or_else(
-        || File::options().append(true).open(base.with_extension("log")),
-        File::try_clone,
-    )?;
+    let log = log.map_or_else(|| open_log(base), File::try_clone)?;
     sdk::set_variables(
         &mut command,
         state,
@@ -175,7 +184,7 @@ impl Drop for Execution {
             let _ = self.cancel();
         }
         // A supervisor kills a command whose log is gone.
-        for extension in ["log", "status", "cancel"] {
+        for extension in ["log", "pipe", "status", "cancel"] {
             let _ = fs::remove_file(self.base.with_extension(extension));
         }
     }
@@ -183,7 +192,11 @@ impl Drop for Execution {
 
 /// The commands that a supervisor runs.
 #[derive(Default)]
-pub(super) struct Server(Vec<(PathBuf, Child)>);
+pub(super) struct Server {
+    running: Vec<(PathBuf, Child)>,
+    /// Each pipe with its log. It outlasts its command if that left a process behind.
+    outputs: Vec<(File, File)>,
+}
 
 impl Server {
     /// Starts, kills and reports commands. `is_stopping` returns whether a fault is stopping the node, which may have killed them.
@@ -208,16 +221,26 @@ impl Server {
                     path.with_extension(""),
                 );
                 fs::remove_file(&path)?;
-                match spawn(command_of(&task, &task.words)?, state, &base, None) {
-                    Ok(child) => self.0.push((base, child)),
+                let command = command_of(&task, &task.words)?;
+                let spawned = open_log(&base).and_then(|log| {
+                    let (reader, writer) = fifo::create(&base.with_extension("pipe"))?;
+                    self.outputs.push((reader, log));
+                    spawn(command, state, &base, Some(&writer))
+                });
+                match spawned {
+                    Ok(child) => self.running.push((base, child)),
                     Err(error) => report(&base, error.to_string())?,
                 }
             }
         }
-        for (base, mut child) in std::mem::take(&mut self.0) {
+        self.outputs.retain(|(pipe, log)| fifo::drain(pipe, log));
+        for (base, mut child) in std::mem::take(&mut self.running) {
             match child.try_wait()? {
                 Some(_) if is_stopping() => {}
-                Some(status) => report(&base, status.into_raw().to_string())?,
+                Some(status) => {
+                    flush(&base);
+                    report(&base, status.into_raw().to_string())?;
+                }
                 None => {
                     if is_stopping()
                         || base.with_extension("cancel").exists()
@@ -225,7 +248,7 @@ impl Server {
                     {
                         kill(&child);
                     }
-                    self.0.push((base, child));
+                    self.running.push((base, child));
                 }
             }
         }

@@ -5,6 +5,7 @@ pub(crate) mod container;
 pub(crate) mod convergence;
 pub(crate) mod crashes;
 pub(crate) mod exec;
+mod fifo;
 pub(crate) mod host_load;
 mod host_names;
 mod isolation;

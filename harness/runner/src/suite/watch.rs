@@ -39,6 +39,7 @@ impl Context {
             || "on the clients' side".to_owned(),
             |node| format!("on {}", self.cluster.label(Node(node))),
         );
+        logs.iter().for_each(|log| exec::flush(log));
         let log = logs
             .iter()
             .flat_map(|log| last_lines(log, 0, LOG_LINES / logs.len().min(4)))

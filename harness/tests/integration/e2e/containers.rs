@@ -196,6 +196,29 @@ x-splitbrain:
 }
 
 #[test]
+fn any_user_can_append_to_the_output() {
+    let workspace = Workspace::new();
+    build(&workspace, "box", IDLE, "");
+    let file = r#"
+services:
+  db:
+    image: box
+    user: app
+    command: sh -ec 'echo a; echo b >/dev/stdout; echo c >>/proc/1/fd/1; echo d >/proc/1/fd/2; echo >/tmp/done; exec sleep 1000'
+    healthcheck: { test: test -e /tmp/done }
+x-splitbrain:
+  test: [{ service: db, command: [sh, -ec, 'echo e; echo f >/dev/stdout; echo g >>/dev/stderr'] }]"#;
+    workspace.write("compose.yaml", file);
+    expect(&workspace, "run compose.yaml --time-limit 100ms", 0);
+    let logs = ["stdout", "stderr"].map(|name| workspace.read(&format!("store/latest/nodes/n1/{name}.log")));
+    assert_eq!(logs, ["a\nb\nc\n", "d\n"]);
+    assert_contains(
+        &workspace.read("store/latest/commands.log"),
+        &["status 0\ne\nf\ng\n"],
+    );
+}
+
+#[test]
 fn a_link_of_a_container_does_not_lead_to_the_host_at_a_restart() {
     let workspace = Workspace::with_faults(&["kill one 200ms 500ms"]);
     build(&workspace, "box", IDLE, "ln");

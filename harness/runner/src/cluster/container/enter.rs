@@ -2,7 +2,7 @@
 
 use std::ffi::CString;
 use std::fs::{self, File, Permissions};
-use std::io::{self, PipeReader, PipeWriter, Read as _, Write as _};
+use std::io::{self, Read as _, Write as _};
 use std::os::fd::AsFd as _;
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::{PermissionsExt as _, lchown, symlink};
@@ -17,14 +17,14 @@ use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sched::{CloneFlags, unshare};
 use nix::sys::signal::{SigHandler, Signal, signal};
-use nix::sys::stat::{Mode, fchmod, umask};
+use nix::sys::stat::{Mode, umask};
 use nix::unistd::{ForkResult, chdir, dup2_stderr, dup2_stdout, fork, pause, pivot_root};
 use splitbrain_systems::NodePlan;
 
 use super::user::User;
 use super::{Runtime, dns, layer, runtime_file, volumes};
 use crate::cluster::readiness::Timing;
-use crate::cluster::sdk;
+use crate::cluster::{fifo, sdk};
 use crate::fetch::image::paths::resolve;
 
 const VOIDSTAR: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/libvoidstar.so"));
@@ -46,7 +46,7 @@ pub(in crate::cluster) struct Entered {
     runtime: Runtime,
     user: User,
     /// The pipes for standard output and standard error. A program that reopens `/dev/stdout` would truncate a file.
-    pipes: [(PipeReader, PipeWriter); 2],
+    pipes: [(File, File); 2],
 }
 
 /// Moves this process into the container. It must have one thread and its own mount namespace. `state` stays where it is.
@@ -58,11 +58,10 @@ pub(in crate::cluster) fn enter(
 ) -> io::Result<Entered> {
     let runtime: Runtime = serde_json::from_slice(&fs::read(state.join(runtime_file(is_upgraded)))?)?;
     layer::note_start(state)?;
-    let (root, pipes) = (Root(&runtime.root), [io::pipe()?, io::pipe()?]);
-    for (_, writer) in &pipes {
-        fchmod(writer, Mode::from_bits_truncate(0o666))?;
-    }
     umask(Mode::from_bits_truncate(0o022));
+    let (root, fds) = (Root(&runtime.root), state.join("fd"));
+    fs::create_dir_all(&fds)?;
+    let pipes = [fifo::create(&fds.join("1"))?, fifo::create(&fds.join("2"))?];
     // Servers that do not run as root listen on low ports under Docker too.
     let _ = fs::write("/proc/sys/net/ipv4/ip_unprivileged_port_start", "0");
     let user = User::find(&runtime.user, root.0)?;
@@ -82,6 +81,9 @@ pub(in crate::cluster) fn enter(
     // `/proc/1/cwd` must not lead to the user's directory.
     chdir(root.0)?;
     start_init(&root.mount_point(Path::new("/proc"), true)?, &pipes)?;
+    // Only the user of process 1 may open its descriptors, and an entrypoint may switch to any user.
+    let _ = symlink("/dev/null", fds.join("0"));
+    let _ = root.bind(&fds, "/proc/1/fd", false);
     for path in ["/proc/sys", "/proc/sysrq-trigger", "/proc/irq", "/proc/bus"] {
         let inside = root.0.join(&path[1..]);
         if inside.exists() {
@@ -123,7 +125,7 @@ fn give_files(plan: &NodePlan, user: &User, is_first: bool) -> io::Result<()> {
 }
 
 /// Creates the PID namespace of this process's children, and its first process, which mounts `proc` and then only reaps orphans.
-fn start_init(proc: &Path, pipes: &[(PipeReader, PipeWriter); 2]) -> io::Result<()> {
+fn start_init(proc: &Path, pipes: &[(File, File); 2]) -> io::Result<()> {
     unshare(CloneFlags::CLONE_NEWPID)?;
     let (mut result, mut report) = io::pipe()?;
     // SAFETY: this process has one thread, so the child may do anything.
@@ -145,7 +147,7 @@ fn start_init(proc: &Path, pipes: &[(PipeReader, PipeWriter); 2]) -> io::Result<
             MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_NOEXEC,
             NONE,
         )?;
-        // Scripts write to `/proc/1/fd/1`, which they may open only if this process has no more capabilities than they do.
+        // If `/proc/1/fd` cannot be replaced, root may still open these, provided that this process has no more capabilities.
         dup2_stdout(&pipes[0].1)?;
         dup2_stderr(&pipes[1].1)?;
         let (version_3, nothing) = ([0x2008_0522_u32, 0], [0_u32; 6]);
