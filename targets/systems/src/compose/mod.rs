@@ -8,6 +8,7 @@
 
 mod features;
 mod node;
+mod overrides;
 mod service;
 mod system;
 mod variables;
@@ -39,6 +40,7 @@ pub struct Project {
     /// What was ignored or changed, a sentence each.
     pub warnings: Vec<String>,
     path: PathBuf,
+    override_file: Option<PathBuf>,
     variables: Environment,
     files_read: usize,
 }
@@ -61,6 +63,7 @@ impl Project {
             model: Value::Null,
             warnings: Vec::new(),
             path: path.clone(),
+            override_file: overrides::find(&path),
             variables,
             files_read: 0,
         };
@@ -135,13 +138,23 @@ impl Project {
                 format!("{}: {error}", path.display())
             }
         };
-        let mut document = yaml::parse(&self.read_text(path)?).map_err(place)?;
+        let is_override = self.override_file.as_deref() == Some(path);
+        let mut document = yaml::parse(&self.read_text(path)?, is_override).map_err(place)?;
+        if is_override && document.is_null() {
+            document = Object::new().into();
+        }
         if !document.is_object() {
             return Err(place("it is not a compose file; add `services`".to_owned()));
         }
         let mut unset = Vec::new();
         if !self.variables.contains_key("COMPOSE_PROJECT_NAME") {
-            let stated = variables::interpolate(&text(&document["name"]), &self.variables, &mut unset)?;
+            let mut name = document["name"].clone();
+            if let Some(file) = self.override_file.clone() {
+                // Its errors are reported when it is read in full.
+                let other = yaml::parse(&self.read_text(&file)?, true).unwrap_or_default();
+                name = other.get("name").cloned().unwrap_or(name);
+            }
+            let stated = variables::interpolate(&text(&name), &self.variables, &mut unset)?;
             let dir = dir_of(path).file_name().unwrap_or_default().to_string_lossy();
             let name = if stated.is_empty() {
                 dir.to_lowercase()
@@ -174,23 +187,29 @@ impl Project {
             self.variables.extend(outer);
         }
         let document = self.document(path)?;
+        let override_file = self.override_file.clone().filter(|_| depth == 0);
+        let changes = override_file
+            .as_ref()
+            .map(|file| self.document(file))
+            .transpose()?;
+        // Environment files are read after merging, because `environment` takes precedence over those of both files.
+        let overridden: Vec<String> = changes
+            .iter()
+            .flat_map(|it| fields(&it["services"]).keys().cloned())
+            .collect();
         let mut model = document.clone();
         for section in SECTIONS {
             model[section] = fields(&document[section]).clone().into();
         }
         for name in fields(&document["services"]).keys() {
-            let service = self
-                .service(&document, dir, name, 0)
-                .and_then(|service| self.with_env_files(service));
+            let service = self.service(&document, dir, name, 0).and_then(|service| {
+                if overridden.contains(name) {
+                    Ok(service)
+                } else {
+                    self.with_env_files(service)
+                }
+            });
             model["services"][name] = service.map_err(|error| format!("service {name}: {error}"))?;
-        }
-        for section in ["configs", "secrets"] {
-            for (name, config) in fields(&document[section])
-                .iter()
-                .filter(|(_, config)| config["file"].is_string())
-            {
-                model[section][name]["file"] = self.host_path(dir, &text(&config["file"])).into();
-            }
         }
         for include in list(&document["include"]) {
             let file = if include.is_object() {
@@ -214,6 +233,28 @@ impl Project {
                         ));
                     }
                     model[section][name] = value.clone();
+                }
+            }
+        }
+        if let Some((file, changes)) = override_file.zip(changes) {
+            self.apply_override(&mut model, changes)
+                .map_err(|error| format!("{}: {error}", file.display()))?;
+            self.warn(format!(
+                "{} is applied too, as by `docker compose up`",
+                file.display()
+            ));
+        }
+        for (name, service) in fields(&model["services"]).clone() {
+            if overridden.contains(&name) {
+                model["services"][&name] = self
+                    .with_env_files(service)
+                    .map_err(|error| format!("service {name}: {error}"))?;
+            }
+        }
+        for section in ["configs", "secrets"] {
+            for (name, config) in fields(&model[section]).clone() {
+                if let Some(file) = config["file"].as_str() {
+                    model[section][&name]["file"] = self.host_path(dir, file).into();
                 }
             }
         }

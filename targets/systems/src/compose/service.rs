@@ -202,9 +202,10 @@ fn dependency(written: &Value) -> Value {
     dependency
 }
 
-/// Applies the rules of `extends` to the value of `key`.
-fn merge(key: &str, base: &mut Value, own: Value) {
+/// Applies the rules of `extends` and of override files to the value of `key`.
+pub(super) fn merge(key: &str, base: &mut Value, own: Value) {
     match (base, own) {
+        (Value::Object(_), Value::Null) => {}
         (Value::Object(base), Value::Object(own)) => {
             for (key, value) in own {
                 merge(&key, base.entry(&key).or_insert(Value::Null), value);

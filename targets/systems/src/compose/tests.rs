@@ -127,6 +127,39 @@ fn extended_and_included_files_keep_their_own_directories() {
 }
 
 #[test]
+fn an_override_file_applies_to_a_file_with_a_default_name() {
+    let main = "
+services:
+  a: { image: old, command: [x], environment: [A=main, B=main], env_file: a.env, volumes: ['./v:/v', /w], expose: [1], tmpfs: /t }
+  b: { image: old }";
+    let changes = "
+name: other
+services:
+  a: { image: $COMPOSE_PROJECT_NAME, command: y, environment: { B: own }, env_file: b.env, volumes: ['./u:/v'], expose: !reset [], tmpfs: !override /s }
+  b: !reset null
+  c: { image: new }";
+    let model = |name| {
+        let files = [
+            (name, main),
+            ("compose.override.yaml", changes),
+            ("a.env", "C=a"),
+            ("b.env", "A=b\nC=b"),
+        ];
+        read(&files).0.unwrap().model
+    };
+    let services = &model("compose.yaml")["services"];
+    assert_eq!(fields(services).keys().collect::<Vec<_>>(), ["a", "c"]);
+    let kept = ["image", "command", "environment", "expose", "tmpfs"].map(|key| services["a"][key].clone());
+    assert_eq!(
+        json!(kept),
+        json!(["other", ["y"], {"A": "main", "B": "own", "C": "b"}, null, ["/s"]])
+    );
+    let volumes = list(&services["a"]["volumes"]);
+    assert!(volumes.len() == 2 && text(&volumes[0]["source"]).ends_with("/u"));
+    assert_eq!(model("other.yaml")["services"]["a"]["image"], "old");
+}
+
+#[test]
 fn services_become_nodes_and_groups() {
     let (file, warnings) = system(
         "

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use saphyr_parser::{Event, Parser, ScalarStyle, StrInput};
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
 /// How many lines or strings may be indented too little.
 const REPAIRS_MAX: usize = 500;
@@ -20,10 +20,14 @@ struct Reader<'a> {
     size: usize,
     deepest: usize,
     line: usize,
+    is_override: bool,
 }
 
-/// Parses a single document.
-pub(super) fn parse(text: &str) -> Result<Value, String> {
+/// The only key of a mapping that stands for a value with the tag `!override`, or for `!reset` if its value is null.
+pub(super) const REPLACE: &str = "!replace";
+
+/// Parses a single document. Only an override file may have tags.
+pub(super) fn parse(text: &str, is_override: bool) -> Result<Value, String> {
     let mut text = text.to_owned();
     for _ in 0..REPAIRS_MAX {
         let Some(repaired) = indent_further(&text) else {
@@ -37,6 +41,7 @@ pub(super) fn parse(text: &str) -> Result<Value, String> {
         size: 0,
         deepest: 0,
         line: 1,
+        is_override,
     };
     let document = reader.value(0).and_then(|document| match reader.value(0)? {
         None | Some(Value::Null) => Ok(document.unwrap_or_default()),
@@ -120,7 +125,7 @@ impl<'a> Reader<'a> {
     fn value(&mut self, depth: usize) -> Result<Option<Value>, String> {
         let (size_before, deepest_before) = (self.size, std::mem::take(&mut self.deepest));
         self.grow(VALUE_SIZE, depth)?;
-        let (value, anchor, tag) = match self.event()? {
+        let (mut value, anchor, tag) = match self.event()? {
             Event::Scalar(text, style, anchor, tag) => {
                 self.grow(text.len(), depth)?;
                 let is_plain =
@@ -148,7 +153,11 @@ impl<'a> Reader<'a> {
             _ => (None, 0, None),
         };
         if let Some(tag) = tag.filter(|tag| !tag.is_yaml_core_schema()) {
-            return Err(format!("the YAML tag !{} is unsupported; remove it", tag.suffix));
+            value = match &*tag.suffix {
+                "reset" if self.is_override => Some(json!({ REPLACE: null })),
+                "override" if self.is_override => Some(json!({ REPLACE: value })),
+                other => return Err(format!("the YAML tag !{other} is unsupported; remove it")),
+            };
         }
         if let (Some(value), 1..) = (&value, anchor) {
             self.anchors.insert(
