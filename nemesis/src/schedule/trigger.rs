@@ -174,7 +174,8 @@ pub enum Selector {
 }
 
 impl Selector {
-    const WORDS: [(&str, Self); 9] = [
+    /// The selectors that are not names, each with its word.
+    pub const WORDS: [(&str, Self); 9] = [
         ("any", Self::Any),
         ("leader", Self::Leader),
         ("follower", Self::Follower),

@@ -10,6 +10,7 @@ use splitbrain_systems::System;
 use super::actions::name_actions;
 use super::catalog::{self, ChosenFaults};
 use super::defaults::TIME_LIMIT_DEFAULT;
+use super::node_names::NodeNames;
 use super::options::RunOptions;
 use super::schedule_file;
 use super::test_file::Test;
@@ -29,6 +30,7 @@ const FAILOVER_WAIT_MIN: Duration = Duration::from_secs(3);
 /// The fault types, and the schedule if it comes from a file. A generated one is added by [`complete`].
 pub(super) fn faults(
     options: &RunOptions,
+    system: &dyn System,
     seed: u64,
     time_limit: Span,
     (nodes, first_node): (u16, u16),
@@ -62,7 +64,9 @@ pub(super) fn faults(
                  --fault-* options",
             ));
         }
-        let schedule = schedule_file::read(path, (usize::from(nodes), first_node), time_limit, seed)?;
+        let names = NodeNames::of(system, nodes, &options.option);
+        let schedule =
+            schedule_file::read_with_names(path, &names, (usize::from(nodes), first_node), time_limit, seed)?;
         let chosen = ChosenFaults {
             kinds: schedule.kinds(),
             ..ChosenFaults::default()

@@ -13,6 +13,7 @@ mod disks;
 pub mod fault_weights;
 mod faults;
 mod levels;
+mod node_names;
 pub mod options;
 pub mod registry;
 pub mod rerun;

@@ -69,7 +69,13 @@ pub fn resolve(options: RunOptions) -> Result<Test> {
             variants,
         },
         schedule,
-    ) = faults(&options, seed, time_limit, (voters + observers, first_node))?;
+    ) = faults(
+        &options,
+        system,
+        seed,
+        time_limit,
+        (voters + observers, first_node),
+    )?;
     clocks_can_be_bent(system, &nemesis)?;
     disks_can_fail(system, &nemesis)?;
     nodes_can_lie(system, &nemesis)?;

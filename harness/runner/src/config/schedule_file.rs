@@ -33,6 +33,7 @@ use splitbrain_nemesis::schedule::{
 use splitbrain_reports::results::Fault;
 use splitbrain_systems::input_file;
 
+use super::node_names::NodeNames;
 use crate::failure::{Failure, Result};
 use crate::names;
 use crate::units::Span;
@@ -102,8 +103,14 @@ enum Seed {
 /// # Errors
 /// [`Failure::Usage`], which names the file, if it cannot be read, is no schedule, or contradicts itself, the cluster
 /// or the time limit.
-pub fn read(
+pub fn read(path: &Path, nodes: (usize, u16), time_limit: Span, run_seed: u64) -> Result<Schedule> {
+    read_with_names(path, &NodeNames::default(), nodes, time_limit, run_seed)
+}
+
+/// The same for a schedule that may also name containers.
+pub(super) fn read_with_names(
     path: &Path,
+    names: &NodeNames,
     (nodes, first_node): (usize, u16),
     time_limit: Span,
     run_seed: u64,
@@ -120,7 +127,7 @@ pub fn read(
     for (id, entry) in (0..).zip(file.fault) {
         events.push(
             entry
-                .scheduled(id, run_seed, first_node)
+                .scheduled(id, run_seed, names, first_node)
                 .map_err(|error| fail(&error))?,
         );
     }
@@ -235,9 +242,10 @@ pub fn recorded(schedule: &Schedule, faults: &[Fault], first_node: u16) -> Strin
 
 impl Entry {
     fn scheduled(
-        self,
+        mut self,
         id: u32,
         run_seed: u64,
+        node_names: &NodeNames,
         first_node: u16,
     ) -> std::result::Result<ScheduledFault, String> {
         let what = format!("variant of {}", self.kind);
@@ -251,8 +259,19 @@ impl Entry {
                 .ok_or_else(|| format!("the seed of fault {id} is not an integer from 0 to {}", u64::MAX))?,
             None => mix_seed(run_seed, &format!("fault {id}")),
         };
-        let nodes = self.nodes.iter().map(|name| Node::named(name, first_node));
-        let nodes: std::result::Result<_, _> = nodes.collect();
+        let in_fault = |error: String| format!("in fault {id}: {error}");
+        let mut nodes = Vec::new();
+        for name in &self.nodes {
+            nodes.extend(node_names.nodes(name, first_node).map_err(in_fault)?);
+        }
+        for trigger in self.at.iter_mut().chain(&mut self.until) {
+            for selector in [&mut trigger.on, &mut trigger.peer, &mut trigger.target]
+                .into_iter()
+                .flatten()
+            {
+                node_names.resolve(selector, first_node).map_err(in_fault)?;
+            }
+        }
         Ok(ScheduledFault {
             id,
             variant,
@@ -262,7 +281,7 @@ impl Entry {
             at: self.at,
             until: self.until,
             alone: self.alone,
-            nodes: nodes.map_err(|error| format!("in fault {id}: {error}"))?,
+            nodes,
             seed,
         })
     }

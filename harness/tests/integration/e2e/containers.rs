@@ -9,7 +9,7 @@ use nix::sys::signal::Signal;
 use splitbrain_reports::assertions::Status;
 
 use super::deploy::shell;
-use crate::support::{Workspace, assert_contains, finish, repository, signal, wait_until};
+use crate::support::{Workspace, assert_contains, finish, repository, schedule, signal, wait_until};
 
 const IDLE: &str = r#"{"Cmd": ["sleep", "1000"]}"#;
 
@@ -216,6 +216,39 @@ x-splitbrain:
         &workspace.read("store/latest/commands.log"),
         &["status 0\ne\nf\ng\n"],
     );
+}
+
+#[test]
+fn a_schedule_can_name_services() {
+    let workspace = Workspace::new();
+    build(&workspace, "box", IDLE, "");
+    let services = "cache: { image: box }, db: { image: box, scale: 2 }, tool: { image: box }";
+    let file =
+        format!("services: {{ {services} }}\nx-splitbrain: {{ forbidden-logs: [panic], exempt: [tool] }}");
+    workspace.write("compose.yaml", &file);
+    let run = |name: &str, target: &str, code| {
+        let faults = schedule(&[&format!("pause named 100ms 400ms {name}"), "kill one 500ms 800ms"]);
+        workspace.write(
+            "faults.toml",
+            &format!("{faults}at = {{ event = 'now', target = '{target}' }}"),
+        );
+        expect(
+            &workspace,
+            "run compose.yaml --schedule faults.toml --time-limit 1s",
+            code,
+        )
+    };
+    run("db", "db-2", 0);
+    let targets: Vec<String> = workspace
+        .results()
+        .faults
+        .iter()
+        .map(|fault| fault.nodes.join(" "))
+        .collect();
+    assert_eq!(targets, ["n2 n3", "n3"]);
+    assert_contains(&run("tool", "cache", 2), &["tool is exempt from faults"]);
+    assert_contains(&run("bd", "cache", 2), &["cache, db-1, db-2"]);
+    assert_contains(&run("cache", "db", 2), &["db has several replicas"]);
 }
 
 #[test]
