@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use splitbrain_nemesis::facility::Facility;
-use splitbrain_nemesis::schedule::{Intervals, Mixture, Schedule, ScheduledFault};
+use splitbrain_nemesis::schedule::{FaultKind, Intervals, Mixture, Schedule, ScheduledFault};
 use splitbrain_systems::System;
 
 use super::actions::name_actions;
@@ -24,6 +24,17 @@ use crate::workload::mix_seed;
 const UNSTRETCHED_MIN_MS: u64 = 10_000;
 /// How long a stretched run goes on after its last fault. The wait for recovery comes on top.
 const TAIL_MS: u64 = 4_000;
+/// Without failovers, a run of at least this duration has one long fault, which takes two fifths of it.
+const LONG_FAULT_RUN_MIN_MS: u64 = 20_000;
+/// The most that this adds to the fault: more than the replication timeouts of PostgreSQL, MySQL and Valkey, which are 60 s.
+const LONG_FAULT_MAX_MS: u64 = 65_000;
+/// The types of fault that may be the long one, by preference. A silent peer is what a timeout detects.
+const LONG_FAULT_KINDS: [FaultKind; 4] = [
+    FaultKind::Partition,
+    FaultKind::Pause,
+    FaultKind::Cut,
+    FaultKind::Kill,
+];
 /// The least time for which a fault is held for a failover, however short the run.
 const FAILOVER_WAIT_MIN: Duration = Duration::from_secs(3);
 
@@ -156,6 +167,7 @@ pub fn generate(test: &Test, scale: &TimeScale, time_limit: Option<Span>) -> Res
         Some(limit) => unstretched(limit.as_millis()),
         None => unstretched(TIME_LIMIT_DEFAULT.as_millis()).max(UNSTRETCHED_MIN_MS),
     };
+    let added_ms = long_fault_ms(test, scale, limit_ms)?;
     let mut intervals = Intervals::for_time_limit(limit_ms);
     if let Some(range) = test.fault_time {
         intervals.fault_ms = range.millis();
@@ -169,12 +181,20 @@ pub fn generate(test: &Test, scale: &TimeScale, time_limit: Option<Span>) -> Res
         variants: test.fault_variants.clone(),
     };
     let (seed, nodes) = (mix_seed(test.seed, "nemesis"), targets(test.system()?, test));
-    let schedule = Schedule::generate_mixed(seed, &test.nemesis, limit_ms, &intervals, nodes, &mixture);
+    let schedule = Schedule::generate_mixed(
+        seed,
+        &test.nemesis,
+        limit_ms - added_ms,
+        &intervals,
+        nodes,
+        &mixture,
+    );
     let mut schedule = schedule.map_err(contradiction)?;
     name_actions(&mut schedule, test.system()?)?;
     if test.timing == Timing::Targeted {
         schedule.target(seed, nodes);
     }
+    lengthen_one(&mut schedule, added_ms);
     time_scale::stretch(&mut schedule, factor);
     let holds = scale.failover != Failover::Never && test.fault_time.is_none();
     if holds && schedule.events.iter().any(ScheduledFault::removes_leader) {
@@ -192,6 +212,47 @@ pub fn generate(test: &Test, scale: &TimeScale, time_limit: Option<Span>) -> Res
     })
 }
 
+/// How much longer one fault lasts in a load of `limit_ms`. Without a failover, nothing shows the time scale of an external system,
+/// and the default faults end before most of its timeouts.
+fn long_fault_ms(test: &Test, scale: &TimeScale, limit_ms: u64) -> Result<u64> {
+    let is_unknown =
+        scale.failover == Failover::Never && scale.failover_time.is_none() && test.fault_time.is_none();
+    let is_server = !test.system()?.is_bundled() && test.maelstrom().is_none();
+    let has_kind = LONG_FAULT_KINDS.iter().any(|kind| test.nemesis.contains(kind));
+    Ok(
+        match is_unknown && is_server && has_kind && limit_ms >= LONG_FAULT_RUN_MIN_MS {
+            true => LONG_FAULT_MAX_MS.min(limit_ms / 5 * 2),
+            false => 0,
+        },
+    )
+}
+
+/// Whether the schedule that is generated for `test` has a long fault, and so differs from that of other systems.
+///
+/// # Errors
+/// As [`TimeScale::of`].
+pub fn has_long_fault(test: &Test) -> Result<bool> {
+    Ok(test.schedule_file.is_none()
+        && long_fault_ms(test, &TimeScale::of(test)?, test.time_limit.as_millis())? > 0)
+}
+
+/// Lengthens the first fault of the preferred type, with those that are active at its start, and postpones the later ones.
+fn lengthen_one(schedule: &mut Schedule, added_ms: u64) {
+    let first = |kind: &FaultKind| schedule.events.iter().find(|fault| fault.variant.kind() == *kind);
+    let Some(at_ms) = LONG_FAULT_KINDS
+        .iter()
+        .find_map(first)
+        .map(|fault| fault.start_ms)
+    else {
+        return;
+    };
+    let times = schedule
+        .events
+        .iter_mut()
+        .flat_map(|fault| [&mut fault.start_ms, &mut fault.stop_ms]);
+    times.filter(|ms| **ms > at_ms).for_each(|ms| *ms += added_ms);
+}
+
 /// The number of nodes that faults are generated for: only the voters, so that systems with and without observers get the same
 /// faults. The standbys of a database count too, because its primary can be partitioned only from them. So do the groups of a system file.
 fn targets(system: &dyn System, test: &Test) -> usize {
@@ -203,8 +264,6 @@ fn targets(system: &dyn System, test: &Test) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_nemesis::schedule::FaultKind;
-
     use super::*;
     use crate::config::resolve;
 
@@ -230,6 +289,33 @@ mod tests {
             );
             assert!(test.time_limit <= Span::seconds(125) && !test.command.contains("--time-limit"));
             assert_eq!(drawn(&test).unwrap(), test.schedule);
+        }
+    }
+
+    #[test]
+    fn an_external_system_without_failovers_gets_one_long_fault() {
+        for (options, seconds) in [
+            ("--system postgresql --observers 2", 12..16),
+            ("--system postgresql --observers 2 --time-limit 5m", 65..69),
+            ("--system postgresql --observers 2 --time-limit 15s", 0..4),
+            ("--system postgresql --observers 2 --fault-time 1s-3s", 0..4),
+            ("--system etcd", 0..4),
+            ("--system gossip", 0..4),
+        ] {
+            for seed in 0..10 {
+                let test = test(&format!("{options} --seed {seed}"));
+                let longest = test
+                    .schedule
+                    .events
+                    .iter()
+                    .map(ScheduledFault::duration)
+                    .max()
+                    .unwrap();
+                assert!(seconds.contains(&longest.as_secs()), "{options}: {longest:?}");
+                assert!(test.schedule.end_ms() < test.time_limit.as_millis());
+                assert_eq!(test.schedule.validate(test.nodes.len()), Ok(()));
+                assert_eq!(drawn(&test).unwrap(), test.schedule);
+            }
         }
     }
 

@@ -26,7 +26,7 @@ mod unused;
 pub(crate) mod upgrade;
 
 pub use byzantine::{unpromised, unpromised_by, without_trust_in_nodes};
-pub use faults::{Generated, drawn, generate};
+pub use faults::{Generated, drawn, generate, has_long_fault};
 pub use levels::one_level;
 pub use resolve::{draw_seed, plain_name, resolve, usual_op_timeout, usual_rate, voids_trust_in_clocks};
 pub use suite::SUITE;
