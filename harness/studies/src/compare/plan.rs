@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use splitbrain_nemesis::schedule::Intervals;
 use splitbrain_systems::{ReadModeInfo, System};
 
 use super::contestants::{Entrant, contestants};
@@ -14,7 +15,7 @@ use crate::failure::{Failure, Result};
 use crate::names;
 use crate::options::RunOptions;
 use crate::test_file::Test;
-use crate::units::Concurrency;
+use crate::units::{Concurrency, Span, SpanRange};
 use crate::workload::{Weights, Workload};
 
 const NODES_DEFAULT: [u16; 2] = [3, 5];
@@ -230,10 +231,23 @@ impl CompareOptions {
                 option: equalizing(of_entrant, entrants),
                 ..self.run_options(of_entrant, modes, shape, seed)
             };
+            let mut test = config::resolve(options.clone())?;
+            // Stating the default durations gives it the same faults as the other systems.
+            if config::has_long_fault(&test)? {
+                let (low_ms, high_ms) = Intervals::for_time_limit(test.time_limit.as_millis()).fault_ms;
+                let fault_time = Some(SpanRange {
+                    low: Span::millis(low_ms),
+                    high: Span::millis(high_ms),
+                });
+                test = config::resolve(RunOptions {
+                    fault_time,
+                    ..options
+                })?;
+            }
             Ok(PlannedRun {
                 entrant: *entrant,
                 shape: index,
-                test: config::resolve(options)?,
+                test,
                 all_read_modes: modes.len() == of_entrant.all_modes_in(shape.observers).len(),
             })
         };
@@ -445,6 +459,8 @@ mod tests {
             schedules("--systems raft --read-modes lease --concurrency 2n --mix read=1,write=1")
         );
         assert_ne!(of_all, schedules("--systems raft --time-limit 40s"));
+        let without_failovers = schedules("--systems ../../examples/quorum/system.toml");
+        assert_eq!(of_all[0].events, without_failovers[0].events);
     }
 
     #[test]
