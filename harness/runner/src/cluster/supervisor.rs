@@ -20,7 +20,7 @@ use nix::sys::prctl;
 use nix::sys::resource::{Resource, setrlimit};
 use nix::sys::signal::{SigHandler, Signal, raise, signal};
 use splitbrain_consensus::NodeId;
-use splitbrain_systems::{Container, NodePlan, Ready, Task, state_dir};
+use splitbrain_systems::{Container, NodePlan, Task, state_dir};
 
 use super::container::{self, Entered};
 use super::readiness::{Output, Probe, Timing, cannot_start, failing_check};
@@ -195,8 +195,8 @@ impl Supervisor<'_> {
             let child = self.spawn(task)?;
             let (mut probe, mut probed) = (self.probe(index, is_first), self.spawned);
             self.running.push((index, child, None));
-            // Without a readiness check, only time shows that it can start with what a fault left behind.
-            if task.repeats && !is_first && task.ready == Ready::default() {
+            // It may become ready and then fail on what the fault left behind.
+            if task.repeats && !is_first {
                 self.attempts.insert(
                     index,
                     Attempt::new("a fault".to_owned(), self.probe(index, false)),
