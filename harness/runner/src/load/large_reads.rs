@@ -79,7 +79,8 @@ mod tests {
     use super::*;
     use crate::config::options::RunOptions;
     use crate::history::{Clock, Encoding, Recorder};
-    use crate::load::{FinalKeys, Load, NodeSession, Pace, SessionSetup, final_reads};
+    use crate::load::final_keys::FinalKeys;
+    use crate::load::{Load, NodeSession, Pace, SessionSetup, final_reads};
     use crate::workload::Thread;
 
     const TIMEOUT: Duration = Duration::from_millis(500);
