@@ -167,7 +167,7 @@ impl Process {
             };
             let Ok(late) = timeout_at(deadline, self.finish(&any)).await else {
                 let text = "the client program has not responded to its previous request";
-                return Ok(call.error(ErrorCode::TEMPORARILY_UNAVAILABLE, text));
+                return Ok(call.error(ErrorCode::NODE_NOT_FOUND, text));
             };
             if let (ReplyBody::Error { text, .. }, 1) = (late?.body, self.last_msg_id) {
                 let problem = format!("an error in response to `init`: {text}");

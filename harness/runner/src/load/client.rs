@@ -7,7 +7,6 @@ use std::time::Duration;
 use splitbrain_checker::history::{Action, Outcome, ProcessId};
 use splitbrain_nemesis::events::Events;
 use splitbrain_nemesis::node::Node;
-use splitbrain_service::wire::ErrorCode;
 use tokio::sync::watch;
 use tokio::time;
 
@@ -108,8 +107,8 @@ pub struct Client {
     pub(super) placement: Placement,
     process: ProcessId,
     pub(super) session: NodeSession,
-    /// Whether its last request timed out.
-    pub(super) has_timed_out: bool,
+    /// Whether its last request got no response.
+    pub(super) is_unanswered: bool,
 }
 
 impl Client {
@@ -122,7 +121,7 @@ impl Client {
             placement,
             process: ProcessId(thread.0 as u64),
             session,
-            has_timed_out: false,
+            is_unanswered: false,
         }
     }
 
@@ -206,7 +205,7 @@ impl Client {
             load.errors.count(&exchanged.completion.text);
         }
         if let Some(exchanged) = &exchanged {
-            self.has_timed_out = exchanged.completion.error == Some(ErrorCode::TIMEOUT);
+            self.is_unanswered = super::final_reads::is_unanswered(exchanged.completion.error);
         }
         let mut generator = load.generator();
         let (mut response, malformed) = match exchanged {

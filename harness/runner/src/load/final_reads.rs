@@ -149,13 +149,14 @@ async fn finish(
             None => client.load.generator().last(client.thread, previous.as_ref()),
         };
         // A workload without final reads, such as unique IDs, must still show that the node has not stopped responding.
-        let needs_probe = op.is_none() && keys.is_empty() && !has_last_ops && client.has_timed_out;
+        let needs_probe = op.is_none() && keys.is_empty() && !has_last_ops && client.is_unanswered;
         if needs_probe {
             let op = client
                 .load
                 .generator()
                 .next(client.thread, client.placement.reader);
             client.invoke(&op, None).await?;
+            time::sleep(PAUSE).await;
             continue;
         }
         let Some(op) = op else {
@@ -190,6 +191,11 @@ async fn finish(
     Ok((attempts, is_incomplete.then(|| (client.node(), ending))))
 }
 
+/// Whether a request with this error got no response: it timed out, or could not be sent.
+pub(super) fn is_unanswered(error: Option<ErrorCode>) -> bool {
+    [Some(ErrorCode::TIMEOUT), Some(ErrorCode::NODE_NOT_FOUND)].contains(&error)
+}
+
 /// What the final reads failed to read. A node may reject them, as followers of many systems do, but it must respond.
 fn missing(attempts: &[Attempt], nodes: &[String]) -> Vec<String> {
     if !attempts.iter().any(|attempt| attempt.outcome == Outcome::Ok) {
@@ -197,11 +203,11 @@ fn missing(attempts: &[Attempt], nodes: &[String]) -> Vec<String> {
     }
     let mut responds: BTreeMap<usize, bool> = BTreeMap::new();
     for attempt in attempts {
-        *responds.entry(attempt.node).or_default() |= attempt.answer.error != Some(ErrorCode::TIMEOUT.0);
+        *responds.entry(attempt.node).or_default() |= !is_unanswered(attempt.answer.error.map(ErrorCode));
     }
     let silent = responds.into_iter().filter(|(_, responds)| !responds);
     silent
-        .map(|(node, _)| format!("every final read at {} timed out", nodes[node]))
+        .map(|(node, _)| format!("{} responded to no final read", nodes[node]))
         .collect()
 }
 
@@ -234,8 +240,12 @@ mod tests {
             [""; 0]
         );
         assert_eq!(
-            missing_after(&[(0, 1, None), (1, 1, timeout)]),
-            ["every final read at n2 timed out"]
+            missing_after(&[
+                (0, 1, None),
+                (1, 1, timeout),
+                (1, 1, Some(ErrorCode::NODE_NOT_FOUND))
+            ]),
+            ["n2 responded to no final read"]
         );
         assert_eq!(
             missing_after(&[(0, 1, rejected), (1, 1, rejected)]),
