@@ -21,6 +21,8 @@ use crate::cluster::exec::write_atomically;
 const WATCH: &str = "layer.json";
 /// What a restart may take beyond the first start.
 const START_MARGIN: Duration = Duration::from_secs(1);
+/// The first start includes the wait for other services. Ignoring writes for that long after a restart could hide all of them.
+const START_TIME_MAX: Duration = Duration::from_secs(5);
 const FILES_MAX: usize = 1_000;
 /// By convention, these hold no data that must survive a crash.
 const SCRATCH_DIRS: [&str; 4] = ["run", "var/run", "var/lock", "var/cache"];
@@ -74,7 +76,7 @@ pub(super) fn note_start(state: &Path) -> io::Result<()> {
     let Some(mut watch) = collect(state)? else {
         return Ok(());
     };
-    watch.since = SystemTime::now() + watch.start_time + START_MARGIN;
+    watch.since = SystemTime::now() + watch.start_time.min(START_TIME_MAX) + START_MARGIN;
     write_atomically(&state.join(WATCH), &serde_json::to_vec(&watch)?)
 }
 
@@ -120,6 +122,8 @@ pub(crate) fn is_diagnostic(path: &Path, file: &Path) -> bool {
         .to_string_lossy()
         .split(['/', '.', '-', '_'])
         .any(|word| ["log", "logs", "out"].contains(&word));
-    let was_read = fs::symlink_metadata(file).is_ok_and(|about| about.accessed().ok() > about.created().ok());
+    // Before Linux 5.18, tmpfs has no creation times.
+    let times = fs::symlink_metadata(file).and_then(|about| Ok((about.accessed()?, about.created()?)));
+    let was_read = times.is_ok_and(|(accessed, created)| accessed > created);
     is_log && !was_read
 }
