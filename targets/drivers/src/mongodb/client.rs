@@ -148,7 +148,7 @@ impl MongoClient {
     }
 }
 
-/// A standalone server has only the read concern `local`, which can return a write that a crash then undoes. As the read concern
+/// A standalone server has only the read concern `local`, which can return a write that a crash then loses. As the read concern
 /// `linearizable` does, this waits for a later write to become durable.
 async fn durable_find(link: &mut Link, fields: &Value) -> Result<Value, Lost> {
     let response = link.succeed("find", fields).await?;

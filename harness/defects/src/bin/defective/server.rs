@@ -12,7 +12,7 @@ use crate::store::{Store, is_update};
 
 /// How many requests are served correctly.
 const HEALTHY_REQUESTS: u64 = 30;
-/// `loses-data` strikes this long after the first update. It equals the load of the tests, so the final reads come later.
+/// `loses-data` takes effect this long after the first update. It equals the load of the tests, so the final reads come later.
 const LOAD: Duration = Duration::from_secs(2);
 /// How many updates stale reads are behind, at most.
 const STALE_UPDATES: u64 = 40;
