@@ -8,7 +8,6 @@
 //! which implies them all and is judged without versions, unless these are a part of what registers hold.
 
 mod across;
-mod by_values;
 mod finding;
 mod floors;
 mod legal;
@@ -147,11 +146,7 @@ impl<'a> Models<'a> {
 
     fn beyond_legality(&self, model: Consistency) -> Option<Counterexample> {
         let known = self.known();
-        let by_values = || {
-            let applies = model == Consistency::OrderedSequential && missing(known, model).is_some();
-            applies.then(|| by_values::check(known))?
-        };
-        let found = by_versions(known, model).or_else(by_values);
+        let found = by_versions(known, model);
         match known.versions {
             VersionScope::AllKeys => found,
             VersionScope::PerKey | VersionScope::None | VersionScope::InValues => {

@@ -91,29 +91,6 @@ fn a_history_that_does_not_report_versions_is_not_called_sequential() {
     );
 }
 
-#[test]
-fn a_process_that_goes_back_in_time_is_found_without_versions() {
-    let class = |ops: Vec<Op>| {
-        let verdict = check_consistency(&history(ops), Consistency::OrderedSequential, &Options::default());
-        verdict.counterexample().map(|found| found.class)
-    };
-    let reads_back = |first_write_end, reader| {
-        class(vec![
-            write(1, 1, 0, first_write_end),
-            write(3, 2, 2, 3),
-            read(2, 2, 5, 6),
-            read(reader, 1, 7, 8),
-        ])
-    };
-    assert_eq!(reads_back(1, 2), Some(AnomalyClass::NonMonotonicReads));
-    assert_eq!(reads_back(4, 2), None, "concurrent writes have either order");
-    assert_eq!(reads_back(1, 4), None, "another process may lag");
-    assert_eq!(
-        class(vec![write(1, 1, 0, 1), write(2, 2, 2, 3), read(2, 1, 4, 5)]),
-        Some(AnomalyClass::OwnWriteUnseen)
-    );
-}
-
 /// Two reads beside a slow write: the new value, then the old one.
 #[test]
 fn a_register_that_shows_a_slow_write_now_and_then_is_regular_but_not_linearizable() {
