@@ -109,8 +109,7 @@ fn apply(control: Control, test: &Test, options: &RunOptions, store: &Path) -> R
     })?;
     let mut command = this_program()?;
     command.args(["run", "--json"]);
-    let arguments = rerun::arguments(&broken, true).into_iter();
-    command.args(arguments.map(|(flag, value)| format!("--{flag}={value}")));
+    command.args(rerun::words(&broken, true));
     let Stored { results, folder } = stored(&mut command, &format!("the {control} control of {workload}"))?;
     let (reaction, reason) = reaction(control, &results);
     if reaction == Reaction::Noticed {

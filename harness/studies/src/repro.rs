@@ -227,9 +227,7 @@ fn draws_others(test: &Test) -> bool {
 fn play(test: &Test, all_read_modes: bool) -> Result<Results> {
     let mut command = this_program()?;
     command.args(["run", "--json"]);
-    for (flag, value) in rerun::arguments(test, all_read_modes) {
-        command.arg(format!("--{flag}={value}"));
-    }
+    command.args(rerun::words(test, all_read_modes));
     results_of(&mut command, "the run")
 }
 

@@ -57,6 +57,15 @@ pub fn line(command: &str, arguments: &[(&'static str, String)]) -> String {
     line
 }
 
+/// The [`arguments`] as a child process takes them, one word each.
+#[must_use]
+pub fn words(test: &Test, all_read_modes: bool) -> Vec<String> {
+    let arguments = arguments(test, all_read_modes).into_iter();
+    arguments
+        .map(|(flag, value)| format!("--{flag}={value}"))
+        .collect()
+}
+
 /// The flags of `run`, each with its value, that give `test` again.
 #[must_use]
 pub fn arguments(test: &Test, all_read_modes: bool) -> Vec<(&'static str, String)> {

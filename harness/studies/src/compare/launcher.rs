@@ -133,9 +133,7 @@ impl Launcher {
         test.store = store.to_owned();
         let mut command = tokio::process::Command::from(this_program()?);
         command.args(["run", "--json"]);
-        for (flag, value) in rerun::arguments(&test, run.all_read_modes) {
-            command.arg(format!("--{flag}={value}"));
-        }
+        command.args(rerun::words(&test, run.all_read_modes));
         // In this process group, Ctrl-C would reach the run twice, and the second signal ends it without results.
         let child = command.process_group(0).spawn();
         let child = child.map_err(|error| Failure::host(format!("cannot start a run: {error}")))?;

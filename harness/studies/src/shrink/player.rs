@@ -224,10 +224,7 @@ impl Play for Player {
             )?;
             test.schedule_file = Some(path);
         }
-        let arguments = rerun::arguments(&test, setup.all_read_modes()).into_iter();
-        Ok(arguments
-            .map(|(flag, value)| format!("--{flag}={value}"))
-            .collect())
+        Ok(rerun::words(&test, setup.all_read_modes()))
     }
 
     fn play(
