@@ -433,6 +433,14 @@ pub struct Condition {
     pub advice: Option<String>,
 }
 
+impl Condition {
+    /// Whether the run cannot pass because of it.
+    #[must_use]
+    pub fn prevents_pass(&self) -> bool {
+        self.required && !self.met
+    }
+}
+
 /// An error of the tested system that violates no consistency claim.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]

@@ -122,8 +122,7 @@ fn doubt_of_run(directory: &Path) -> Option<String> {
             results.counterexample.is_none() && !results.claims.iter().any(is_in_history)
         }
         RunVerdict::Unknown => {
-            results.evidence.iter().any(|it| it.required && !it.met)
-                || !results.claims.iter().any(is_undecided)
+            results.evidence.iter().any(|it| it.prevents_pass()) || !results.claims.iter().any(is_undecided)
         }
         RunVerdict::HarnessError => true,
     };

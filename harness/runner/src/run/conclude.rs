@@ -123,9 +123,7 @@ pub(super) fn conclude(
     evidence.retain(|condition| {
         examined.shortage.is_none() && !test.is_driverless() || !condition.name.starts_with("served")
     });
-    let unmet = evidence
-        .iter()
-        .filter(|condition| condition.required && !condition.met);
+    let unmet = evidence.iter().filter(|condition| condition.prevents_pass());
     let mut shortfalls: Vec<String> = unmet.map(|condition| condition.detail.clone()).collect();
     let (system_error, ended) = system_error(recorded, &mut troubles);
     shortfalls.extend(broken.and_then(|broken| broken.undecided_by(&checked.claims)));

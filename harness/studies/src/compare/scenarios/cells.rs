@@ -137,7 +137,7 @@ impl Finished<'_> {
     /// Why the absence of an anomaly in this read mode is no evidence, if that is so.
     fn inconclusive(&self, index: usize) -> Option<&str> {
         let (results, claim) = (self.results, &self.results.claims[index]);
-        let unmet = results.evidence.iter().find(|it| it.required && !it.met);
+        let unmet = results.evidence.iter().find(|it| it.prevents_pass());
         let is_reached = |fault| {
             is_reached(
                 self.scenario,

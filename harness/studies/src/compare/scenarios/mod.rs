@@ -272,11 +272,7 @@ impl Column {
 
 /// Whether a run lacks only the writes that were to end a fault. A correct system may be unavailable during one.
 fn is_unavailable(results: &Results) -> bool {
-    let mut unmet = results
-        .evidence
-        .iter()
-        .filter(|it| it.required && !it.met)
-        .peekable();
+    let mut unmet = results.evidence.iter().filter(|it| it.prevents_pass()).peekable();
     let is_complete = results.faults.len() == results.faults_scheduled
         && results
             .claims
