@@ -129,8 +129,8 @@ fn doubt_of_run(directory: &Path) -> Option<String> {
     has_doubt.then_some(results.reason)
 }
 
-/// The verdict on what a run claims, where more nodes may have lied than its system bears: then nothing was promised, and nothing is
-/// broken.
+/// Corrects a verdict by what is known of its run. It is not valid if the run lacked evidence, and no violation if more nodes may
+/// have lied than the system tolerates.
 ///
 /// # Errors
 /// If the test of the run cannot be read.

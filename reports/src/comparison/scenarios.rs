@@ -14,7 +14,7 @@ pub struct Scenario {
     pub title: String,
     /// What it does, in a sentence.
     pub description: String,
-    /// One for each contestant and read mode.
+    /// One for each system and read mode.
     pub cells: Vec<Cell>,
     /// Its runs. They count for the verdict, but not for latency or availability.
     pub runs: Vec<Run>,
@@ -38,10 +38,10 @@ impl Comparison {
         })
     }
 
-    /// What was not tested and why, one sentence for each contestant and reason.
+    /// What was not tested and why, one sentence for each system and reason.
     #[must_use]
     pub fn untested(&self) -> Vec<String> {
-        // By contestant and reason: the read modes and the scenarios.
+        // By system and reason: the read modes and the scenarios.
         let mut groups: Vec<(_, [Vec<String>; 2])> = Vec::new();
         for scenario in &self.scenarios {
             for cell in scenario

@@ -36,9 +36,9 @@ pub(in crate::compare) struct Observation {
 }
 
 impl Observation {
-    pub(super) fn not_tested(contestant: &str, read_mode: &str, reason: &str) -> Self {
+    pub(super) fn not_tested(label: &str, read_mode: &str, reason: &str) -> Self {
         Self {
-            cell: Cell::not_tested(contestant, read_mode, reason),
+            cell: Cell::not_tested(label, read_mode, reason),
             held: None,
         }
     }
@@ -47,7 +47,7 @@ impl Observation {
 /// A finished run of a scenario.
 pub(super) struct Finished<'a> {
     pub(super) scenario: Scenario,
-    pub(super) contestant: &'a str,
+    pub(super) label: &'a str,
     pub(super) test: &'a Test,
     pub(super) results: &'a Results,
     pub(super) history: &'a History,
@@ -97,7 +97,7 @@ impl Finished<'_> {
             .inconclusive(index)
             .filter(|_| refutation.is_none() && !is_violated);
         if let Some(reason) = untested {
-            return Observation::not_tested(self.contestant, &claim.read_mode, reason);
+            return Observation::not_tested(self.label, &claim.read_mode, reason);
         }
         let held = Consistency::ALL.into_iter();
         let held: Vec<Consistency> = held.filter(|model| models.holds(*model) == Some(true)).collect();
@@ -114,7 +114,7 @@ impl Finished<'_> {
             },
             model: model.map(|model| model.name().to_owned()),
             clients_moved: have_moved,
-            ..Cell::not_tested(self.contestant, &claim.read_mode, &claim.reason)
+            ..Cell::not_tested(self.label, &claim.read_mode, &claim.reason)
         };
         if let Some((model, found)) = refutation {
             cell.refuted = Some(model.name().to_owned());

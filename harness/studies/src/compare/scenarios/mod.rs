@@ -204,7 +204,7 @@ fn jobs(subject: &Subject<'_>) -> usize {
 }
 
 impl Column {
-    /// What it showed about a read mode of the contestant with this label.
+    /// What it showed about a read mode of the system with this label.
     pub(super) fn observation(&self, label: &str, read_mode: &str) -> Option<&Observation> {
         let mut observations = self.observations.iter();
         observations.find(|it| it.cell.contestant == label && it.cell.read_mode == read_mode)
@@ -236,7 +236,7 @@ impl Column {
                     .map_err(|error| Failure::host(error.to_string()))?;
                 let finished = Finished {
                     scenario: self.scenario,
-                    contestant: label,
+                    label,
                     test: &planned.test,
                     results: &stored.results,
                     history: &read.history,
