@@ -7,13 +7,12 @@
 //! A chain lets the probes by which other faults are proven pass ([`Channel`]): a partition is still
 //! seen to cut exactly what it should while packets are lost as well, and the other way round.
 
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::io::{self, Write as _};
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
-
-use splitbrain_collections::SortedMap;
 
 use crate::network::{Channel, Namespace};
 
@@ -244,7 +243,7 @@ impl Firewall {
         &self,
         namespace: Option<&Namespace>,
         treatment: Treatment,
-    ) -> Result<SortedMap<Ipv4Addr, Count>, FirewallError> {
+    ) -> Result<BTreeMap<Ipv4Addr, Count>, FirewallError> {
         Ok(parse_counters(&self.saved(namespace)?, &treatment.chain()))
     }
 
@@ -376,8 +375,8 @@ fn is_executable(file: &Path) -> bool {
 }
 
 /// Reads lines like `[131:7860] -A SPLITBRAIN-CUT -s 10.77.0.2/32 -j DROP`.
-fn parse_counters(saved: &str, chain: &str) -> SortedMap<Ipv4Addr, Count> {
-    let mut counts: SortedMap<Ipv4Addr, Count> = SortedMap::new();
+fn parse_counters(saved: &str, chain: &str) -> BTreeMap<Ipv4Addr, Count> {
+    let mut counts: BTreeMap<Ipv4Addr, Count> = BTreeMap::new();
     for line in saved.lines() {
         let Some((peer, is_source, packets, rest)) = parse_counter(line, chain) else {
             continue;
@@ -438,12 +437,12 @@ mod tests {
         ];
         assert_eq!(
             parse_counters(saved, &Treatment::Drop.chain()),
-            SortedMap::from(cut)
+            BTreeMap::from(cut)
         );
         let reset = [(Ipv4Addr::new(10, 77, 0, 2), count(0, 7))];
         assert_eq!(
             parse_counters(saved, &Treatment::Reset.chain()),
-            SortedMap::from(reset)
+            BTreeMap::from(reset)
         );
         let both = Count {
             seen: 0,
@@ -452,12 +451,12 @@ mod tests {
         };
         assert_eq!(
             parse_counters(saved, &Treatment::SeverBothWays.chain()),
-            SortedMap::from([(Ipv4Addr::new(10, 77, 0, 254), both)])
+            BTreeMap::from([(Ipv4Addr::new(10, 77, 0, 254), both)])
         );
         let lost = [(Ipv4Addr::new(10, 77, 0, 2), count(50, 6))];
         assert_eq!(
             parse_counters(saved, &Treatment::DropShare(10).chain()),
-            SortedMap::from(lost)
+            BTreeMap::from(lost)
         );
     }
 

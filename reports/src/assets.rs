@@ -1,9 +1,10 @@
 //! The page's own style and scripts, and the policy that admits them and nothing else.
 
+use std::collections::BTreeSet;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use sha2::{Digest, Sha256};
-use splitbrain_collections::SortedSet;
 
 /// The style sheets of a run's page, in the order of the cascade.
 pub(crate) const STYLES: [&str; 5] = [
@@ -118,14 +119,14 @@ fn released(ending: &str) -> impl Iterator<Item = String> {
 }
 
 /// The hashes of all scripts that a stored page may run: those of this version and of released ones.
-pub(crate) fn admitted_scripts() -> SortedSet<String> {
+pub(crate) fn admitted_scripts() -> BTreeSet<String> {
     let own = all_scripts().into_iter().map(hash);
     own.chain(released(".js")).collect()
 }
 
 /// The Content-Security-Policy of stored pages, whichever version drew them.
 pub(crate) fn stored_policy() -> String {
-    let styles: SortedSet<String> = all_styles()
+    let styles: BTreeSet<String> = all_styles()
         .into_iter()
         .map(hash)
         .chain(released(".css"))

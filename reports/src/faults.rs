@@ -1,6 +1,6 @@
 //! When which fault was in force: the bands that shade the timeline and the plots.
 
-use splitbrain_collections::{SortIndirect as _, SortedMap};
+use std::collections::BTreeMap;
 
 use crate::results::{NemesisEvent, Results};
 
@@ -30,7 +30,7 @@ pub(crate) fn time_ns(event: &NemesisEvent) -> u64 {
 /// The faults by their start. The results know best; faults that only the nemesis' own log knows (of a run that
 /// broke off before it was judged) are added from there.
 pub(crate) fn bands(results: &Results, nemesis: &[NemesisEvent]) -> Vec<Band> {
-    let mut by_id = SortedMap::new();
+    let mut by_id = BTreeMap::new();
     for event in nemesis {
         match event {
             NemesisEvent::Start {
@@ -72,7 +72,7 @@ pub(crate) fn bands(results: &Results, nemesis: &[NemesisEvent]) -> Vec<Band> {
         by_id.insert(fault.id, band);
     }
     let mut bands: Vec<Band> = by_id.into_values().collect();
-    bands.sort_indirect_by_key(|band| (band.start_ns, band.id));
+    bands.sort_by_key(|band| (band.start_ns, band.id));
     bands
 }
 

@@ -1,22 +1,45 @@
-//! An ordered map, an ordered set and a stable sort that generate little code for each type.
-//!
-//! The compiler generates about 6,000 lines of LLVM IR for each type of `BTreeMap` or `BTreeSet`, and over 2,000 for each
-//! call of `sort_by` or `collect` into one of them. With some 250 such types, that was a tenth of a cold build.
-//!
-//! [`SortedMap`] and [`SortedSet`] behave like the standard types, including their iteration order, `Debug` output and
-//! serialized form. Use the standard types in stable public interfaces, and for millions of keys in random order.
+//! Deprecated aliases of the standard collections, for programs that were written against version 0.1.0.
 
-mod entry;
-mod iter;
-mod map;
-mod set;
-mod sort;
+use std::cmp::Ordering;
+use std::collections::{BTreeMap, BTreeSet, btree_map};
 
-pub use entry::{Entry, OccupiedEntry, VacantEntry};
-pub use iter::{IntoIter, Iter, IterMut, Keys, Values};
-pub use map::SortedMap;
-pub use set::SortedSet;
-pub use sort::SortIndirect;
+/// An ordered map.
+#[deprecated = "use `std::collections::BTreeMap`"]
+pub type SortedMap<K, V> = BTreeMap<K, V>;
 
-#[cfg(test)]
-mod tests;
+/// An ordered set.
+#[deprecated = "use `std::collections::BTreeSet`"]
+pub type SortedSet<T> = BTreeSet<T>;
+
+// Re-exported, because the variants of `Entry` cannot be imported through an alias.
+pub use btree_map::{Entry, IntoIter, Iter, IterMut, Keys, OccupiedEntry, VacantEntry, Values};
+
+/// The stable sorts of slices under other names.
+pub trait SortIndirect<T> {
+    /// Equivalent to `sort_by`.
+    #[deprecated = "use `sort_by`"]
+    fn sort_indirect_by(&mut self, compare: impl Fn(&T, &T) -> Ordering);
+
+    /// Equivalent to `sort_by_key`.
+    #[deprecated = "use `sort_by_key`"]
+    #[expect(deprecated, reason = "it is the only required method")]
+    fn sort_indirect_by_key<K: Ord>(&mut self, key: impl Fn(&T) -> K) {
+        self.sort_indirect_by(|left, right| key(left).cmp(&key(right)));
+    }
+
+    /// Equivalent to `sort`.
+    #[deprecated = "use `sort`"]
+    #[expect(deprecated, reason = "it is the only required method")]
+    fn sort_indirect(&mut self)
+    where
+        T: Ord,
+    {
+        self.sort_indirect_by(T::cmp);
+    }
+}
+
+impl<T> SortIndirect<T> for [T] {
+    fn sort_indirect_by(&mut self, compare: impl Fn(&T, &T) -> Ordering) {
+        self.sort_by(compare);
+    }
+}

@@ -6,7 +6,6 @@
 use rustc_hash::FxHashMap;
 use splitbrain_checker::call::Datum;
 use splitbrain_checker::history::Outcome;
-use splitbrain_collections::SortIndirect as _;
 
 use crate::anomaly::{Anomaly, AnomalyKind};
 use crate::level::{Isolation, Level};
@@ -95,7 +94,7 @@ pub(crate) fn resolve(
     }
     report
         .anomalies
-        .sort_indirect_by_key(|anomaly| (anomaly.order, anomaly.kind));
+        .sort_by_key(|anomaly| (anomaly.order, anomaly.kind));
     report
         .anomalies
         .dedup_by_key(|anomaly| (anomaly.order, anomaly.kind));

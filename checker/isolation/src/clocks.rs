@@ -4,7 +4,7 @@
 //! Pavlogiannis, "AWDIT", 2025). What came before
 //! what is kept as vector clocks over chains of transactions, such as sessions, some chains at a time.
 
-use splitbrain_collections::SortedSet;
+use std::collections::BTreeSet;
 
 use crate::csr::Lists;
 use crate::edges::Pair;
@@ -149,7 +149,7 @@ impl Chains {
             count: 0,
         };
         // Where a chain ends whose last transaction returned: whoever began later may follow.
-        let mut ends: SortedSet<(u64, u32)> = SortedSet::new();
+        let mut ends: BTreeSet<(u64, u32)> = BTreeSet::new();
         let in_real_time = kinds.has(Kind::RealTime);
         for node in order {
             let Some(txn) = graph.txn(*node) else { continue };

@@ -3,7 +3,6 @@
 use splitbrain_checker::call::Calls;
 use splitbrain_checker::codec::Transactions;
 use splitbrain_checker::model::BadCall;
-use splitbrain_collections::SortIndirect as _;
 
 use crate::ambiguous;
 use crate::anomaly::{Anomalies, Anomaly};
@@ -174,7 +173,7 @@ impl<'t> Levels<'t> {
             .any(|(_, standing)| *standing == Standing::Undecided);
         let mut anomalies = self.anomalies.0;
         anomalies.retain(|anomaly| wanted.iter().any(|level| anomaly.breaks(*level)));
-        anomalies.sort_indirect_by_key(|anomaly| (anomaly.order, anomaly.kind));
+        anomalies.sort_by_key(|anomaly| (anomaly.order, anomaly.kind));
         Report {
             levels,
             anomalies,

@@ -1,7 +1,5 @@
 //! The order of versions respects real time.
 
-use splitbrain_collections::SortIndirect as _;
-
 use super::finding::Known;
 use crate::counterexample::{AnomalyClass, Counterexample};
 use crate::history::{Key, Op, Outcome};
@@ -34,8 +32,8 @@ fn check(known: &Known<'_>, counts: impl Fn(&Op) -> bool) -> Option<Counterexamp
             returned.push((realm, op.end_ns(), version, position));
         }
     }
-    invoked.sort_indirect();
-    returned.sort_indirect();
+    invoked.sort();
+    returned.sort();
     let mut next = 0;
     // The greatest version so far, in the realm of the last that returned.
     let mut floor: Option<(Key, u64, u32)> = None;

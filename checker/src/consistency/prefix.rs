@@ -7,7 +7,6 @@
 //! keys whose versions cannot is for [`super::across`].
 
 use rustc_hash::FxHashMap;
-use splitbrain_collections::SortIndirect as _;
 
 use super::finding::{Known, KnownWrite};
 use crate::counterexample::{AnomalyClass, Counterexample};
@@ -160,8 +159,8 @@ fn backward(
             },
         ));
     }
-    invoked.sort_indirect();
-    returned.sort_indirect();
+    invoked.sort();
+    returned.sort();
     let mut next = 0;
     let mut floor: Option<(Group, Floor)> = None;
     for (group, start, position) in invoked {

@@ -1,8 +1,6 @@
 //! Regularity, for any number of writers: no read is behind a write that had returned before it began. Which of two
 //! writes is the newer one is told by their versions, and by time, where one had returned before the other was invoked.
 
-use splitbrain_collections::SortIndirect as _;
-
 use super::finding::Known;
 use crate::counterexample::{AnomalyClass, Counterexample};
 use crate::history::{Key, Outcome};
@@ -30,8 +28,8 @@ pub(super) fn reads(known: &Known<'_>) -> Option<Counterexample> {
             reads.push((op.key, op.invoked_ns, position));
         }
     }
-    writes.sort_indirect();
-    reads.sort_indirect();
+    writes.sort();
+    reads.sort();
     let mut next = 0;
     let (mut of, mut returned): (Option<Key>, Returned) = (None, Returned::default());
     for (key, start, read) in reads {

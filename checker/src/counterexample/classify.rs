@@ -1,6 +1,6 @@
 //! What kind of violation a shrunk counterexample is, and the sentence that says why.
 
-use splitbrain_collections::SortedSet;
+use std::collections::BTreeSet;
 
 use super::{AnomalyClass, Shown, Teller, repeated};
 use crate::history::{Action, History, NodeName, Outcome, Value};
@@ -254,7 +254,7 @@ impl<'a> Case<'a> {
         let gone_since = write.end.max(last_seen.unwrap_or(0));
         let after = || observers().filter(|op| op.start > write.end && seen(op) != Some(Some(lost)));
         let agree = after().all(|op| seen(op) == culprit && op.start > gone_since);
-        let asked: SortedSet<NodeName> = after().filter_map(|op| self.teller.op(op.op).node).collect();
+        let asked: BTreeSet<NodeName> = after().filter_map(|op| self.teller.op(op.op).node).collect();
         let is_everywhere = match asked.is_empty() {
             true => last_seen.is_none(),
             false => asked.len() == self.teller.history.nodes.len(),

@@ -1,6 +1,6 @@
 //! The shape of a counterexample: what it has in common with others that show the same.
 
-use splitbrain_collections::{SortIndirect as _, SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Counterexample, EvidenceOp, Weakening};
 use crate::history::{Action, Key, Outcome, Value};
@@ -25,7 +25,7 @@ impl Counterexample {
             .map(|evidence| Deed::new(evidence, evidence.index == self.culprit))
             .collect();
         let of_nil = deeds.iter().filter(|deed| deed.value == Some(None));
-        let of_nil: SortedSet<Key> = of_nil.map(|deed| deed.key).collect();
+        let of_nil: BTreeSet<Key> = of_nil.map(|deed| deed.key).collect();
         deeds.extend(of_nil.into_iter().map(Deed::initial));
         let mut seen = Vec::new();
         let groups = groups(without_witnesses(&deeds)).into_iter().map(|group| {
@@ -118,7 +118,7 @@ fn without_witnesses(deeds: &[Deed]) -> Vec<Deed> {
 fn groups(deeds: Vec<Deed>) -> Vec<Vec<Deed>> {
     let mut ends: Vec<u64> = deeds.iter().map(|deed| deed.end).collect();
     ends.sort_unstable();
-    let mut groups: SortedMap<usize, Vec<Deed>> = SortedMap::new();
+    let mut groups: BTreeMap<usize, Vec<Deed>> = BTreeMap::new();
     for deed in deeds {
         let returned_before = ends.partition_point(|end| *end < deed.start);
         groups.entry(returned_before).or_default().push(deed);
@@ -127,7 +127,7 @@ fn groups(deeds: Vec<Deed>) -> Vec<Vec<Deed>> {
     let mut later = Vec::new();
     let mut sorted: Vec<Vec<Deed>> = Vec::new();
     for mut group in Vec::from_iter(groups.into_values()).into_iter().rev() {
-        group.sort_indirect_by_key(|deed| {
+        group.sort_by_key(|deed| {
             let seen = later.iter().position(|value| *value == deed.value);
             (deed.end == u64::MAX, deed.verb, seen.unwrap_or(usize::MAX))
         });

@@ -22,7 +22,6 @@
 //! the time shorter in which something is within. For a queue that is not known to be the only way, so that no refutation rests on it.
 
 use rustc_hash::FxHashMap;
-use splitbrain_collections::SortIndirect as _;
 
 use super::Shortcut;
 use crate::budget::{Budget, Spent};
@@ -254,7 +253,7 @@ fn remove_in_time(
         .filter(|stay| stay.is_removed())
         .map(|stay| (stay.insert.start, stay.remove.end, stay.insert.op))
         .collect();
-    removed.sort_indirect();
+    removed.sort();
     // The least end of a removal, from each on, and whose it is.
     for at in (1..removed.len()).rev() {
         let (_, end, op) = removed[at];
@@ -277,7 +276,7 @@ fn remove_in_time(
             _ => owed.push((*deadline, at, *of)),
         }
     }
-    owed.sort_indirect();
+    owed.sort();
     let mut unknown = unknown.to_vec();
     unknown.sort_by_ints(|span| (span.start, span.op));
     let mut unknown = unknown.into_iter();
@@ -487,6 +486,6 @@ fn linearization(
             placed.push((stage, removed, 2, at, stay.remove.op));
         }
     }
-    placed.sort_indirect();
+    placed.sort();
     placed.into_iter().map(|(.., op)| op).collect()
 }

@@ -8,7 +8,6 @@
 //! never after the end of one.
 
 use rustc_hash::FxHashMap;
-use splitbrain_collections::SortIndirect as _;
 
 use super::set::{Op, doubled};
 use super::{Shortcut, TimedOp};
@@ -137,7 +136,7 @@ impl Plan<'_> {
             }
         }
         self.budget.spend_steps(placed.len(), 0)?;
-        placed.sort_indirect();
+        placed.sort();
         Ok(placed.into_iter().map(|(.., op)| op).collect())
     }
 

@@ -1,10 +1,10 @@
 //! Finds out whether a history is only not linearizable because its registers, or counters, began with another value than
 //! is taken for granted: those of other people's tests often hold 0 at first, not nil.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use rustc_hash::FxHashMap;
-use splitbrain_collections::SortedSet;
 
 use super::TimedOp;
 use super::any_part::Lower;
@@ -21,7 +21,7 @@ const TIME_MAX: Duration = Duration::from_secs(5);
 pub(super) fn find(lower: Lower, calls: &Calls, options: &Options) -> Result<Option<Datum>, BadCall> {
     let parts = lower(calls)?;
     let suggested = parts.iter().flat_map(|part| part.beginnings());
-    let suggested: SortedSet<Datum> = suggested.collect();
+    let suggested: BTreeSet<Datum> = suggested.collect();
     let (Some(initial), 1) = (suggested.first(), suggested.len()) else {
         return Ok(None);
     };
@@ -65,7 +65,7 @@ pub(super) fn unwritten<O>(
             }
         }
     }
-    let mut values = SortedSet::new();
+    let mut values = BTreeSet::new();
     for op in ops {
         let Some(end) = op.end_ns else { continue };
         for touch in touches(&op.op) {

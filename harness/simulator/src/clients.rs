@@ -1,11 +1,11 @@
 //! The simulated clients. They drive the workload's generator until everything has healed and every client has been served again, and
 //! then invoke the workload's last operations. A replay takes its operations from a scene instead.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde_json::Value;
 use splitbrain_checker::history::{Action, Header, Outcome};
-use splitbrain_collections::SortedMap;
 use splitbrain_consensus::sim::{ANSWERS_AFTER_HEALING, ClientOutcome, ClientRequest, Clients, Next};
 use splitbrain_consensus::{NodeId, Refusal, Time, Version};
 use splitbrain_drivers::Completion;
@@ -82,7 +82,7 @@ pub(super) struct SimClients<M> {
     turns: Vec<Turn>,
     doubt: Option<String>,
     /// The tokens that held the locks when somebody was refused them, with their leases, and what ends these.
-    held: SortedMap<String, (i64, u64)>,
+    held: BTreeMap<String, (i64, u64)>,
     leases: Leases,
 }
 
@@ -181,7 +181,7 @@ impl<M> SimClients<M> {
             header,
             turns: Vec::new(),
             doubt: None,
-            held: SortedMap::new(),
+            held: BTreeMap::new(),
             leases: Leases::default(),
         }
     }

@@ -67,7 +67,8 @@ fn without(all: &[usize], part: &[usize]) -> Vec<usize> {
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_collections::SortedSet;
+    use std::collections::BTreeSet;
+
     use std::convert::Infallible;
 
     use proptest::prelude::*;
@@ -109,7 +110,7 @@ mod tests {
             count in 1_usize..20,
             needed in prop::collection::btree_set(0_usize..20, 0..6),
         ) {
-            let needed: SortedSet<usize> = needed.into_iter().filter(|at| *at < count).collect();
+            let needed: BTreeSet<usize> = needed.into_iter().filter(|at| *at < count).collect();
             let (left, tried) = found(count, |part| needed.iter().all(|at| part.contains(at)));
             prop_assert_eq!(left, needed.into_iter().collect::<Vec<_>>());
             prop_assert!(tried <= count * count + 3 * count + 1);

@@ -1,9 +1,10 @@
 //! A simulated run as it is written down: its faults and the requests of its clients one by one, so that any of them can be left
 //! out. All else is as its seed draws it.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use serde::{Deserialize, Serialize};
 use splitbrain_checker::history::{Action, History, Key, Op, Value};
-use splitbrain_collections::{SortedMap, SortedSet};
 use splitbrain_consensus::NodeId;
 use splitbrain_consensus::sim::{Blow, Chance, Failure, Script, SimConfig, Struck};
 
@@ -102,7 +103,7 @@ pub(super) struct Scene {
 impl Scene {
     /// The requests of each client that has any.
     pub(super) fn asks_by_client(&self) -> Vec<Vec<Ask>> {
-        let mut clients: SortedMap<usize, Vec<Ask>> = SortedMap::new();
+        let mut clients: BTreeMap<usize, Vec<Ask>> = BTreeMap::new();
         for ask in &self.asks {
             clients.entry(ask.client).or_default().push(ask.clone());
         }
@@ -110,7 +111,7 @@ impl Scene {
     }
 
     /// The clients that ask anything.
-    pub(super) fn clients(&self) -> SortedSet<usize> {
+    pub(super) fn clients(&self) -> BTreeSet<usize> {
         self.asks.iter().map(|ask| ask.client).collect()
     }
 
@@ -134,7 +135,7 @@ impl Scene {
     pub(super) fn moments(&self) -> Vec<u64> {
         let faults = self.faults.iter().map(|fault| fault.at_us);
         let asks = self.asks.iter().map(|ask| ask.at_us);
-        let all: SortedSet<u64> = faults.chain(asks).chain([self.heal_us]).collect();
+        let all: BTreeSet<u64> = faults.chain(asks).chain([self.heal_us]).collect();
         all.into_iter().collect()
     }
 
@@ -343,7 +344,7 @@ fn asks(history: &History, threads: usize) -> Vec<Ask> {
 
 /// The same of ops that are none of registers. What a client asks for in the end follows from what it is told, and is one request here.
 fn asks_of_turns(turns: &[Turn]) -> Vec<Ask> {
-    let mut have_ended = SortedSet::new();
+    let mut have_ended = BTreeSet::new();
     let ask = |(number, turn): (usize, &Turn)| {
         let is_known = turn.is_last && !have_ended.insert(turn.thread);
         (!is_known).then(|| Ask {

@@ -1,7 +1,6 @@
 //! A small simulated run, told event by event.
 
 use splitbrain_checker::history::{History, Op, Outcome};
-use splitbrain_collections::SortIndirect as _;
 use splitbrain_consensus::NodeId;
 use splitbrain_consensus::sim::Blow;
 
@@ -92,7 +91,7 @@ fn events(stage: &Stage<'_>, scene: &Scene, played: &Played) -> Vec<Told> {
             ..told(outcome.at_us, String::new(), anomaly(failure))
         });
     }
-    events.sort_indirect_by_key(|event| event.from_us);
+    events.sort_by_key(|event| event.from_us);
     events
 }
 

@@ -7,7 +7,6 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use splitbrain_checker::consistency::Consistency;
-use splitbrain_collections::SortIndirect as _;
 use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_reports::results::{Claim, ClaimVerdict, Counterexample, Fault, Results, RunVerdict};
 use splitbrain_systems::SystemFile;
@@ -185,7 +184,7 @@ fn faults(faults: &[Fault], example: Option<&Counterexample>) -> String {
         felt.end.saturating_add(BEFORE_NS) >= zero && end.is_none_or(|end| felt.start <= end)
     };
     let mut near: Vec<&Fault> = faults.iter().filter(is_near).collect();
-    near.sort_indirect_by_key(|fault| fault.start_ns);
+    near.sort_by_key(|fault| fault.start_ns);
     if near.is_empty() {
         return "No fault was active at or shortly before the violation.".to_owned();
     }

@@ -1,5 +1,6 @@
 //! Checkers that other crates define for their own workloads.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 use std::time::Instant;
 
@@ -7,7 +8,6 @@ use splitbrain_checker::call::{Call, Datum};
 use splitbrain_checker::history::Outcome;
 use splitbrain_checker::linearizable::Options;
 use splitbrain_checker::model::{self, BadCall, ModelVerdict, TimedOp, check_model};
-use splitbrain_collections::{SortedMap, SortedSet};
 
 /// Decides whether the history of a workload is correct.
 pub trait Checker: Sync {
@@ -84,7 +84,7 @@ pub fn linearizable<M: model::Model<State: Debug>>(
     limits: &Options,
     to_op: impl Fn(&Call) -> Result<M::Op, String>,
 ) -> Result<Verdict, BadCall> {
-    let mut by_key: SortedMap<_, (Vec<u32>, Vec<_>)> = SortedMap::new();
+    let mut by_key: BTreeMap<_, (Vec<u32>, Vec<_>)> = BTreeMap::new();
     for (index, call) in (0..).zip(calls).filter(|(_, call)| call.outcome != Outcome::Fail) {
         let event = call.events.1.unwrap_or(call.events.0);
         let op = to_op(call).map_err(|why| BadCall {
@@ -118,7 +118,7 @@ pub fn linearizable<M: model::Model<State: Debug>>(
                     call.process,
                     describe(call)
                 );
-                let states: SortedSet<String> =
+                let states: BTreeSet<String> =
                     stuck.dead.iter().map(|(state, _)| format!("{state:?}")).collect();
                 if !states.is_empty() {
                     reason += &format!(

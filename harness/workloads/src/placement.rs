@@ -1,6 +1,6 @@
 //! Which node each thread talks to, and by which read mode it reads.
 
-use splitbrain_collections::SortedSet;
+use std::collections::BTreeSet;
 
 /// The place of one thread for the whole run. A thread stays with its node through every partition, since a
 /// deposed leader is only caught by the clients that still believe in it.
@@ -62,7 +62,7 @@ impl Layout {
     /// How many of them no thread covers.
     #[must_use]
     pub fn uncovered(&self, placements: &[Placement]) -> usize {
-        let covered: SortedSet<_> = placements
+        let covered: BTreeSet<_> = placements
             .iter()
             .map(|place| (place.node, place.read_mode))
             .collect();

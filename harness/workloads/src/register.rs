@@ -213,7 +213,7 @@ fn popularity(keys: usize, distribution: KeyDistribution) -> Vec<f64> {
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_collections::{SortedMap, SortedSet};
+    use std::collections::{BTreeMap, BTreeSet};
 
     use super::*;
     use crate::Weights;
@@ -221,7 +221,7 @@ mod tests {
     /// Runs the generator against a perfect register store that answers at once.
     fn drive(mix: Mix, seed: u64, requests: usize) -> Vec<(Request, Outcome)> {
         let mut generator = Register::new(mix, seed);
-        let mut store: SortedMap<Key, Value> = SortedMap::new();
+        let mut store: BTreeMap<Key, Value> = BTreeMap::new();
         (0..requests)
             .map(|_| {
                 let request = generator.request(false);
@@ -257,7 +257,7 @@ mod tests {
 
     #[test]
     fn every_written_value_is_new() {
-        let mut seen = SortedSet::new();
+        let mut seen = BTreeSet::new();
         for (request, _) in drive(Mix::default(), 1, 20_000) {
             if let Action::Write { value } | Action::Cas { to: value, .. } = request.action {
                 assert!(seen.insert(value), "{value} written twice");
@@ -288,7 +288,7 @@ mod tests {
             ops_per_key: 40,
             ..Mix::default()
         };
-        let mut per_key: SortedMap<Key, u64> = SortedMap::new();
+        let mut per_key: BTreeMap<Key, u64> = BTreeMap::new();
         for (request, _) in drive(mix, 5, 3_000) {
             *per_key.entry(request.key).or_default() += 1;
         }

@@ -16,12 +16,11 @@ mod settle;
 mod stop;
 mod triggers;
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 pub use hold::{Held, Hold};
 pub use stop::StopRequest;
-
-use splitbrain_collections::{SortIndirect as _, SortedSet};
 
 use crate::events::{Fired, LogFollower};
 use crate::faults::{self, Arena, Evidence, Fault, FaultError};
@@ -287,7 +286,7 @@ impl<'a> Conductor<'a> {
                 .inspect(|disk| disk.report_to(self.arena.network.events(), node));
         }
         // Faults of one variant have the same prerequisites, and a long run has many thousands of them.
-        let mut checked = SortedSet::new();
+        let mut checked = BTreeSet::new();
         for Part { event, fault, .. } in &mut self.parts {
             if checked.insert(event.variant) {
                 fault.set_up(self.arena).map_err(failed("setting up", event))?;
@@ -380,7 +379,7 @@ impl<'a> Conductor<'a> {
             agenda.push((event.start_ms, Action::Start, index));
             agenda.push((event.stop_ms, Action::Stop, index));
         }
-        agenda.sort_indirect_by_key(|(time_ms, action, index)| (*time_ms, *action as u8, *index));
+        agenda.sort_by_key(|(time_ms, action, index)| (*time_ms, *action as u8, *index));
         agenda
     }
 

@@ -1,7 +1,5 @@
 //! Resolving the selectors of a trigger to nodes.
 
-use splitbrain_collections::SortIndirect as _;
-
 use super::{Conductor, Part, PartState};
 use crate::events::Fired;
 use crate::node::Node;
@@ -109,7 +107,7 @@ impl Selection {
         let mut rng = rng::from_seed(fault.seed);
         let mut peers = fired.map_or_else(Vec::new, |fired| fired.peers.clone());
         rng::shuffle(&mut peers, &mut rng);
-        peers.sort_indirect_by_key(|peer| self.leaders.iter().flatten().any(|leader| leader == peer));
+        peers.sort_by_key(|peer| self.leaders.iter().flatten().any(|leader| leader == peer));
         let pair = Vec::from_iter(node.into_iter().chain(peers.pop()));
         let selectors = selectors(trigger.target.as_deref())?;
         let mut nodes = self.filter(&selectors, &pair).filter(|nodes| !nodes.is_empty())?;

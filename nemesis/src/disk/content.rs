@@ -1,8 +1,7 @@
 //! The bytes of a file, of which holes take no memory and no time: etcd and ZooKeeper set 64 MB aside for each log.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
-
-use splitbrain_collections::SortedMap;
 
 const PAGE: usize = 4096;
 
@@ -11,7 +10,7 @@ const PAGE: usize = 4096;
 pub(super) struct Content {
     len: usize,
     /// The pages that were written to, by where they begin. Beyond `len` they hold zeros.
-    pages: SortedMap<usize, Box<[u8; PAGE]>>,
+    pages: BTreeMap<usize, Box<[u8; PAGE]>>,
 }
 
 impl Content {

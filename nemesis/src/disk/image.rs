@@ -3,13 +3,13 @@
 //! Pure data, without a kernel or a clock, so that the model can be tested by itself. See the [module](super) for what
 //! it promises.
 
+use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::ops::Range;
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
 use nix::errno::Errno;
-use splitbrain_collections::SortedMap;
 
 use super::content::Content;
 use super::inode::{Attributes, Body, Change, File, Folder, Ino, Inode, Owner};
@@ -29,7 +29,7 @@ const READ_NOTED_EVERY: Duration = Duration::from_secs(24 * 3600);
 /// All that is on a disk.
 #[derive(Debug)]
 pub(super) struct Image {
-    pub(super) inodes: SortedMap<Ino, Inode>,
+    pub(super) inodes: BTreeMap<Ino, Inode>,
     next: Ino,
     pub(super) used: u64,
     capacity: u64,
@@ -48,7 +48,7 @@ impl Image {
         let mut root = Inode::new(root, 0o755, Owner::default(), time);
         (root.links, root.links_durable) = (1, 1);
         Self {
-            inodes: SortedMap::from([(ROOT, root)]),
+            inodes: BTreeMap::from([(ROOT, root)]),
             next: ROOT + 1,
             used: 0,
             capacity,

@@ -1,12 +1,12 @@
 //! What has a number on a disk: files, folders, symbolic links, sockets and pipes.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::ops::Range;
 use std::path::PathBuf;
 use std::time::SystemTime;
 
 use rand_chacha::ChaCha8Rng;
-use splitbrain_collections::{SortedMap, SortedSet};
 
 use super::content::Content;
 use super::power::{Lost, Tail};
@@ -32,7 +32,7 @@ pub(super) struct Inode {
     /// Whether it belongs to the harness's probes. They bypass the journal, so that they do not change what a node loses.
     pub(super) is_probe: bool,
     /// The folders in which it was ever given a name.
-    pub(super) folders: SortedSet<Ino>,
+    pub(super) folders: BTreeSet<Ino>,
     pub(super) opens: u64,
     /// How often the kernel was told of it, less what it has forgotten.
     pub(super) lookups: u64,
@@ -84,11 +84,11 @@ pub(super) enum Change {
 
 #[derive(Debug, Default)]
 pub(super) struct Folder {
-    pub(super) now: SortedMap<OsString, Ino>,
-    pub(super) durable: SortedMap<OsString, Ino>,
+    pub(super) now: BTreeMap<OsString, Ino>,
+    pub(super) durable: BTreeMap<OsString, Ino>,
     pub(super) parent: Ino,
     /// Folders whose names are durable together with those of this one.
-    pub(super) tied: SortedSet<Ino>,
+    pub(super) tied: BTreeSet<Ino>,
 }
 
 impl Inode {
@@ -109,7 +109,7 @@ impl Inode {
             links_durable: 0,
             links_journaled: 0,
             is_probe: false,
-            folders: SortedSet::new(),
+            folders: BTreeSet::new(),
             opens: 0,
             lookups: 0,
         }
@@ -178,7 +178,7 @@ impl File {
         }
         let mut new = self.durable.clone();
         // The bytes written to each sector.
-        let mut dirty = SortedMap::<usize, usize>::new();
+        let mut dirty = BTreeMap::<usize, usize>::new();
         for change in std::mem::take(&mut self.unsynced) {
             change.apply(&mut new);
             let Change::Write { at, bytes } = change else {

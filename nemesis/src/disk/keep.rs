@@ -1,11 +1,10 @@
 //! Copies what is on a disk to a folder, for those who look into a run afterwards.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File, FileTimes, Permissions};
 use std::io;
 use std::os::unix::fs::{FileExt as _, PermissionsExt as _, symlink};
 use std::path::{Path, PathBuf};
-
-use splitbrain_collections::SortedMap;
 
 use super::image::Image;
 use super::inode::{Body, Ino, Inode};
@@ -17,10 +16,10 @@ const OWNER_OF_FOLDER: u32 = 0o700;
 /// Copies a folder with all that is in it, but for sockets and pipes: they were good only while programs used them.
 pub(super) fn copy(image: &Image, folder: Ino, to: &Path) -> io::Result<()> {
     fs::create_dir_all(to)?;
-    copy_names(image, folder, to, &mut SortedMap::new())
+    copy_names(image, folder, to, &mut BTreeMap::new())
 }
 
-fn copy_names(image: &Image, folder: Ino, to: &Path, files: &mut SortedMap<Ino, PathBuf>) -> io::Result<()> {
+fn copy_names(image: &Image, folder: Ino, to: &Path, files: &mut BTreeMap<Ino, PathBuf>) -> io::Result<()> {
     for (name, ino) in &image.folder(folder)?.now {
         let path = to.join(name);
         let inode = image.get(*ino)?;

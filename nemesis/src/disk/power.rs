@@ -1,10 +1,10 @@
 //! What syncing makes durable, and what a power failure leaves.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 
 use nix::errno::Errno;
 use rand_chacha::ChaCha8Rng;
-use splitbrain_collections::{SortedMap, SortedSet};
 
 use super::image::Image;
 use super::inode::{Body, File, Ino, Inode};
@@ -87,7 +87,7 @@ impl Image {
 
     /// Makes the names in these folders durable, and those in all that are tied to them.
     fn sync_folders(&mut self, mut folders: Vec<Ino>) -> Result<(), Errno> {
-        let mut synced = SortedSet::new();
+        let mut synced = BTreeSet::new();
         while let Some(ino) = folders.pop() {
             // Syncing a folder ends what had no name in it any more.
             if synced.insert(ino) && self.inodes.contains_key(&ino) {
@@ -198,8 +198,8 @@ impl Image {
 }
 
 /// How many names are in one and not, or for something else, in the other.
-fn changed_names(a: &SortedMap<OsString, Ino>, b: &SortedMap<OsString, Ino>) -> u64 {
-    let names: SortedSet<&OsString> = a.keys().chain(b.keys()).collect();
+fn changed_names(a: &BTreeMap<OsString, Ino>, b: &BTreeMap<OsString, Ino>) -> u64 {
+    let names: BTreeSet<&OsString> = a.keys().chain(b.keys()).collect();
     names
         .into_iter()
         .filter(|name| a.get(*name) != b.get(*name))

@@ -1,5 +1,6 @@
 //! A disk with its faults: what each request does to it, or is refused.
 
+use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
 use std::path::Path;
 use std::time::{Duration, SystemTime};
@@ -7,7 +8,6 @@ use std::time::{Duration, SystemTime};
 use fuser::{FileHandle, Request};
 use nix::errno::Errno;
 use nix::libc;
-use splitbrain_collections::SortedMap;
 
 use super::Refusal;
 use super::image::Image;
@@ -33,13 +33,13 @@ pub(super) struct State {
     pub(super) missed_syncs: Option<Errno>,
     /// What those who read a folder are told, by their handles: the names that it had when they began. So none is passed over
     /// because another one was removed meanwhile.
-    listings: SortedMap<u64, Vec<(OsString, Ino)>>,
+    listings: BTreeMap<u64, Vec<(OsString, Ino)>>,
     /// How many have read a folder.
     readers: u64,
     /// Where the operations are reported, and as whose.
     pub(super) events: Option<(Events, Node)>,
     /// The last known directory and name of the inodes in these reports.
-    pub(super) entries: SortedMap<Ino, (Ino, OsString)>,
+    pub(super) entries: BTreeMap<Ino, (Ino, OsString)>,
 }
 
 /// What a request does, as far as a disk may refuse it.
@@ -72,10 +72,10 @@ impl State {
             stalled: false,
             corrupted: false,
             missed_syncs: None,
-            listings: SortedMap::new(),
+            listings: BTreeMap::new(),
             readers: 0,
             events: None,
-            entries: SortedMap::new(),
+            entries: BTreeMap::new(),
         }
     }
 

@@ -1,11 +1,11 @@
 //! File operations as events: holding the one that fires a trigger, and recording which ones a system performs.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::{self, TryRecvError};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use splitbrain_collections::SortedMap;
 
 use super::{Events, pattern};
 use crate::node::Node;
@@ -39,11 +39,11 @@ pub(super) struct Files {
     held: Option<(Node, mpsc::Sender<bool>)>,
     has_expired: bool,
     /// The last sync or rename of each node since the trigger was armed.
-    last: SortedMap<Node, (FileOp, String)>,
+    last: BTreeMap<Node, (FileOp, String)>,
     records: Option<Vec<FileEvent>>,
     /// The current `fault` and `healed`, and the positions of their records.
     window: (Option<u32>, bool),
-    positions: SortedMap<(Node, FileOp, String), usize>,
+    positions: BTreeMap<(Node, FileOp, String), usize>,
 }
 
 impl Files {

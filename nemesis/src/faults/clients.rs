@@ -7,7 +7,7 @@
 //! none must arrive, and its rules must have counted dropped packets each way; all others must. After healing all
 //! must arrive.
 
-use splitbrain_collections::SortedMap;
+use std::collections::BTreeMap;
 
 use super::aim::leave_alone;
 use super::partition::{evidence_of_healing, object_to_losses, probe};
@@ -76,14 +76,14 @@ impl Fault for Clients {
         let mut evidence = Evidence::default();
         let mut rounds = Vec::new();
         let mut missing = Vec::new();
-        let mut counts = SortedMap::new();
+        let mut counts = BTreeMap::new();
         for _ in 0..ROUNDS {
             let (probed, lost) = probe(arena.network, Channel::Cuts, |from, to| !self.cuts(from, to))?;
             rounds.extend(probed);
             missing = lost;
             counts = match &self.drops {
                 Some(drops) => drops.counts(arena.network)?,
-                None => SortedMap::new(),
+                None => BTreeMap::new(),
             };
             let counted = |node: &Node| {
                 let count: Option<&Count> = counts.get(&(*node, HARNESS_ADDRESS));

@@ -11,11 +11,10 @@
 //! Only differences of its own clock's times mean anything to a node. So a clock is healed when it runs at its right
 //! rate again and jumps no more; what it has gained or lost by then, it keeps.
 
+use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
-
-use splitbrain_collections::SortedMap;
 
 use super::aim::Aim;
 use super::{Arena, Evidence, Fault, FaultError, right_clock};
@@ -134,7 +133,7 @@ impl Fault for Clock {
 
     fn start(&mut self, arena: Arena<'_>) -> Result<Vec<Node>, FaultError> {
         // All that can be claimed are, so that the choice is among these; those not chosen are let go again.
-        let mut claims = SortedMap::new();
+        let mut claims = BTreeMap::new();
         let fits = |node, state: &NodeState| {
             let control = matches!(state, NodeState::Running { .. }).then(|| arena.nodes.clock(node));
             let claim = control.flatten().and_then(|control| control.claim());

@@ -8,11 +8,11 @@
 //! rule that counted a packet of it, and at least once up, by a datagram that passed; and every other way must have
 //! passed one.
 
+use std::collections::BTreeSet;
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use rand_chacha::ChaCha8Rng;
-use splitbrain_collections::SortedSet;
 
 use super::partition::{evidence_of_healing, probe};
 use super::treated::Treated;
@@ -55,11 +55,11 @@ struct Seen {
     downs: u32,
     ups: u32,
     /// `(by, from)`: that `by` dropped packets from `from`.
-    down: SortedSet<(Node, Node)>,
+    down: BTreeSet<(Node, Node)>,
     /// `(from, to)`: that a datagram passed.
-    passed: SortedSet<(Endpoint, Endpoint)>,
+    passed: BTreeSet<(Endpoint, Endpoint)>,
     /// `(from, to)`: that a datagram passed while it must not.
-    leaked: SortedSet<(Node, Node)>,
+    leaked: BTreeSet<(Node, Node)>,
 }
 
 impl Flapping {

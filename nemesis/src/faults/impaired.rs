@@ -3,11 +3,10 @@
 //! What it takes to prove one is said in [`super::sightings`]. After healing the opposite must be seen: datagrams that
 //! come at once, in order, once, and all of them.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::io;
 use std::time::{Duration, Instant};
-
-use splitbrain_collections::SortedMap;
 
 use super::aim::{choose_links, instead_of_leader};
 use super::sightings::{Sightings, Way};
@@ -51,7 +50,7 @@ pub(super) struct Impaired {
     /// The nodes where packets are impaired, with the peers from which.
     plan: Vec<(Node, Vec<Node>)>,
     /// How many datagrams each node had refused at the start.
-    refused: SortedMap<Node, u64>,
+    refused: BTreeMap<Node, u64>,
     in_force: bool,
 }
 
@@ -63,7 +62,7 @@ impl Impaired {
             leaderless: false,
             struck: Vec::new(),
             plan: Vec::new(),
-            refused: SortedMap::new(),
+            refused: BTreeMap::new(),
             in_force: false,
         }
     }
@@ -257,11 +256,11 @@ fn effect(variant: FaultVariant) -> Effect {
 }
 
 /// How many datagrams the kernel of each node has refused, those with a wrong checksum among them.
-fn refused(network: &Network) -> Result<SortedMap<Node, u64>, FaultError> {
+fn refused(network: &Network) -> Result<BTreeMap<Node, u64>, FaultError> {
     let results = parallel::for_each(network.nodes(), |node| {
         udp_errors(network.namespace(*node)).map_err(FaultError::Probe)
     });
-    let mut refused = SortedMap::new();
+    let mut refused = BTreeMap::new();
     for (node, errors) in network.nodes().iter().zip(results) {
         refused.insert(*node, errors?);
     }

@@ -10,9 +10,8 @@
 //!
 //! Where chance has spared a way, more datagrams are sent. After healing, all must arrive.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-
-use splitbrain_collections::{SortedMap, SortedSet};
 
 use super::aim::{find_leaders, instead_of_leader, leader_patience};
 use super::treated::Treated;
@@ -41,7 +40,7 @@ pub(super) struct Loss {
     /// Whether the leader's packets were to be lost, but none was known.
     leaderless: bool,
     /// The ways that are to be lossy.
-    ways: SortedSet<Way>,
+    ways: BTreeSet<Way>,
     losses: Option<Treated>,
 }
 
@@ -62,7 +61,7 @@ impl Loss {
             named: scheduled.nodes.clone(),
             leader_patience: leader_patience(scheduled),
             leaderless: false,
-            ways: SortedSet::new(),
+            ways: BTreeSet::new(),
             losses: None,
         }
     }
@@ -86,10 +85,10 @@ impl Loss {
     }
 
     /// What the rules of the lossy ways have counted.
-    fn counts(&self, network: &Network) -> Result<SortedMap<Way, Count>, FaultError> {
+    fn counts(&self, network: &Network) -> Result<BTreeMap<Way, Count>, FaultError> {
         let by_address = match &self.losses {
             Some(losses) => losses.counts(network)?,
-            None => SortedMap::new(),
+            None => BTreeMap::new(),
         };
         let count = |(from, by): &Way| by_address.get(&(*by, network.address(*from))).copied();
         let counts = self.ways.iter().map(|way| (*way, count(way).unwrap_or_default()));
@@ -118,8 +117,8 @@ impl Fault for Loss {
 
     fn evidence_during(&mut self, arena: Arena<'_>) -> Result<Evidence, FaultError> {
         let mut evidence = Evidence::default();
-        let mut sent: SortedMap<Way, Sent> = SortedMap::new();
-        let mut counts = SortedMap::new();
+        let mut sent: BTreeMap<Way, Sent> = BTreeMap::new();
+        let mut counts = BTreeMap::new();
         let batch = batch(self.ways.len());
         for _ in 0..DATAGRAMS_MAX.div_ceil(batch) {
             let round = arena.network.probe_often(Channel::Losses, batch);

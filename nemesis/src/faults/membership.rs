@@ -7,8 +7,9 @@
 //! one says so of the old ones, at a later place in the cluster's order of changes. Both need a quorum, which other faults
 //! may take away: the change then takes as long as they do.
 
+use std::collections::BTreeSet;
+
 use rand_chacha::ChaCha8Rng;
-use splitbrain_collections::SortedSet;
 
 use super::aim::{find_leaders, instead_of_leader, leader_patience};
 use super::{Arena, Evidence, Fault, FaultError};
@@ -101,7 +102,7 @@ fn choose(
 fn toggled(members: &[Node], changed: &[Node]) -> Vec<Node> {
     let staying = members.iter().filter(|node| !changed.contains(node));
     let joining = changed.iter().filter(|node| !members.contains(node));
-    let after: SortedSet<Node> = staying.chain(joining).copied().collect();
+    let after: BTreeSet<Node> = staying.chain(joining).copied().collect();
     after.into_iter().collect()
 }
 

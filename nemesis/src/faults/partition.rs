@@ -12,9 +12,8 @@
 //!
 //! Every way that was not meant to be cut must have passed its datagram; so must, after healing, every way at all.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
-
-use splitbrain_collections::SortedMap;
 
 use super::aim::{find_leaders, instead_of_leader, leader_patience};
 use super::treated::Treated;
@@ -103,10 +102,10 @@ impl Partition {
     }
 
     /// How many packets were dropped, for each `(by, from)` with any.
-    fn count_drops(&self, arena: Arena<'_>) -> Result<SortedMap<(Node, Node), u64>, FaultError> {
+    fn count_drops(&self, arena: Arena<'_>) -> Result<BTreeMap<(Node, Node), u64>, FaultError> {
         let counts = match &self.drops {
             Some(drops) => drops.counts(arena.network)?,
-            None => SortedMap::new(),
+            None => BTreeMap::new(),
         };
         let dropped = self.grudge.pairs().filter_map(|(by, from)| {
             let count = counts.get(&(by, arena.network.address(from)))?;
@@ -136,7 +135,7 @@ impl Fault for Partition {
     fn evidence_during(&mut self, arena: Arena<'_>) -> Result<Evidence, FaultError> {
         let mut probes = Vec::new();
         let mut missing = Ways::new();
-        let mut counts = SortedMap::new();
+        let mut counts = BTreeMap::new();
         for _ in 0..PROBE_ROUNDS {
             let (rounds, lost) = probe(arena.network, self.channel, |from, to| !self.cuts(from, to))?;
             probes.extend(rounds);

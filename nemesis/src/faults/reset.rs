@@ -8,11 +8,10 @@
 //! half, made before it was cut. Both of its ends must get a reset once they write, and after healing a new
 //! one must carry what is written.
 
+use std::collections::BTreeSet;
 use std::io::{self, ErrorKind, Read as _, Write as _};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::time::Duration;
-
-use splitbrain_collections::SortedSet;
 
 use super::partition::Partition;
 use super::{Arena, Evidence, Fault, FaultError};
@@ -57,7 +56,7 @@ impl Fault for Reset {
         let first = (self.cut.grudge())
             .by_node()
             .filter_map(|(by, sources)| Some((by, *sources.first()?)));
-        let pairs: SortedSet<(Node, Node)> = first.map(|(a, b)| (a.min(b), a.max(b))).collect();
+        let pairs: BTreeSet<(Node, Node)> = first.map(|(a, b)| (a.min(b), a.max(b))).collect();
         let open = |(from, to)| Connection::open(arena.network, from, to);
         self.connections = pairs.into_iter().map(open).collect();
         self.cut.part(arena)

@@ -15,9 +15,8 @@
 //!
 //! Where chance or a busy machine has left a way undecided, more datagrams are sent.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
-
-use splitbrain_collections::SortedMap;
 
 use super::Evidence;
 use crate::impair::{Effect, Tally};
@@ -31,7 +30,7 @@ pub(super) type Way = (Node, Node);
 #[derive(Debug)]
 pub(super) struct Sightings {
     effect: Effect,
-    ways: SortedMap<(Endpoint, Endpoint), Seen>,
+    ways: BTreeMap<(Endpoint, Endpoint), Seen>,
 }
 
 /// What was seen of one way.
@@ -117,7 +116,7 @@ impl Sightings {
     pub(super) fn new(effect: Effect) -> Self {
         Self {
             effect,
-            ways: SortedMap::new(),
+            ways: BTreeMap::new(),
         }
     }
 

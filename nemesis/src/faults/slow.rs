@@ -10,9 +10,8 @@
 //! what the harness sent in the same round was more than twice the bound, as nothing limits it. After healing,
 //! what each node sends must be so.
 
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
-
-use splitbrain_collections::SortedMap;
 
 use super::aim::{choose_links, instead_of_leader};
 use super::treated::Treated;
@@ -126,7 +125,7 @@ impl Fault for Slow {
             evidence.add(false, "no link is slow".to_owned());
             return Ok(evidence);
         }
-        let mut seen: SortedMap<Node, (Carried, Carried)> = SortedMap::new();
+        let mut seen: BTreeMap<Node, (Carried, Carried)> = BTreeMap::new();
         for _ in 0..ATTEMPTS {
             let (mut round, sending) = burst(arena, TIMES)?;
             let enough = |round: &ProbeRound<'_>| {
@@ -252,12 +251,12 @@ fn carried(round: &ProbeRound<'_>, from: Endpoint, receivers: &[Node], sending: 
     }
 }
 
-fn waits(arena: Arena<'_>) -> Result<SortedMap<Node, u64>, FaultError> {
+fn waits(arena: Arena<'_>) -> Result<BTreeMap<Node, u64>, FaultError> {
     let (shaper, nodes) = (Shaper::find()?, arena.network.nodes());
     let results = parallel::for_each(nodes, |node| {
         Ok(shaper.waits(Some(arena.network.namespace(*node)), NODE_LINK)?)
     });
-    let mut waits = SortedMap::new();
+    let mut waits = BTreeMap::new();
     for (node, result) in nodes.iter().zip(results) {
         waits.insert(*node, result?.unwrap_or(0));
     }

@@ -1,8 +1,7 @@
 //! One treatment of packets in the namespaces of several nodes at once.
 
+use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
-
-use splitbrain_collections::SortedMap;
 
 use super::{FaultError, parallel};
 use crate::firewall::{Count, Firewall, Treatment};
@@ -97,13 +96,13 @@ impl Treated {
     }
 
     /// What the rules of each node have counted, by peer.
-    pub(super) fn counts(&self, network: &Network) -> Result<SortedMap<(Node, Ipv4Addr), Count>, FaultError> {
+    pub(super) fn counts(&self, network: &Network) -> Result<BTreeMap<(Node, Ipv4Addr), Count>, FaultError> {
         let results = parallel::for_each(&self.in_force, |node| {
             Ok(self
                 .firewall
                 .counts(Some(network.namespace(*node)), self.treatment)?)
         });
-        let mut counts = SortedMap::new();
+        let mut counts = BTreeMap::new();
         for (node, result) in self.in_force.iter().zip(results) {
             counts.extend(result?.into_iter().map(|(peer, count)| ((*node, peer), count)));
         }

@@ -164,8 +164,9 @@ fn pick<T: Copy>(items: &[T], rng: &mut ChaCha8Rng) -> Option<T> {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use proptest::prelude::*;
-    use splitbrain_collections::SortedSet;
 
     use super::*;
 
@@ -174,9 +175,9 @@ mod tests {
         fn minority_third_is_a_third_against_the_rest(count in 2..12_u16, seed: u64) {
             let nodes = Node::range(count);
             let grudge = CutShape::MinorityThird.grudge(&[], &nodes, &mut rng::from_seed(seed));
-            let components: SortedSet<_> = nodes.iter().map(|node| grudge.visible(*node, &nodes)).collect();
+            let components: BTreeSet<_> = nodes.iter().map(|node| grudge.visible(*node, &nodes)).collect();
             prop_assert_eq!(components.len(), 2);
-            let least = components.iter().map(SortedSet::len).min();
+            let least = components.iter().map(BTreeSet::len).min();
             prop_assert_eq!(least, Some((nodes.len() / 3).max(1)));
         }
 
@@ -185,7 +186,7 @@ mod tests {
             let (nodes, named) = (Node::range(count), Node::range(named));
             for shape in [CutShape::MinorityThird, CutShape::Reset] {
                 let grudge = shape.grudge(&named, &nodes, &mut rng::from_seed(seed));
-                let expected: SortedSet<Node> = named.iter().copied().collect();
+                let expected: BTreeSet<Node> = named.iter().copied().collect();
                 prop_assert_eq!(grudge.visible(named[0], &nodes), expected);
             }
             prop_assert_eq!(without_clients(&named, &nodes, &mut rng::from_seed(seed)), named);
@@ -227,7 +228,7 @@ mod tests {
     #[test]
     fn random_grudges_differ_in_density() {
         let nodes = Node::range(5);
-        let sizes: SortedSet<usize> = (0..200)
+        let sizes: BTreeSet<usize> = (0..200)
             .map(|seed| {
                 CutShape::Random
                     .grudge(&[], &nodes, &mut rng::from_seed(seed))

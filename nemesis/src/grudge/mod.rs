@@ -2,11 +2,11 @@
 
 mod cut;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
-use splitbrain_collections::{SortedMap, SortedSet};
 
 pub use cut::CutShape;
 pub(crate) use cut::{flapping_links, without_clients};
@@ -17,7 +17,7 @@ use crate::rng;
 /// For each node the nodes whose packets it drops. A link is cut where either end drops the other's packets.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Grudge {
-    drops: SortedMap<Node, SortedSet<Node>>,
+    drops: BTreeMap<Node, BTreeSet<Node>>,
 }
 
 impl Grudge {
@@ -47,7 +47,7 @@ impl Grudge {
     }
 
     /// The nodes that drop something, each with the nodes whose packets it drops, in order.
-    pub fn by_node(&self) -> impl Iterator<Item = (Node, &SortedSet<Node>)> {
+    pub fn by_node(&self) -> impl Iterator<Item = (Node, &BTreeSet<Node>)> {
         self.drops.iter().map(|(by, sources)| (*by, sources))
     }
 
@@ -66,7 +66,7 @@ impl Grudge {
 
     /// The nodes that `node` exchanges packets with, itself among them.
     #[must_use]
-    pub fn visible(&self, node: Node, all: &[Node]) -> SortedSet<Node> {
+    pub fn visible(&self, node: Node, all: &[Node]) -> BTreeSet<Node> {
         all.iter()
             .copied()
             .filter(|other| *other == node || self.connects(node, *other))
@@ -266,9 +266,9 @@ fn blocking(senders: &[Node], receivers: &[Node]) -> Grudge {
 /// The links are those of the Harary graph of that degree (F. Harary, "The maximum connectivity of a graph",
 /// PNAS 48, 1962), which has the fewest possible: each place is linked to its nearest neighbours on both sides;
 /// an odd degree adds the links across the ring, where for an odd `count` one place gets a link more.
-fn majorities_ring_links(count: usize) -> SortedSet<(usize, usize)> {
+fn majorities_ring_links(count: usize) -> BTreeSet<(usize, usize)> {
     let degree = majority(count) - 1;
-    let mut links = SortedSet::new();
+    let mut links = BTreeSet::new();
     let mut link = |a: usize, b: usize| {
         let (a, b) = (a % count, b % count);
         links.insert((a.min(b), a.max(b)));
@@ -319,7 +319,7 @@ mod tests {
     fn majorities_ring_links_are_distinct_majorities_for_any_count() {
         for count in 3..=64 {
             let links = majorities_ring_links(count);
-            let neighbourhoods: SortedSet<Vec<usize>> = (0..count)
+            let neighbourhoods: BTreeSet<Vec<usize>> = (0..count)
                 .map(|a| {
                     (0..count)
                         .filter(|b| a == *b || links.contains(&(a.min(*b), a.max(*b))))
@@ -344,8 +344,8 @@ mod tests {
         #[test]
         fn halves_are_two_components_of_even_size(count in 2..10_u16, seed: u64) {
             let (nodes, grudge) = draw(PartitionShape::Halves, count, &[], seed);
-            let components: SortedSet<_> = nodes.iter().map(|node| grudge.visible(*node, &nodes)).collect();
-            let sizes: Vec<usize> = components.iter().map(SortedSet::len).collect();
+            let components: BTreeSet<_> = nodes.iter().map(|node| grudge.visible(*node, &nodes)).collect();
+            let sizes: Vec<usize> = components.iter().map(BTreeSet::len).collect();
             prop_assert_eq!(sizes.len(), 2);
             prop_assert_eq!(sizes.iter().sum::<usize>(), nodes.len());
             prop_assert!(sizes[0].abs_diff(sizes[1]) <= 1);
@@ -391,7 +391,7 @@ mod tests {
         #[test]
         fn majorities_ring_shows_each_node_another_majority(count in 3..10_u16, seed: u64) {
             let (nodes, grudge) = draw(PartitionShape::MajoritiesRing, count, &[], seed);
-            let seen: SortedSet<_> = nodes.iter().map(|node| grudge.visible(*node, &nodes)).collect();
+            let seen: BTreeSet<_> = nodes.iter().map(|node| grudge.visible(*node, &nodes)).collect();
             prop_assert_eq!(seen.len(), nodes.len());
             prop_assert!(seen.iter().all(|visible| visible.len() >= majority(nodes.len())));
             prop_assert!(seen.iter().filter(|visible| visible.len() > majority(nodes.len())).count() <= 1);
@@ -405,9 +405,9 @@ mod tests {
                 nodes.iter().copied().filter(|node| grudge.visible(*node, &nodes).len() == nodes.len()).collect();
             prop_assert_eq!(whole.len(), 1);
             let rest: Vec<Node> = nodes.iter().copied().filter(|node| *node != whole[0]).collect();
-            let components: SortedSet<_> = rest.iter().map(|node| grudge.visible(*node, &rest)).collect();
+            let components: BTreeSet<_> = rest.iter().map(|node| grudge.visible(*node, &rest)).collect();
             prop_assert_eq!(components.len(), 2);
-            prop_assert_eq!(components.iter().map(SortedSet::len).sum::<usize>(), rest.len());
+            prop_assert_eq!(components.iter().map(BTreeSet::len).sum::<usize>(), rest.len());
         }
 
         #[test]

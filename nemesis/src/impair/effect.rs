@@ -1,11 +1,11 @@
 //! What is done to packets, and what is decided for each of them. Pure: the queue comes elsewhere.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 use std::time::{Duration, Instant};
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::Rng as _;
-use splitbrain_collections::{SortedMap, SortedSet};
 
 use super::packet::Kind;
 use crate::network::Channel;
@@ -103,11 +103,11 @@ pub(super) struct Decision {
 #[derive(Debug)]
 pub(super) struct Applied {
     pub(super) effect: Effect,
-    sources: SortedSet<Ipv4Addr>,
+    sources: BTreeSet<Ipv4Addr>,
     rng: ChaCha8Rng,
-    pub(super) tallies: SortedMap<Ipv4Addr, Tally>,
+    pub(super) tallies: BTreeMap<Ipv4Addr, Tally>,
     /// When the last packet from a peer goes on, which none may overtake.
-    last: SortedMap<Ipv4Addr, Instant>,
+    last: BTreeMap<Ipv4Addr, Instant>,
 }
 
 impl Applied {
@@ -116,8 +116,8 @@ impl Applied {
             effect,
             sources: sources.iter().copied().collect(),
             rng,
-            tallies: SortedMap::new(),
-            last: SortedMap::new(),
+            tallies: BTreeMap::new(),
+            last: BTreeMap::new(),
         }
     }
 

@@ -2,9 +2,8 @@
 //!
 //! A message is a UDP datagram, or the new bytes of a TCP connection up to a segment with the PSH flag, which ends each write.
 
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
-
-use splitbrain_collections::SortedMap;
 
 use super::packet::{Kind, TCP, UDP, UDP_DATA};
 use crate::events::{Flow, Packet};
@@ -22,17 +21,17 @@ const FLOWS_MAX: usize = 10_000;
 #[derive(Debug)]
 pub(super) struct Messages {
     /// The next sequence number of each flow, and whether a message begins there.
-    flows: SortedMap<Flow, (u32, bool)>,
+    flows: BTreeMap<Flow, (u32, bool)>,
     /// When each peer last sent a message. One that never did has been idle since the start.
-    last: SortedMap<Node, Instant>,
+    last: BTreeMap<Node, Instant>,
     start: Instant,
 }
 
 impl Messages {
     pub(super) fn new(start: Instant) -> Self {
         Self {
-            flows: SortedMap::new(),
-            last: SortedMap::new(),
+            flows: BTreeMap::new(),
+            last: BTreeMap::new(),
             start,
         }
     }

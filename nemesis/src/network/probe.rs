@@ -6,6 +6,7 @@
 //! There are several channels, told apart by their port. A fault leaves the channels of other faults alone, so that
 //! each can be proven, and be seen to be gone, whatever else is in force.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
@@ -16,7 +17,6 @@ use std::time::{Duration, Instant};
 
 use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
-use splitbrain_collections::{SortedMap, SortedSet};
 
 use super::{HARNESS_ADDRESS, Namespace, address};
 use crate::node::Node;
@@ -133,7 +133,7 @@ impl Probes {
             probes: &self.probes,
             epoch: self.epoch,
             numbers: first..first + times,
-            ways: SortedMap::new(),
+            ways: BTreeMap::new(),
         };
         for number in round.numbers.clone() {
             for from in &self.probes {
@@ -193,14 +193,14 @@ pub struct ProbeRound<'a> {
     probes: &'a [Probe],
     epoch: Instant,
     numbers: Range<u64>,
-    ways: SortedMap<(Endpoint, Endpoint), Arrived>,
+    ways: BTreeMap<(Endpoint, Endpoint), Arrived>,
 }
 
 /// What has arrived of one way.
 #[derive(Debug, Default)]
 struct Arrived {
     /// Each number once.
-    numbers: SortedSet<u64>,
+    numbers: BTreeSet<u64>,
     /// Every datagram, in the order of arrival.
     log: Vec<Arrival>,
 }

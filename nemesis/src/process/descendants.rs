@@ -6,6 +6,7 @@
 //! - is a server, and failed without having been asked to stop. A server runs a program that listened on a TCP port, at any node,
 //!   before the first fault. Programs that listen only during set-up or a state transfer are no servers.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::fs::{self, File};
 use std::io::{BufRead as _, BufReader};
@@ -18,7 +19,6 @@ use nix::libc;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::unistd::getpgrp;
 use rustix::process::{Pid, PidfdFlags, pidfd_open};
-use splitbrain_collections::{SortedMap, SortedSet};
 
 use super::death::how_it_ended;
 use super::group::{Group, network_of};
@@ -106,16 +106,16 @@ struct Process {
 /// The processes of a node, other than its first.
 #[derive(Debug, Default)]
 pub(super) struct Descendants {
-    running: SortedMap<u32, Process>,
+    running: BTreeMap<u32, Process>,
     /// All process ids at the last scan: each is classified once.
-    scanned: SortedSet<u32>,
+    scanned: BTreeSet<u32>,
     /// The node's listening sockets at the last scan, and its time.
-    sockets: SortedSet<String>,
+    sockets: BTreeSet<String>,
     sockets_scanned: Option<Instant>,
     /// The programs that count as servers.
-    servers: SortedSet<Program>,
+    servers: BTreeSet<Program>,
     /// The names of those that only other nodes are known to run.
-    servers_elsewhere: SortedSet<String>,
+    servers_elsewhere: BTreeSet<String>,
     /// Exits since the node was started that are no crashes, but may explain why it does not respond: the last of each program.
     pub(super) suspects: Vec<Exited>,
 }
@@ -142,7 +142,7 @@ impl Descendants {
     }
 
     /// Learns the names of the other nodes' servers. A process of such a name that failed here, and was not replaced, was one too.
-    pub(super) fn learn_servers(&mut self, names: &SortedSet<String>) {
+    pub(super) fn learn_servers(&mut self, names: &BTreeSet<String>) {
         self.servers_elsewhere.clone_from(names);
         for suspect in &mut self.suspects {
             let is_replaced = self
@@ -206,7 +206,7 @@ impl Descendants {
 
     fn find_new(&mut self, group: Group) {
         let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
-        let pids: SortedSet<u32> = entries
+        let pids: BTreeSet<u32> = entries
             .filter_map(|entry| entry.file_name().to_str()?.parse().ok())
             .collect();
         // The harness's own tools also run in the node's network namespace, but in the harness's process group.
@@ -252,7 +252,7 @@ impl Descendants {
         }
         self.sockets_scanned = Some(Instant::now());
         let sockets = listening_sockets(first);
-        let mut unowned: SortedSet<&String> = sockets.difference(&self.sockets).collect();
+        let mut unowned: BTreeSet<&String> = sockets.difference(&self.sockets).collect();
         // Children inherit sockets, so each belongs to the oldest process that has it open.
         let pids: Vec<u32> = [first].into_iter().chain(self.running.keys().copied()).collect();
         for pid in pids {
@@ -284,9 +284,9 @@ pub(super) fn name_of(pid: u32) -> Option<String> {
 }
 
 /// The listening TCP sockets in the network namespace of `pid`, named as the links in `/proc/PID/fd` name them.
-fn listening_sockets(pid: u32) -> SortedSet<String> {
+fn listening_sockets(pid: u32) -> BTreeSet<String> {
     const LISTEN: &str = "0A";
-    let mut sockets = SortedSet::new();
+    let mut sockets = BTreeSet::new();
     for table in ["tcp", "tcp6"] {
         let Ok(file) = File::open(format!("/proc/{pid}/net/{table}")) else {
             continue;

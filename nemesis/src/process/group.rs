@@ -4,6 +4,7 @@
 //!
 //! The id of a group is that of its first process. It is nobody else's until that one has been waited for, so that comes last.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io;
 use std::os::unix::fs::MetadataExt as _;
@@ -14,7 +15,6 @@ use nix::errno::Errno;
 use nix::sys::signal::{Signal, kill, killpg};
 use nix::sys::wait::{Id, WaitPidFlag, WaitStatus, waitid};
 use nix::unistd::{Pid, getpgid, getpgrp};
-use splitbrain_collections::{SortedMap, SortedSet};
 
 use super::{ThreadStates, threads};
 
@@ -69,7 +69,7 @@ impl Group {
             Ok(()) | Err(Errno::ESRCH) => Ok(()),
             Err(errno) => Err(io::Error::from(errno)),
         };
-        let (mut found, mut told) = (self.others()?, SortedSet::new());
+        let (mut found, mut told) = (self.others()?, BTreeSet::new());
         sent(killpg(group, signal))?;
         loop {
             for pid in found {
@@ -150,8 +150,8 @@ pub(super) fn network_of(pid: u32) -> Option<u64> {
     Some(namespace.ino())
 }
 
-fn all_processes() -> io::Result<SortedMap<u32, Relations>> {
-    let mut all = SortedMap::new();
+fn all_processes() -> io::Result<BTreeMap<u32, Relations>> {
+    let mut all = BTreeMap::new();
     for entry in fs::read_dir("/proc")? {
         let Some(pid) = entry?.file_name().to_str().and_then(|name| name.parse().ok()) else {
             continue;
@@ -176,11 +176,11 @@ fn relations(stat: &str) -> Option<Relations> {
 /// Those of `all` that are inside of the node's namespace or of the group of the first, or descend from one that is, and have not ended.
 fn belonging(
     first: u32,
-    all: &SortedMap<u32, Relations>,
+    all: &BTreeMap<u32, Relations>,
     is_inside: impl Fn(u32, &Relations) -> bool,
 ) -> Vec<u32> {
     let inside = all.iter().filter(|(pid, of)| is_inside(**pid, of));
-    let mut found: SortedSet<u32> = inside.map(|(pid, _)| *pid).chain([first]).collect();
+    let mut found: BTreeSet<u32> = inside.map(|(pid, _)| *pid).chain([first]).collect();
     loop {
         let belongs = |(pid, of): &(&u32, &Relations)| {
             !found.contains(pid) && (of.group == first || found.contains(&of.parent))
@@ -221,7 +221,7 @@ mod tests {
             group,
             has_ended,
         };
-        let all = SortedMap::from([
+        let all = BTreeMap::from([
             (1, of(0, 1, false)),
             (5, of(9, 5, false)),
             (7, of(1, 7, false)),

@@ -3,12 +3,12 @@
 //! Limits are set by the ids of processes. The kernel gives these out in turn, so that the id of one that ended a moment ago is nobody
 //! else's yet.
 
+use std::collections::BTreeSet;
 use std::thread;
 use std::time::Instant;
 use std::{fs, io};
 
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
-use splitbrain_collections::SortedSet;
 
 use super::{BEGINNING_MAX, NodeProcess, ProcessError, SIGNAL_PATIENCE, SIGNAL_POLL, State, threads};
 
@@ -209,7 +209,7 @@ impl NodeProcess {
     /// a word where it gets no memory; it never waits for anything, as programs do.
     fn wait_until_begun(&mut self) -> Result<(), ProcessError> {
         let looked = Instant::now();
-        let mut begun = SortedSet::new();
+        let mut begun = BTreeSet::new();
         loop {
             let first = self.pid()?;
             let others = self.group(first).others();

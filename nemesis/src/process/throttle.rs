@@ -7,6 +7,7 @@
 //! turn, so it is not yet another's in the moment from that look to the signal. Whoever pauses the node, resumes it or looks at its
 //! threads holds the gate meanwhile, and so finds it in its part of the time.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::os::fd::{AsRawFd as _, FromRawFd as _, OwnedFd};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -17,7 +18,6 @@ use std::time::{Duration, Instant};
 use nix::errno::Errno;
 use nix::libc;
 use nix::sys::signal::Signal;
-use splitbrain_collections::SortedMap;
 
 use super::group::Group;
 
@@ -159,7 +159,7 @@ impl Target {
 struct Account {
     group: Group,
     /// What each had used in the beginning, and in the end.
-    seen: SortedMap<u32, [Duration; 2]>,
+    seen: BTreeMap<u32, [Duration; 2]>,
 }
 
 impl Account {

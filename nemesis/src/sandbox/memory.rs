@@ -3,6 +3,7 @@
 //! People keep other things there as well, since it is fast: a store, a program. What the run uses of them stays visible, by
 //! its first folder below `/dev/shm`; all else is hidden.
 
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::fs::{self, File, OpenOptions};
 use std::io;
@@ -13,7 +14,6 @@ use std::path::{Path, PathBuf};
 use nix::errno::Errno;
 use nix::libc;
 use nix::mount::{MsFlags, mount};
-use splitbrain_collections::SortedSet;
 
 use super::world::errno_of;
 
@@ -54,7 +54,7 @@ pub(super) fn cover(used: &[PathBuf]) -> Result<(), Errno> {
 }
 
 /// The names in `shared` below which something lies that the run uses.
-fn names_in(shared: &Path, used: &[PathBuf]) -> SortedSet<OsString> {
+fn names_in(shared: &Path, used: &[PathBuf]) -> BTreeSet<OsString> {
     let named: Vec<OsString> = std::env::vars_os().map(|(_, value)| value).collect();
     let named = named.iter().flat_map(std::env::split_paths);
     let own = [std::env::current_dir(), std::env::current_exe()];

@@ -4,9 +4,10 @@
 //! catches up, and a run with a fault every two seconds hardly meets them. A burst is such a group of faults. Between two of
 //! them it is quiet for long enough that a leader is elected, and clients write what the next burst may lose.
 
+use std::collections::BTreeMap;
+
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::Rng as _;
-use splitbrain_collections::{SortIndirect as _, SortedMap};
 
 use super::generate::finish;
 use super::{FaultKind, FaultVariant, Moment, Schedule, ScheduledFault};
@@ -162,9 +163,9 @@ impl Schedule {
     /// nobody of `count` nodes for another fault, gives way.
     #[must_use]
     pub fn fitted(mut events: Vec<ScheduledFault>, time_limit_ms: u64, count: usize) -> Self {
-        events.sort_indirect_by_key(|fault| (fault.start_ms, fault.variant.kind()));
+        events.sort_by_key(|fault| (fault.start_ms, fault.variant.kind()));
         let end_ms = time_limit_ms.saturating_sub(TAIL_MS);
-        let mut free_from_ms = SortedMap::new();
+        let mut free_from_ms = BTreeMap::new();
         events.retain_mut(|fault| {
             let free_ms = free_from_ms.entry(fault.variant.kind()).or_insert(HEAD_MS);
             let length_ms = fault.stop_ms.saturating_sub(fault.start_ms);

@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::Rng;
 use serde::{Deserialize, Serialize};
-use splitbrain_collections::{SortIndirect as _, SortedSet};
 
 use super::room::{leave_someone_alive, leave_someone_to_pause, leave_the_leaders_clock};
 use super::rounds::{self, rounds};
@@ -113,7 +112,7 @@ impl Schedule {
         count: usize,
         only: &BTreeSet<FaultVariant>,
     ) -> Result<Self, ScheduleError> {
-        let mut kinds: SortedSet<FaultKind> = kinds.iter().copied().collect();
+        let mut kinds: BTreeSet<FaultKind> = kinds.iter().copied().collect();
         if kinds.is_empty() {
             return Ok(Self::default());
         }
@@ -142,7 +141,7 @@ impl Schedule {
 
 /// The schedule of these faults, each of which leaves what others need.
 pub(super) fn finish(mut events: Vec<ScheduledFault>, count: usize) -> Schedule {
-    events.sort_indirect_by_key(|fault| (fault.start_ms, fault.variant.kind()));
+    events.sort_by_key(|fault| (fault.start_ms, fault.variant.kind()));
     // Triggers wait for an unknown time, so faults that are close in such a schedule need not overlap.
     if events.iter().all(|fault| fault.at.is_none()) {
         leave_someone_to_pause(&mut events, count);
@@ -255,7 +254,7 @@ impl Bag {
             self.left.clone_from(&self.variants);
             rng::shuffle(&mut self.left, rng);
             if self.is_first {
-                self.left.sort_indirect_by_key(|variant| variant.aims_at_leader());
+                self.left.sort_by_key(|variant| variant.aims_at_leader());
                 self.is_first = false;
             }
         }
@@ -587,7 +586,7 @@ mod tests {
                 let may_aim = variants.iter().any(|variant| variant.aims_at_leader());
                 prop_assert_eq!(drawn[0].aims_at_leader(), may_aim);
                 for bag in drawn.chunks_exact(variants.len()) {
-                    prop_assert_eq!(bag.iter().collect::<SortedSet<_>>().len(), variants.len());
+                    prop_assert_eq!(bag.iter().collect::<BTreeSet<_>>().len(), variants.len());
                 }
             }
         }

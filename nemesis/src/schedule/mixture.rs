@@ -7,7 +7,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use rand_chacha::ChaCha8Rng;
-use splitbrain_collections::{SortedMap, SortedSet};
 
 use super::generate::{Bag, draw_fault, finish};
 use super::{FaultKind, FaultVariant, Intervals, Schedule, ScheduleError};
@@ -39,7 +38,7 @@ impl Mixture {
         self.overlap.is_none() && self.weights.is_empty()
     }
 
-    fn validate(&self, kinds: &SortedSet<FaultKind>) -> Result<(), ScheduleError> {
+    fn validate(&self, kinds: &BTreeSet<FaultKind>) -> Result<(), ScheduleError> {
         if self.overlap == Some(0) {
             return Err(ScheduleError::NoOverlap);
         }
@@ -88,13 +87,13 @@ impl Schedule {
         if mixture.keeps_kinds_apart() {
             return Self::apart(seed, kinds, time_limit_ms, intervals, count, &mixture.variants);
         }
-        let kinds: SortedSet<FaultKind> = kinds.iter().copied().collect();
+        let kinds: BTreeSet<FaultKind> = kinds.iter().copied().collect();
         mixture.validate(&kinds)?;
         if kinds.is_empty() {
             return Ok(Self::default());
         }
         intervals.validate(time_limit_ms)?;
-        let mut bags = SortedMap::new();
+        let mut bags = BTreeMap::new();
         for kind in &kinds {
             let rng = rng::from_seed_and_stream(seed, kind.stream());
             bags.insert(*kind, (Bag::of(*kind, count, &mixture.variants)?, rng));
@@ -106,7 +105,7 @@ impl Schedule {
             Lane { next_ms, rng }
         });
         let mut lanes: Vec<Lane> = lanes.collect();
-        let mut free_ms: SortedMap<FaultKind, u64> = kinds.iter().map(|kind| (*kind, 0)).collect();
+        let mut free_ms: BTreeMap<FaultKind, u64> = kinds.iter().map(|kind| (*kind, 0)).collect();
         let mut events = Vec::new();
         let latest_ms = intervals.latest_ms(time_limit_ms);
         while let Some(lane) = lanes.iter_mut().min_by_key(|lane| lane.next_ms)

@@ -20,11 +20,11 @@ mod rounds;
 mod trigger;
 mod variants;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU32;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use splitbrain_collections::{SortIndirect as _, SortedMap, SortedSet};
 
 pub use bursts::Bursts;
 pub use control::{ANY_ACTION, ActionName, HoldVariant, UpgradeVariant, action_name};
@@ -185,7 +185,7 @@ impl ScheduledFault {
             return Err(ScheduleError::CutsNobodyOff { id, variant });
         }
         let leaving = self.nodes.iter().filter(|node| node.index() < members);
-        if kind == FaultKind::Membership && leaving.collect::<SortedSet<_>>().len() == members {
+        if kind == FaultKind::Membership && leaving.collect::<BTreeSet<_>>().len() == members {
             return Err(ScheduleError::NobodyStays { id, variant });
         }
         match (variant.takes_names(), self.nodes.is_empty()) {
@@ -345,7 +345,7 @@ impl Schedule {
     /// Puts the faults in the order of their starts, and numbers them.
     fn number(&mut self) {
         self.events
-            .sort_indirect_by_key(|fault| (fault.start_ms, fault.variant.kind()));
+            .sort_by_key(|fault| (fault.start_ms, fault.variant.kind()));
         for (id, fault) in (0..).zip(&mut self.events) {
             fault.id = id;
         }
@@ -354,7 +354,7 @@ impl Schedule {
     /// The kinds of its faults, each once, in order.
     #[must_use]
     pub fn kinds(&self) -> Vec<FaultKind> {
-        let kinds: SortedSet<FaultKind> = self.events.iter().map(|fault| fault.variant.kind()).collect();
+        let kinds: BTreeSet<FaultKind> = self.events.iter().map(|fault| fault.variant.kind()).collect();
         kinds.into_iter().collect()
     }
 
@@ -396,10 +396,10 @@ impl Schedule {
     /// If a fault stops before it starts, two of a kind overlap, two share a number, a variant does not exist
     /// for so few nodes, or a fault names nodes that it cannot strike.
     pub fn validate(&self, count: usize) -> Result<(), ScheduleError> {
-        let mut last_of_kind: SortedMap<FaultKind, &ScheduledFault> = SortedMap::new();
+        let mut last_of_kind: BTreeMap<FaultKind, &ScheduledFault> = BTreeMap::new();
         let mut by_start: Vec<&ScheduledFault> = self.events.iter().collect();
-        by_start.sort_indirect_by_key(|fault| (fault.start_ms, fault.id));
-        let (mut ids, spares) = (SortedSet::new(), self.spares());
+        by_start.sort_by_key(|fault| (fault.start_ms, fault.id));
+        let (mut ids, spares) = (BTreeSet::new(), self.spares());
         for fault in by_start {
             let kind = fault.variant.kind();
             if !ids.insert(fault.id) {

@@ -1,11 +1,11 @@
 //! Moments of a cluster's life at which a fault hurts more than at others.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Instant;
 
 use rand_chacha::rand_core::Rng;
 use serde::{Deserialize, Serialize};
-use splitbrain_collections::SortedMap;
 
 use super::room::{Neighbors, leave_someone_alive};
 use super::{FaultKind, Schedule};
@@ -107,7 +107,7 @@ impl Schedule {
     /// [`Schedule::generate`]. Draws from a stream of the seed of its own. `count` is the number of nodes.
     pub fn target(&mut self, seed: u64, count: usize) {
         let mut rng = rng::from_seed_and_stream(seed, STREAM);
-        let mut free_from_ms: SortedMap<FaultKind, u64> = SortedMap::new();
+        let mut free_from_ms: BTreeMap<FaultKind, u64> = BTreeMap::new();
         for fault in &mut self.events {
             let kind = fault.variant.kind();
             let place = rng.next_u64() % 6;

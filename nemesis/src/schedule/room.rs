@@ -1,6 +1,6 @@
 //! Room for each other: faults that were drawn by themselves give way where another would have nobody left to strike.
 
-use splitbrain_collections::{SortIndirect as _, SortedSet};
+use std::collections::BTreeSet;
 
 use super::{ClockVariant, DriftVariant, FaultKind, FaultVariant, ScheduledFault};
 use crate::node::NodeSet;
@@ -8,12 +8,12 @@ use crate::node::NodeSet;
 /// A pause that starts while every node is dead strikes nobody, and could never be proven. Where a kill would
 /// leave none alive for it, the kill takes fewer; in a cluster of one node the pause is dropped.
 pub(super) fn leave_someone_to_pause(events: &mut Vec<ScheduledFault>, count: usize) {
-    let pauses: SortedSet<u64> = events
+    let pauses: BTreeSet<u64> = events
         .iter()
         .filter(|fault| fault.variant.kind() == FaultKind::Pause)
         .map(|fault| fault.start_ms)
         .collect();
-    let mut dropped: SortedSet<u64> = SortedSet::new();
+    let mut dropped: BTreeSet<u64> = BTreeSet::new();
     for fault in events.iter_mut() {
         let FaultVariant::Kill(set) = &mut fault.variant else {
             continue;
@@ -125,7 +125,7 @@ pub(super) struct Neighbors {
 impl Neighbors {
     pub(super) fn of(events: &[ScheduledFault]) -> Self {
         let mut positions: Vec<usize> = (0..events.len()).collect();
-        positions.sort_indirect_by_key(|index| events[*index].start_ms);
+        positions.sort_by_key(|index| events[*index].start_ms);
         let lengths = events
             .iter()
             .map(|fault| fault.stop_ms.saturating_sub(fault.start_ms));

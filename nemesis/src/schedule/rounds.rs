@@ -11,9 +11,10 @@
 //!    some lack what the others had committed. Whom the partition had cut off is left alone.
 //! 3. **Quiet** between two rounds, in which clients write what the next may lose.
 
+use std::collections::BTreeSet;
+
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::Rng as _;
-use splitbrain_collections::SortedSet;
 
 use super::{FaultKind, FaultVariant, Intervals, Moment, ScheduledFault};
 use crate::grudge::PartitionShape;
@@ -52,7 +53,7 @@ pub(super) struct Rounds {
 /// too little time for each kind to have its turn.
 pub(super) fn rounds(
     seed: u64,
-    kinds: &SortedSet<FaultKind>,
+    kinds: &BTreeSet<FaultKind>,
     time_limit_ms: u64,
     intervals: &Intervals,
     count: usize,
@@ -85,8 +86,7 @@ pub(super) fn rounds(
             break;
         }
     }
-    let had_their_turn: SortedSet<FaultKind> =
-        table.faults.iter().map(|fault| fault.variant.kind()).collect();
+    let had_their_turn: BTreeSet<FaultKind> = table.faults.iter().map(|fault| fault.variant.kind()).collect();
     let all = had_their_turn.len() == 1 + processes.len() && table.faults.len() > 1;
     all.then_some(Rounds {
         faults: table.faults,
@@ -269,8 +269,8 @@ mod tests {
     #[test]
     fn kinds_that_do_not_fit_overlap_rather_than_be_left_out() {
         let faults = schedule(1, &KINDS, 5_000);
-        let kinds: SortedSet<FaultKind> = faults.iter().map(|fault| fault.variant.kind()).collect();
-        assert_eq!(kinds, SortedSet::from(KINDS));
+        let kinds: BTreeSet<FaultKind> = faults.iter().map(|fault| fault.variant.kind()).collect();
+        assert_eq!(kinds, BTreeSet::from(KINDS));
     }
 
     proptest! {

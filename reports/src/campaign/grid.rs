@@ -1,6 +1,6 @@
 //! The tables of a campaign's page in which a cell is a state: the matrix, the strip of nights, the planted bugs.
 
-use splitbrain_collections::SortedMap;
+use std::collections::BTreeMap;
 
 use super::nights::Counts;
 use super::results::{Night, State, Unit};
@@ -21,8 +21,8 @@ impl Matrix {
     /// Of what nothing was planted into: a planted bug is there to violate, and has a table of its own. Searches have no cells, since they
     /// choose faults and read modes as they go.
     pub(super) fn new(nights: &[Night]) -> Self {
-        let mut conditions = SortedMap::new();
-        let mut places = SortedMap::new();
+        let mut conditions = BTreeMap::new();
+        let mut places = BTreeMap::new();
         let is_in = |unit: &&Unit| !unit.planted && !unit.modes.is_empty();
         let units = nights.iter().flat_map(|night| &night.units);
         for unit in units.filter(is_in) {
@@ -91,7 +91,7 @@ impl Matrix {
 }
 
 /// Numbers the keys in their order, and names them.
-fn numbered(places: &mut SortedMap<(&str, &str), usize>) -> Vec<(String, String)> {
+fn numbered(places: &mut BTreeMap<(&str, &str), usize>) -> Vec<(String, String)> {
     let mut names = Vec::new();
     for (at, (key, place)) in places.iter_mut().enumerate() {
         *place = at;
@@ -247,7 +247,7 @@ fn nothing(night: &str) -> StripCell {
 }
 
 fn strips(nights: &[Night], planted: bool, cell: impl Fn(&str, &Counts) -> StripCell) -> Vec<Strip> {
-    let mut subjects: SortedMap<&str, Vec<Counts>> = SortedMap::new();
+    let mut subjects: BTreeMap<&str, Vec<Counts>> = BTreeMap::new();
     for (at, night) in nights.iter().enumerate() {
         for unit in night.units.iter().filter(|unit| unit.planted == planted) {
             let counts = subjects.entry(&unit.subject);

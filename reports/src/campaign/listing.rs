@@ -1,7 +1,8 @@
 //! The units as the page's script reads them: columns of numbers, with each text once.
 
+use std::collections::BTreeMap;
+
 use serde::Serialize;
-use splitbrain_collections::{SortIndirect as _, SortedMap};
 
 use super::grid::Matrix;
 use super::nights::Counts;
@@ -78,7 +79,7 @@ pub(super) fn data<'a>(campaign: &'a Campaign, matrix: &Matrix) -> (Data<'a>, Li
     }
     // If not all can be listed, passes go first, and of them the oldest.
     let worth = |night: usize, place, unit: &Unit| (unit.state == State::Pass, usize::MAX - night, place);
-    all.sort_indirect_by_key(|(night, place, unit)| worth(*night, *place, unit));
+    all.sort_by_key(|(night, place, unit)| worth(*night, *place, unit));
     let mut units = Columns::default();
     let mut interned = Interned::default();
     interned.place("");
@@ -149,7 +150,7 @@ impl<'a> Columns<'a> {
 /// Texts by number.
 #[derive(Default)]
 struct Interned {
-    places: SortedMap<String, usize>,
+    places: BTreeMap<String, usize>,
     texts: Vec<String>,
     /// What they take in JSON, roughly.
     bytes: usize,

@@ -1,8 +1,9 @@
 //! The one JSON document that the scripts of a checked history's page read.
 
+use std::collections::BTreeMap;
+
 use serde::Serialize;
 use splitbrain_checker::history::Outcome;
-use splitbrain_collections::{SortIndirect as _, SortedMap};
 
 use super::report::{CheckReport, CheckedEnd, CheckedOp, CheckedOrders};
 use crate::format::shorten;
@@ -43,7 +44,7 @@ pub(super) struct HistoryData {
     members: Vec<u32>,
     culprits: Vec<u32>,
     orders: Vec<Orders>,
-    columns: SortedMap<&'static str, PackedColumn>,
+    columns: BTreeMap<&'static str, PackedColumn>,
 }
 
 /// The orders of an object.
@@ -68,7 +69,7 @@ struct Order {
 
 /// Strings by number, in the order in which they come.
 struct Names<'a> {
-    numbers: SortedMap<&'a str, u64>,
+    numbers: BTreeMap<&'a str, u64>,
     names: Vec<String>,
     most_chars: usize,
 }
@@ -76,7 +77,7 @@ struct Names<'a> {
 impl<'a> Names<'a> {
     fn new(most_chars: usize) -> Self {
         Self {
-            numbers: SortedMap::new(),
+            numbers: BTreeMap::new(),
             names: Vec::new(),
             most_chars,
         }
@@ -129,7 +130,7 @@ pub(super) fn build(report: &CheckReport<'_>, window: &std::ops::Range<usize>) -
         objects.number(name);
     }
     let (mut texts, mut errors) = (Names::new(chars), Names::new(chars));
-    let mut columns: SortedMap<&'static str, Column> = SortedMap::new();
+    let mut columns: BTreeMap<&'static str, Column> = BTreeMap::new();
     let (mut last_index, mut last_start) = (0, 0);
     for op in ops {
         let mut push = |name, n: u64| columns.entry(name).or_default().push(n);
@@ -186,7 +187,7 @@ pub(super) fn build(report: &CheckReport<'_>, window: &std::ops::Range<usize>) -
 
 /// Numbers by their size, and before all other names.
 fn in_order(names: &mut Vec<&str>) {
-    names.sort_indirect_by(|a, b| match (a.parse::<i128>(), b.parse::<i128>()) {
+    names.sort_by(|a, b| match (a.parse::<i128>(), b.parse::<i128>()) {
         (Ok(x), Ok(y)) => x.cmp(&y).then_with(|| a.cmp(b)),
         (Ok(_), Err(_)) => std::cmp::Ordering::Less,
         (Err(_), Ok(_)) => std::cmp::Ordering::Greater,
@@ -208,7 +209,7 @@ fn flags(op: &CheckedOp) -> u64 {
 fn orders(
     report: &CheckReport<'_>,
     window: &std::ops::Range<usize>,
-    objects: &SortedMap<&str, u64>,
+    objects: &BTreeMap<&str, u64>,
 ) -> Vec<Orders> {
     let mut left = MAX_ORDER_OPS;
     let of_object = |found: &CheckedOrders| {

@@ -4,7 +4,6 @@ mod data;
 mod report;
 
 use askama::Template;
-use splitbrain_collections::SortIndirect as _;
 
 pub use report::{CheckReport, CheckedEnd, CheckedOp, CheckedOrders, CheckedStep};
 
@@ -101,7 +100,7 @@ fn facts(report: &CheckReport<'_>) -> Vec<Fact> {
     let (mut objects, mut processes): (Vec<&str>, Vec<&str>) =
         ops.iter().map(|op| (&*op.object, &*op.process)).unzip();
     for names in [&mut objects, &mut processes] {
-        names.sort_indirect();
+        names.sort();
         names.dedup();
     }
     let length = span(report).end_ns - span(report).start_ns;

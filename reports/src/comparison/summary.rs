@@ -1,8 +1,6 @@
 //! The summary at the top of a comparison: which read modes kept what, and at what price. A few sentences, and a table of one
 //! line a read mode.
 
-use splitbrain_collections::SortIndirect as _;
-
 use super::matrix::{self, CellView, model_held};
 use super::overall::{Mode, modes};
 use super::results::{Comparison, SLOTS_MIN, Slots};
@@ -204,7 +202,7 @@ pub(super) fn median<'a>(modes: impl Iterator<Item = &'a Mode<'a>>) -> Option<St
 /// The shares of time, from the least to the greatest; none where there is too little to tell by.
 pub(super) fn range(slots: impl Iterator<Item = Slots>) -> Option<String> {
     let mut told: Vec<Slots> = slots.filter(|slots| slots.total >= SLOTS_MIN).collect();
-    told.sort_indirect_by(|a, b| a.share().partial_cmp(&b.share()).expect("shares are numbers"));
+    told.sort_by(|a, b| a.share().partial_cmp(&b.share()).expect("shares are numbers"));
     Some(between(
         &whole_percent(*told.first()?),
         &whole_percent(*told.last()?),

@@ -3,8 +3,9 @@
 //! Order and overlap of the intervals are what the argument rests on, so these are exact; lengths are not to scale,
 //! or a read of half a millisecond would vanish beside the two seconds since the write that it missed.
 
+use std::collections::BTreeSet;
+
 use askama::Template;
-use splitbrain_collections::{SortIndirect as _, SortedSet};
 
 use super::{Clock, outcome_class};
 use crate::format;
@@ -184,10 +185,10 @@ fn nearest_to_culprit(ops: &[CounterexampleOp]) -> Vec<&CounterexampleOp> {
     let mut nearest: Vec<&CounterexampleOp> = ops.iter().collect();
     if nearest.len() > MAX_DRAWN {
         let centre = ops.iter().find(|op| op.culprit).map_or(0, |op| op.start_ns);
-        nearest.sort_indirect_by_key(|op| (op.start_ns.abs_diff(centre), op.index));
+        nearest.sort_by_key(|op| (op.start_ns.abs_diff(centre), op.index));
         nearest.truncate(MAX_DRAWN);
     }
-    nearest.sort_indirect_by_key(|op| (op.start_ns, op.index));
+    nearest.sort_by_key(|op| (op.start_ns, op.index));
     nearest
 }
 
@@ -200,7 +201,7 @@ struct Axis {
 
 impl Axis {
     fn new(ops: &[&CounterexampleOp], clock: Clock, frame: Frame) -> Self {
-        let moments: SortedSet<u64> = ops
+        let moments: BTreeSet<u64> = ops
             .iter()
             .flat_map(|op| [Some(op.start_ns), finite_end(op)])
             .flatten()

@@ -1,7 +1,6 @@
 //! Clocks: how far that of each node was off.
 
 use plotters::prelude::*;
-use splitbrain_collections::SortIndirect as _;
 
 use super::Plot;
 use super::axis::Axis;
@@ -98,7 +97,7 @@ fn extremes(points: &[Point]) -> Vec<Point> {
         .flatten()
         .copied()
         .collect();
-    found.sort_indirect_by(|a, b| a.0.total_cmp(&b.0));
+    found.sort_by(|a, b| a.0.total_cmp(&b.0));
     found.dedup();
     found
 }

@@ -1,9 +1,10 @@
 //! Columns of numbers as base64 of LEB128 varints, the inverse of `assets/columns.js`.
 
+use std::collections::BTreeMap;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::Serialize;
-use splitbrain_collections::SortedMap;
 
 /// The greatest magnitude that a JavaScript number holds exactly, less room for the zigzag's doubling.
 const EXACT: u64 = 1 << 52;
@@ -13,7 +14,7 @@ const EXACT: u64 = 1 << 52;
 pub(crate) struct Column {
     bytes: Vec<u8>,
     rows: u32,
-    wide: SortedMap<u32, String>,
+    wide: BTreeMap<u32, String>,
 }
 
 /// A column as the page carries it.
@@ -22,8 +23,8 @@ pub(crate) struct PackedColumn {
     /// Base64 of the varints.
     data: String,
     /// Row to decimal text, for numbers that would lose digits.
-    #[serde(skip_serializing_if = "SortedMap::is_empty")]
-    wide: SortedMap<u32, String>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    wide: BTreeMap<u32, String>,
 }
 
 impl Column {

@@ -1,8 +1,9 @@
 //! The one JSON document that the timeline's scripts read.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use serde::Serialize;
 use splitbrain_checker::history::{Action, Op, Outcome};
-use splitbrain_collections::{SortedMap, SortedSet};
 
 use super::columns::{Column, PackedColumn};
 use super::lanes::Lanes;
@@ -39,7 +40,7 @@ pub(crate) struct TimelineData {
     /// What each op is, where they are none of registers.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     texts: Vec<String>,
-    columns: SortedMap<&'static str, PackedColumn>,
+    columns: BTreeMap<&'static str, PackedColumn>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -101,7 +102,7 @@ struct Columns {
 pub(crate) fn build(report: &RunReport<'_>, selection: &Selection) -> TimelineData {
     let span = report.span();
     let ops = || selection.rows.iter().map(|&at| &report.history.ops[at]);
-    let keys: SortedSet<u64> = ops().map(|op| op.key.0).collect();
+    let keys: BTreeSet<u64> = ops().map(|op| op.key.0).collect();
     let keys: Vec<u64> = keys.into_iter().collect();
     let roles = faults::roles(report.results, report.nemesis, span.end_ns);
     let mut nodes: Vec<String> = roles.iter().map(|(node, _)| node.clone()).collect();
@@ -161,7 +162,7 @@ fn columns(
     span: Span,
     keys: &[u64],
     lanes: &Lanes,
-) -> SortedMap<&'static str, PackedColumn> {
+) -> BTreeMap<&'static str, PackedColumn> {
     let mut columns = Columns::default();
     let (mut last_index, mut last_start) = (0, 0);
     for &at in &selection.rows {
@@ -222,7 +223,7 @@ impl Columns {
         self.error.push_option(op.error.map(u64::from));
     }
 
-    fn pack(&self) -> SortedMap<&'static str, PackedColumn> {
+    fn pack(&self) -> BTreeMap<&'static str, PackedColumn> {
         [
             ("index", &self.index),
             ("start", &self.start),

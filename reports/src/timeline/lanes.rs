@@ -1,14 +1,15 @@
 //! The lanes of the timeline: below each node those of the clients that asked it. A client that goes from node to node has
 //! one below each, so that every op stands below the node that it was asked of.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use splitbrain_checker::history::{History, Op};
-use splitbrain_collections::{SortedMap, SortedSet};
 
 /// Which lane each op is on.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Lanes {
     /// For each of the history's nodes that was asked, its place among the nodes of the page.
-    places: SortedMap<u16, usize>,
+    places: BTreeMap<u16, usize>,
     /// The place of ops that do not say whom they asked: after all nodes.
     unknown: usize,
     /// Node and client of each lane, in the order of the page.
@@ -24,8 +25,8 @@ impl Lanes {
         concurrency: u64,
         nodes: &mut Vec<String>,
     ) -> Self {
-        let asked: SortedSet<u16> = ops.clone().filter_map(|op| Some(op.node?.0)).collect();
-        let mut places = SortedMap::new();
+        let asked: BTreeSet<u16> = ops.clone().filter_map(|op| Some(op.node?.0)).collect();
+        let mut places = BTreeMap::new();
         for node in asked {
             let Some(name) = history.nodes.get(usize::from(node)) else {
                 continue;
@@ -42,7 +43,7 @@ impl Lanes {
             lanes: Vec::new(),
             concurrency,
         };
-        let lanes: SortedSet<_> = ops.map(|op| found.place(op)).collect();
+        let lanes: BTreeSet<_> = ops.map(|op| found.place(op)).collect();
         found.lanes = lanes.into_iter().collect();
         found
     }
@@ -69,7 +70,7 @@ impl Lanes {
 
     /// The client of each lane, as a number from 0.
     pub(crate) fn clients(&self) -> Vec<usize> {
-        let clients: SortedSet<u64> = self.lanes.iter().map(|lane| lane.1).collect();
+        let clients: BTreeSet<u64> = self.lanes.iter().map(|lane| lane.1).collect();
         let clients: Vec<u64> = clients.into_iter().collect();
         let number = |client: u64| clients.partition_point(|other| *other < client);
         self.lanes.iter().map(|lane| number(lane.1)).collect()

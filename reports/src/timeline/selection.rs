@@ -1,7 +1,8 @@
 //! Which ops a page carries. Up to [`MAX_OPS`] it carries all; beyond, what a reader looks for is kept first.
 
+use std::collections::BTreeSet;
+
 use splitbrain_checker::history::{Action, History, Op, Outcome};
-use splitbrain_collections::SortedSet;
 
 use crate::report::{ReadStaleness, RunReport};
 
@@ -50,7 +51,7 @@ pub(crate) fn select(report: &RunReport<'_>, limit: usize) -> Selection {
         ("failed ops, except cas mismatches", positions(history, refused)),
     ];
     let for_classes = limit - limit / 10;
-    let mut chosen = SortedSet::new();
+    let mut chosen = BTreeSet::new();
     let mut kept = Vec::new();
     for (class, members) in classes {
         let fresh: Vec<usize> = members
@@ -108,7 +109,7 @@ pub(crate) fn evenly<T: Copy>(items: &[T], room: usize) -> Vec<T> {
 }
 
 fn stale_reads(history: &History, staleness: &[ReadStaleness]) -> Vec<usize> {
-    let rows: SortedSet<usize> = staleness
+    let rows: BTreeSet<usize> = staleness
         .iter()
         .filter(|read| read.is_stale())
         .map(|read| read.op_index.0 as usize)
@@ -127,7 +128,7 @@ fn neighbourhood(report: &RunReport<'_>) -> Vec<usize> {
         .copied()
         .filter(|&at| !matches!(report.history.ops[at].action, Action::Read))
         .collect();
-    let mut rows = SortedSet::new();
+    let mut rows = BTreeSet::new();
     for op in &counterexample.ops {
         let Some(at) = report.history.position(op.index) else {
             continue;

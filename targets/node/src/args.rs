@@ -1,9 +1,9 @@
 //! The command line of a node.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use splitbrain_collections::{SortedMap, SortedSet};
 use splitbrain_consensus::NodeId;
 use tracing::Level;
 
@@ -58,8 +58,8 @@ impl NodeArgs {
     ///
     /// # Errors
     /// A sentence for the user if the members or the addresses contradict each other.
-    pub fn peer_addrs(&self) -> Result<SortedMap<NodeId, SocketAddr>, String> {
-        let mut addrs = SortedMap::new();
+    pub fn peer_addrs(&self) -> Result<BTreeMap<NodeId, SocketAddr>, String> {
+        let mut addrs = BTreeMap::new();
         for &(id, addr) in &self.peers {
             if addrs.insert(id, addr).is_some() {
                 return Err(format!("The peer {id} is specified twice."));
@@ -71,7 +71,7 @@ impl NodeArgs {
                 NodeId(self.id)
             ));
         }
-        let mut members = SortedSet::new();
+        let mut members = BTreeSet::new();
         for &id in self.members.iter().chain(&self.observers) {
             if !addrs.contains_key(&NodeId(id)) {
                 return Err(format!(

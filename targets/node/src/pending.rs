@@ -1,8 +1,7 @@
 //! The requests of clients that the core has not answered yet.
 
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
-
-use splitbrain_collections::SortedMap;
 
 use crate::clients::Outbox;
 use crate::services::Asker;
@@ -16,7 +15,7 @@ const GIVE_UP_AFTER: Duration = Duration::from_secs(10);
 /// Open requests by their number, which grows, so that the first is the oldest.
 #[derive(Debug, Default)]
 pub(crate) struct Pending {
-    open: SortedMap<u64, (Instant, Asker)>,
+    open: BTreeMap<u64, (Instant, Asker)>,
     last: u64,
 }
 

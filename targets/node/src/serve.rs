@@ -1,12 +1,12 @@
 //! Starting a node: its folder, its log, its sockets, its core; and ending it.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
 
-use splitbrain_collections::{SortedMap, SortedSet};
 use splitbrain_consensus::{Incarnation, NodeId, Setup, Version};
 use splitbrain_service::Mutant;
 use tokio::net::TcpListener;
@@ -82,7 +82,7 @@ pub struct Config<O> {
     /// Its members without a vote.
     pub observers: Vec<NodeId>,
     /// Where each node listens for the others, this one included.
-    pub peers: SortedMap<NodeId, SocketAddr>,
+    pub peers: BTreeMap<NodeId, SocketAddr>,
     /// The folder for what must survive a restart.
     pub data: PathBuf,
     /// The seed of the core's own randomness. The incarnation is mixed in, so that each life has its own.
@@ -125,7 +125,7 @@ pub async fn serve<P: Hosted + 'static>(
 /// asynchronous code is compiled once.
 struct Started {
     id: NodeId,
-    peers: SortedSet<NodeId>,
+    peers: BTreeSet<NodeId>,
     host: Box<dyn AnyHost>,
     decode: Decode<Input>,
     /// Starts the task that accepts clients.
@@ -191,7 +191,7 @@ fn log_start(id: NodeId, incarnation: Incarnation, records: usize) {
     tracing::info!(node = %id, incarnation = incarnation.0, records, "starting");
 }
 
-fn peer_ids(peers: &SortedMap<NodeId, SocketAddr>) -> SortedSet<NodeId> {
+fn peer_ids(peers: &BTreeMap<NodeId, SocketAddr>) -> BTreeSet<NodeId> {
     peers.keys().copied().collect()
 }
 

@@ -1,16 +1,17 @@
 //! The ops of Jepsen's bank test as transactions: a transfer increments two counters, and a read reads all.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use splitbrain_checker::call::{Call, Calls, Datum};
 use splitbrain_checker::history::Outcome;
 use splitbrain_checker::model::BadCall;
-use splitbrain_collections::{SortedMap, SortedSet};
 
 use super::transaction;
 use crate::messages::shown;
 use crate::micro_ops::{Deed, MicroOp, sequence};
 use crate::txns::bad_call;
 
-type Balances = SortedMap<Datum, i64>;
+type Balances = BTreeMap<Datum, i64>;
 
 /// A bank's history.
 pub(super) struct Bank {
@@ -34,7 +35,7 @@ impl Bank {
         let amounts: Vec<Option<Balances>> =
             (0..).zip(&calls.calls).map(of_call).collect::<Result<_, _>>()?;
         let initial = calls.initial.as_ref().and_then(balances);
-        let accounts: SortedSet<&Datum> = amounts
+        let accounts: BTreeSet<&Datum> = amounts
             .iter()
             .flatten()
             .chain(&initial)

@@ -1,8 +1,9 @@
 //! Sums that are wrong whichever increments they are made up of.
 
+use std::collections::BTreeMap;
+
 use splitbrain_checker::call::Datum;
 use splitbrain_checker::history::Outcome;
-use splitbrain_collections::{SortIndirect as _, SortedMap};
 
 use super::{Counted, Counter, Step};
 use crate::anomaly::{Anomaly, AnomalyKind};
@@ -91,8 +92,8 @@ fn end_ns(counted: &Counted<'_>, step: &Step) -> u64 {
 }
 
 /// By process its increments that returned.
-fn sessions<'a>(counted: &Counted<'a>, counter: &Counter) -> SortedMap<&'a Datum, Running<(u32, usize)>> {
-    let mut sessions: SortedMap<&Datum, Vec<_>> = SortedMap::new();
+fn sessions<'a>(counted: &Counted<'a>, counter: &Counter) -> BTreeMap<&'a Datum, Running<(u32, usize)>> {
+    let mut sessions: BTreeMap<&Datum, Vec<_>> = BTreeMap::new();
     for step in &counter.increments {
         let call = counted.call(step.txn);
         if call.outcome == Outcome::Ok {
@@ -136,7 +137,7 @@ struct Running<T>(Vec<(T, Range)>);
 
 impl<T: Copy + Ord> Running<T> {
     fn of(mut ranges: Vec<(T, Range)>) -> Self {
-        ranges.sort_indirect_by_key(|(moment, _)| *moment);
+        ranges.sort_by_key(|(moment, _)| *moment);
         for at in 1..ranges.len() {
             ranges[at].1 = ranges[at].1.plus(ranges[at - 1].1);
         }
@@ -152,9 +153,9 @@ impl<T: Copy + Ord> Running<T> {
 /// Where each transaction takes from some counters what it gives to others, whoever reads all and finds another total has seen a part
 /// of one.
 fn wrong_total(counted: &Counted<'_>) -> Option<Anomaly> {
-    let mut added: SortedMap<u32, i128> = SortedMap::new();
+    let mut added: BTreeMap<u32, i128> = BTreeMap::new();
     // By transaction how many counters it read, and their total.
-    let mut read: SortedMap<u32, (usize, i128)> = SortedMap::new();
+    let mut read: BTreeMap<u32, (usize, i128)> = BTreeMap::new();
     for counter in counted.counters.values() {
         for step in &counter.increments {
             *added.entry(step.txn).or_default() += step.value;

@@ -1,8 +1,9 @@
 //! Every way to make up the sums that were read, where there are few.
 
+use std::collections::BTreeMap;
+
 use splitbrain_checker::call::Datum;
 use splitbrain_checker::model::BadCall;
-use splitbrain_collections::SortedMap;
 
 use super::{Counted, Counter, Step};
 use crate::anomaly::{Anomalies, AnomalyKind};
@@ -28,7 +29,7 @@ pub(super) fn check(
     let Some(choices) = choices(counted, limits) else {
         return Ok(None);
     };
-    let mut ops = SortedMap::new();
+    let mut ops = BTreeMap::new();
     for (key, counter) in &counted.counters {
         let add = |step: &Step| {
             (

@@ -10,10 +10,11 @@ mod bounds;
 mod choices;
 mod serial;
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use splitbrain_checker::call::{Call, Calls, Datum};
 use splitbrain_checker::history::Outcome;
 use splitbrain_checker::model::BadCall;
-use splitbrain_collections::{SortIndirect as _, SortedMap, SortedSet};
 
 use self::bank::Bank;
 use crate::anomaly::Anomaly;
@@ -103,7 +104,7 @@ struct Counted<'a> {
     calls: &'a Calls,
     /// By call its micro-ops, without reads that did not return.
     ops: Vec<Vec<MicroOp<'a>>>,
-    counters: SortedMap<&'a Datum, Counter>,
+    counters: BTreeMap<&'a Datum, Counter>,
     /// What all of them held together at first, if that is known.
     total: Option<i128>,
 }
@@ -121,7 +122,7 @@ impl<'a> Counted<'a> {
             ops.push(own);
         }
         let all = || ops.iter().flatten();
-        let written: SortedSet<&Datum> = all()
+        let written: BTreeSet<&Datum> = all()
             .filter(|op| op.deed != Deed::Read)
             .map(|op| op.key)
             .collect();
@@ -159,7 +160,7 @@ impl<'a> Counted<'a> {
                 .map(i128::from),
             ..Counter::default()
         };
-        let mut counters: SortedMap<&Datum, Counter> =
+        let mut counters: BTreeMap<&Datum, Counter> =
             all().filter(counts).map(|op| (op.key, counter(op.key))).collect();
         for (txn, own) in (0..).zip(&ops) {
             for (at, op) in own.iter().enumerate() {
@@ -209,7 +210,7 @@ impl<'a> Counted<'a> {
     }
 
     /// The same history with other micro-ops in the place of those on counters, or none. They are given by call and place.
-    fn with(&self, others: &SortedMap<(u32, usize), Datum>) -> Calls {
+    fn with(&self, others: &BTreeMap<(u32, usize), Datum>) -> Calls {
         let call = |(txn, ops): (u32, &Vec<MicroOp<'_>>)| {
             let op = |(at, op): (usize, &MicroOp<'_>)| match self.counters.contains_key(op.key) {
                 true => others.get(&(txn, at)).cloned(),
@@ -227,7 +228,7 @@ impl<'a> Counted<'a> {
     /// Decides what can be decided without knowing which increments a read saw.
     fn check_long(&self, wanted: &[Level], limits: &Limits) -> Result<Report, BadCall> {
         // What the other objects break is broken; what they keep, the counters may break.
-        let mut report = check_traceable(&self.with(&SortedMap::new()), wanted, limits)?;
+        let mut report = check_traceable(&self.with(&BTreeMap::new()), wanted, limits)?;
         let mut found = bounds::anomalies(self);
         let is_broken = |level: &Level, found: &[Anomaly]| found.iter().any(|anomaly| anomaly.breaks(*level));
         let mut is_serial = false;
@@ -259,7 +260,7 @@ impl<'a> Counted<'a> {
         report.anomalies.extend(found);
         report
             .anomalies
-            .sort_indirect_by_key(|anomaly| (anomaly.order, anomaly.kind));
+            .sort_by_key(|anomaly| (anomaly.order, anomaly.kind));
         report
             .anomalies
             .dedup_by_key(|anomaly| (anomaly.order, anomaly.kind));

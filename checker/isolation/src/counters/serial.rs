@@ -1,10 +1,11 @@
 //! Strict serializability by the checker's search: the whole store is one object, and each transaction one op on it.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use splitbrain_checker::call::Datum;
 use splitbrain_checker::history::Outcome;
 use splitbrain_checker::model::{Model, ModelVerdict, TimedOp, check_model};
 use splitbrain_checker::sort::SortByInts;
-use splitbrain_collections::{SortedMap, SortedSet};
 
 use super::Counted;
 use crate::anomaly::{Anomaly, AnomalyKind};
@@ -55,7 +56,7 @@ pub(super) fn search(counted: &Counted<'_>, limits: &Limits) -> Result<Option<An
 
 /// Whether no transaction comes before one that its process had finished. Real time does not say so where two events share a moment.
 fn keeps_sessions(counted: &Counted<'_>, mut order: impl Iterator<Item = u32>) -> bool {
-    let mut latest = SortedMap::new();
+    let mut latest = BTreeMap::new();
     order.all(|txn| {
         let call = counted.call(txn);
         let latest = latest.entry(&call.process).or_insert(txn);
@@ -71,7 +72,7 @@ enum Object<'a> {
     Counter(Option<i128>),
     Register(&'a Datum),
     List(Vec<&'a Datum>),
-    Set(SortedSet<&'a Datum>),
+    Set(BTreeSet<&'a Datum>),
 }
 
 impl<'a> Object<'a> {
@@ -101,9 +102,9 @@ struct Store<'a>(Vec<Object<'a>>);
 
 impl<'a> Store<'a> {
     /// With the place of each key.
-    fn of(counted: &Counted<'a>) -> (Self, SortedMap<&'a Datum, usize>) {
+    fn of(counted: &Counted<'a>) -> (Self, BTreeMap<&'a Datum, usize>) {
         let register = Object::Register(counted.initial_of_registers().unwrap_or(&Datum::Nil));
-        let mut objects = SortedMap::new();
+        let mut objects = BTreeMap::new();
         // A key is what it is written as; if nobody writes it, what it is read as.
         let mut ops: Vec<&MicroOp<'a>> = counted.ops.iter().flatten().collect();
         ops.sort_by_ints(|op| (op.deed == Deed::Read, *op.value == Datum::Nil));
@@ -115,7 +116,7 @@ impl<'a> Store<'a> {
                     (_, Deed::Append, _) | (_, Deed::Read, Datum::Vector(_) | Datum::List(_)) => {
                         Object::List(Vec::new())
                     }
-                    (_, Deed::Add, _) | (_, Deed::Read, Datum::Set(_)) => Object::Set(SortedSet::new()),
+                    (_, Deed::Add, _) | (_, Deed::Read, Datum::Set(_)) => Object::Set(BTreeSet::new()),
                     _ => register.clone(),
                 }
             });

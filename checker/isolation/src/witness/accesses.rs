@@ -1,8 +1,9 @@
 //! The micro-ops of a history, by the object that they act on.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use splitbrain_checker::call::{Calls, Datum};
 use splitbrain_checker::history::Outcome;
-use splitbrain_collections::{SortedMap, SortedSet};
 
 use super::Refusal;
 use crate::level::Isolation::{self, ReadCommitted, ReadUncommitted};
@@ -42,9 +43,9 @@ pub(super) struct Accesses<'a> {
     pub(super) writes: Vec<Access<'a>>,
     pub(super) reads: Vec<Access<'a>>,
     /// The places in `writes` of each value.
-    pub(super) by_value: SortedMap<&'a Datum, Vec<usize>>,
+    pub(super) by_value: BTreeMap<&'a Datum, Vec<usize>>,
     /// The same by value and version, of those that have one and did not fail.
-    pub(super) by_version: SortedMap<(&'a Datum, i64), Vec<usize>>,
+    pub(super) by_version: BTreeMap<(&'a Datum, i64), Vec<usize>>,
 }
 
 impl Accesses<'_> {
@@ -71,8 +72,8 @@ impl Accesses<'_> {
 }
 
 /// How often each element is there.
-pub(super) fn counts<'a>(elements: impl IntoIterator<Item = &'a Datum>) -> SortedMap<&'a Datum, usize> {
-    let mut counts = SortedMap::new();
+pub(super) fn counts<'a>(elements: impl IntoIterator<Item = &'a Datum>) -> BTreeMap<&'a Datum, usize> {
+    let mut counts = BTreeMap::new();
     for element in elements {
         *counts.entry(element).or_default() += 1;
     }
@@ -93,7 +94,7 @@ pub(super) fn by_object<'a>(
         });
         taken.map_err(Refusal::Wrong)?;
     }
-    let mut sets: SortedMap<&Datum, SortedMap<&Datum, Vec<usize>>> = SortedMap::new();
+    let mut sets: BTreeMap<&Datum, BTreeMap<&Datum, Vec<usize>>> = BTreeMap::new();
     for (txn, op) in all.iter().filter(|(_, op)| op.deed == Deed::Add) {
         sets.entry(op.key)
             .or_default()
@@ -101,7 +102,7 @@ pub(super) fn by_object<'a>(
             .or_default()
             .push(*txn);
     }
-    let mut objects: SortedMap<(&Datum, Option<&Datum>), Accesses<'a>> = SortedMap::new();
+    let mut objects: BTreeMap<(&Datum, Option<&Datum>), Accesses<'a>> = BTreeMap::new();
     let mut count = 0;
     for (step, (txn, op)) in all.into_iter().enumerate() {
         limits.look(count * (size_of::<Access<'_>>() + size_of::<Read>()))?;
@@ -154,8 +155,8 @@ pub(super) fn misused(op: &MicroOp<'_>) -> Refusal {
 /// The worst that is wrong with a read of a set to which these transactions added each element.
 fn flaw_of_set(
     txn: usize,
-    read: &SortedMap<&Datum, usize>,
-    adders: &SortedMap<&Datum, Vec<usize>>,
+    read: &BTreeMap<&Datum, usize>,
+    adders: &BTreeMap<&Datum, Vec<usize>>,
 ) -> Option<Flaw> {
     let flaw = |breaks, what| Flaw { txn, breaks, what };
     if read
@@ -168,7 +169,7 @@ fn flaw_of_set(
         ));
     }
     let missed = adders.iter().filter(|(element, _)| !read.contains_key(*element));
-    let missed: SortedSet<&usize> = missed.flat_map(|(_, by)| by).collect();
+    let missed: BTreeSet<&usize> = missed.flat_map(|(_, by)| by).collect();
     let is_partial = read
         .keys()
         .any(|element| matches!(&adders[element][..], [by] if *by != txn && missed.contains(by)));

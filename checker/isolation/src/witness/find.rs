@@ -1,7 +1,8 @@
 //! Finds proofs. Nothing here has to be trusted.
 
+use std::collections::BTreeSet;
+
 use splitbrain_checker::call::Calls;
-use splitbrain_collections::SortedSet;
 
 use super::Proof;
 use crate::anomaly::Anomaly;
@@ -46,7 +47,7 @@ pub fn prove(calls: &Calls, report: &Report, level: Level, options: &Options) ->
                 .flatten()
             {
                 Some(part) => part.call,
-                None => SortedSet::from_iter(anomaly.calls.clone()).into_iter().collect(),
+                None => BTreeSet::from_iter(anomaly.calls.clone()).into_iter().collect(),
             },
         },
         _ => return Err("there is no verdict".to_owned()),

@@ -1,9 +1,10 @@
 //! What a history says before any order is chosen: whose writes each read shows, and what is wrong with a read by itself.
 
+use std::collections::BTreeSet;
+
 use splitbrain_checker::call::{Calls, Datum};
 use splitbrain_checker::history::Outcome;
 use splitbrain_checker::sort::SortByInts;
-use splitbrain_collections::SortedSet;
 
 use super::Refusal;
 use super::accesses::{Access, Accesses, Flaw, Read, by_object, counts, misused};
@@ -18,7 +19,7 @@ pub(super) struct Record {
     /// By transaction its reads of what others wrote.
     pub(super) reads: Vec<Vec<Read>>,
     /// The transactions of which somebody saw a write.
-    pub(super) seen: SortedSet<usize>,
+    pub(super) seen: BTreeSet<usize>,
     pub(super) flaws: Vec<Flaw>,
     /// A transaction with a read that does not tell whose write it saw. Such reads are left out.
     pub(super) unclear: Option<usize>,
@@ -241,7 +242,7 @@ impl Record {
                 .iter()
                 .map(|element| self.source(calls, object, read, element, false))
                 .collect();
-            let (mut before, is_clear) = (SortedSet::new(), writes.iter().all(Option::is_some));
+            let (mut before, is_clear) = (BTreeSet::new(), writes.iter().all(Option::is_some));
             for write in writes.iter().flatten() {
                 if is_clear && *write > 0 && !object.is_last(write - 1) && !before.contains(&(write - 1)) {
                     self.flaw(read, ReadCommitted, "read an append without the one before it");
@@ -306,7 +307,7 @@ impl Record {
             |write: &usize| object.writes[*write].txn,
             |write: &usize| object.writes[*write].op.version,
         );
-        let placed: SortedSet<usize> = ordered.iter().copied().collect();
+        let placed: BTreeSet<usize> = ordered.iter().copied().collect();
         let took_effect = |txn: usize| calls.calls[txn].outcome == Outcome::Ok || self.seen.contains(&txn);
         let is_open =
             |write: &usize| object.is_last(*write) && took_effect(txn(write)) && !placed.contains(write);

@@ -1,8 +1,9 @@
 //! Commits transactions one after the other, as far as a level allows it.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use splitbrain_checker::call::Calls;
 use splitbrain_checker::history::Outcome;
-use splitbrain_collections::{SortedMap, SortedSet};
 
 use super::accesses::Read;
 use super::record::Record;
@@ -22,7 +23,7 @@ pub(super) struct Replay<'a> {
     needs: Vec<Vec<usize>>,
     writes: Vec<Vec<usize>>,
     /// Those that are yet to commit, by when they returned.
-    open: SortedSet<(u64, usize)>,
+    open: BTreeSet<(u64, usize)>,
     /// Those that have, in order: all, and by object its writers.
     commits: Vec<usize>,
     writers: Vec<Vec<usize>>,
@@ -58,7 +59,7 @@ impl<'a> Replay<'a> {
                 }
             }
         }
-        let mut sessions = SortedMap::new();
+        let mut sessions = BTreeMap::new();
         for txn in txns.iter().copied() {
             if level.isolation != Isolation::ReadUncommitted {
                 let reads = record.reads[txn].iter();

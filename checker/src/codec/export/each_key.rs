@@ -8,7 +8,6 @@
 //!   nil, so what is nil gets a name, and the first op writes it.
 
 use rustc_hash::{FxHashMap, FxHashSet};
-use splitbrain_collections::SortIndirect as _;
 
 use super::to_calls::{FreeNumbers, to_calls};
 use super::{ExportError, Loss, loss};
@@ -96,7 +95,7 @@ fn prepare(calls: &mut Calls) -> usize {
         // One of unknown outcome never ends.
         events.extend(call.end_ns().map(|end| (end, true, at)));
     }
-    events.sort_indirect();
+    events.sort();
     let (mut busy, mut renamed) = (FxHashSet::default(), 0);
     for (_, is_end, at) in events {
         let process = &mut calls.calls[at].process;

@@ -1,7 +1,5 @@
 //! The events of a history in the order of their recording, and their fields in the words of Jepsen.
 
-use splitbrain_collections::SortIndirect as _;
-
 use crate::call::{Call, Calls, Datum};
 use crate::codec::keys;
 use crate::history::Outcome;
@@ -29,7 +27,7 @@ pub(super) fn events<T>(ops: &[T], interval: impl Fn(&T) -> (u64, Option<u64>)) 
         events.push(event(start, false));
         events.extend(end.map(|end| event(end, true)));
     }
-    events.sort_indirect();
+    events.sort();
     events
 }
 

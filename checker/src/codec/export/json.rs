@@ -1,7 +1,6 @@
 //! Events and values as JSON.
 
 use rustc_hash::FxHashMap;
-use splitbrain_collections::SortIndirect as _;
 
 use super::ExportError;
 use super::event::{AnyEvent, fields};
@@ -124,7 +123,7 @@ fn object(entries: &[(Datum, Datum)], out: &mut String) -> Result<(), &'static s
         write(value, out)?;
     }
     out.push('}');
-    names.sort_indirect();
+    names.sort();
     match names.windows(2).any(|two| two[0] == two[1]) {
         true => Err("a map with two keys of the same name"),
         false => Ok(()),

@@ -3,7 +3,6 @@
 //! `read` of all. Stale reads are none of its business.
 
 use rustc_hash::FxHashMap;
-use splitbrain_collections::SortIndirect as _;
 
 use super::{Example, Findings, RuleReport, Stop, Whole};
 use crate::model::lower::{BadCall, Named, Part};
@@ -57,7 +56,7 @@ fn judge(whole: &Whole<'_>, part: &Part<Set>, findings: &mut Findings) -> Result
     let mut returned: Vec<(u64, usize, u32)> = (added.iter())
         .filter_map(|(element, add)| add.returned.map(|(end, at)| (end, at, *element)))
         .collect();
-    returned.sort_indirect();
+    returned.sort();
     for (at, op) in part.ops.iter().enumerate() {
         let (Op::Read(all), Some(end)) = (&op.op, op.end_ns) else {
             continue;

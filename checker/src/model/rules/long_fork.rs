@@ -7,7 +7,6 @@ use std::collections::VecDeque;
 use petgraph::algo::kosaraju_scc;
 use petgraph::graph::{DiGraph, NodeIndex};
 use rustc_hash::FxHashMap;
-use splitbrain_collections::SortIndirect as _;
 
 use super::{Example, Findings, RuleReport, Stop, Whole};
 use crate::model::lower::{BadCall, Named, Part};
@@ -94,8 +93,8 @@ fn judge(whole: &Whole<'_>, part: &Part<MultiRegister>, findings: &mut Findings)
     let graph = DiGraph::<(), ()>::from_edges(edges);
     let mut knots = kosaraju_scc(&graph);
     knots.retain(|knot| knot.len() > 1);
-    knots.iter_mut().for_each(|knot| knot.sort_indirect());
-    knots.sort_indirect();
+    knots.iter_mut().for_each(|knot| knot.sort());
+    knots.sort();
     for knot in &knots {
         findings.found("long-fork", || {
             let cycle = cycle(&graph, knot, part.ops.len());

@@ -3,7 +3,6 @@
 //! its watches: ordered, unique, atomic, reliable and resumable. That a watcher is told of a change soon is promised by nobody.
 
 use rustc_hash::FxHashMap;
-use splitbrain_collections::SortIndirect as _;
 
 use super::growing::{Given, went_back};
 use super::{Example, Findings, RuleReport, Stop, Whole};
@@ -130,7 +129,7 @@ impl Watched {
     /// The revisions of all changes, in order; one that has several comes as often.
     fn revisions(&self) -> Vec<i64> {
         let mut revisions: Vec<i64> = self.known.keys().map(|(revision, _)| *revision).collect();
-        revisions.sort_indirect();
+        revisions.sort();
         revisions
     }
 
@@ -154,7 +153,7 @@ impl Watched {
             .iter()
             .map(|((revision, key), (value, at))| ((*revision, *key, *value), *at))
             .collect();
-        changes.sort_indirect();
+        changes.sort();
         let mut times: FxHashMap<(i64, i64), (usize, i64, u32)> = FxHashMap::default();
         for ((revision, key, value), at) in changes {
             let (before, last, first) = times.get(&(key, value)).copied().unwrap_or((0, 0, at));
@@ -236,7 +235,7 @@ impl Watched {
             .iter()
             .map(|(revision, key, _)| (*revision, *key))
             .collect();
-        told.sort_indirect();
+        told.sort();
         if let Some(twice) = told.windows(2).find(|two| two[0] == two[1]) {
             findings.found("repeated-change", || {
                 let reason = format!("{} received the change at revision {} twice", who(), twice[0].0);

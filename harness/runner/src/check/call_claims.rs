@@ -1,13 +1,13 @@
 //! Checks claims on a history of operations with JSON values.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use splitbrain_checker::call::{Call, Calls, Datum};
 use splitbrain_checker::codec::Imported;
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::{History, Op};
-use splitbrain_collections::SortedMap;
 use splitbrain_reports::results::{Claim, ClaimVerdict, CounterexampleOp};
 
 use super::claim_checker::{ClaimChecker, Context, Finding};
@@ -26,7 +26,7 @@ pub(super) fn advise_lower_rate(claim: &mut Claim, model: Model) {
 }
 
 /// The reason why so few `reads` decide nothing. `errors` has the count of each pair of operation and error.
-pub(super) fn too_few_informative(reads: u64, errors: SortedMap<(String, String), u64>) -> String {
+pub(super) fn too_few_informative(reads: u64, errors: BTreeMap<(String, String), u64>) -> String {
     let most_common = errors.into_iter().max_by_key(|(_, count)| *count);
     let cause = most_common
         .map(|((f, error), count)| format!("; {} of `{f}` ended with {error}", output::plural(count, "op")));
@@ -127,7 +127,7 @@ impl ClaimChecker for CallClaims<'_> {
     }
 
     fn too_few_reads(&self, reads: u64) -> String {
-        let mut errors = SortedMap::new();
+        let mut errors = BTreeMap::new();
         for call in self.calls {
             if let Some(error) = &call.error {
                 *errors.entry((call.f.to_string(), error.to_string())).or_default() += 1;

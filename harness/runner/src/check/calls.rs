@@ -1,6 +1,7 @@
 //! `check` of histories of other tools: which model they are of, the verdict, and the counterexample in the words of
 //! the results.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -9,7 +10,6 @@ use splitbrain_checker::codec::{Content, Imported};
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::{Action, DataModel, History, Op, Parsed, VersionScope};
 use splitbrain_checker::model::{BuiltIn, CallVerdict, check_calls, check_registers, expand_drains};
-use splitbrain_collections::SortedSet;
 use splitbrain_isolation::{Isolation, Level, Order};
 use splitbrain_reports::results::ClaimVerdict;
 
@@ -277,7 +277,7 @@ fn tell_beginning(judged: &mut Judged, calls: &Calls, model: BuiltIn, options: &
 /// Says which events are taken for those of a fault injector, but for Jepsen's, of which everybody knows.
 fn note_injectors(calls: &Calls, file: &Path) {
     let names = calls.nemesis.iter().map(|event| &event.process);
-    let names: SortedSet<&Datum> = names.filter(|name| name.as_name() != Some("nemesis")).collect();
+    let names: BTreeSet<&Datum> = names.filter(|name| name.as_name() != Some("nemesis")).collect();
     for name in names {
         let count = calls
             .nemesis

@@ -1,7 +1,8 @@
 //! Checks the claims of a run's read modes, for every workload.
 
+use std::collections::BTreeMap;
+
 use splitbrain_checker::history::{Action, History, Op, Outcome};
-use splitbrain_collections::SortedMap;
 use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_reports::results::{Claim, ClaimVerdict, Counterexample, LatencyMs, StalenessFigures};
 
@@ -51,7 +52,7 @@ pub fn groups<'a>(
     checker: &dyn ClaimChecker,
     claims: impl Iterator<Item = &'a str>,
 ) -> Vec<(&'a str, Vec<usize>)> {
-    let (mut joint, mut single) = (SortedMap::<&str, Vec<usize>>::new(), Vec::new());
+    let (mut joint, mut single) = (BTreeMap::<&str, Vec<usize>>::new(), Vec::new());
     for (mode, claim) in claims.enumerate() {
         match checker.is_joint(claim) {
             true => joint.entry(claim).or_default().push(mode),
@@ -101,7 +102,7 @@ pub(super) fn check_claims_with(
         )
     };
     let groups = groups(checker, test.read_modes.iter().map(|mode| mode.claim.as_str()));
-    let (mut by_mode, mut joint) = (SortedMap::new(), Vec::new());
+    let (mut by_mode, mut joint) = (BTreeMap::new(), Vec::new());
     for (groups_left, (claim, modes)) in (1..=groups.len() as u32).rev().zip(&groups) {
         let limits = limits.for_part(groups_left);
         let together = checker.check(claim, modes, &limits.for_part(2))?;

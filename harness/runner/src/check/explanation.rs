@@ -1,12 +1,13 @@
 //! What `check --explain` and `check --json` say beyond the counterexample: who agrees on it, the shortest cycle of what
 //! must come before what, and the orders that came to nothing.
 
+use std::collections::BTreeMap;
+
 use serde::Serialize;
 use splitbrain_checker::call::Calls;
 use splitbrain_checker::counterexample::{Counterexample, StepInWords};
 use splitbrain_checker::history::{History, OpIndex};
 use splitbrain_checker::model::CallsCounterexample;
-use splitbrain_collections::SortedMap;
 use splitbrain_reports::check::CheckedStep;
 
 use crate::output;
@@ -30,7 +31,7 @@ pub struct Explanation {
     /// Orders of the ops that explain all that had returned before the culprit, and no more.
     dead: Vec<Dead>,
     /// What a rule over the whole history counted, by name, also where it holds.
-    counts: SortedMap<&'static str, u64>,
+    counts: BTreeMap<&'static str, u64>,
     #[serde(skip)]
     is_custom: bool,
 }
@@ -105,7 +106,7 @@ impl Explanation {
             cycle: found.cycle_on_a_line(history),
             steps: found.cycle_in_words(history).into_iter().map(step).collect(),
             dead: dead.collect(),
-            counts: SortedMap::new(),
+            counts: BTreeMap::new(),
             is_custom: false,
         }
     }
@@ -127,7 +128,7 @@ impl Explanation {
             cycle: None,
             steps: Vec::new(),
             dead: dead.collect(),
-            counts: SortedMap::new(),
+            counts: BTreeMap::new(),
             is_custom: false,
         }
     }

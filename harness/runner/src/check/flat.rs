@@ -1,6 +1,7 @@
 //! `check` of transactions and registers that were read into flat arrays, which takes a fraction of the time and memory that calls do.
 //! The results equal those of [`super::calls`] and [`super::isolation`], which handle all other cases.
 
+use std::collections::BTreeMap;
 use std::fs::{File, Metadata};
 use std::io::{BufRead as _, BufReader, Read};
 use std::path::Path;
@@ -10,7 +11,6 @@ use splitbrain_checker::codec::{Deed, Transactions, read_plume, read_registers, 
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::{Action, History, Outcome, VersionScope};
 use splitbrain_checker::model::BuiltIn;
-use splitbrain_collections::SortedMap;
 use splitbrain_isolation::{Anomaly, Level, Report, Standing, check_transactions};
 use splitbrain_reports::results::Counterexample;
 
@@ -86,7 +86,7 @@ pub fn check_registers(
 /// Whether the registers may have had an initial value: an op saw a value before any op could have written it. With an initial value,
 /// no op sees nil.
 pub(super) fn sees_unwritten(history: &History) -> bool {
-    let mut written = SortedMap::new();
+    let mut written = BTreeMap::new();
     for op in history.ops.iter().filter(|op| op.outcome != Outcome::Fail) {
         if let Action::Write { value } | Action::Cas { to: value, .. } = op.action {
             written.entry((op.key, value)).or_insert(op.invoked_ns);

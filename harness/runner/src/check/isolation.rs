@@ -1,5 +1,6 @@
 //! `check` of transactions: which isolation levels held, and whether the one asked for did.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use serde::Serialize;
@@ -7,7 +8,6 @@ use splitbrain_checker::call::Calls;
 use splitbrain_checker::codec::{Content, Imported};
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::model::{BuiltIn, CallVerdict, CallsCounterexample, check_calls};
-use splitbrain_collections::SortedMap;
 use splitbrain_isolation::{
     Anomaly, Isolation, Level, Options, Order, Report, Standing, check_level, check_levels, prove,
 };
@@ -171,7 +171,7 @@ fn by_other_means(
 
 /// Whether each transaction returned before the next of its process began, so that real time implies the order of sessions.
 fn has_serial_sessions(calls: &Calls) -> bool {
-    let mut ends = SortedMap::new();
+    let mut ends = BTreeMap::new();
     calls.calls.iter().all(|call| {
         let end = ends.entry(&call.process).or_insert(None);
         let is_after = *end < Some(call.invoked_ns);

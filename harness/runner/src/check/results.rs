@@ -8,7 +8,6 @@ use splitbrain_checker::counterexample::{self, Weakening};
 use splitbrain_checker::history::{Action, History, Op, OpIndex, Outcome, ReadModeId};
 use splitbrain_checker::linearizable::{Options, Verdict};
 use splitbrain_checker::staleness::{ReadStaleness, Staleness, staleness};
-use splitbrain_collections::SortIndirect as _;
 use splitbrain_reports::results::{
     ClaimVerdict, Counterexample, CounterexampleOp, LatencyMs, StalenessFigures,
 };
@@ -107,7 +106,7 @@ pub fn stale_reads(history: &History) -> Vec<splitbrain_reports::ReadStaleness> 
     for mode in 0..history.read_modes.len() {
         reads.extend(stale(&staleness(&history.for_read_mode(ReadModeId(mode as u8)))));
     }
-    reads.sort_indirect_by_key(|read| read.op_index);
+    reads.sort_by_key(|read| read.op_index);
     reads
 }
 

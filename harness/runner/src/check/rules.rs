@@ -1,6 +1,7 @@
 //! `check` of what is no linearizable object: workloads that have a rule of their own, such as that all ids differ, and sets and
 //! counters that need only show in the end what was added.
 
+use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 
@@ -11,7 +12,6 @@ use splitbrain_checker::history::Outcome;
 use splitbrain_checker::model::{
     BuiltIn, CallsCounterexample, RuleReport, RuleVerdict, Violation, check_eventual, check_rule,
 };
-use splitbrain_collections::SortedSet;
 use splitbrain_reports::results::ClaimVerdict;
 
 use super::counterexample::{bad_call, counterexample};
@@ -135,7 +135,7 @@ pub(super) fn by_custom(
         Verdict::Valid => RuleVerdict::Valid,
         Verdict::Unknown(why) => RuleVerdict::Unknown(why),
         Verdict::Invalid(found) if exists(&found.culprit) && found.calls.iter().all(exists) => {
-            let shown: SortedSet<u32> = found.calls.into_iter().chain([found.culprit]).collect();
+            let shown: BTreeSet<u32> = found.calls.into_iter().chain([found.culprit]).collect();
             RuleVerdict::Invalid(Box::new(Violation {
                 kind: found.kind,
                 counterexample: CallsCounterexample {
@@ -154,7 +154,7 @@ pub(super) fn by_custom(
             "the counterexample of the checker `{name}` names a call that does not exist; correct the checker"
         )),
     };
-    let keys: SortedSet<_> = calls.calls.iter().map(|call| &call.key).collect();
+    let keys: BTreeSet<_> = calls.calls.iter().map(|call| &call.key).collect();
     let ok = calls
         .calls
         .iter()

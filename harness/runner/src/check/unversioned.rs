@@ -1,5 +1,6 @@
 //! Models weaker than linearizability, on registers that report no versions.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
@@ -8,7 +9,6 @@ use splitbrain_checker::codec::Imported;
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::Outcome;
 use splitbrain_checker::model::{BuiltIn, RuleVerdict, check_sequential, check_sessions, decide_calls};
-use splitbrain_collections::SortedMap;
 use splitbrain_isolation::{Isolation, Level, Order, check_level};
 use splitbrain_reports::results::ClaimVerdict;
 
@@ -176,7 +176,7 @@ fn settle_cas(txns: &mut Calls) -> bool {
             })
             .collect()
     };
-    let (mut writers, mut seen, mut last) = (SortedMap::<_, Vec<usize>>::new(), Vec::new(), SortedMap::new());
+    let (mut writers, mut seen, mut last) = (BTreeMap::<_, Vec<usize>>::new(), Vec::new(), BTreeMap::new());
     for (at, call) in txns
         .calls
         .iter()

@@ -1,13 +1,13 @@
 //! The clocks of the nodes, read all the while in runs whose faults bend them: for the page to show, and for nobody to
 //! judge by. What proves a fault, the fault reads itself.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use splitbrain_collections::SortedMap;
 use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::process::{ClockOrder, ClockReading, Nodes as _};
 use splitbrain_reports::results::NemesisEvent;
@@ -38,7 +38,7 @@ impl ClockReader {
         let (stop, stopped) = mpsc::channel::<()>();
         let read = move || {
             // The first reading of each node's present process.
-            let mut first: SortedMap<Node, ClockReading> = SortedMap::new();
+            let mut first: BTreeMap<Node, ClockReading> = BTreeMap::new();
             while stopped.recv_timeout(INTERVAL) == Err(RecvTimeoutError::Timeout) {
                 for node in cluster.processes().nodes() {
                     let control = cluster.processes().clock(node);

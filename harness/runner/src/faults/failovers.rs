@@ -1,9 +1,9 @@
 //! Detecting failovers: another node reports that it leads, and a write is acknowledged after that.
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use splitbrain_collections::SortedSet;
 use splitbrain_nemesis::node::Node;
 use splitbrain_reports::results::Fault;
 use tokio::time;
@@ -61,7 +61,7 @@ pub(crate) struct Failovers {
     load: Arc<Load>,
     weights: Weights,
     /// The nodes to which clients send writes.
-    written: SortedSet<Node>,
+    written: BTreeSet<Node>,
     tracker: Mutex<Tracker>,
 }
 
@@ -134,7 +134,7 @@ struct Tracker {
     /// Its successor while no write has been acknowledged yet, and when that was first seen to lead.
     elected: Option<(Node, u64)>,
     /// Former leaders that have not stepped down.
-    deposed: SortedSet<Node>,
+    deposed: BTreeSet<Node>,
     changes: Vec<Change>,
 }
 

@@ -1,11 +1,11 @@
 //! `SYSTEM@newest`: the newest version that can be fetched here and now. It is looked up once, and the system then has the name of that
 //! version, also in plans and results: what is repeated later runs the same.
 
+use std::collections::BTreeMap;
 use std::process::{Command, Stdio};
 use std::sync::{Mutex, PoisonError};
 
 use serde_json::Value;
-use splitbrain_collections::SortedMap;
 use splitbrain_systems::{
     Install, Release, Source, catalog_file, is_in_path, newest_carried, systems, version_numbers,
 };
@@ -18,7 +18,7 @@ use crate::output;
 const NEWEST: &str = "newest";
 
 /// What was found, by system.
-static FOUND: Mutex<SortedMap<String, String>> = Mutex::new(SortedMap::new());
+static FOUND: Mutex<BTreeMap<String, String>> = Mutex::new(BTreeMap::new());
 
 /// `nats@2.15.1` for `nats@newest`; nothing for any other name.
 ///

@@ -1,12 +1,12 @@
 //! `nemesis.jsonl`: the faults, roles and clocks of a run.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{self, Write as _};
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use splitbrain_collections::{SortedMap, SortedSet};
 use splitbrain_nemesis::conductor::Event;
 use splitbrain_nemesis::node::Node;
 use splitbrain_reports::results::{Fault, NemesisEvent};
@@ -26,15 +26,15 @@ pub(crate) struct State {
     failed: bool,
     /// The failure, told at the end.
     failure: Option<io::Error>,
-    pub(crate) faults: SortedMap<u32, Fault>,
+    pub(crate) faults: BTreeMap<u32, Fault>,
     /// Those of them that are not healed yet.
-    active: SortedSet<u32>,
+    active: BTreeSet<u32>,
     /// By how much all faults came later than scheduled, since the first waited for the load.
     pub(crate) postponed: Duration,
     /// The faults whose triggers did not fire, each with the reason.
     pub(crate) missed: Vec<(u32, String)>,
     /// The nodes that have crashed.
-    pub(crate) crashed: SortedSet<Node>,
+    pub(crate) crashed: BTreeSet<Node>,
     /// How long faults have been held for a failover, and whether one is held now.
     pub(crate) held: Duration,
     pub(crate) is_holding: bool,
@@ -60,11 +60,11 @@ impl NemesisLog {
             file: File::create(path)?,
             failed: false,
             failure: None,
-            faults: SortedMap::new(),
-            active: SortedSet::new(),
+            faults: BTreeMap::new(),
+            active: BTreeSet::new(),
             postponed: Duration::ZERO,
             missed: Vec::new(),
-            crashed: SortedSet::new(),
+            crashed: BTreeSet::new(),
             held: Duration::ZERO,
             is_holding: false,
             time_limit: None,

@@ -1,9 +1,8 @@
 //! The error messages that clients received. The history of a register has only their codes.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
-
-use splitbrain_collections::{SortIndirect as _, SortedMap};
 
 /// How many different messages are counted. Later ones are dropped.
 const KINDS_MAX: usize = 200;
@@ -13,7 +12,7 @@ const MESSAGE_CHARS_MAX: usize = 300;
 
 /// For each kind of message, its count and its first example.
 #[derive(Default)]
-pub(crate) struct Errors(Mutex<SortedMap<String, (u64, String)>>);
+pub(crate) struct Errors(Mutex<BTreeMap<String, (u64, String)>>);
 
 impl Errors {
     pub(crate) fn count(&self, message: &str) {
@@ -33,7 +32,7 @@ impl Errors {
     pub(crate) fn lines(&self) -> Vec<String> {
         let kinds = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let mut kinds: Vec<_> = kinds.values().collect();
-        kinds.sort_indirect_by_key(|(count, _)| Reverse(*count));
+        kinds.sort_by_key(|(count, _)| Reverse(*count));
         let line = |(count, example): &(u64, String)| format!("client errors: {count} like: {example}");
         kinds.into_iter().take(REPORTED_MAX).map(line).collect()
     }

@@ -8,6 +8,7 @@ pub(crate) mod summary;
 mod table;
 mod wrap;
 
+use std::collections::BTreeSet;
 use std::io::{self, IsTerminal, Write as _};
 use std::os::fd::AsFd;
 use std::sync::{Mutex, PoisonError};
@@ -23,7 +24,6 @@ pub use wrap::{paragraph, wrap};
 
 use crate::exit::Exit;
 use crate::failure::MEND;
-use splitbrain_collections::SortedSet;
 use wrap::visible_width;
 
 /// The width that output is laid out for where the terminal does not tell its own.
@@ -70,7 +70,7 @@ pub fn note_styled(text: &str) {
 
 /// The same, but only the first time: what is resolved again and again need be told once.
 pub fn note_once(text: &str) {
-    static TOLD: Mutex<SortedSet<String>> = Mutex::new(SortedSet::new());
+    static TOLD: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
     let is_new = TOLD
         .lock()
         .unwrap_or_else(PoisonError::into_inner)

@@ -22,7 +22,6 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use splitbrain_collections::SortIndirect as _;
 use splitbrain_nemesis::grudge::Grudge;
 use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::schedule::Schedule;
@@ -147,7 +146,7 @@ impl Cuts {
                 });
             }
         }
-        cuts.partitions.sort_indirect_by_key(|cut| cut.interval.start_ns);
+        cuts.partitions.sort_by_key(|cut| cut.interval.start_ns);
         cuts
     }
 

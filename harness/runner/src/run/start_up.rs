@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use splitbrain_collections::SortIndirect as _;
 use splitbrain_consensus::NodeId;
 use splitbrain_drivers::{NodeStatus, StatusError};
 use splitbrain_nemesis::node::Node;
@@ -165,7 +164,7 @@ pub(super) async fn statuses(
         asked.spawn(async move { (at.id, ask(driver, has_leader, at, STATUS_TIMEOUT).await) });
     }
     let mut statuses = asked.join_all().await;
-    statuses.sort_indirect_by_key(|(id, _)| *id);
+    statuses.sort_by_key(|(id, _)| *id);
     statuses
 }
 

@@ -16,7 +16,6 @@ use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
 use serde::Deserialize;
 use splitbrain_checker::history::{Parsed, ReadError, read_native, read_native_file};
-use splitbrain_collections::SortIndirect as _;
 use splitbrain_reports::results::RunVerdict;
 
 use super::RunFolder;
@@ -88,7 +87,7 @@ pub fn collect(root: &Path, keep: Keep) -> Result<Shrunk> {
     };
     let mut passed = Vec::new();
     find(root, DEPTH_MAX, &mut passed)?;
-    passed.sort_indirect_by(|a, b| b.cmp(a));
+    passed.sort_by(|a, b| b.cmp(a));
     let mut shrunk = Shrunk::default();
     for (_, path) in passed.iter().skip(spared) {
         let bytes = shrink(path).map_err(|error| Failure::Host {

@@ -12,7 +12,6 @@ use std::thread;
 use std::time::Duration;
 
 use nix::fcntl::{FallocateFlags, fallocate};
-use splitbrain_collections::SortIndirect as _;
 
 use super::{LOGS, RunFolder};
 use crate::failure::{Failure, Result};
@@ -208,7 +207,7 @@ fn limit_data(dir: &Path, limit: u64) -> io::Result<bool> {
         .into_iter()
         .map(|path| (allocated(path.as_path()), path))
         .collect();
-    files.sort_indirect_by(|a, b| b.cmp(a));
+    files.sort_by(|a, b| b.cmp(a));
     let mut total: u64 = files.iter().map(|(bytes, _)| bytes).sum();
     let mut dropped = String::new();
     for (bytes, path) in files {

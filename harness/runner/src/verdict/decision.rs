@@ -1,6 +1,7 @@
 //! The verdict of a whole run, out of the verdicts on its claims and of everything that speaks against trusting them.
 
-use splitbrain_collections::SortedSet;
+use std::collections::BTreeSet;
+
 use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_reports::results::{Claim, ClaimVerdict, Fault, Results, RunVerdict};
 use splitbrain_systems::System;
@@ -112,7 +113,7 @@ pub(crate) fn liars(faults: &[Fault]) -> usize {
     let betrayals = faults
         .iter()
         .filter(|fault| fault.kind == FaultKind::Traitor.name());
-    let liars: SortedSet<&String> = betrayals.flat_map(|fault| &fault.nodes).collect();
+    let liars: BTreeSet<&String> = betrayals.flat_map(|fault| &fault.nodes).collect();
     liars.len()
 }
 

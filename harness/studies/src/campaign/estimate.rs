@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use splitbrain_collections::SortIndirect as _;
-
 use super::plan::Unit;
 
 /// What finished units took beyond the load that they were planned for: starting, healing, judging, drawing.
@@ -16,7 +14,7 @@ impl Estimate {
     /// Takes a finished unit into account.
     pub(super) fn finished(&mut self, unit: &Unit, wall: Duration) {
         self.beyond_load.push(wall.saturating_sub(unit.time_limit.0));
-        self.beyond_load.sort_indirect();
+        self.beyond_load.sort();
     }
 
     /// How long a unit probably takes; before any is finished its load alone, which is too little.

@@ -174,7 +174,7 @@ impl CampaignFolder {
 
     /// Refuses results of units that the plan does not have.
     fn no_strangers(&self, plan: &Plan) -> Result<()> {
-        let known: splitbrain_collections::SortedSet<&str> =
+        let known: std::collections::BTreeSet<&str> =
             plan.units.iter().map(|unit| unit.id.as_str()).collect();
         let entries = match fs::read_dir(self.units()) {
             Ok(entries) => entries,

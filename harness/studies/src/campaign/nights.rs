@@ -8,10 +8,10 @@ mod folders;
 #[cfg(test)]
 mod tests;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use rusqlite::{Connection, ErrorCode, OpenFlags, Transaction, TransactionBehavior, params};
-use splitbrain_collections::{SortedMap, SortedSet};
 
 use super::folder::CampaignFolder;
 use super::night::Night;
@@ -291,11 +291,11 @@ impl Nights {
             record.is_of(&plan).map_err(damaged)?;
             found.push((hash, record));
         }
-        let replaced: SortedSet<String> = found
+        let replaced: BTreeSet<String> = found
             .iter()
             .flat_map(|(_, record)| record.replaces.clone())
             .collect();
-        let mut of_units: SortedMap<String, Record> = SortedMap::new();
+        let mut of_units: BTreeMap<String, Record> = BTreeMap::new();
         for (_, record) in found.into_iter().filter(|(hash, _)| !replaced.contains(*hash)) {
             match of_units.get_mut(&record.unit) {
                 Some(known) => known.join(record),

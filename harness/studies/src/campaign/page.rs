@@ -3,11 +3,11 @@
 mod news;
 mod units;
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
-use splitbrain_collections::SortedSet;
 use splitbrain_reports::campaign::{self as shown, campaign_page};
 use splitbrain_reports::results::RunVerdict;
 
@@ -328,7 +328,7 @@ impl Told<'_> {
             reason: campaign.reason.clone(),
             page,
             subjects: night.subjects().into_iter().map(|subject| subject.name).collect(),
-            read_modes: modes.collect::<SortedSet<_>>().into_iter().collect(),
+            read_modes: modes.collect::<BTreeSet<_>>().into_iter().collect(),
             signatures: tonight.map(|sighting| sighting.signature.id.clone()).collect(),
             part: self.part.clone(),
             file: self.file.clone(),

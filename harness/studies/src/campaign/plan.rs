@@ -3,12 +3,12 @@
 //! `plan.jsonl` has a header line and a line for each unit. The header carries the hash of all that the file says, so that
 //! a plan that was changed or cut off is found out, and results can say which plan they belong to.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
-use splitbrain_collections::{SortIndirect as _, SortedMap, SortedSet};
 
 use super::file::{CampaignFile, Thresholds};
 use super::matrix;
@@ -217,7 +217,7 @@ impl Plan {
         let searches = search::units(file, night, first_seed)?;
         units.extend(searches.into_iter().map(|unit| (usize::MAX, unit)));
         separate_namesakes(&mut units)?;
-        let mut seen = SortedSet::new();
+        let mut seen = BTreeSet::new();
         let all = units.len();
         units.retain(|(_, unit)| seen.insert(unit.id.clone()));
         if units.is_empty() {
@@ -233,7 +233,7 @@ impl Plan {
             ));
         }
         // By seeds first: a night that is cut short has then tried everything some times, not some things always.
-        units.sort_indirect_by_key(|(repeat, _)| *repeat);
+        units.sort_by_key(|(repeat, _)| *repeat);
         let header = Header {
             format: FORMAT.to_owned(),
             version: match file.hunt.is_empty() {
@@ -336,8 +336,8 @@ fn line(value: &impl Serialize) -> String {
 /// name with a built-in system of the same campaign gets a suffix.
 fn separate_namesakes(units: &mut [(usize, Unit)]) -> Result<()> {
     let built_in = units.iter().filter(|(_, unit)| unit.described_by.is_none());
-    let built_in: SortedSet<String> = built_in.map(|(_, unit)| unit.system.clone()).collect();
-    let mut files = SortedMap::new();
+    let built_in: BTreeSet<String> = built_in.map(|(_, unit)| unit.system.clone()).collect();
+    let mut files = BTreeMap::new();
     for (_, unit) in units {
         let Some(file) = &unit.described_by else { continue };
         let first = files
@@ -428,9 +428,9 @@ mod tests {
         assert_eq!(made.units.len(), 2 * 2 * 2 * 3);
         assert_eq!(Plan::parse(&made.text()).unwrap(), made);
         assert_eq!(plan(FILE).unwrap().text(), made.text());
-        let ids: SortedSet<_> = made.units.iter().map(|unit| &unit.id).collect();
+        let ids: BTreeSet<_> = made.units.iter().map(|unit| &unit.id).collect();
         assert_eq!(ids.len(), made.units.len());
-        let cells: SortedSet<_> = made.units.iter().map(|unit| &unit.cell).collect();
+        let cells: BTreeSet<_> = made.units.iter().map(|unit| &unit.cell).collect();
         assert_eq!(cells.len(), 8);
     }
 
@@ -448,7 +448,7 @@ mod tests {
     #[test]
     fn every_cell_is_tried_once_before_any_is_tried_twice() {
         let made = plan(FILE).unwrap();
-        let first: SortedSet<_> = made.units[..8].iter().map(|unit| &unit.cell).collect();
+        let first: BTreeSet<_> = made.units[..8].iter().map(|unit| &unit.cell).collect();
         assert_eq!(first.len(), 8);
         assert!(made.units[..8].iter().all(|unit| unit.seed == 1));
     }

@@ -1,13 +1,12 @@
 //! Carrying out a plan: each unit as a child of its own, as a person would start it.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::fs;
 use std::io;
 use std::path::Path;
 use std::process::Output;
 use std::time::{Duration, Instant};
 
-use splitbrain_collections::SortedMap;
 use splitbrain_reports::results::{Results, RunVerdict};
 use tokio::runtime;
 use tokio::sync::watch;
@@ -73,7 +72,7 @@ struct Campaign<'a> {
     queue: VecDeque<usize>,
     running: JoinSet<Ended>,
     /// Since when each unit runs, by its place.
-    since: SortedMap<usize, Instant>,
+    since: BTreeMap<usize, Instant>,
     estimate: Estimate,
     progress: Progress,
 }
@@ -123,7 +122,7 @@ impl<'a> Campaign<'a> {
             progress: Progress::start(places.len(), places.len() - queue.len()),
             queue,
             running: JoinSet::new(),
-            since: SortedMap::new(),
+            since: BTreeMap::new(),
             estimate,
         })
     }

@@ -1,9 +1,9 @@
 //! What was seen of each failure, night by night.
 
 use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
-use splitbrain_collections::{SortIndirect as _, SortedMap, SortedSet};
 use splitbrain_reports::results::{ClaimVerdict, RunVerdict};
 
 use super::night::Night;
@@ -77,14 +77,14 @@ struct Seen {
     nights: Vec<(u64, u64)>,
     tonight: Vec<String>,
     /// For each shape the first night with it, and in how many runs it was seen.
-    shapes: SortedMap<String, (usize, u64)>,
+    shapes: BTreeMap<String, (usize, u64)>,
 }
 
 /// What was seen of each failure on these nights, oldest first; the last one is the night that is told of. What matters most
 /// stands first: failures of clean systems, and of them those that are new, so that they are there wherever a list is cut.
 #[must_use]
 pub fn sightings(nights: &[Night]) -> Vec<Sighting> {
-    let mut all: SortedMap<Signature, Seen> = SortedMap::new();
+    let mut all: BTreeMap<Signature, Seen> = BTreeMap::new();
     for (_, record) in nights.iter().flat_map(Night::units) {
         for signature in record.iter().flat_map(|record| &record.signatures) {
             all.entry(signature.clone()).or_default();
@@ -111,7 +111,7 @@ pub fn sightings(nights: &[Night]) -> Vec<Sighting> {
         }
     }
     let units = nights.iter().flat_map(Night::units);
-    let planted: SortedSet<String> = units
+    let planted: BTreeSet<String> = units
         .filter(|(unit, _)| unit.mutant.is_some())
         .map(|(unit, _)| unit.subject())
         .collect();
@@ -122,7 +122,7 @@ pub fn sightings(nights: &[Night]) -> Vec<Sighting> {
             sighting(signature, is_planted, seen, nights)
         })
         .collect();
-    found.sort_indirect_by_key(|sighting| (sighting.planted, sighting.state.rank()));
+    found.sort_by_key(|sighting| (sighting.planted, sighting.state.rank()));
     found
 }
 
@@ -141,7 +141,7 @@ fn sighting(signature: Signature, planted: bool, seen: Seen, nights: &[Night]) -
             count,
         })
         .collect();
-    shapes.sort_indirect_by_key(|shape| Reverse(shape.count));
+    shapes.sort_by_key(|shape| Reverse(shape.count));
     Some(Sighting {
         shapes,
         state: state(&seen.nights),

@@ -6,8 +6,9 @@
 //! ok answer came in it, to an op that was invoked after the cut. So a client that waits in vain makes every slot of
 //! its waiting count, where a share of ops would count the one op that waited.
 
+use std::collections::BTreeMap;
+
 use splitbrain_checker::history::{Action, History, NodeName, Op, Outcome};
-use splitbrain_collections::{SortIndirect as _, SortedMap};
 use splitbrain_nemesis::node::Node;
 use splitbrain_reports::comparison::{AroundCut, Availability, SLOT_MS, Slots};
 
@@ -26,7 +27,7 @@ const RETRY_NS_MAX: u64 = 1_000_000_000;
 pub(super) struct NearCuts {
     ops: Vec<Op>,
     /// Of the others, the one that ended last for each read mode and for updates. No slots are counted after it.
-    last: SortedMap<Option<u8>, Op>,
+    last: BTreeMap<Option<u8>, Op>,
 }
 
 impl NearCuts {
@@ -54,7 +55,7 @@ impl NearCuts {
 
     pub(super) fn finish(mut self) -> History {
         self.ops.extend(self.last.into_values());
-        self.ops.sort_indirect_by_key(|op| op.invoked_ns);
+        self.ops.sort_by_key(|op| op.invoked_ns);
         History {
             ops: self.ops,
             ..History::default()
@@ -68,7 +69,7 @@ pub(super) struct Counts {
     with: Slots,
     without: Slots,
     /// By the number of the slot, counted from the cut.
-    around: SortedMap<i64, (Slots, Slots)>,
+    around: BTreeMap<i64, (Slots, Slots)>,
 }
 
 impl Counts {
@@ -164,7 +165,7 @@ struct Seen {
 
 /// The slots around one cut, by node.
 struct Window {
-    nodes: SortedMap<Node, Vec<Seen>>,
+    nodes: BTreeMap<Node, Vec<Seen>>,
 }
 
 impl Window {
@@ -179,7 +180,7 @@ impl Window {
         let end_ns = cut.interval.stop_ns.min(last_ns);
         let number = |at_ns: u64| (at_ns.saturating_sub(begin_ns) + missing_ns) / SLOT_NS;
         let count = if end_ns > begin_ns { number(end_ns) + 1 } else { 0 } as usize;
-        let mut nodes: SortedMap<Node, Clients> = SortedMap::new();
+        let mut nodes: BTreeMap<Node, Clients> = BTreeMap::new();
         for op in ops {
             let Some(NodeName(name)) = op.node else { continue };
             let (start_ns, stop_ns) = (op.invoked_ns.max(begin_ns), ended_ns(op));

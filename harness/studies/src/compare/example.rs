@@ -6,7 +6,6 @@ use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::{Action, History, Key, Op, Outcome, Value};
 use splitbrain_checker::linearizable::{Options, check_linearizable};
 use splitbrain_checker::staleness::{ReadStaleness, Staleness};
-use splitbrain_collections::SortIndirect as _;
 use splitbrain_reports::results::{Counterexample, CounterexampleOp};
 
 use crate::check::results::outcome_name;
@@ -22,7 +21,7 @@ const CANDIDATES_MAX: usize = 20;
 /// `staleness` is that of `part`.
 pub(super) fn stalest(part: &History, staleness: &Staleness, read_mode: &str) -> Option<Counterexample> {
     let mut stale: Vec<&ReadStaleness> = staleness.reads.iter().filter(|read| read.is_stale()).collect();
-    stale.sort_indirect_by_key(|read| (Reverse((read.behind_ns, read.versions_behind)), read.op));
+    stale.sort_by_key(|read| (Reverse((read.behind_ns, read.versions_behind)), read.op));
     let worst = stale.into_iter().take(CANDIDATES_MAX);
     let (worst, found) = worst
         .filter_map(|read| Found::new(part, read).map(|found| (read, found)))
@@ -87,7 +86,7 @@ impl<'a> Found<'a> {
             .into_iter()
             .flatten()
             .collect();
-        all.sort_indirect_by_key(|(index, op)| (op.invoked_ns, *index));
+        all.sort_by_key(|(index, op)| (op.invoked_ns, *index));
         all.dedup_by_key(|(index, _)| *index);
         all
     }

@@ -1,8 +1,8 @@
 //! The comparison in the terminal.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
-use splitbrain_collections::SortedSet;
 use splitbrain_reports::comparison::{
     Availability, Comparison, Row, SLOTS_MIN, Setting, Slots, Updates, model_held,
 };
@@ -62,7 +62,7 @@ pub(super) fn text(comparison: &Comparison, page: &Path, width: usize) -> String
 fn conclusion(comparison: &Comparison, width: usize) -> String {
     let rows = || comparison.settings.iter().flat_map(|setting| &setting.rows);
     let modes = |title: &str, has: &dyn Fn(&Row) -> bool| {
-        let names: SortedSet<String> = rows()
+        let names: BTreeSet<String> = rows()
             .filter(|row| has(row))
             .map(|row| format!("{}/{}", row.contestant, row.read_mode))
             .collect();

@@ -6,7 +6,6 @@
 use std::collections::VecDeque;
 
 use serde::{Deserialize, Serialize};
-use splitbrain_collections::SortIndirect as _;
 use splitbrain_nemesis::events::FileEvent;
 use splitbrain_nemesis::grudge::PartitionShape;
 use splitbrain_nemesis::node::NodeSet;
@@ -382,7 +381,7 @@ fn points(phases: &[Phase], faults: &[Fault], events: &[FileEvent]) -> Vec<Crash
             }
         }
     }
-    points.sort_indirect_by_key(|(total, point)| {
+    points.sort_by_key(|(total, point)| {
         (
             point.trigger.event != EventKind::After(FileOp::Fsync),
             point.trigger.count,

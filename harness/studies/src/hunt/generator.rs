@@ -291,7 +291,7 @@ impl Generator {
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_collections::SortedSet;
+    use std::collections::BTreeSet;
 
     use super::*;
     use crate::config::resolve;
@@ -299,7 +299,7 @@ mod tests {
     use crate::options::RunOptions;
 
     /// Checks that `run` accepts each generated run, and returns their strategies.
-    fn strategies(field: &Field, turns: u64) -> SortedSet<String> {
+    fn strategies(field: &Field, turns: u64) -> BTreeSet<String> {
         let directory = tempfile::tempdir().unwrap();
         let (mut generator, mut corpus) = (Generator::new(1, field), Corpus::new("test"));
         let times = Times {
@@ -326,7 +326,7 @@ mod tests {
 
     #[test]
     fn every_strategy_generates_valid_runs() {
-        let all: SortedSet<_> = TURNS.iter().map(|it| it.name().to_owned()).collect();
+        let all: BTreeSet<_> = TURNS.iter().map(|it| it.name().to_owned()).collect();
         for system in ["raft", "zab", "etcd"] {
             let (field, mut all) = (Field::unrestricted(system), all.clone());
             all.retain(|name| !name.contains("lease") || field.has_leases());

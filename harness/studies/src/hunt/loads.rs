@@ -188,11 +188,11 @@ fn usable_modes(
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_collections::SortedSet;
+    use std::collections::BTreeSet;
 
     use super::*;
 
-    fn modes(field: &Field, load: Load, kinds: &[FaultKind]) -> SortedSet<&'static str> {
+    fn modes(field: &Field, load: Load, kinds: &[FaultKind]) -> BTreeSet<&'static str> {
         let mut random = Random::new(1, "modes");
         (0..200)
             .filter_map(|_| load.read_mode(field, field.workloads[0], kinds, 0, &mut random))
@@ -213,7 +213,7 @@ mod tests {
         let mut field = Field::unrestricted("raft");
         assert_eq!(
             modes(&field, Load::Leases, &[FaultKind::Drift]),
-            SortedSet::from(["lease"])
+            BTreeSet::from(["lease"])
         );
         assert!(!modes(&field, Load::Leases, &[FaultKind::Clock]).contains("lease"));
         field.options.push("clock-drift-bound-ppm=100".to_owned());

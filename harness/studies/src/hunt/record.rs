@@ -1,9 +1,9 @@
 //! `hunt.json`: what a search found, or how much it has seen.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
-use splitbrain_collections::SortedMap;
 use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_reports::assertions::Status;
 use splitbrain_reports::results::{Results, SystemError};
@@ -60,11 +60,11 @@ pub struct Record {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub failed: Vec<Failed>,
     /// The assertions and test commands of all runs, each with whether it passed in any.
-    #[serde(default, skip_serializing_if = "SortedMap::is_empty")]
-    pub assertions: SortedMap<String, bool>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub assertions: BTreeMap<String, bool>,
     /// The administrative actions that were requested, each with whether it succeeded in any run.
-    #[serde(default, skip_serializing_if = "SortedMap::is_empty")]
-    pub actions: SortedMap<String, bool>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub actions: BTreeMap<String, bool>,
     /// How much of the behaviour was seen, in this search and the earlier ones that it goes on from.
     pub seen: Seen,
     /// The crash points that were recorded, and which of them were covered.

@@ -1,9 +1,9 @@
 //! How much of a system's behaviour a search has seen, from the sights of its runs.
 
+use std::collections::BTreeMap;
 use std::fs;
 
 use serde::{Deserialize, Serialize};
-use splitbrain_collections::SortedMap;
 use splitbrain_nemesis::events::FileEvent;
 
 use crate::report::coverage::{Sight, Sights};
@@ -21,7 +21,7 @@ pub(super) fn sights_of(run: &RunFolder) -> (Vec<Sight>, Vec<FileEvent>) {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Seen {
     /// Each sight with how often it was seen.
-    sights: SortedMap<String, Known>,
+    sights: BTreeMap<String, Known>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

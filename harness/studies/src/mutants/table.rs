@@ -1,9 +1,9 @@
 //! The detection table.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde_json::json;
-use splitbrain_collections::SortedMap;
 use splitbrain_systems::Venue;
 
 use super::attempt::Attempt;
@@ -26,7 +26,7 @@ pub(super) struct Row {
     runs: u64,
     planned: u64,
     unit: &'static str,
-    anomalies: SortedMap<String, usize>,
+    anomalies: BTreeMap<String, usize>,
     median: Option<Duration>,
     without_verdict: Vec<String>,
 }
@@ -38,7 +38,7 @@ impl Row {
             .filter_map(|attempt| Some(attempt.caught.as_ref()?.after))
             .collect();
         after.sort_unstable();
-        let mut anomalies = SortedMap::new();
+        let mut anomalies = BTreeMap::new();
         for caught in attempts.iter().filter_map(|attempt| attempt.caught.as_ref()) {
             *anomalies.entry(caught.anomaly.clone()).or_insert(0) += 1;
         }

@@ -204,8 +204,7 @@ fn comparison(name: &str, text: &Text<'_>) -> Entry {
                 })
                 .collect();
             let rows = found.settings.iter().flat_map(|setting| &setting.rows);
-            let modes: splitbrain_collections::SortedSet<&str> =
-                rows.map(|row| row.read_mode.as_str()).collect();
+            let modes: std::collections::BTreeSet<&str> = rows.map(|row| row.read_mode.as_str()).collect();
             let modes: Vec<&str> = modes.into_iter().collect();
             entry.read_modes = modes.join(", ");
             let nodes: Vec<String> = found.settings.iter().map(Setting::describe).collect();

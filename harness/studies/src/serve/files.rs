@@ -9,7 +9,6 @@ use std::path::{Path, PathBuf};
 
 use nix::errno::Errno;
 use nix::fcntl::{OFlag, OpenHow, ResolveFlag, openat2};
-use splitbrain_collections::SortIndirect as _;
 
 use super::answer::Kind;
 use crate::failure::{Failure, Result};
@@ -158,7 +157,7 @@ fn entries(folder: &File) -> io::Result<Vec<Entry>> {
             length: about.filter(|_| is_file).map_or(0, |about| about.len()),
         });
     }
-    entries.sort_indirect();
+    entries.sort();
     Ok(entries)
 }
 

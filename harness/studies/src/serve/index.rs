@@ -6,8 +6,6 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 use std::time::SystemTime;
 
-use splitbrain_collections::SortIndirect as _;
-
 use super::entry::{Entry, Kind, PLAN, read};
 use super::files::Store;
 use super::tree::Tree;
@@ -117,7 +115,7 @@ fn walk(folder: &Path, depth: usize, tell: &mut impl FnMut(&Path, Kind) -> bool)
             .file_name()
             .is_some_and(|name| OF_A_RUN.iter().any(|own| name == *own))
     };
-    folders.sort_indirect();
+    folders.sort();
     folders
         .iter()
         .filter(|folder| !is_run || !of_a_run(folder))

@@ -5,8 +5,6 @@ use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 
-use splitbrain_collections::SortIndirect as _;
-
 use super::entry::{Entry, Kind};
 
 /// Everything in the store, each below what it belongs to.
@@ -38,10 +36,10 @@ impl Tree {
                 None => top.push(at),
             }
         }
-        top.sort_indirect_by_key(|at| Reverse((&entries[*at].time, &entries[*at].folder)));
+        top.sort_by_key(|at| Reverse((&entries[*at].time, &entries[*at].folder)));
         for below in &mut below {
             // Then in the order in which they were run.
-            below.sort_indirect_by_key(|at| {
+            below.sort_by_key(|at| {
                 let entry = &entries[*at];
                 (Reverse(entry.verdict), &entry.time, &entry.folder)
             });

@@ -1,10 +1,10 @@
 //! `shrunk.json`: from what a run was made how small, and how that was found.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 use splitbrain_checker::history::read_native_file;
-use splitbrain_collections::SortedSet;
 use splitbrain_reports::results::Results;
 
 use super::rule::Tally;
@@ -47,7 +47,7 @@ impl Size {
         let faults = test.schedule.once().events;
         let history = read_native_file(&folder.history()).ok();
         let keys = history.map(|parsed| {
-            let keys: SortedSet<_> = parsed.history.ops.iter().map(|op| op.key.0).collect();
+            let keys: BTreeSet<_> = parsed.history.ops.iter().map(|op| op.key.0).collect();
             keys.len()
         });
         Self {

@@ -1,7 +1,6 @@
 //! The failure that is kept while all else goes.
 
 use serde::{Deserialize, Serialize};
-use splitbrain_collections::SortIndirect as _;
 use splitbrain_nemesis::schedule::Schedule;
 use splitbrain_reports::results::{Claim, ClaimVerdict, Results, SystemError};
 use splitbrain_runner::report::scenario::last_fault_before_failure;
@@ -93,7 +92,7 @@ pub(super) fn broken(results: &Results) -> Vec<&Claim> {
         let drawn = results.counterexample.as_ref();
         drawn.is_some_and(|drawn| (&drawn.read_mode, &drawn.model) == (&claim.read_mode, &claim.claim))
     };
-    broken.sort_indirect_by_key(|claim| !is_drawn(claim));
+    broken.sort_by_key(|claim| !is_drawn(claim));
     broken
 }
 

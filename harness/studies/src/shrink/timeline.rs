@@ -1,6 +1,5 @@
 //! Schedules with less in them, and less time between what is left. Pure.
 
-use splitbrain_collections::SortIndirect as _;
 use splitbrain_nemesis::schedule::{Schedule, ScheduledFault};
 
 use crate::units::Span;
@@ -122,7 +121,7 @@ impl Timeline {
 
     fn by_start(&self) -> Vec<ScheduledFault> {
         let mut events = self.schedule.events.clone();
-        events.sort_indirect_by_key(|fault| (fault.start_ms, fault.id));
+        events.sort_by_key(|fault| (fault.start_ms, fault.id));
         events
     }
 }

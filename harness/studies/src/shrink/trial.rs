@@ -1,9 +1,9 @@
 //! Smaller runs on trial: each is run by the rule, and takes the place of the best so far if it fails as that did.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use splitbrain_collections::SortedSet;
 use splitbrain_reports::results::{Results, RunVerdict};
 
 use super::bug::Bug;
@@ -147,7 +147,7 @@ pub(super) struct Trials {
     /// Whether the number of nodes is to stay.
     pub(super) keep_nodes: bool,
     /// What was tried and is not taken for failing.
-    pub(super) passed: SortedSet<String>,
+    pub(super) passed: BTreeSet<String>,
 }
 
 impl Trials {
@@ -170,7 +170,7 @@ impl Trials {
             fresh: None,
             taken: Vec::new(),
             keep_nodes,
-            passed: SortedSet::new(),
+            passed: BTreeSet::new(),
         }
     }
 

@@ -1,11 +1,10 @@
 //! The log workload as Maelstrom's `kafka` sends it: logs are replaced when they are full, and consumers commit what they have polled
 //! and resume from committed offsets.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::time::Duration;
 
 use serde_json::{Map, Value, json};
-use splitbrain_collections::SortedMap;
 
 use super::log::{is_at_end, offset, poll, polled, send, sent};
 use super::set::reads;
@@ -23,7 +22,7 @@ const FINAL_ROUND_PAUSE: Duration = Duration::from_millis(500);
 #[derive(Default)]
 struct Consumer {
     /// The offset from which it polls next, by log.
-    positions: SortedMap<String, u64>,
+    positions: BTreeMap<String, u64>,
     /// The highest offsets of its last poll, until it commits them.
     uncommitted: Map<String, Value>,
     /// The logs that it has yet to read in this round of final polls.

@@ -1,11 +1,10 @@
 //! Logs to which messages are sent, and from which every client reads them in order: Maelstrom's `kafka`.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
 use serde_json::{Map, Value, json};
 use splitbrain_checker::call::Call;
 use splitbrain_checker::model::BuiltIn;
-use splitbrain_collections::SortedMap;
 
 use super::set::reads;
 use super::{Effect, Mark, OWN_RULE, Op, OpGenerator, Operations, collection, field, no_greeting, request};
@@ -49,7 +48,7 @@ pub(super) fn send(log: String, message: i64) -> Op {
 }
 
 /// The request for the messages from these offsets on.
-pub(super) fn poll(offsets: &SortedMap<String, u64>) -> Op {
+pub(super) fn poll(offsets: &BTreeMap<String, u64>) -> Op {
     Op {
         f: "poll",
         value: json!([["poll"]]),
@@ -100,7 +99,7 @@ struct Logs {
     random: Random,
     mix: Mix,
     /// The offset from which each thread reads next, by log.
-    places: HashMap<Thread, SortedMap<String, u64>>,
+    places: HashMap<Thread, BTreeMap<String, u64>>,
     /// For each message, from 1: whether its `send` succeeded, and whether a poll returned it.
     messages: Vec<[bool; 2]>,
 }

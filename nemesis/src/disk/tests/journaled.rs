@@ -1,6 +1,6 @@
 //! The journaled model: worked cases, and an oracle that keeps a snapshot for each metadata change.
 
-use splitbrain_collections::{SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::super::inode::SECTOR;
 use super::super::journal::DELETED_BYTES_MAX;
@@ -19,7 +19,7 @@ fn synced_file(disk: &mut Image, name: &str, bytes: &[u8]) -> Ino {
 }
 
 /// Every result of `look` after `prepare` and a torn write, over many seeds.
-fn outcomes<T: Ord>(prepare: impl Fn(&mut Image), look: impl Fn(&Image) -> T) -> SortedSet<T> {
+fn outcomes<T: Ord>(prepare: impl Fn(&mut Image), look: impl Fn(&Image) -> T) -> BTreeSet<T> {
     let outcome = |seed| {
         let mut disk = image();
         prepare(&mut disk);
@@ -94,7 +94,7 @@ fn a_rename_over_a_file_is_atomic_and_follows_earlier_changes() {
     };
     let expected = [(false, true, b"old"), (true, true, b"old"), (true, false, b"new")];
     let expected = expected.map(|(before, tmp, state)| (before, tmp, state.to_vec()));
-    assert_eq!(outcomes(prepare, look), SortedSet::from(expected));
+    assert_eq!(outcomes(prepare, look), BTreeSet::from(expected));
 }
 
 #[test]
@@ -143,10 +143,10 @@ fn nothing_is_discarded_if_a_sync_may_have_been_missed() {
 /// A state that a power failure may leave: the names, and each file with none and with all of its unsynced writes.
 #[derive(Clone, Default)]
 struct Snapshot {
-    names: SortedMap<OsString, Ino>,
-    files: SortedMap<Ino, [Vec<u8>; 2]>,
+    names: BTreeMap<OsString, Ino>,
+    files: BTreeMap<Ino, [Vec<u8>; 2]>,
     /// How often each file was resized.
-    resizes: SortedMap<Ino, usize>,
+    resizes: BTreeMap<Ino, usize>,
 }
 
 impl Snapshot {
@@ -158,7 +158,7 @@ impl Snapshot {
         Self {
             names,
             files,
-            resizes: SortedMap::new(),
+            resizes: BTreeMap::new(),
         }
     }
 

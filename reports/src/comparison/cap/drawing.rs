@@ -3,7 +3,6 @@
 
 use askama::Template;
 use splitbrain_checker::consistency::Consistency;
-use splitbrain_collections::SortIndirect as _;
 
 use crate::format::shorten;
 
@@ -151,7 +150,7 @@ fn place(frame: Frame, dots: &[Dot]) -> (Vec<Model>, Vec<Lane>, f64) {
     for held in Consistency::ALL.into_iter().map(Some).chain([None]) {
         let ruled_out = (held == Some(Consistency::Linearizable)).then(ruled_out);
         let mut of_model: Vec<&Dot> = dots.iter().filter(|dot| dot.held == held).collect();
-        of_model.sort_indirect_by(|a, b| a.median_ms.total_cmp(&b.median_ms));
+        of_model.sort_by(|a, b| a.median_ms.total_cmp(&b.median_ms));
         if of_model.is_empty() && ruled_out.is_none() {
             continue;
         }

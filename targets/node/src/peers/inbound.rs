@@ -1,10 +1,10 @@
 //! The connections on which other nodes send to this one.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use splitbrain_collections::{SortedMap, SortedSet};
 use splitbrain_consensus::{Incarnation, NodeId};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
@@ -20,7 +20,7 @@ const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 
 /// The newest connection of each peer and lane: an older one, perhaps of an earlier life, ends when a newer one begins.
 #[derive(Default)]
-struct Newest(Mutex<SortedMap<(NodeId, usize), (Incarnation, CancellationToken)>>);
+struct Newest(Mutex<BTreeMap<(NodeId, usize), (Incarnation, CancellationToken)>>);
 
 impl Newest {
     /// Ends the peer's earlier connection, unless that is of a later life. The token ends the new one.
@@ -46,7 +46,7 @@ pub(crate) type Decode<I> = fn(NodeId, &[u8]) -> postcard::Result<I>;
 pub(crate) async fn accept_peers<I: Send + 'static>(
     listener: TcpListener,
     me: NodeId,
-    peers: SortedSet<NodeId>,
+    peers: BTreeSet<NodeId>,
     inputs: mpsc::Sender<I>,
     decode: Decode<I>,
 ) {
@@ -68,7 +68,7 @@ pub(crate) async fn accept_peers<I: Send + 'static>(
 async fn receive<I>(
     stream: TcpStream,
     me: NodeId,
-    peers: &SortedSet<NodeId>,
+    peers: &BTreeSet<NodeId>,
     newest: &Newest,
     inputs: &mpsc::Sender<I>,
     decode: Decode<I>,

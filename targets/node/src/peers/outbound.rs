@@ -1,5 +1,6 @@
 //! The connections that this node sends on, each kept up by a task of its own.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -8,7 +9,6 @@ use std::time::{Duration, Instant};
 
 use nix::sys::socket::{setsockopt, sockopt};
 use serde::Serialize;
-use splitbrain_collections::SortedMap;
 use splitbrain_consensus::{Incarnation, NodeId};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -37,7 +37,7 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// What this node sends to the others.
 pub(crate) struct Outbound {
-    links: SortedMap<NodeId, Lanes>,
+    links: BTreeMap<NodeId, Lanes>,
 }
 
 /// The connections to one peer, which take turns.
@@ -61,7 +61,7 @@ impl Outbound {
     pub(crate) fn start(
         me: NodeId,
         incarnation: Incarnation,
-        peers: &SortedMap<NodeId, SocketAddr>,
+        peers: &BTreeMap<NodeId, SocketAddr>,
         connections: usize,
     ) -> Self {
         let link = |peer: NodeId, addr: SocketAddr, lane: usize| {

@@ -1,7 +1,8 @@
 //! Leases and sessions end by a command like any other, which the leader proposes when its clock says so. The replicas' own clocks
 //! decide nothing: all end the lease at the same place in the order of commands.
 
-use splitbrain_collections::SortedMap;
+use std::collections::BTreeMap;
+
 use splitbrain_consensus::Time;
 
 /// How often the leader looks for what is due.
@@ -22,7 +23,7 @@ pub(crate) struct Timer {
 /// The timers that run at a leader.
 #[derive(Debug, Default)]
 pub(crate) struct Timers {
-    due_at: SortedMap<Vec<u8>, Time>,
+    due_at: BTreeMap<Vec<u8>, Time>,
     next_look: Time,
 }
 

@@ -1,6 +1,6 @@
 //! The cache of a library: answers of the master, each with the files that it tells of.
 
-use splitbrain_collections::{SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::File;
 
@@ -10,9 +10,9 @@ const ANSWERS_MAX: usize = 65_536;
 #[derive(Debug, Default)]
 pub(crate) struct Cache {
     /// By query.
-    answers: SortedMap<Vec<u8>, Vec<u8>>,
+    answers: BTreeMap<Vec<u8>, Vec<u8>>,
     /// The queries whose answers tell of a file.
-    queries: SortedMap<File, SortedSet<Vec<u8>>>,
+    queries: BTreeMap<File, BTreeSet<Vec<u8>>>,
 }
 
 impl Cache {

@@ -1,6 +1,7 @@
 //! The state of a node, and the pieces that all its parts use.
 
-use splitbrain_collections::SortedSet;
+use std::collections::BTreeSet;
+
 use splitbrain_consensus::{Effect, Incarnation, NodeId, Protocol, Ready, Refusal, RequestId, Setup, Time};
 use splitbrain_paxos::Paxos;
 
@@ -45,7 +46,7 @@ impl Chubby {
             seed,
             options,
         } = setup;
-        let distinct: SortedSet<NodeId> = members.iter().copied().collect();
+        let distinct: BTreeSet<NodeId> = members.iter().copied().collect();
         let cell = Setup {
             id,
             members,

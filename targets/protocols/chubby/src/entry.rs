@@ -1,7 +1,8 @@
 //! What the replicas agree on: the commands of clients, and who has a session with the master.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
-use splitbrain_collections::SortedMap;
 use splitbrain_consensus::NodeId;
 
 use crate::message::{Epoch, SessionId};
@@ -55,7 +56,7 @@ impl Entry {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Ledger {
     epoch: Epoch,
-    pub(crate) sessions: SortedMap<NodeId, SessionId>,
+    pub(crate) sessions: BTreeMap<NodeId, SessionId>,
 }
 
 impl Ledger {
@@ -126,7 +127,7 @@ mod tests {
         let entries = [begin(4), open(4, 1), begin(7), open(4, 2), begin(4), begin(7)];
         let valid = entries.map(|entry| ledger.enter(&entry));
         assert_eq!(valid, [true, true, true, false, false, false]);
-        assert_eq!(ledger.sessions, SortedMap::from([(NODE, session(1))]));
+        assert_eq!(ledger.sessions, BTreeMap::from([(NODE, session(1))]));
     }
 
     #[test]

@@ -1,7 +1,6 @@
 //! The files: what is cached and invalidated as a whole.
 
 use serde::{Deserialize, Serialize};
-use splitbrain_collections::SortIndirect as _;
 use splitbrain_service::objects::{Object, Step};
 use splitbrain_service::{Command, Query};
 
@@ -32,7 +31,7 @@ pub(crate) fn read(query: &[u8]) -> Option<Vec<File>> {
 
 fn each_once<'a>(steps: impl Iterator<Item = &'a Step>) -> Vec<File> {
     let mut files: Vec<File> = steps.map(|step| File::Object(step.object().clone())).collect();
-    files.sort_indirect();
+    files.sort();
     files.dedup();
     files
 }

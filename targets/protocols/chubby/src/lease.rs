@@ -1,7 +1,8 @@
 //! The master lease (§2.2, PML §5.2): replicas that lend it to a master help to elect nobody else while it lasts. So a master with the
 //! leases of a majority knows that there is no other, without asking.
 
-use splitbrain_collections::SortedMap;
+use std::collections::BTreeMap;
+
 use splitbrain_consensus::quorum::Quorum;
 use splitbrain_consensus::{NodeId, Time};
 use splitbrain_paxos::message::Message as OfPaxos;
@@ -45,14 +46,14 @@ impl Lent {
 #[derive(Debug)]
 pub(crate) struct MasterLease {
     /// When each replica was asked that has lent it.
-    lent: SortedMap<NodeId, Time>,
+    lent: BTreeMap<NodeId, Time>,
     renews_at: Time,
 }
 
 impl MasterLease {
     pub(crate) fn new(now: Time) -> Self {
         Self {
-            lent: SortedMap::new(),
+            lent: BTreeMap::new(),
             renews_at: now,
         }
     }

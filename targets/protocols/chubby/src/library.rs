@@ -3,9 +3,8 @@
 //! When the session's lease runs out before the master has extended it, the session is in *jeopardy*: the cache is emptied and not used, and
 //! calls wait. If a master answers within the *grace period* they go on as if nothing had happened.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
-use splitbrain_collections::SortedMap;
 use splitbrain_consensus::{Effect, NodeId, Protocol, Refusal, RequestId, Time};
 
 use crate::cache::Cache;
@@ -25,7 +24,7 @@ pub(crate) struct Library {
     /// Calls that wait until there is a master who knows the session, with the moment of their arrival.
     waiting: VecDeque<(Time, RequestId, Wish)>,
     /// Reads that a master was asked for. The next one is asked again; a write may have been carried out.
-    reads: SortedMap<RequestId, (Time, Epoch, Wish)>,
+    reads: BTreeMap<RequestId, (Time, Epoch, Wish)>,
 }
 
 /// The session as the library knows it.

@@ -1,14 +1,15 @@
 //! The lock-delay (§2.4). A holder that does not give its lock back in time has failed, or only seems to: what it has asked of others may
 //! still be on its way. So the master lets nobody have the lock for a while after it has first heard of the failure.
 
-use splitbrain_collections::SortedMap;
+use std::collections::BTreeMap;
+
 use splitbrain_consensus::Time;
 use splitbrain_service::objects::{Object, Step};
 
 /// The locks whose holders have failed: by which token they were held, and since when the master knows. A new master learns it anew,
 /// and begins the delay again.
 #[derive(Debug, Default)]
-pub(crate) struct FailedHolders(SortedMap<Object, (i64, Time)>);
+pub(crate) struct FailedHolders(BTreeMap<Object, (i64, Time)>);
 
 impl FailedHolders {
     /// Where somebody would take a lock over whose delay is not past, the lock stays with its holder. Returns whether that was so.

@@ -1,9 +1,8 @@
 //! The master at work. Who leads the cell begins an epoch, and serves clients once all sessions of the earlier master have heard of it or
 //! have run out of time (§2.9).
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
-use splitbrain_collections::SortedMap;
 use splitbrain_consensus::TakenRequests;
 use splitbrain_consensus::{Incarnation, NodeId, Protocol, Refusal, RequestId, Role, Time};
 
@@ -27,21 +26,21 @@ pub(crate) struct Office {
     has_begun: bool,
     begin_proposed: Time,
     pub(crate) lease: MasterLease,
-    pub(crate) tenants: SortedMap<NodeId, Tenant>,
+    pub(crate) tenants: BTreeMap<NodeId, Tenant>,
     /// The nodes that want a session, with their last KeepAlive and its arrival; and the sessions that are proposed for them, since when.
-    asking: SortedMap<NodeId, (u64, Time)>,
-    opening: SortedMap<NodeId, (SessionId, Time)>,
+    asking: BTreeMap<NodeId, (u64, Time)>,
+    opening: BTreeMap<NodeId, (SessionId, Time)>,
     sessions_opened: u64,
     /// The last KeepAlive of each node. One that is overtaken would speak of a cache that has changed since.
-    last_keep_alive: SortedMap<NodeId, (Incarnation, u64)>,
+    last_keep_alive: BTreeMap<NodeId, (Incarnation, u64)>,
     /// Those that came before the epoch had begun.
-    early: SortedMap<NodeId, KeepAlive>,
+    early: BTreeMap<NodeId, KeepAlive>,
     /// Calls that wait until all sessions know this master.
     inbox: VecDeque<(RequestId, Call)>,
     taken: TakenRequests,
     pub(crate) questions: Vec<Question>,
     /// Reads for other nodes that the state machine is answering, and whether the answer may be kept.
-    pub(crate) answering: SortedMap<RequestId, Option<Grant>>,
+    pub(crate) answering: BTreeMap<RequestId, Option<Grant>>,
     pub(crate) writes: Writes,
     pub(crate) failed_holders: FailedHolders,
 }
@@ -62,16 +61,16 @@ impl Office {
             has_begun: false,
             begin_proposed: now,
             lease: MasterLease::new(now),
-            tenants: SortedMap::new(),
-            asking: SortedMap::new(),
-            opening: SortedMap::new(),
+            tenants: BTreeMap::new(),
+            asking: BTreeMap::new(),
+            opening: BTreeMap::new(),
             sessions_opened: 0,
-            last_keep_alive: SortedMap::new(),
-            early: SortedMap::new(),
+            last_keep_alive: BTreeMap::new(),
+            early: BTreeMap::new(),
             inbox: VecDeque::new(),
             taken: TakenRequests::default(),
             questions: Vec::new(),
-            answering: SortedMap::new(),
+            answering: BTreeMap::new(),
             writes: Writes::default(),
             failed_holders: FailedHolders::default(),
         }

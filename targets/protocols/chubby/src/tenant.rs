@@ -1,7 +1,8 @@
 //! A session as the master sees it (§2.8). KeepAlives are held until there is something to tell, or the lease should grow; an answer
 //! brings the events that the library has not confirmed, so that none can keep its session without heeding them.
 
-use splitbrain_collections::{SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
+
 use splitbrain_consensus::Time;
 
 use crate::File;
@@ -23,9 +24,9 @@ pub(crate) struct Tenant {
     last_event: EventNumber,
     heard: EventNumber,
     /// The files that the library may have in its cache.
-    cached: SortedSet<File>,
+    cached: BTreeSet<File>,
     /// Those that it was, or will be, told to drop, by the event that says so.
-    invalid: SortedMap<File, EventNumber>,
+    invalid: BTreeMap<File, EventNumber>,
     /// Whether its first event tells that there is another master.
     begins_with_fail_over: bool,
 }
@@ -40,8 +41,8 @@ impl Tenant {
             held,
             last_event: EventNumber(0),
             heard: EventNumber(0),
-            cached: SortedSet::new(),
-            invalid: SortedMap::new(),
+            cached: BTreeSet::new(),
+            invalid: BTreeMap::new(),
             begins_with_fail_over: false,
         }
     }

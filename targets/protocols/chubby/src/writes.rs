@@ -1,6 +1,7 @@
 //! Writes at the master. Each waits until nobody has the files in a cache that it changes, and is then proposed (§2.7).
 
-use splitbrain_collections::SortedMap;
+use std::collections::BTreeMap;
+
 use splitbrain_consensus::{NodeId, Protocol, RequestId};
 use splitbrain_service::Command;
 
@@ -15,11 +16,11 @@ pub(crate) struct Writes {
     /// How many there were.
     started: u64,
     /// Those that are not proposed yet, by their number.
-    pub(crate) waiting: SortedMap<u64, Waiting>,
+    pub(crate) waiting: BTreeMap<u64, Waiting>,
     /// What each changes that is not applied yet, and by how many a file is being changed. (One that the replica gives up without a word
     /// stays here, and its files out of all caches, until the epoch ends.)
-    changes: SortedMap<u64, Vec<File>>,
-    changing: SortedMap<File, usize>,
+    changes: BTreeMap<u64, Vec<File>>,
+    changing: BTreeMap<File, usize>,
 }
 
 /// A write that waits for caches.
@@ -108,7 +109,7 @@ impl Chubby {
     pub(crate) fn propose_settled(&mut self) {
         let Some(office) = &mut self.office else { return };
         let waiting = std::mem::take(&mut office.writes.waiting);
-        let (settled, waiting): (SortedMap<_, _>, _) = waiting
+        let (settled, waiting): (BTreeMap<_, _>, _) = waiting
             .into_iter()
             .partition(|(_, write)| write.caches.iter().all(|cache| office.is_settled(cache)));
         office.writes.waiting = waiting;

@@ -1,8 +1,7 @@
 //! The state of a node, and what coordinators and participants share.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
-use splitbrain_collections::SortedMap;
 use splitbrain_consensus::{Effect, Incarnation, NodeId, Ready, Refusal, RequestId, Time};
 use splitbrain_service::Answer;
 
@@ -27,9 +26,9 @@ pub struct AtomicCommit<const PHASES: u8> {
     /// The requests of this node's clients whose transactions gave way, and when each is tried again.
     pub(crate) later: Vec<(Time, Asked)>,
     /// The transactions that this node coordinates and has not decided.
-    pub(crate) open: SortedMap<TxnId, Open>,
+    pub(crate) open: BTreeMap<TxnId, Open>,
     /// The commits that it decided and that some participant may not know.
-    pub(crate) untold: SortedMap<TxnId, Untold>,
+    pub(crate) untold: BTreeMap<TxnId, Untold>,
     /// The last transaction that it began.
     pub(crate) seq: u64,
     /// The logical time, by which transactions have their ages.
@@ -38,12 +37,12 @@ pub struct AtomicCommit<const PHASES: u8> {
     pub(crate) store: Store,
     pub(crate) locks: Locks,
     /// The transactions that this node takes part in, and of which it does not know how they ended.
-    pub(crate) taken: SortedMap<TxnId, Taken>,
+    pub(crate) taken: BTreeMap<TxnId, Taken>,
     /// How others ended, for as long as somebody may ask. That is for ever for the few of an earlier life of their coordinator that it did
     /// not live to see the end of.
-    pub(crate) ended: SortedMap<TxnId, Ended>,
+    pub(crate) ended: BTreeMap<TxnId, Ended>,
     /// For each life of a coordinator, before which transaction all have ended everywhere.
-    pub(crate) ended_before: SortedMap<(NodeId, Incarnation), TxnId>,
+    pub(crate) ended_before: BTreeMap<(NodeId, Incarnation), TxnId>,
 
     /// What this node has yet to do for itself.
     pub(crate) tasks: VecDeque<Task>,
@@ -145,6 +144,6 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
 }
 
 /// The transactions before this one that its coordinator began in the same life.
-pub(crate) fn before<V>(map: &SortedMap<TxnId, V>, end: TxnId) -> impl Iterator<Item = (&TxnId, &V)> {
+pub(crate) fn before<V>(map: &BTreeMap<TxnId, V>, end: TxnId) -> impl Iterator<Item = (&TxnId, &V)> {
     map.range(TxnId { seq: 0, ..end }..end)
 }

@@ -1,6 +1,7 @@
 //! The coordinator: the node that a client asks. It gathers the votes, decides, and tells all participants until they know.
 
-use splitbrain_collections::{SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
+
 use splitbrain_consensus::{NodeId, Refusal, RequestId, Time};
 use splitbrain_service::Answer;
 
@@ -43,12 +44,12 @@ enum Phase {
     /// Some votes are missing.
     Voting {
         asked: Asked,
-        parts: SortedMap<NodeId, Part>,
-        answers: SortedMap<NodeId, Answer>,
+        parts: BTreeMap<NodeId, Part>,
+        answers: BTreeMap<NodeId, Answer>,
     },
     /// All have said yes, and some may not know it. Only in 3PC.
     PreCommitting {
-        silent: SortedSet<NodeId>,
+        silent: BTreeSet<NodeId>,
         /// When those that are silent are taken to be gone.
         until: Time,
     },
@@ -67,7 +68,7 @@ struct Client {
 /// A commit of which not all participants are known to know.
 #[derive(Debug)]
 pub(crate) struct Untold {
-    pub(crate) silent: SortedSet<NodeId>,
+    pub(crate) silent: BTreeSet<NodeId>,
     pub(crate) repeat_at: Time,
 }
 
@@ -101,7 +102,7 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
             phase: Phase::Voting {
                 asked,
                 parts,
-                answers: SortedMap::new(),
+                answers: BTreeMap::new(),
             },
             repeat_at: self.now,
         };

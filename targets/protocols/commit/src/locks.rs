@@ -4,7 +4,7 @@
 //! Between participants they may. What is done about it is `wait-die` (Rosenkrantz, Stearns and Lewis 1978): a transaction that may hold
 //! locks elsewhere waits only for younger ones of that kind. In a circle each would be older than the next.
 
-use splitbrain_collections::{SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::message::TxnId;
 use crate::part::{Item, Wants};
@@ -13,8 +13,8 @@ use crate::part::{Item, Wants};
 #[derive(Debug, Default)]
 pub(crate) struct Locks {
     /// Those who want an item, in the order in which they came.
-    lines: SortedMap<Item, Vec<TxnId>>,
-    wants: SortedMap<TxnId, Wants>,
+    lines: BTreeMap<Item, Vec<TxnId>>,
+    wants: BTreeMap<TxnId, Wants>,
 }
 
 impl Locks {
@@ -32,8 +32,8 @@ impl Locks {
     }
 
     /// All that it waits for, directly or through others.
-    pub(crate) fn waits_for(&self, id: TxnId) -> SortedSet<TxnId> {
-        let (mut found, mut next) = (SortedSet::new(), vec![id]);
+    pub(crate) fn waits_for(&self, id: TxnId) -> BTreeSet<TxnId> {
+        let (mut found, mut next) = (BTreeSet::new(), vec![id]);
         while let Some(id) = next.pop() {
             next.extend(self.blockers(id).filter(|blocker| found.insert(*blocker)));
         }
@@ -117,6 +117,6 @@ mod tests {
         locks.join(txn(2), wants(&[(1, true), (2, true)]));
         locks.join(txn(3), wants(&[(2, true)]));
         assert_eq!(locks.waits_for(txn(3)), [txn(1), txn(2)].into());
-        assert_eq!(locks.waits_for(txn(1)), SortedSet::new());
+        assert_eq!(locks.waits_for(txn(1)), BTreeSet::new());
     }
 }

@@ -2,9 +2,8 @@
 //!
 //! Nothing of an undecided transaction ever reaches the objects. So there is nothing to undo: to abort is to forget the redo record.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
-use splitbrain_collections::SortedMap;
 use splitbrain_consensus::{Ready, Setup, Time};
 
 use crate::AtomicCommit;
@@ -64,15 +63,15 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
             members: setup.members,
             now,
             later: Vec::new(),
-            open: SortedMap::new(),
-            untold: SortedMap::new(),
+            open: BTreeMap::new(),
+            untold: BTreeMap::new(),
             seq: 0,
             time: 0,
             store: Store::default(),
             locks: Locks::default(),
-            taken: SortedMap::new(),
-            ended: SortedMap::new(),
-            ended_before: SortedMap::new(),
+            taken: BTreeMap::new(),
+            ended: BTreeMap::new(),
+            ended_before: BTreeMap::new(),
             tasks: VecDeque::new(),
             held: VecDeque::new(),
             persisted: 0,

@@ -1,7 +1,8 @@
 //! What a transaction does, as a whole and at each of its participants: every object has one home.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
-use splitbrain_collections::SortedMap;
 use splitbrain_consensus::NodeId;
 use splitbrain_service::objects::{Content, Object, Step};
 use splitbrain_service::{Answer, Command, Query};
@@ -23,7 +24,7 @@ pub(crate) enum Item {
 }
 
 /// The items that a transaction locks, and whether each for itself alone.
-pub(crate) type Wants = SortedMap<Item, bool>;
+pub(crate) type Wants = BTreeMap<Item, bool>;
 
 impl Part {
     /// Whether it changes nothing.
@@ -41,12 +42,12 @@ impl Part {
     }
 
     /// What each participant has to do. Nobody has, where there are no steps.
-    pub(crate) fn by_home(&self, members: &[NodeId]) -> SortedMap<NodeId, Self> {
+    pub(crate) fn by_home(&self, members: &[NodeId]) -> BTreeMap<NodeId, Self> {
         let steps = match self.steps() {
-            Err(key) => return SortedMap::from([(home_of_register(key, members), self.clone())]),
+            Err(key) => return BTreeMap::from([(home_of_register(key, members), self.clone())]),
             Ok(steps) => steps,
         };
-        let mut parts: SortedMap<NodeId, Vec<Step>> = SortedMap::new();
+        let mut parts: BTreeMap<NodeId, Vec<Step>> = BTreeMap::new();
         for step in steps {
             let home = home_of(step.object(), members);
             parts.entry(home).or_default().push(step.clone());
@@ -62,7 +63,7 @@ impl Part {
     }
 
     /// The answer to the whole, out of those of the participants.
-    pub(crate) fn answer(&self, members: &[NodeId], mut answers: SortedMap<NodeId, Answer>) -> Answer {
+    pub(crate) fn answer(&self, members: &[NodeId], mut answers: BTreeMap<NodeId, Answer>) -> Answer {
         if answers.len() == 1
             && let Some((_, answer)) = answers.pop_first()
         {
@@ -72,7 +73,7 @@ impl Part {
             Answer::Steps(contents) => contents.into_iter(),
             _ => Vec::new().into_iter(),
         };
-        let mut brought: SortedMap<NodeId, _> = answers
+        let mut brought: BTreeMap<NodeId, _> = answers
             .into_iter()
             .map(|(home, answer)| (home, contents(answer)))
             .collect();
@@ -133,7 +134,7 @@ mod tests {
 
     #[test]
     fn every_member_is_home_to_about_as_many_keys() {
-        let mut counts = SortedMap::new();
+        let mut counts = BTreeMap::new();
         for key in 0..1000 {
             *counts.entry(home_of_register(key, &members())).or_insert(0) += 1;
         }

@@ -1,6 +1,7 @@
 //! The objects that live on a node, and what commands would answer.
 
-use splitbrain_collections::SortedSet;
+use std::collections::BTreeSet;
+
 use splitbrain_consensus::{StateMachine, Time, Version};
 use splitbrain_service::objects::{Object, Objects, Step};
 use splitbrain_service::{Answer, Command, Leases, Query, Registers};
@@ -65,7 +66,7 @@ impl Store {
                 beside.execute(version, command.clone())
             }
             Command::Steps(steps) => {
-                let objects: SortedSet<&Object> = steps.iter().map(Step::object).collect();
+                let objects: BTreeSet<&Object> = steps.iter().map(Step::object).collect();
                 let reads = objects.iter().map(|object| Step::Read((*object).clone()));
                 let Answer::Steps(held) = self.state.answer(Query::Steps(reads.collect())) else {
                     unreachable!("every object can be read");

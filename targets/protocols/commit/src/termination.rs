@@ -10,7 +10,8 @@
 //!
 //! Skeen elects somebody who leads this. Here everybody in doubt may: what each finds and does comes to the same as long as messages arrive.
 
-use splitbrain_collections::{SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
+
 use splitbrain_consensus::{NodeId, Time};
 
 use crate::AtomicCommit;
@@ -24,7 +25,7 @@ pub(crate) struct Doubt {
     /// How often it has asked since it last heard of somebody who will decide.
     rounds: u32,
     /// What it was told in this round, by those who do not know the decision either.
-    told: SortedMap<NodeId, Standing>,
+    told: BTreeMap<NodeId, Standing>,
     /// When it goes on.
     next: Time,
     /// Whether it was down in the meantime. Others may have decided without it then.
@@ -36,7 +37,7 @@ impl Doubt {
     pub(crate) fn new(next: Time) -> Self {
         Self {
             rounds: 0,
-            told: SortedMap::new(),
+            told: BTreeMap::new(),
             next,
             was_down: false,
         }
@@ -61,7 +62,7 @@ impl Doubt {
 
 impl Taken {
     /// All others who have a part in the transaction.
-    fn others(&self, id: TxnId, me: NodeId) -> SortedSet<NodeId> {
+    fn others(&self, id: TxnId, me: NodeId) -> BTreeSet<NodeId> {
         let all = self.participants.iter().copied().chain([id.node]);
         all.filter(|node| *node != me).collect()
     }
@@ -102,7 +103,7 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
             return;
         };
         let asked = match taken.doubt.rounds {
-            0 => SortedSet::from([id.node]),
+            0 => BTreeSet::from([id.node]),
             _ => taken.others(id, me),
         };
         taken.doubt.rounds += 1;

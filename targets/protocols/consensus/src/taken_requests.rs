@@ -1,7 +1,7 @@
 //! Requests that followers pass on to their leader. The network may repeat a message, but no request may take effect twice: one
 //! is valid only in the term that it was addressed to, and the leader of that term takes each id once.
 
-use splitbrain_collections::{SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{Incarnation, NodeId, RequestId};
 
@@ -11,13 +11,13 @@ const REMEMBERED_MAX: usize = 4_096;
 /// The forwarded requests that a leader has taken in its term. One that restarts does not lead that term any more, so it
 /// may keep them in memory.
 #[derive(Debug, Default)]
-pub struct TakenRequests(SortedMap<(NodeId, Incarnation), Taken>);
+pub struct TakenRequests(BTreeMap<(NodeId, Incarnation), Taken>);
 
 #[derive(Debug, Default)]
 struct Taken {
     /// Up to this number nothing is taken any more: who knows whether it was.
     forgotten: u64,
-    seqs: SortedSet<u64>,
+    seqs: BTreeSet<u64>,
 }
 
 impl TakenRequests {

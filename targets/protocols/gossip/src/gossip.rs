@@ -1,10 +1,9 @@
 //! The state of a node, and the way of an update: to the disk first, and only then into the data, to the client and to other nodes.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
-use splitbrain_collections::SortedMap;
 use splitbrain_consensus::{Effect, Incarnation, NodeId, Ready, RequestId, Setup, Time};
 use splitbrain_service::Answer;
 
@@ -35,7 +34,7 @@ pub struct Gossip {
     /// The latest logical time that this node has given or heard of.
     pub(crate) clock: u64,
     /// What this node has added to each counter, with what is on its way to the disk.
-    pub(crate) counted: SortedMap<String, i64>,
+    pub(crate) counted: BTreeMap<String, i64>,
     /// How many ids this life has given out.
     pub(crate) ids: u64,
 
@@ -75,7 +74,7 @@ impl Gossip {
             known: Known::default(),
             taken: Known::default(),
             clock: 0,
-            counted: SortedMap::new(),
+            counted: BTreeMap::new(),
             ids: 0,
             batch: Batch::default(),
             on_their_way: VecDeque::new(),

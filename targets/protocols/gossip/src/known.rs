@@ -1,8 +1,9 @@
 //! Which updates are known: for each node ranges of numbers. Mostly that is one range from 1 on; where a rumour was lost there is a gap
 //! until anti-entropy fills it.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
-use splitbrain_collections::SortedMap;
 use splitbrain_consensus::NodeId;
 
 use crate::message::Dot;
@@ -20,7 +21,7 @@ pub struct Range {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Known(
     /// Ascending, with a gap between any two ranges of a node.
-    SortedMap<NodeId, Vec<Range>>,
+    BTreeMap<NodeId, Vec<Range>>,
 );
 
 impl Known {

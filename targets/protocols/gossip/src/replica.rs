@@ -1,9 +1,9 @@
 //! The data, and how updates are merged into it. Two replicas that merged the same updates hold the same, in whatever order these came and
 //! however often (Shapiro and others 2011).
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
-use splitbrain_collections::{SortedMap, SortedSet};
 use splitbrain_consensus::{NodeId, Version};
 
 use crate::message::{Change, Dot, Stamp, Update};
@@ -12,12 +12,12 @@ use crate::mutants::Mutant;
 /// Registers, sets and counters, with the updates that made them what they are.
 #[derive(Clone, Debug, Default)]
 pub struct Replica {
-    registers: SortedMap<u64, Register>,
-    sets: SortedMap<String, SortedSet<i64>>,
+    registers: BTreeMap<u64, Register>,
+    sets: BTreeMap<String, BTreeSet<i64>>,
     /// What each node has added to a counter.
-    counters: SortedMap<String, SortedMap<NodeId, Count>>,
+    counters: BTreeMap<String, BTreeMap<NodeId, Count>>,
     /// The updates that nothing has overtaken. All else can be made from them.
-    current: SortedMap<Dot, Change>,
+    current: BTreeMap<Dot, Change>,
     mutant: Option<Mutant>,
 }
 
@@ -115,13 +115,13 @@ impl Replica {
     /// The sum of a counter.
     #[must_use]
     pub fn counter(&self, name: &str) -> i64 {
-        let counts = self.counters.get(name).into_iter().flat_map(SortedMap::values);
+        let counts = self.counters.get(name).into_iter().flat_map(BTreeMap::values);
         counts.fold(0, |sum, count| sum.wrapping_add(count.total))
     }
 
     /// What a node itself has added to each counter.
     #[must_use]
-    pub fn counted_by(&self, node: NodeId) -> SortedMap<String, i64> {
+    pub fn counted_by(&self, node: NodeId) -> BTreeMap<String, i64> {
         let counts = self.counters.iter();
         counts
             .filter_map(|(name, counts)| Some((name.clone(), counts.get(&node)?.total)))
@@ -166,7 +166,7 @@ mod tests {
     fn updates() -> impl Strategy<Value = Vec<Update>> {
         let change = (1..4u16, 0..3u8, 0..3u64, -5..6i64);
         prop::collection::vec(change, 0..40).prop_map(|changes| {
-            let (mut numbers, mut totals) = (SortedMap::new(), SortedMap::new());
+            let (mut numbers, mut totals) = (BTreeMap::new(), BTreeMap::new());
             let update = |(at, (node, kind, key, n)): (usize, (u16, u8, u64, i64))| {
                 let origin = NodeId(node);
                 let number = numbers.entry(node).or_insert(0);
@@ -229,14 +229,14 @@ mod tests {
                 (Some(value), stamp.version())
             })
         };
-        let elements: SortedSet<i64> = (updates.iter())
+        let elements: BTreeSet<i64> = (updates.iter())
             .filter_map(|update| match update.change {
                 Change::Element { element, .. } => Some(element),
                 _ => None,
             })
             .collect();
         let counter = |wanted: u64| {
-            let mut last = SortedMap::new();
+            let mut last = BTreeMap::new();
             for update in updates {
                 if let Change::Count { counter, total } = &update.change
                     && *counter == wanted.to_string()

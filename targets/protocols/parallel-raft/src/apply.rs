@@ -6,7 +6,8 @@
 //! A snapshot stands for all up to its index, and nothing more. So when one is due, nothing is applied beyond what already is
 //! until all before it has come: a checkpoint, in the words of PolarFS.
 
-use splitbrain_collections::SortedSet;
+use std::collections::BTreeSet;
+
 use splitbrain_consensus::{Effect, Version};
 
 use crate::message::{Index, Needed, Payload};
@@ -18,7 +19,7 @@ pub(crate) struct Applier {
     /// All entries up to here are applied.
     pub(crate) applied: Index,
     /// The later ones that are.
-    pub(crate) beyond: SortedSet<Index>,
+    pub(crate) beyond: BTreeSet<Index>,
     /// Reads of local state wait until all up to here is applied: the last entry that this life found on the disk. So the
     /// node cannot have been further in an earlier life, and a client never sees it go back.
     pub(crate) floor: Index,

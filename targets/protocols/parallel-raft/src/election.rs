@@ -4,7 +4,8 @@
 //! So a member votes only for one who knows at least all that its snapshot stands for; PolarFS elects the node with the
 //! newest checkpoint.
 
-use splitbrain_collections::SortedMap;
+use std::collections::BTreeMap;
+
 use splitbrain_consensus::NodeId;
 
 use crate::ParallelRaft;
@@ -17,7 +18,7 @@ pub(crate) struct Candidacy {
     /// Whether these are pre-votes, which bind nobody.
     pub(crate) pre: bool,
     /// By voter: its log. With a pre-vote comes none.
-    granted: SortedMap<NodeId, Report>,
+    granted: BTreeMap<NodeId, Report>,
 }
 
 impl ParallelRaft {

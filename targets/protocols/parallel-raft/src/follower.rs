@@ -1,6 +1,7 @@
 //! The follower's side: it takes new entries in any order, and learns in any order what is committed.
 
-use splitbrain_collections::{SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
+
 use splitbrain_consensus::NodeId;
 
 use crate::message::{Beginning, Committed, Entry, Index, Message, Payload, Record, Term};
@@ -13,11 +14,11 @@ pub(crate) struct Followed {
     /// The latest term whose merged log is here.
     pub(crate) began: Beginning,
     /// Of entries of that term which are missing here: what they concern, from the look-behind buffers of later ones.
-    pub(crate) forerunners: SortedMap<Index, Footprint>,
+    pub(crate) forerunners: BTreeMap<Index, Footprint>,
     /// The leader of this term said last what is committed: all up to `whole`, and some beyond.
     told_in: Term,
     pub(crate) whole: Index,
-    beyond: SortedSet<Index>,
+    beyond: BTreeSet<Index>,
 }
 
 impl Followed {

@@ -1,8 +1,7 @@
 //! The leader's side: it sends new entries without waiting, and commits each when a majority has it, whatever is open before it.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
-use splitbrain_collections::SortedMap;
 use splitbrain_consensus::{NodeId, TakenRequests, Time};
 
 use crate::message::{Committed, Entry, Index, Message, Payload};
@@ -25,10 +24,10 @@ pub(crate) struct Leader {
     /// The first entry that was not sent to the others.
     unsent: Index,
     /// The new entries that are not committed.
-    open: SortedMap<Index, Open>,
+    open: BTreeMap<Index, Open>,
     /// Whether something was committed that the others were not told.
     has_news: bool,
-    peers: SortedMap<NodeId, Peer>,
+    peers: BTreeMap<NodeId, Peer>,
     /// Counts the heartbeats.
     pub(crate) round: u64,
     /// Whether a read waits for a new one.
@@ -74,7 +73,7 @@ impl Leader {
             merged_by: Vec::new(),
             next: merged_last.next(),
             unsent: merged_last.next(),
-            open: SortedMap::new(),
+            open: BTreeMap::new(),
             has_news: false,
             peers: members.iter().map(peer).collect(),
             round: 0,

@@ -1,6 +1,6 @@
 //! The log of one node, which may have holes.
 
-use splitbrain_collections::SortedMap;
+use std::collections::BTreeMap;
 
 use crate::Footprint;
 use crate::message::{Entry, Index, Needed, Payload, Snapshot, Term};
@@ -10,7 +10,7 @@ use crate::message::{Entry, Index, Needed, Payload, Snapshot, Term};
 pub(crate) struct Log {
     /// The entries up to here are no longer held.
     base: Index,
-    held: SortedMap<Index, Held>,
+    held: BTreeMap<Index, Held>,
     /// Stands for all entries up to its own, which is `base` or later.
     snapshot: Option<Snapshot>,
     /// All entries up to here are known to be committed.
@@ -18,7 +18,7 @@ pub(crate) struct Log {
     /// The last entry known to be committed.
     last_committed: Index,
     /// By key, the last entry known to be committed that writes it.
-    writers: SortedMap<u32, Index>,
+    writers: BTreeMap<u32, Index>,
 }
 
 /// An entry, and what the node knows of it.

@@ -20,8 +20,7 @@ pub(crate) fn merge(whole: Index, own: &Report, others: &[Report], mutant: Optio
         let ended_before = |report: &Report| report.began.term > entry.term && report.began.last < index;
         mutant != Some(Mutant::GhostRevived) && reports().any(ended_before)
     };
-    let mut latest: splitbrain_collections::SortedMap<Index, &Entry> =
-        splitbrain_collections::SortedMap::new();
+    let mut latest: std::collections::BTreeMap<Index, &Entry> = std::collections::BTreeMap::new();
     let is_asked = |report: &&Report| mutant != Some(Mutant::HoleFilledBlindly) || std::ptr::eq(*report, own);
     for (index, entry) in reports().filter(is_asked).flat_map(|report| &report.entries) {
         let is_later = latest.get(index).is_none_or(|known| known.term < entry.term);

@@ -1,8 +1,9 @@
 //! The state of a ParallelRaft node, and what all its parts use.
 
+use std::collections::BTreeSet;
+
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
-use splitbrain_collections::SortedSet;
 use splitbrain_consensus::quorum::{Quorum, majority};
 use splitbrain_consensus::{Effect, Incarnation, NodeId, Output, Refusal, RequestId, Setup, Time};
 
@@ -64,7 +65,7 @@ pub(crate) enum RoleState {
 
 impl ParallelRaft {
     pub(crate) fn restore(setup: Setup<Options>, records: Vec<Record>, now: Time) -> Self {
-        let members: SortedSet<_> = setup.members.into_iter().collect();
+        let members: BTreeSet<_> = setup.members.into_iter().collect();
         let mut node = Self {
             id: setup.id,
             incarnation: setup.incarnation,

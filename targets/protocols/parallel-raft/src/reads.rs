@@ -5,8 +5,9 @@
 //! that is linearizable, since at every node the entries of one key are applied in their order. Several keys could be seen by
 //! two nodes in states of which neither came before the other; so a read of several takes its place in the log.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
-use splitbrain_collections::SortedMap;
 use splitbrain_consensus::{Effect, Refusal, RequestId, Time};
 
 use crate::footprint::short;
@@ -31,7 +32,7 @@ splitbrain_consensus::read_modes!(ReadMode: Log = "log", ReadIndex = "read-index
 #[derive(Debug, Default)]
 pub(crate) struct Reader {
     /// Those that the leader was asked about, by the request's number.
-    asked: SortedMap<u64, WaitingRead>,
+    asked: BTreeMap<u64, WaitingRead>,
     /// Those that wait until what they need is applied.
     waiting: Vec<(Needed, WaitingRead)>,
 }

@@ -1,6 +1,7 @@
 //! The proposer in phase 1: it collects promises, and with them what was accepted before.
 
-use splitbrain_collections::{SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
+
 use splitbrain_consensus::NodeId;
 
 use crate::leader::Leader;
@@ -12,9 +13,9 @@ use crate::{Ballot, Mutant, Paxos};
 #[derive(Debug)]
 pub(crate) struct Candidate {
     pub(crate) ballot: Ballot,
-    promised_by: SortedSet<NodeId>,
+    promised_by: BTreeSet<NodeId>,
     /// By slot: of the accepted values that were reported, that of the highest ballot.
-    accepted: SortedMap<Slot, Vote>,
+    accepted: BTreeMap<Slot, Vote>,
     /// Somebody who promised has only a snapshot of the slots up to here.
     base: Slot,
 }
@@ -23,8 +24,8 @@ impl Candidate {
     fn new(ballot: Ballot) -> Self {
         Self {
             ballot,
-            promised_by: SortedSet::new(),
-            accepted: SortedMap::new(),
+            promised_by: BTreeSet::new(),
+            accepted: BTreeMap::new(),
             base: Slot(0),
         }
     }
@@ -104,7 +105,7 @@ impl Paxos {
     }
 
     /// Proposes again what was accepted in open slots, and no-ops in the gaps between (§3).
-    fn propose_accepted(&mut self, first: Slot, mut accepted: SortedMap<Slot, Vote>) {
+    fn propose_accepted(&mut self, first: Slot, mut accepted: BTreeMap<Slot, Vote>) {
         let reported = accepted.last_key_value().map_or(Slot(0), |(slot, _)| *slot);
         let last = reported.max(self.acceptor.log.last());
         for slot in (first.0..=last.0).map(Slot) {

@@ -1,6 +1,7 @@
 //! The proposer in phase 2: it proposes in many slots at once, and counts who has accepted.
 
-use splitbrain_collections::SortedMap;
+use std::collections::BTreeMap;
+
 use splitbrain_consensus::quorum::Quorum;
 use splitbrain_consensus::{NodeId, TakenRequests, Time};
 
@@ -20,11 +21,11 @@ pub(crate) struct Leader {
     /// The first slot whose value has not been sent to the others.
     unsent: Slot,
     /// The slots that it has proposed in, until they are chosen.
-    open: SortedMap<Slot, Open>,
+    open: BTreeMap<Slot, Open>,
     /// Up to where it has told the others what is chosen.
     told: Slot,
     /// When each other member last answered.
-    heard: SortedMap<NodeId, Time>,
+    heard: BTreeMap<NodeId, Time>,
     pub(crate) next_heartbeat: Time,
     pub(crate) taken: TakenRequests,
 }
@@ -43,7 +44,7 @@ impl Leader {
             ballot,
             next: first,
             unsent: first,
-            open: SortedMap::new(),
+            open: BTreeMap::new(),
             told: Slot(first.0 - 1),
             heard: members.iter().map(|id| (*id, now)).collect(),
             next_heartbeat: now,

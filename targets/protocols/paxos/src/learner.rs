@@ -1,6 +1,7 @@
 //! The learner: it finds out what was chosen, in whatever order, and applies it in the order of the slots.
 
-use splitbrain_collections::SortedSet;
+use std::collections::BTreeSet;
+
 use splitbrain_consensus::{Effect, NodeId, Time, Version};
 
 use crate::log::Log;
@@ -30,7 +31,7 @@ pub(crate) struct Learner {
     /// When another node was asked what was chosen, if it has not answered yet.
     pub(crate) asked_at: Option<Time>,
     /// The slots that the planted bug has passed over.
-    passed_over: SortedSet<Slot>,
+    passed_over: BTreeSet<Slot>,
 }
 
 impl Learner {

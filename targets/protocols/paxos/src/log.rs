@@ -1,6 +1,6 @@
 //! The slots that a node holds: what it has accepted there, or knows to be chosen. Unlike a log of Raft it may have gaps.
 
-use splitbrain_collections::SortedMap;
+use std::collections::BTreeMap;
 
 use crate::Ballot;
 use crate::message::{Slot, Snapshot, Value, Vote};
@@ -10,7 +10,7 @@ use crate::message::{Slot, Snapshot, Value, Vote};
 pub(crate) struct Log {
     /// The slots up to here are no longer held.
     base: Slot,
-    held: SortedMap<Slot, Held>,
+    held: BTreeMap<Slot, Held>,
     /// Stands for all slots up to its own, which is `base` or later.
     snapshot: Option<Snapshot>,
 }

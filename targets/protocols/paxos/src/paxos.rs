@@ -1,8 +1,9 @@
 //! The state of a Paxos node, and what all its parts use.
 
+use std::collections::BTreeSet;
+
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
-use splitbrain_collections::SortedSet;
 use splitbrain_consensus::quorum::{Quorum, majority};
 use splitbrain_consensus::{Incarnation, NodeId, Output, RequestId, Setup, Time};
 
@@ -49,7 +50,7 @@ pub(crate) enum RoleState {
     /// It proposes nothing, and follows `leader` or waits to hear of one.
     Follower { leader: Option<NodeId> },
     /// It misses its leader, as these others do.
-    Suspicious { concurring: SortedSet<NodeId> },
+    Suspicious { concurring: BTreeSet<NodeId> },
     /// It is in phase 1 of a ballot.
     Candidate(Candidate),
     /// It is in phase 2 of a ballot.
@@ -58,7 +59,7 @@ pub(crate) enum RoleState {
 
 impl Paxos {
     pub(crate) fn restore(setup: Setup<Options>, records: Vec<Record>, now: Time) -> Self {
-        let members: SortedSet<_> = setup.members.into_iter().collect();
+        let members: BTreeSet<_> = setup.members.into_iter().collect();
         let mut paxos = Self {
             id: setup.id,
             incarnation: setup.incarnation,

@@ -4,9 +4,8 @@
 //! - Where whoever is asked proposes itself, a rival may win the slot. The request is proposed in another one only when it is
 //!   known that the first has another value.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
-use splitbrain_collections::SortedMap;
 use splitbrain_consensus::{Effect, Refusal, RequestId, Time};
 
 use crate::message::{Message, Slot, Value};
@@ -23,7 +22,7 @@ pub(crate) struct Requests {
     /// Those that are proposed nowhere, the oldest first, with the moment of their arrival.
     waiting: VecDeque<(Time, Value)>,
     /// Without a leader: by slot, what this node has proposed there for its clients.
-    tried: SortedMap<Slot, (Time, Value)>,
+    tried: BTreeMap<Slot, (Time, Value)>,
 }
 
 impl Paxos {

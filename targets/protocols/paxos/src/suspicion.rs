@@ -4,8 +4,9 @@
 //! leader for a random time, and then proposes itself only if a majority misses the leader too: a node that was cut off
 //! disturbs nobody when it returns.
 
+use std::collections::BTreeSet;
+
 use rand_chacha::rand_core::Rng;
-use splitbrain_collections::SortedSet;
 use splitbrain_consensus::NodeId;
 
 use crate::message::Message;
@@ -48,7 +49,7 @@ impl Paxos {
             return;
         }
         self.role = RoleState::Suspicious {
-            concurring: SortedSet::from([self.id]),
+            concurring: BTreeSet::from([self.id]),
         };
         let ballot = self.acceptor.promised;
         self.tell_others(&Message::Suspect { ballot });

@@ -2,9 +2,9 @@
 //!
 //! It looks for traitors and lies by which the loyal generals are divided, and shows what was said.
 
+use std::collections::BTreeSet;
 use std::process::ExitCode;
 
-use splitbrain_collections::SortedSet;
 use splitbrain_pbft::generals::{Council, General, Order, lies, oral_messages};
 
 /// More generals say too much to read, or to try.
@@ -52,12 +52,12 @@ fn main() -> ExitCode {
 }
 
 /// Every set of so many traitors.
-fn sets(generals: usize, count: usize) -> impl Iterator<Item = SortedSet<General>> {
+fn sets(generals: usize, count: usize) -> impl Iterator<Item = BTreeSet<General>> {
     let all = (0_u32..1 << generals).filter(move |bits| bits.count_ones() as usize == count);
     all.map(move |bits| (1..=generals).filter(|id| bits >> (id - 1) & 1 == 1).collect())
 }
 
-fn show(council: &Council, traitors: &SortedSet<General>) {
+fn show(council: &Council, traitors: &BTreeSet<General>) {
     let mark = |id: &General| if traitors.contains(id) { " (a traitor)" } else { "" };
     for word in &council.words {
         let speaker = word.by.last().copied().unwrap_or_default();

@@ -1,8 +1,9 @@
 //! Checkpoints: states that nodes take at the same numbers, so that the log before them can go (OSDI 1999, §4.3); and bringing
 //! them to nodes that lack too much.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
-use splitbrain_collections::SortedMap;
 use splitbrain_consensus::{Effect, NodeId, Time, Version};
 
 use crate::digest::Digest;
@@ -58,11 +59,11 @@ pub(crate) struct Incoming {
 #[derive(Debug, Default)]
 pub(crate) struct Checkpoints {
     /// Those that this node has, from the stable one on.
-    pub(crate) own: SortedMap<Seq, Checkpoint>,
+    pub(crate) own: BTreeMap<Seq, Checkpoint>,
     /// By node: the latest that it says it has.
-    heard: SortedMap<NodeId, SortedMap<Seq, Digest>>,
+    heard: BTreeMap<NodeId, BTreeMap<Seq, Digest>>,
     /// What was executed by the moment of each snapshot that the host was asked for.
-    asked_for: SortedMap<Seq, Executed>,
+    asked_for: BTreeMap<Seq, Executed>,
     pub(crate) incoming: Option<Incoming>,
 }
 
@@ -82,7 +83,7 @@ impl Checkpoints {
 
     /// Who has a state.
     fn holders(&self, seq: Seq, digest: Digest) -> Vec<NodeId> {
-        let has = |heard: &SortedMap<Seq, Digest>| heard.get(&seq) == Some(&digest);
+        let has = |heard: &BTreeMap<Seq, Digest>| heard.get(&seq) == Some(&digest);
         let holders = self.heard.iter().filter(|(_, heard)| has(heard));
         holders.map(|(id, _)| *id).collect()
     }

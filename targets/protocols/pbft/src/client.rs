@@ -1,7 +1,8 @@
 //! The client's end of the protocol, which lives in the node that the client is connected to. It sends a request to all nodes,
 //! and believes what f + 1 of them answer alike, its own replica among them.
 
-use splitbrain_collections::SortedMap;
+use std::collections::BTreeMap;
+
 use splitbrain_consensus::{Effect, NodeId, Refusal, RequestId, Time};
 
 use crate::execution::Purpose;
@@ -30,7 +31,7 @@ struct Open {
     /// When it was last sent, and how often.
     sent_at: Time,
     sent: u32,
-    answers: SortedMap<NodeId, Vec<u8>>,
+    answers: BTreeMap<NodeId, Vec<u8>>,
     /// This node was brought a state in which the request is executed already: it will have no answer of its own.
     is_passed: bool,
 }
@@ -38,7 +39,7 @@ struct Open {
 /// The requests of this node's clients.
 #[derive(Debug, Default)]
 pub(crate) struct Clients {
-    open: SortedMap<RequestId, Open>,
+    open: BTreeMap<RequestId, Open>,
 }
 
 impl Pbft {
@@ -65,7 +66,7 @@ impl Pbft {
             way,
             sent_at: self.now,
             sent: 0,
-            answers: SortedMap::new(),
+            answers: BTreeMap::new(),
             is_passed: false,
         };
         self.clients.open.insert(id, open);

@@ -5,7 +5,8 @@
 //! therefore believed only if a quorum of reports does not contradict it, and f + 1 nodes say that it was pre-prepared then or
 //! later: one of these is honest.
 
-use splitbrain_collections::{SortIndirect as _, SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
+
 use splitbrain_consensus::NodeId;
 
 use crate::digest::Digest;
@@ -25,8 +26,8 @@ pub(crate) struct Decision {
 struct Report<'a> {
     stable: Seq,
     checkpoints: &'a [(Seq, Digest)],
-    prepared: SortedMap<Seq, (View, Digest, &'a Value)>,
-    pre_prepared: SortedMap<(Seq, Digest), View>,
+    prepared: BTreeMap<Seq, (View, Digest, &'a Value)>,
+    pre_prepared: BTreeMap<(Seq, Digest), View>,
 }
 
 impl<'a> Report<'a> {
@@ -91,7 +92,7 @@ enum Found {
 
 /// The latest state that an honest node has, and that a quorum does not lie beyond.
 fn latest_checkpoint(reports: &[Report<'_>], size: &Size) -> Option<(Seq, Digest)> {
-    let known: SortedSet<_> = reports.iter().flat_map(|report| report.checkpoints).collect();
+    let known: BTreeSet<_> = reports.iter().flat_map(|report| report.checkpoints).collect();
     let holds = |checkpoint: &&&(Seq, Digest)| {
         let has = |report: &&Report<'_>| report.checkpoints.contains(checkpoint);
         let is_below = |report: &&Report<'_>| report.stable <= checkpoint.0;
@@ -107,7 +108,7 @@ fn value_at(seq: Seq, reports: &[Report<'_>], size: &Size) -> Option<Found> {
         .iter()
         .filter_map(|report| report.prepared.get(&seq))
         .collect();
-    candidates.sort_indirect_by_key(|(view, digest, _)| (*view, *digest));
+    candidates.sort_by_key(|(view, digest, _)| (*view, *digest));
     let verifies = |(view, digest, _): &&&(View, Digest, &Value)| {
         let allows = |report: &&Report<'_>| report.allows(seq, *view, *digest);
         let vouches = |report: &&Report<'_>| {

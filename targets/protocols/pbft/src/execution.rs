@@ -1,8 +1,7 @@
 //! Executing what is committed, in its order, and telling the nodes of the clients what came of it.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
-use splitbrain_collections::SortedMap;
 use splitbrain_consensus::{Effect, NodeId, RequestId, Time, Version};
 
 use crate::message::{Message, Op, Request, Seq, Value};
@@ -28,7 +27,7 @@ pub(crate) struct Execution {
     /// What the state machine is asked for, in order, until its answers come.
     pub(crate) pending: VecDeque<Purpose>,
     /// The latest replies.
-    replies: SortedMap<RequestId, Vec<u8>>,
+    replies: BTreeMap<RequestId, Vec<u8>>,
     /// Their requests, the oldest first.
     replied: VecDeque<RequestId>,
 }

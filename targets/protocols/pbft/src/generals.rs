@@ -8,9 +8,8 @@
 //! - OM(m): each lieutenant passes on what the commander has told him, as the commander of OM(m − 1) among the others, and obeys
 //!   what most have been told.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-
-use splitbrain_collections::{SortedMap, SortedSet};
 
 /// An order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,12 +60,12 @@ pub struct Council {
     /// All that was said, in order.
     pub words: Vec<Word>,
     /// What each lieutenant obeys.
-    pub obeyed: SortedMap<General, Order>,
+    pub obeyed: BTreeMap<General, Order>,
 }
 
 /// The generals, and how the traitors among them lie.
 struct Talk<'a> {
-    traitors: &'a SortedSet<General>,
+    traitors: &'a BTreeSet<General>,
     /// What a traitor says instead of a word.
     lie: &'a mut dyn FnMut(&Word) -> Order,
     words: Vec<Word>,
@@ -78,7 +77,7 @@ pub fn oral_messages(
     generals: usize,
     m: usize,
     order: Order,
-    traitors: &SortedSet<General>,
+    traitors: &BTreeSet<General>,
     lie: &mut dyn FnMut(&Word) -> Order,
 ) -> Council {
     let mut talk = Talk {
@@ -102,15 +101,15 @@ impl Talk<'_> {
         by: &[General],
         lieutenants: &[General],
         order: Order,
-    ) -> SortedMap<General, Order> {
-        let told: SortedMap<_, _> = lieutenants
+    ) -> BTreeMap<General, Order> {
+        let told: BTreeMap<_, _> = lieutenants
             .iter()
             .map(|to| (*to, self.say(by, *to, order)))
             .collect();
         if m == 0 {
             return told;
         }
-        let mut heard: SortedMap<General, Vec<Order>> =
+        let mut heard: BTreeMap<General, Vec<Order>> =
             told.iter().map(|(to, order)| (*to, vec![*order])).collect();
         for (speaker, order) in &told {
             let others: Vec<_> = lieutenants.iter().copied().filter(|id| id != speaker).collect();
@@ -153,7 +152,7 @@ fn most(heard: &[Order]) -> Order {
 impl Council {
     /// Whether all loyal lieutenants obey the same order, and the commander's if he is loyal.
     #[must_use]
-    pub fn agrees(&self, order: Order, traitors: &SortedSet<General>) -> bool {
+    pub fn agrees(&self, order: Order, traitors: &BTreeSet<General>) -> bool {
         let loyal = self.obeyed.iter().filter(|(id, _)| !traitors.contains(id));
         let orders: Vec<_> = loyal.map(|(_, order)| *order).collect();
         let is_one = orders.windows(2).all(|pair| pair[0] == pair[1]);
@@ -181,7 +180,7 @@ mod tests {
     use super::*;
 
     /// Every set of so many traitors.
-    fn traitors(generals: usize, count: usize) -> Vec<SortedSet<General>> {
+    fn traitors(generals: usize, count: usize) -> Vec<BTreeSet<General>> {
         let all = (0_u32..1 << generals).filter(|bits| bits.count_ones() as usize == count);
         all.map(|bits| (1..=generals).filter(|id| bits >> (id - 1) & 1 == 1).collect())
             .collect()
@@ -233,7 +232,7 @@ mod tests {
 
     #[test]
     fn without_traitors_all_obey() {
-        let nobody = SortedSet::new();
+        let nobody = BTreeSet::new();
         let council = oral_messages(4, 1, Order::Attack, &nobody, &mut |_| Order::Retreat);
         assert!(council.agrees(Order::Attack, &nobody));
         assert_eq!(

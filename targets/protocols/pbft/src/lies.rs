@@ -5,9 +5,8 @@
 //! - it votes for whatever each node has voted for, so that each may think that a quorum agrees with it;
 //! - it answers reads by what was so before, and leaves out of its reports what was prepared.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
-use splitbrain_collections::SortedMap;
 use splitbrain_consensus::{Lie, NodeId, RequestId};
 
 use crate::Pbft;
@@ -24,9 +23,9 @@ const ECHOED_MAX: usize = 64;
 pub(crate) struct Lies {
     lies: bool,
     /// What reads it was asked for.
-    queries: SortedMap<RequestId, Vec<u8>>,
+    queries: BTreeMap<RequestId, Vec<u8>>,
     /// Two different answers to each query: the last, and the one before.
-    results: SortedMap<Vec<u8>, VecDeque<Vec<u8>>>,
+    results: BTreeMap<Vec<u8>, VecDeque<Vec<u8>>>,
 }
 
 impl Lies {

@@ -1,6 +1,7 @@
 //! What a node holds of each sequence number above its low water mark.
 
-use splitbrain_collections::{SortIndirect as _, SortedMap};
+use std::collections::BTreeMap;
+
 use splitbrain_consensus::NodeId;
 
 use crate::digest::Digest;
@@ -9,9 +10,9 @@ use crate::message::{Seq, Value, View};
 /// What nodes have voted for. Of each node the first vote counts: who says two things is not heard twice.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Votes {
-    by_node: SortedMap<NodeId, Digest>,
+    by_node: BTreeMap<NodeId, Digest>,
     /// How often each vote arrived, for the planted bug that counts that.
-    arrived: SortedMap<Digest, usize>,
+    arrived: BTreeMap<Digest, usize>,
 }
 
 impl Votes {
@@ -41,7 +42,7 @@ impl Votes {
     /// The values that were voted for.
     pub(crate) fn digests(&self) -> Vec<Digest> {
         let mut digests: Vec<_> = self.by_node.values().copied().collect();
-        digests.sort_indirect();
+        digests.sort();
         digests.dedup();
         digests
     }
@@ -51,9 +52,9 @@ impl Votes {
 #[derive(Debug, Default)]
 pub(crate) struct Slot {
     /// The values that may be asked for, by digest.
-    values: SortedMap<Digest, Value>,
+    values: BTreeMap<Digest, Value>,
     /// The set Q: what was pre-prepared here, and in which view last.
-    pub(crate) pre_prepared: SortedMap<Digest, View>,
+    pub(crate) pre_prepared: BTreeMap<Digest, View>,
     /// The set P: what was last prepared here.
     pub(crate) prepared: Option<(View, Digest)>,
     /// What the primary of this view says, until somebody vouches that a client asked for it.
@@ -118,7 +119,7 @@ impl Slot {
 pub(crate) struct Log {
     /// The low water mark h: a state stands for all up to here.
     pub(crate) stable: Seq,
-    pub(crate) slots: SortedMap<Seq, Slot>,
+    pub(crate) slots: BTreeMap<Seq, Slot>,
 }
 
 impl Log {

@@ -1,7 +1,8 @@
 //! Getting over what was lost. Nodes tell from time to time where they stand; who knows more than one that does not get on
 //! sends it what it lacks.
 
-use splitbrain_collections::SortedMap;
+use std::collections::BTreeMap;
+
 use splitbrain_consensus::{NodeId, Time};
 
 use crate::Pbft;
@@ -19,14 +20,14 @@ pub(crate) struct Repair {
     /// When this node tells next where it stands.
     pub(crate) next_heartbeat: Time,
     /// Where the others stand.
-    others: SortedMap<NodeId, Standing>,
+    others: BTreeMap<NodeId, Standing>,
 }
 
 impl Repair {
     pub(crate) fn new(now: Time) -> Self {
         Self {
             next_heartbeat: now,
-            others: SortedMap::new(),
+            others: BTreeMap::new(),
         }
     }
 

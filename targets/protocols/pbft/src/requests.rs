@@ -1,9 +1,8 @@
 //! Which requests there are, and which were executed.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use serde::{Deserialize, Serialize};
-use splitbrain_collections::{SortedMap, SortedSet};
 use splitbrain_consensus::{Incarnation, NodeId, RequestId, Time};
 
 use crate::digest::Digest;
@@ -16,7 +15,7 @@ const REMEMBERED_MAX: usize = 2_048;
 
 /// The requests that were executed: a part of the state, and so the same at every node that has come as far.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Executed(SortedMap<NodeId, Latest>);
+pub(crate) struct Executed(BTreeMap<NodeId, Latest>);
 
 /// Those of one node's latest life.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,7 +23,7 @@ struct Latest {
     incarnation: Incarnation,
     /// Up to this number nothing is executed any more: who knows whether it was.
     forgotten: u64,
-    seqs: SortedSet<u64>,
+    seqs: BTreeSet<u64>,
 }
 
 impl Executed {
@@ -46,7 +45,7 @@ impl Executed {
         let fresh = || Latest {
             incarnation: id.incarnation,
             forgotten: 0,
-            seqs: SortedSet::new(),
+            seqs: BTreeSet::new(),
         };
         let latest = self.0.entry(id.node).or_insert_with(fresh);
         if latest.incarnation < id.incarnation {
@@ -74,8 +73,8 @@ pub(crate) struct Known {
 /// The requests that wait to be executed.
 #[derive(Debug, Default)]
 pub(crate) struct Waiting {
-    known: SortedMap<RequestId, Known>,
-    by_node: SortedMap<NodeId, usize>,
+    known: BTreeMap<RequestId, Known>,
+    by_node: BTreeMap<NodeId, usize>,
     /// Those that this node has yet to give a number to, as the primary.
     pub(crate) unnumbered: VecDeque<RequestId>,
 }

@@ -8,7 +8,8 @@
 //! 4. The next primary hands out reports of a quorum. From these each node finds out by itself what the view begins with
 //!    (`decision.rs`).
 
-use splitbrain_collections::{SortIndirect as _, SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
+
 use splitbrain_consensus::{NodeId, Time};
 
 use crate::decision::{Decision, decide};
@@ -34,11 +35,11 @@ pub(crate) struct Changing {
     /// Since when a quorum wants this view or a later one.
     is_due_since: Option<Time>,
     /// By sender: the latest report.
-    reports: SortedMap<NodeId, (Digest, ViewChange)>,
+    reports: BTreeMap<NodeId, (Digest, ViewChange)>,
     /// By node: for which reports it vouches, and of which view.
-    vouched: SortedMap<NodeId, (View, SortedMap<NodeId, Digest>)>,
+    vouched: BTreeMap<NodeId, (View, BTreeMap<NodeId, Digest>)>,
     /// By sender: what a view that has not begun here may begin with.
-    offers: SortedMap<NodeId, Offer>,
+    offers: BTreeMap<NodeId, Offer>,
     /// The reports by which this node, as the primary, could not decide what its view begins with.
     undecided: Vec<(NodeId, Digest)>,
     /// What this view began with.
@@ -62,9 +63,9 @@ impl Changing {
             resigns: false,
             has_reported: false,
             is_due_since: None,
-            reports: SortedMap::new(),
-            vouched: SortedMap::new(),
-            offers: SortedMap::new(),
+            reports: BTreeMap::new(),
+            vouched: BTreeMap::new(),
+            offers: BTreeMap::new(),
             undecided: Vec::new(),
             new_view: None,
         }
@@ -72,14 +73,14 @@ impl Changing {
 
     /// How many nodes vouch for a report.
     fn vouchers(&self, view: View, sender: NodeId, digest: Digest) -> usize {
-        let vouches = |(of, seen): &&(View, SortedMap<NodeId, Digest>)| {
+        let vouches = |(of, seen): &&(View, BTreeMap<NodeId, Digest>)| {
             *of == view && seen.get(&sender) == Some(&digest)
         };
         self.vouched.values().filter(vouches).count()
     }
 
     /// The digests of the reports that came for a view.
-    fn seen(&self, view: View) -> SortedMap<NodeId, Digest> {
+    fn seen(&self, view: View) -> BTreeMap<NodeId, Digest> {
         let reports = self.reports.iter().filter(|(_, (_, change))| change.view == view);
         reports.map(|(sender, (digest, _))| (*sender, *digest)).collect()
     }
@@ -114,7 +115,7 @@ impl Pbft {
         let view = self.view;
         let others = self.repair.suspecting(view);
         let own = self.suspects().then_some(self.id);
-        let suspecting: SortedSet<_> = others.into_iter().chain(own).collect();
+        let suspecting: BTreeSet<_> = others.into_iter().chain(own).collect();
         let primary = self.size.primary(view);
         if suspecting.contains(&primary) || suspecting.len() >= self.size.weak() {
             self.change_view(view.next());
@@ -174,7 +175,7 @@ impl Pbft {
         let message = Message::ViewChange(change.clone());
         for id in self.others() {
             // Who vouches for it has it.
-            let has_it = |(view, seen): &(View, SortedMap<NodeId, Digest>)| {
+            let has_it = |(view, seen): &(View, BTreeMap<NodeId, Digest>)| {
                 *view == self.view && seen.get(&self.id) == Some(&digest)
             };
             if !self.changing.vouched.get(&id).is_some_and(has_it) {
@@ -243,7 +244,7 @@ impl Pbft {
     fn follow_others(&mut self) {
         let reports = self.changing.reports.values();
         let mut wanted: Vec<_> = reports.map(|(_, change)| change.view).collect();
-        wanted.sort_indirect_by(|a, b| b.cmp(a));
+        wanted.sort_by(|a, b| b.cmp(a));
         if let Some(view) = wanted.get(self.size.weak() - 1).copied()
             && view > self.view
         {
@@ -321,7 +322,7 @@ impl Pbft {
         // Who has led a view before it started again leads it no more.
         let waits_for_it = *view == self.view && !self.active && !self.changing.resigns;
         let is_later = *view > self.view || waits_for_it;
-        let senders: SortedSet<_> = changes.iter().map(|(sender, _)| *sender).collect();
+        let senders: BTreeSet<_> = changes.iter().map(|(sender, _)| *sender).collect();
         if !is_later || senders.len() != changes.len() {
             return None;
         }
@@ -363,7 +364,7 @@ impl Pbft {
         }
         let first = stable.next();
         let last = stable.plus(values.len() as u64);
-        let numbered: SortedSet<_> = values.iter().filter_map(Value::id).collect();
+        let numbered: BTreeSet<_> = values.iter().filter_map(Value::id).collect();
         for (seq, value) in (first.0..).map(Seq).zip(values) {
             if let Some(slot) = self.log.slot(seq) {
                 let digest = slot.keep(value);

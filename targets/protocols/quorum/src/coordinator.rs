@@ -1,7 +1,8 @@
 //! The requests of clients: first replicas are asked for what they hold, then, for a write and for some reads, a value is
 //! stored at them.
 
-use splitbrain_collections::{SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
+
 use splitbrain_consensus::{Effect, NodeId, Refusal, RequestId, Time, Version};
 use splitbrain_service::{Answer, Command, Query};
 
@@ -32,9 +33,9 @@ enum Goal {
 #[derive(Debug)]
 enum Phase {
     /// Replicas say what they hold.
-    Asking(SortedMap<NodeId, Option<Cell>>),
+    Asking(BTreeMap<NodeId, Option<Cell>>),
     /// They store the value. These have it.
-    Storing { cell: Cell, at: SortedSet<NodeId> },
+    Storing { cell: Cell, at: BTreeSet<NodeId> },
 }
 
 impl Quorums {
@@ -81,7 +82,7 @@ impl Quorum {
             id,
             key,
             goal,
-            phase: Phase::Asking(SortedMap::new()),
+            phase: Phase::Asking(BTreeMap::new()),
             since,
             asked,
         };
@@ -169,11 +170,11 @@ impl Quorum {
             node: self.id,
             life,
         };
-        self.store(id, Cell { stamp, value }, SortedSet::new());
+        self.store(id, Cell { stamp, value }, BTreeSet::new());
     }
 
     /// Stores a value at the replicas, of which these have it.
-    fn store(&mut self, id: RequestId, cell: Cell, at: SortedSet<NodeId>) {
+    fn store(&mut self, id: RequestId, cell: Cell, at: BTreeSet<NodeId>) {
         if let Some(request) = self.request(id) {
             request.phase = Phase::Storing { cell, at };
             self.ask_the_silent(id.seq);
@@ -186,13 +187,13 @@ impl Quorum {
         id: RequestId,
         key: u64,
         latest: Option<Cell>,
-        answers: &SortedMap<NodeId, Option<Cell>>,
+        answers: &BTreeMap<NodeId, Option<Cell>>,
     ) {
         let Some(cell) = latest else {
             return self.show_client(id, None, self.id);
         };
         let has_it = answers.iter().filter(|(_, held)| **held == latest);
-        let at: SortedSet<NodeId> = has_it.map(|(replica, _)| *replica).collect();
+        let at: BTreeSet<NodeId> = has_it.map(|(replica, _)| *replica).collect();
         if at.len() >= self.quorums.w {
             self.repair(id, key, latest, answers);
             self.show_client(id, latest, self.id);
@@ -210,7 +211,7 @@ impl Quorum {
         id: RequestId,
         key: u64,
         latest: Option<Cell>,
-        answers: &SortedMap<NodeId, Option<Cell>>,
+        answers: &BTreeMap<NodeId, Option<Cell>>,
     ) {
         let Some(cell) = latest.filter(|_| self.options.read_repair) else {
             return;
@@ -309,7 +310,7 @@ impl Quorum {
             return;
         };
         let (id, key) = (request.id, request.key);
-        let (cell, answered): (Option<Cell>, SortedSet<NodeId>) = match &request.phase {
+        let (cell, answered): (Option<Cell>, BTreeSet<NodeId>) = match &request.phase {
             // What one replica shows never goes back, which nobody else can promise for it.
             Phase::Asking(_) if request.goal == Goal::Read(ReadMode::One) => return,
             Phase::Asking(answers) => (None, answers.keys().copied().collect()),

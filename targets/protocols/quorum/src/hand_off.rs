@@ -1,7 +1,8 @@
 //! Hinted hand-off (Dynamo): while a replica cannot be reached, another node keeps its writes, and brings them when
 //! it is back.
 
-use splitbrain_collections::SortedMap;
+use std::collections::BTreeMap;
+
 use splitbrain_consensus::NodeId;
 
 use crate::Quorum;
@@ -21,7 +22,7 @@ impl Quorum {
 
     /// Brings what it keeps to those that it is for.
     pub(crate) fn bring_hints(&mut self) {
-        let mut counts: SortedMap<NodeId, usize> = SortedMap::new();
+        let mut counts: BTreeMap<NodeId, usize> = BTreeMap::new();
         let is_next = |(home, ..): &(NodeId, u64, Cell)| {
             let count = counts.entry(*home).or_default();
             *count += 1;

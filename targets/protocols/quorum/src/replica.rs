@@ -1,9 +1,8 @@
 //! What a node holds, and its disk. A value is shown, and vouched for, when it is on disk and not before: what was shown
 //! once is still there after a restart.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
-use splitbrain_collections::SortedMap;
 use splitbrain_consensus::NodeId;
 
 use crate::message::{Cell, Message, Record};
@@ -20,9 +19,9 @@ struct Written {
 #[derive(Debug, Default)]
 pub(crate) struct Shelf {
     /// Its registers, as they are on disk.
-    registers: SortedMap<u64, Cell>,
+    registers: BTreeMap<u64, Cell>,
     /// Writes for replicas that could not be reached.
-    hints: SortedMap<(NodeId, u64), Cell>,
+    hints: BTreeMap<(NodeId, u64), Cell>,
     /// Records of the next batch.
     new: Vec<Written>,
     /// Batches on their way to the disk, by their position.
@@ -62,7 +61,7 @@ impl Shelf {
     fn compacted(&self, me: NodeId) -> Vec<Record> {
         let registers = self.registers.iter().map(|(key, cell)| ((me, *key), *cell));
         let hints = self.hints.iter().map(|(place, cell)| (*place, *cell));
-        let mut latest: SortedMap<(NodeId, u64), Cell> = registers.chain(hints).collect();
+        let mut latest: BTreeMap<(NodeId, u64), Cell> = registers.chain(hints).collect();
         let batches = self.on_their_way.iter().map(|(_, batch)| batch);
         for Written { record, .. } in batches.chain([&self.new]).flatten() {
             let held = latest.entry((record.home, record.key)).or_insert(record.cell);

@@ -1,8 +1,7 @@
 //! The state of a node, and the pieces that all of its parts use.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
-use splitbrain_collections::SortedMap;
 use splitbrain_consensus::{Effect, Incarnation, NodeId, Ready, Refusal, RequestId, Setup, Time};
 
 use crate::coordinator::Request;
@@ -27,9 +26,9 @@ pub struct Quorum {
     /// What it holds.
     pub(crate) shelf: Shelf,
     /// The requests of its clients, by their number.
-    pub(crate) requests: SortedMap<u64, Request>,
+    pub(crate) requests: BTreeMap<u64, Request>,
     /// The last counter that it drew for each key in this life. Its write may have reached nobody who is asked next time.
-    pub(crate) drawn: SortedMap<u64, u64>,
+    pub(crate) drawn: BTreeMap<u64, u64>,
 
     /// What it has to say to itself: it is a replica like the others.
     to_itself: VecDeque<Message>,
@@ -60,8 +59,8 @@ impl Quorum {
             quorums,
             now,
             shelf: Shelf::default(),
-            requests: SortedMap::new(),
-            drawn: SortedMap::new(),
+            requests: BTreeMap::new(),
+            drawn: BTreeMap::new(),
             to_itself: VecDeque::new(),
             out: Ready::empty(0),
         };

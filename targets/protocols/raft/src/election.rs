@@ -1,6 +1,7 @@
 //! Elections: pre-vote, votes, and the campaign (§5.2, §5.4.1; thesis §4.2.3, §9.6).
 
-use splitbrain_collections::SortedSet;
+use std::collections::BTreeSet;
+
 use splitbrain_consensus::NodeId;
 
 use crate::message::{Index, LogPosition, Message, Term};
@@ -21,7 +22,7 @@ impl Raft {
         self.drop_reads_of_former_leader();
         self.role = RoleState::Candidate(Candidacy {
             pre: true,
-            granted_by: SortedSet::from([self.id]),
+            granted_by: BTreeSet::from([self.id]),
         });
         if self.has_won() {
             self.campaign(false);
@@ -43,7 +44,7 @@ impl Raft {
         self.drop_reads_of_former_leader();
         self.role = RoleState::Candidate(Candidacy {
             pre: false,
-            granted_by: SortedSet::from([self.id]),
+            granted_by: BTreeSet::from([self.id]),
         });
         let (term, last) = (self.term, self.log.last());
         self.for_other_voters(|raft, to| raft.send_after(to, Message::RequestVote { term, last, transfer }));

@@ -1,9 +1,8 @@
 //! The leader's side of replication (§5.3, §5.4.2): what each follower has, what to send it next, and what is
 //! thereby committed. Entries are pipelined to followers whose log is known to agree.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
-use splitbrain_collections::SortedMap;
 use splitbrain_consensus::{NodeId, TakenRequests, Time};
 
 use crate::membership::Membership;
@@ -16,7 +15,7 @@ use crate::{Mutant, Raft};
 #[derive(Debug)]
 pub(crate) struct LeaderState {
     /// The other members.
-    pub(crate) progress: SortedMap<NodeId, Progress>,
+    pub(crate) progress: BTreeMap<NodeId, Progress>,
     /// The latest round of heartbeats, counted within the term.
     pub(crate) round: u64,
     /// Whether a read waits for a new round.
@@ -69,7 +68,7 @@ enum Mode {
 impl LeaderState {
     pub(crate) fn new(raft: &Raft) -> Self {
         let mut state = Self {
-            progress: SortedMap::new(),
+            progress: BTreeMap::new(),
             round: 0,
             round_wanted: false,
             rounds: VecDeque::new(),

@@ -1,7 +1,8 @@
 //! The six ways to read (§8, thesis §6.4).
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
-use splitbrain_collections::SortedMap;
 use splitbrain_consensus::{Effect, NodeId, Refusal, RequestId, Time};
 
 use crate::leader::LeaderState;
@@ -73,9 +74,9 @@ pub(crate) struct ReaderState {
     /// client never sees it go back.
     pub(crate) local_floor: Index,
     /// By the index that must be applied first: when it came, and the read.
-    waiting: SortedMap<Index, Vec<(Time, RequestId, Vec<u8>)>>,
+    waiting: BTreeMap<Index, Vec<(Time, RequestId, Vec<u8>)>>,
     /// By the request's number.
-    asked: SortedMap<u64, AskedLeader>,
+    asked: BTreeMap<u64, AskedLeader>,
     next_sweep: Time,
 }
 

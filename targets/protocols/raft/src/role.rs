@@ -1,6 +1,7 @@
 //! The roles of a node, and the changes between them.
 
-use splitbrain_collections::SortedSet;
+use std::collections::BTreeSet;
+
 use splitbrain_consensus::{NodeId, Role};
 
 use crate::leader::LeaderState;
@@ -23,7 +24,7 @@ pub(crate) enum RoleState {
 pub(crate) struct Candidacy {
     /// Whether these are pre-votes, which bind nobody (thesis §9.6).
     pub(crate) pre: bool,
-    pub(crate) granted_by: SortedSet<NodeId>,
+    pub(crate) granted_by: BTreeSet<NodeId>,
 }
 
 impl RoleState {

@@ -5,10 +5,9 @@
 //! Both sides name a connection: one number could not tell a leader's second life of a connection, opened by a
 //! repeated opening frame, from the first. A frame of any other connection is not looked at.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use serde::{Deserialize, Serialize};
-use splitbrain_collections::SortedMap;
 use splitbrain_consensus::{Incarnation, Time};
 
 use crate::message::{Packet, Txn};
@@ -74,7 +73,7 @@ pub(crate) struct Channel {
     /// All packets up to this number have arrived.
     received: u64,
     /// Packets that overtook others, by number.
-    early: SortedMap<u64, Packet>,
+    early: BTreeMap<u64, Packet>,
     /// How many arrived since the last acknowledgement, and when that is due at the latest.
     unacknowledged: u64,
     acknowledge_at: Time,
@@ -92,7 +91,7 @@ impl Channel {
             repeat_at: Time(0),
             backoff: 0,
             received: 0,
-            early: SortedMap::new(),
+            early: BTreeMap::new(),
             unacknowledged: 0,
             acknowledge_at: Time(0),
         }

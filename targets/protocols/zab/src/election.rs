@@ -1,7 +1,8 @@
 //! Fast leader election (Medeiros 2012, §3.2 and algorithm 4; ZooKeeper's `FastLeaderElection`): who knows the latest
 //! history of a quorum is to lead. What it finds is only a good guess: safety rests on discovery.
 
-use splitbrain_collections::SortedMap;
+use std::collections::BTreeMap;
+
 use splitbrain_consensus::{NodeId, Time};
 
 use crate::Zab;
@@ -16,9 +17,9 @@ const BACKOFF_MAX: u32 = 2;
 #[derive(Debug)]
 pub(crate) struct Looking {
     /// The votes of this round of elections.
-    recvset: SortedMap<NodeId, Vote>,
+    recvset: BTreeMap<NodeId, Vote>,
     /// What servers said that follow or lead, whatever their round.
-    outofelection: SortedMap<NodeId, (Vote, ServerState)>,
+    outofelection: BTreeMap<NodeId, (Vote, ServerState)>,
     /// When a quorum for this server's vote has stood for long enough; none while there is no quorum.
     finalize_at: Option<Time>,
     resend_at: Time,
@@ -28,8 +29,8 @@ pub(crate) struct Looking {
 impl Looking {
     pub(crate) fn new(now: Time) -> Self {
         Self {
-            recvset: SortedMap::new(),
-            outofelection: SortedMap::new(),
+            recvset: BTreeMap::new(),
+            outofelection: BTreeMap::new(),
             finalize_at: None,
             resend_at: now,
             backoff: 0,

@@ -1,9 +1,8 @@
 //! The leader's side: discovery, the wait for a synchronized quorum, and broadcast (DSN paper, §IV; Medeiros 2012,
 //! §3.1 and §3.3).
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use splitbrain_collections::{SortedMap, SortedSet};
 use splitbrain_consensus::{NodeId, Refusal, RequestId, Time};
 
 use crate::Zab;
@@ -32,12 +31,12 @@ pub(crate) struct Leading {
     /// The epoch to be, once a quorum has said what it accepted.
     epoch: Option<Epoch>,
     /// What those that connected had accepted.
-    accepted: SortedMap<NodeId, Epoch>,
+    accepted: BTreeMap<NodeId, Epoch>,
     /// Who has accepted `epoch`.
-    epoch_acked: SortedSet<NodeId>,
+    epoch_acked: BTreeSet<NodeId>,
     /// Who has taken over this leader's history.
-    new_leader_acked: SortedSet<NodeId>,
-    pub(crate) learners: SortedMap<NodeId, LearnerHandler>,
+    new_leader_acked: BTreeSet<NodeId>,
+    pub(crate) learners: BTreeMap<NodeId, LearnerHandler>,
     /// The counter of the last transaction of this epoch.
     counter: u32,
     /// Syncs that wait for a proposal to be committed, in order: who asked, and what.
@@ -85,10 +84,10 @@ impl Leading {
             since: zab.now,
             next_ping: zab.now.plus_micros(zab.options.tick_us / 2),
             epoch: None,
-            accepted: SortedMap::from([(zab.id, zab.accepted_epoch)]),
-            epoch_acked: SortedSet::new(),
-            new_leader_acked: SortedSet::new(),
-            learners: SortedMap::new(),
+            accepted: BTreeMap::from([(zab.id, zab.accepted_epoch)]),
+            epoch_acked: BTreeSet::new(),
+            new_leader_acked: BTreeSet::new(),
+            learners: BTreeMap::new(),
             counter: 0,
             pending_syncs: VecDeque::new(),
             observers_proposed: None,

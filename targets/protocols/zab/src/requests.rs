@@ -1,8 +1,7 @@
 //! What clients ask of this server, and `sync`.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
-use splitbrain_collections::SortedMap;
 use splitbrain_consensus::{Effect, Refusal, RequestId};
 
 use crate::Zab;
@@ -16,7 +15,7 @@ use crate::state::State;
 #[derive(Debug, Default)]
 pub(crate) struct Requests {
     /// By number.
-    open: SortedMap<u64, (RequestId, Open)>,
+    open: BTreeMap<u64, (RequestId, Open)>,
     /// Reads that wait until so much is applied, in the order in which they were synced.
     waiting: VecDeque<(Zxid, RequestId, Vec<u8>)>,
 }

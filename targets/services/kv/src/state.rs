@@ -1,7 +1,8 @@
 //! The state machine: the store, and the leases that keys go with.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use serde::{Deserialize, Serialize};
-use splitbrain_collections::{SortedMap, SortedSet};
 use splitbrain_consensus::{StateMachine, Version};
 
 use crate::mutants::Mutant;
@@ -16,7 +17,7 @@ const CHANGES_MAX: usize = 1000;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Kv {
     store: Store,
-    leases: SortedMap<u64, Lease>,
+    leases: BTreeMap<u64, Lease>,
     /// Of the node, and no part of what is replicated.
     #[serde(skip)]
     mutant: Option<Mutant>,
@@ -27,7 +28,7 @@ struct Lease {
     ttl_s: u64,
     /// The version of the command that last let it live for its whole time.
     renewed: Version,
-    keys: SortedSet<Bytes>,
+    keys: BTreeSet<Bytes>,
 }
 
 impl Kv {
@@ -146,7 +147,7 @@ impl Kv {
         let lease = Lease {
             ttl_s,
             renewed: version,
-            keys: SortedSet::new(),
+            keys: BTreeSet::new(),
         };
         self.leases.insert(id, lease);
         Ok(Told::Granted { id, ttl_s })

@@ -1,9 +1,9 @@
 //! Every key with all that it held, by revisions that count the transactions of all keys together.
 
+use std::collections::BTreeMap;
 use std::ops::Bound;
 
 use serde::{Deserialize, Serialize};
-use splitbrain_collections::{SortIndirect as _, SortedMap};
 
 use crate::operation::{Bytes, Found, Order, Range, Refused};
 
@@ -39,8 +39,8 @@ type Place = (u64, u32);
 pub(crate) struct Store {
     revision: u64,
     compacted: u64,
-    changes: SortedMap<Place, Change>,
-    keys: SortedMap<Bytes, Vec<Place>>,
+    changes: BTreeMap<Place, Change>,
+    keys: BTreeMap<Bytes, Vec<Place>>,
 }
 
 impl Default for Store {
@@ -49,8 +49,8 @@ impl Default for Store {
         Self {
             revision: 1,
             compacted: 0,
-            changes: SortedMap::new(),
-            keys: SortedMap::new(),
+            changes: BTreeMap::new(),
+            keys: BTreeMap::new(),
         }
     }
 }
@@ -136,10 +136,10 @@ impl Store {
         let (order, is_descending) = range.order;
         match order {
             Order::Key => {}
-            Order::Version => found.sort_indirect_by_key(|(_, held)| held.version),
-            Order::Create => found.sort_indirect_by_key(|(_, held)| held.create_revision),
-            Order::Mod => found.sort_indirect_by_key(|(_, held)| held.mod_revision),
-            Order::Value => found.sort_indirect_by(|(_, one), (_, other)| one.value.cmp(&other.value)),
+            Order::Version => found.sort_by_key(|(_, held)| held.version),
+            Order::Create => found.sort_by_key(|(_, held)| held.create_revision),
+            Order::Mod => found.sort_by_key(|(_, held)| held.mod_revision),
+            Order::Value => found.sort_by(|(_, one), (_, other)| one.value.cmp(&other.value)),
         }
         if is_descending {
             found.reverse();

@@ -1,7 +1,7 @@
 //! Transactions: which operations are done is decided before the first of them, by what held until then, also within transactions that
 //! are a part of this one; so has etcd it.
 
-use splitbrain_collections::SortedSet;
+use std::collections::BTreeSet;
 
 use crate::operation::{Bytes, Compare, Delete, Field, Op, Put, Range, Refused, Told, Txn};
 use crate::store::{KeyValue, Store, Writing, is_within};
@@ -118,7 +118,7 @@ fn holds(store: &Store, compare: &Compare, revision: u64) -> bool {
 /// What a list of operations changes.
 #[derive(Default)]
 struct Touched<'a> {
-    puts: SortedSet<&'a [u8]>,
+    puts: BTreeSet<&'a [u8]>,
     deletes: Vec<(&'a [u8], &'a [u8])>,
 }
 

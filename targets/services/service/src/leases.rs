@@ -2,7 +2,8 @@
 //! another only who names that token as ended. Each node tells that by its own clock, from when it first saw the token; so a lease
 //! never ends early, unless a clock runs fast. What a lock must protect has to ask for its token all the same.
 
-use splitbrain_collections::SortedMap;
+use std::collections::BTreeMap;
+
 use splitbrain_consensus::Time;
 
 use crate::objects::{Object, Step};
@@ -10,7 +11,7 @@ use crate::objects::{Object, Step};
 /// The locks that were asked for at a node: who held each, and since when by the node's clock.
 #[derive(Clone, Debug, Default)]
 pub struct Leases {
-    seen: SortedMap<Object, (i64, Time)>,
+    seen: BTreeMap<Object, (i64, Time)>,
 }
 
 impl Leases {

@@ -1,8 +1,9 @@
 //! What workloads beyond registers act on: lists, sets, counters, logs, queues, accounts, locks and watched keys. A request is a
 //! transaction of steps, which take effect together or not at all.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
-use splitbrain_collections::SortedMap;
 use splitbrain_consensus::Version;
 
 /// How many elements one step reads of a list that is read from some place on.
@@ -114,7 +115,7 @@ pub enum Content {
 
 /// All objects. The map is ordered so that equal replicas have equal snapshots.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Objects(SortedMap<Object, Content>);
+pub struct Objects(BTreeMap<Object, Content>);
 
 impl FromIterator<(Object, Content)> for Objects {
     fn from_iter<T: IntoIterator<Item = (Object, Content)>>(held: T) -> Self {

@@ -1,7 +1,8 @@
 //! The state machine: registers whose every value knows the version of its write, and the objects of other workloads.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
-use splitbrain_collections::SortedMap;
 use splitbrain_consensus::{StateMachine, Version};
 
 use crate::mutants::Mutant;
@@ -12,7 +13,7 @@ use crate::operation::{Answer, Command, Query, decode};
 /// byte for byte in their snapshots: the map is ordered for that.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Registers {
-    cells: SortedMap<u64, Cell>,
+    cells: BTreeMap<u64, Cell>,
     objects: Objects,
     /// Of every write so far, in its order.
     digest: u64,

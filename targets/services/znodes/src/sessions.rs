@@ -1,7 +1,8 @@
 //! Sessions, and the ephemeral nodes that end with them.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use serde::{Deserialize, Serialize};
-use splitbrain_collections::{SortedMap, SortedSet};
 use splitbrain_consensus::Version;
 
 /// A client's session.
@@ -12,8 +13,8 @@ pub(crate) struct Session {
     /// The version of the command that last said that something was heard of it.
     pub(crate) heard: Version,
     /// The paths of its ephemeral nodes.
-    pub(crate) nodes: SortedSet<String>,
+    pub(crate) nodes: BTreeSet<String>,
 }
 
 /// All that are there, by their ids, which grow.
-pub(crate) type Sessions = SortedMap<u64, Session>;
+pub(crate) type Sessions = BTreeMap<u64, Session>;

@@ -1,9 +1,9 @@
 //! The state machine: the tree, the sessions, and the last changes.
 
 use std::cmp::Ordering;
+use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use splitbrain_collections::SortedMap;
 use splitbrain_consensus::{StateMachine, Version};
 
 use crate::changes::{Changes, What};
@@ -30,7 +30,7 @@ struct Done {
     /// Whether what was there before is kept. A single step does nothing where it fails.
     is_kept: bool,
     /// What was there before the first step, of each node that one has changed.
-    before: SortedMap<String, Option<Node>>,
+    before: BTreeMap<String, Option<Node>>,
     /// Ephemeral nodes that came (`true`) or went, with their sessions.
     ephemeral: Vec<(u64, String, bool)>,
 }

@@ -1,7 +1,8 @@
 //! The tree of nodes, and what a single step does to it.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use serde::{Deserialize, Serialize};
-use splitbrain_collections::{SortedMap, SortedSet};
 use splitbrain_consensus::Version;
 
 use crate::operation::{ANY_VERSION, Create, Error};
@@ -35,7 +36,7 @@ pub struct Stat {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Node {
     pub(crate) data: Vec<u8>,
-    pub(crate) children: SortedSet<String>,
+    pub(crate) children: BTreeSet<String>,
     /// How many children were ever made. The next sequential one gets that as its number.
     made: i32,
     /// What [`Stat`] says of it, but for what follows from the other fields.
@@ -70,12 +71,12 @@ pub(crate) struct Moment {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Tree(SortedMap<String, Node>);
+pub(crate) struct Tree(BTreeMap<String, Node>);
 
 impl Default for Tree {
     /// There is always a root.
     fn default() -> Self {
-        Self(SortedMap::from([("/".to_owned(), Node::default())]))
+        Self(BTreeMap::from([("/".to_owned(), Node::default())]))
     }
 }
 

@@ -1,6 +1,7 @@
 //! Watches of one client. Each tells once, and before the client sees anything that is as new as what it tells.
 
-use splitbrain_collections::SortedSet;
+use std::collections::BTreeSet;
+
 use splitbrain_consensus::Version;
 
 use crate::changes::{Change, What};
@@ -25,8 +26,8 @@ pub enum Event {
 pub struct Watches {
     /// Up to where changes were looked at.
     seen: Version,
-    data: SortedSet<String>,
-    children: SortedSet<String>,
+    data: BTreeSet<String>,
+    children: BTreeSet<String>,
 }
 
 impl Watches {

@@ -17,13 +17,12 @@
 #[cfg(test)]
 mod tests;
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::time::Duration;
 
 use splitbrain_checker::history::{Action, History, Key, NodeName, Op, Outcome, Value, VersionScope};
 use splitbrain_checker::linearizable::decide_linearizable;
 use splitbrain_checker::sort::SortByInts;
-use splitbrain_collections::SortedMap;
 use splitbrain_service::wire::ErrorCode;
 
 use super::results;
@@ -81,7 +80,7 @@ pub(super) fn gone<'a>(
     is_witness: impl Fn(&Op) -> bool,
 ) -> Vec<Gone<'a>> {
     let seen = sightings(history, &is_witness);
-    let mut updates: SortedMap<Key, Vec<Update<'_>>> = SortedMap::new();
+    let mut updates: BTreeMap<Key, Vec<Update<'_>>> = BTreeMap::new();
     for update in history.ops.iter().filter_map(|op| happened(op, &seen)) {
         updates.entry(update.op.key).or_default().push(update);
     }
@@ -163,7 +162,7 @@ fn in_the_end(history: &History, is_witness: impl Fn(&Op) -> bool) -> Vec<&Op> {
         *rejects.entry(op.node).or_insert(true) &= op.error == Some(ErrorCode::TEMPORARILY_UNAVAILABLE.0);
     }
     nodes.retain(|node| rejects.get(&Some(*node)) != Some(&true));
-    let mut last: SortedMap<Key, SortedMap<NodeName, &Op>> = SortedMap::new();
+    let mut last: BTreeMap<Key, BTreeMap<NodeName, &Op>> = BTreeMap::new();
     // Later ones take the place of earlier ones.
     for op in history.ops.iter().filter(|op| op.invoked_ns > quiet_ns) {
         if let (Outcome::Ok, Some(node)) = (op.outcome, op.node) {
@@ -182,17 +181,17 @@ fn in_the_end(history: &History, is_witness: impl Fn(&Op) -> bool) -> Vec<&Op> {
 /// Updates that a later cas did not find, or the last reads of all.
 fn not_found<'a>(
     history: &'a History,
-    updates: &SortedMap<Key, Vec<Update<'a>>>,
+    updates: &BTreeMap<Key, Vec<Update<'a>>>,
     last_reads: &[&'a Op],
-) -> SortedMap<Id, Gone<'a>> {
+) -> BTreeMap<Id, Gone<'a>> {
     let ends: HashMap<Id, u64> = history
         .ops
         .iter()
         .filter_map(written)
         .map(|(id, op)| (id, op.end_ns()))
         .collect();
-    let mut missing = SortedMap::new();
-    let by_start: SortedMap<Key, ByStart<'a>> = updates
+    let mut missing = BTreeMap::new();
+    let by_start: BTreeMap<Key, ByStart<'a>> = updates
         .iter()
         .map(|(key, updates)| (*key, ByStart::new(updates)))
         .collect();
@@ -272,7 +271,7 @@ type Place = (Option<Key>, u64);
 /// count, there is no order of updates but that of the key, and a linearizable key has lost nothing.
 fn displaced<'a>(
     history: &'a History,
-    updates: &SortedMap<Key, Vec<Update<'a>>>,
+    updates: &BTreeMap<Key, Vec<Update<'a>>>,
     versions: VersionScope,
 ) -> Vec<Gone<'a>> {
     if versions == VersionScope::None {

@@ -1,7 +1,8 @@
 //! Combines the claims that were checked on disjoint sets of keys.
 
+use std::collections::BTreeMap;
+
 use splitbrain_checker::consistency::Consistency;
-use splitbrain_collections::SortedMap;
 use splitbrain_reports::ReadStaleness;
 use splitbrain_reports::results::{Claim, ClaimVerdict, StalenessFigures};
 
@@ -45,7 +46,7 @@ pub(super) fn merge(all: &mut Checked, part: Checked) {
 
 /// Histograms of how many versions and milliseconds the stale reads of one mode were behind.
 #[derive(Clone, Default)]
-pub(super) struct Lags([SortedMap<u64, u64>; 2]);
+pub(super) struct Lags([BTreeMap<u64, u64>; 2]);
 
 /// Without these bits of its mantissa, an `f64` is at most 0.1% lower. The remaining bits sort like the number.
 const DROPPED_BITS: u32 = 42;

@@ -18,7 +18,6 @@ use splitbrain_checker::consistency::{Consistency, Floor, Floors, Models};
 use splitbrain_checker::history::{
     Action, History, Key, Op, OpIndex, Outcome, Version, VersionScope, stream_native,
 };
-use splitbrain_collections::SortIndirect as _;
 use splitbrain_reports::results::{ClaimVerdict, CounterexampleOp};
 
 use self::merge::{Lags, merge};
@@ -341,7 +340,7 @@ impl Progress<'_> {
             read.append(&mut records);
             records = read;
         }
-        records.sort_indirect_by_key(|record| record.index);
+        records.sort_by_key(|record| record.index);
         let (ops, (indices, floors)) = records
             .into_iter()
             .map(|record| (record.op, (record.index, record.floors)))

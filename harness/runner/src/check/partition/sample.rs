@@ -1,9 +1,8 @@
 //! The ops of a long run that stay in memory, for its evidence and its report.
 
-use std::collections::{HashMap, HashSet, VecDeque};
+use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 
 use splitbrain_checker::history::{Action, History, Key, Op, OpIndex, Outcome};
-use splitbrain_collections::SortedMap;
 use splitbrain_reports::{ReadStaleness, sample_step};
 
 /// This many of the first and of the last ok ops of each kind are kept. They show that clients were served before and after the faults.
@@ -18,7 +17,7 @@ type Kind = (std::mem::Discriminant<Action>, Option<u8>, bool);
 
 pub(in crate::check) struct Sample {
     step: u32,
-    ops: SortedMap<OpIndex, Op>,
+    ops: BTreeMap<OpIndex, Op>,
     edges: HashMap<Kind, (usize, VecDeque<(OpIndex, Op)>)>,
     stale: Vec<ReadStaleness>,
 }
@@ -27,7 +26,7 @@ impl Sample {
     pub(in crate::check) fn new(ops: u64) -> Self {
         Self {
             step: sample_step(ops),
-            ops: SortedMap::new(),
+            ops: BTreeMap::new(),
             edges: HashMap::new(),
             stale: Vec::new(),
         }
@@ -115,7 +114,7 @@ impl Sample {
         let (origin, ops): (Vec<OpIndex>, _) = self.ops.into_iter().unzip();
         let position =
             |read: &ReadStaleness| OpIndex(origin.partition_point(|index| *index < read.op_index) as u32);
-        let stale: SortedMap<_, _> = self.stale.iter().map(|read| (position(read), read)).collect();
+        let stale: BTreeMap<_, _> = self.stale.iter().map(|read| (position(read), read)).collect();
         let stale = stale
             .into_iter()
             .map(|(op_index, read)| ReadStaleness { op_index, ..*read })

@@ -1,7 +1,8 @@
 //! Screens counters and queues that promise only to lose nothing.
 
+use std::collections::BTreeMap;
+
 use splitbrain_checker::history::Outcome;
-use splitbrain_collections::SortedMap;
 
 use super::lines::Entry;
 use super::screen::{Kept, NO_FINAL_READ, Screen, Suspects, slot};
@@ -10,12 +11,12 @@ use super::screen::{Kept, NO_FINAL_READ, Screen, Suspects, slot};
 #[derive(Default)]
 pub(super) struct Counter {
     /// Increments by their first line and reads by their last. A read is checked once it is known which earlier increments failed.
-    events: SortedMap<u64, Event>,
+    events: BTreeMap<u64, Event>,
     /// The sums of the negative and of the positive increments that were handled and did not fail.
     bounds: (i64, i64),
     acknowledged: i64,
     /// How often each increment had an unknown outcome.
-    unknown: SortedMap<i64, i64>,
+    unknown: BTreeMap<i64, i64>,
     last_add_ns: u64,
     has_final_attempt: bool,
     has_impossible_read: bool,

@@ -1,13 +1,12 @@
 //! Reads the JSON lines that the recorder wrote, one at a time and without parsing their values.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::io::BufRead;
 use std::ops::Range;
 
 use serde_json::Value;
 use splitbrain_checker::call::{Call, Datum};
 use splitbrain_checker::history::Outcome;
-use splitbrain_collections::SortedMap;
 
 /// An invocation or a completion.
 #[derive(Clone, Debug)]
@@ -235,7 +234,7 @@ pub(super) fn visit(
         }
         number += 1;
     }
-    let open: SortedMap<u32, &Entry> = open.values().map(|entry| (entry.index, entry)).collect();
+    let open: BTreeMap<u32, &Entry> = open.values().map(|entry| (entry.index, entry)).collect();
     open.values().for_each(|entry| each(entry, Stage::Ended));
     Ok(!bytes.is_empty())
 }

@@ -1,7 +1,7 @@
 //! Screens leased locks. They are correct if tokens increase in the order of the responses, no value is written twice,
 //! and no lock is granted before the previous lease has expired or its release has begun.
 
-use splitbrain_collections::SortedMap;
+use std::collections::BTreeMap;
 
 use super::lines::Entry;
 use super::screen::{Kept, Screen, Suspects};
@@ -13,14 +13,14 @@ const VALUES_MAX: usize = 1024;
 struct Lock {
     token: Option<i64>,
     /// The token under which each recent value was written.
-    written: SortedMap<i64, i64>,
+    written: BTreeMap<i64, i64>,
     /// The latest token of each process.
-    tokens: SortedMap<u64, i64>,
+    tokens: BTreeMap<u64, i64>,
     held_until_ns: u64,
 }
 
 pub(super) struct Locks {
-    locks: SortedMap<Option<i64>, Lock>,
+    locks: BTreeMap<Option<i64>, Lock>,
     /// Under clock faults, a lease may expire at any time.
     has_leases: bool,
 }
@@ -28,7 +28,7 @@ pub(super) struct Locks {
 impl Locks {
     pub(super) fn new(has_leases: bool) -> Self {
         Self {
-            locks: SortedMap::new(),
+            locks: BTreeMap::new(),
             has_leases,
         }
     }

@@ -15,7 +15,7 @@ mod transactions;
 mod windows;
 
 use std::borrow::Cow;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::io::{BufRead, Read};
 use std::path::{Path, PathBuf};
 
@@ -23,7 +23,6 @@ use splitbrain_checker::call::{Call, Datum};
 use splitbrain_checker::codec::{Content, Format};
 use splitbrain_checker::history::{History, Op, OpIndex, Problem, ReadError};
 use splitbrain_checker::model::BuiltIn;
-use splitbrain_collections::SortedMap;
 use splitbrain_reports::results::{Claim, ClaimVerdict, CounterexampleOp};
 
 use self::lines::{Entry, Line, Stage};
@@ -305,7 +304,7 @@ impl<'a> Streamed<'a> {
         screen: &dyn Screen,
         suspects: &Suspects,
     ) -> Result<(String, Vec<u32>, i64)> {
-        let mut lines: SortedMap<u64, (Option<u32>, String)> = SortedMap::new();
+        let mut lines: BTreeMap<u64, (Option<u32>, String)> = BTreeMap::new();
         let mut keep = |entry: &Entry, value: Option<&str>| {
             lines.insert(entry.start.number, (Some(entry.index), entry.start.text.clone()));
             if let Some(end) = &entry.end {
@@ -498,7 +497,7 @@ impl ClaimChecker for Streamed<'_> {
     }
 
     fn too_few_reads(&self, reads: u64) -> String {
-        let mut errors = SortedMap::new();
+        let mut errors = BTreeMap::new();
         // The counts only add a hint, so a file that can no longer be read is no error.
         let _ = self.visit(&mut |entry, _| {
             if let Some((end, error)) = entry.end.as_ref().and_then(|end| Some((end, end.error()?))) {

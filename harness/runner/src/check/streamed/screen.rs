@@ -1,9 +1,9 @@
 //! The interface of the single-pass checks, and those of the workloads whose operations are independent of each other.
 
+use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hasher};
 
 use splitbrain_checker::history::Outcome;
-use splitbrain_collections::SortedSet;
 
 use super::lines::Entry;
 
@@ -15,7 +15,7 @@ const VIOLATIONS_MAX: usize = 32;
 /// The elements, messages or operations that show the violations which a screen found.
 #[derive(Debug, Default)]
 pub(super) struct Suspects {
-    all: SortedSet<i64>,
+    all: BTreeSet<i64>,
     /// The number of violations of each kind. One kind must not displace another, which may be the only one that is certain.
     counts: Vec<(&'static str, usize)>,
     /// Why the history proves nothing, even without a violation.

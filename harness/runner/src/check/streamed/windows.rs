@@ -5,10 +5,11 @@
 //! so a pass is always right. A window without one proves nothing, because an earlier prefix may have been a bad
 //! choice, but it selects the excerpt that is checked next.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use splitbrain_checker::call::{Call, Calls, Datum};
 use splitbrain_checker::history::Outcome;
 use splitbrain_checker::model::{BuiltIn, CallVerdict, check_calls};
-use splitbrain_collections::{SortedMap, SortedSet};
 
 use super::eventual::element;
 use super::lines::Entry;
@@ -23,11 +24,11 @@ pub(super) struct Windows {
     model: BuiltIn,
     limits: JudgeOptions,
     /// The operations that have not been applied, by index.
-    window: SortedMap<u32, Call>,
+    window: BTreeMap<u32, Call>,
     check_at: usize,
     count: i64,
     /// The content of a queue. Each element has its position among all insertions, or 0 if the order does not matter.
-    elements: SortedSet<(u64, Datum)>,
+    elements: BTreeSet<(u64, Datum)>,
     inserted: u64,
     /// The period of the window that has no linearization.
     failed_ns: (u64, u64),
@@ -38,10 +39,10 @@ impl Windows {
         Self {
             model,
             limits: limits.clone(),
-            window: SortedMap::new(),
+            window: BTreeMap::new(),
             check_at: WINDOW_OPS,
             count: 0,
-            elements: SortedSet::new(),
+            elements: BTreeSet::new(),
             inserted: 0,
             failed_ns: (0, 0),
         }
@@ -149,7 +150,7 @@ impl Windows {
         let order = self.linearize()?;
         let (settled, rest) = order.split_at(self.settled(&order));
         self.apply(settled)?;
-        let needed: SortedSet<u32> = rest.iter().copied().collect();
+        let needed: BTreeSet<u32> = rest.iter().copied().collect();
         let unknown = self.window.iter().filter(|(index, call)| {
             call.outcome == Outcome::Info && call.completed_ns.is_some() && !needed.contains(index)
         });

@@ -1,6 +1,7 @@
 //! What sights are told of: faults that come and go, and nodes that lead.
 
-use splitbrain_collections::{SortIndirect as _, SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
+
 use splitbrain_nemesis::node::Node;
 use splitbrain_reports::results::{Fault, NemesisEvent};
 
@@ -18,7 +19,7 @@ pub(super) struct Anchor {
     /// The fault's number, where it is one.
     pub(super) fault: Option<u32>,
     /// The nodes that it struck.
-    pub(super) struck: SortedSet<Node>,
+    pub(super) struck: BTreeSet<Node>,
     /// Who led, if anybody did.
     leader: Option<Node>,
     /// What all others are called.
@@ -49,7 +50,7 @@ struct Reign {
 fn reigns(nemesis: &[NemesisEvent]) -> Vec<Reign> {
     let mut reigns: Vec<Reign> = Vec::new();
     // When each node was last known to be what it was before.
-    let mut seen: SortedMap<&str, u64> = SortedMap::new();
+    let mut seen: BTreeMap<&str, u64> = BTreeMap::new();
     for event in nemesis {
         match event {
             NemesisEvent::Seen { time, node } => {
@@ -95,7 +96,7 @@ pub(super) fn anchors(scene: &Scene<'_>) -> Vec<Anchor> {
         led.map(|reign| reign.leader)
     };
     let of_fault = |fault: &Fault, at_ns: u64, what: &str| {
-        let struck: SortedSet<Node> = fault.nodes.iter().filter_map(|name| name.parse().ok()).collect();
+        let struck: BTreeSet<Node> = fault.nodes.iter().filter_map(|name| name.parse().ok()).collect();
         let leader = leader_at(at_ns);
         let whom = match leader.is_some_and(|leader| struck.contains(&leader)) {
             true => " of the leader",
@@ -127,7 +128,7 @@ pub(super) fn anchors(scene: &Scene<'_>) -> Vec<Anchor> {
             at_ns: now.at_ns,
             text: who.to_owned(),
             fault: None,
-            struck: SortedSet::new(),
+            struck: BTreeSet::new(),
             leader: Some(now.leader),
             others,
         }
@@ -135,6 +136,6 @@ pub(super) fn anchors(scene: &Scene<'_>) -> Vec<Anchor> {
     anchors.extend(changes);
     let (start_ns, end_ns) = scene.load_ns;
     anchors.retain(|anchor| (start_ns..end_ns).contains(&anchor.at_ns));
-    anchors.sort_indirect_by_key(|anchor| (anchor.at_ns, anchor.fault));
+    anchors.sort_by_key(|anchor| (anchor.at_ns, anchor.fault));
     anchors
 }

@@ -1,6 +1,7 @@
 //! What nodes said to each other after an anchor, in sentences.
 
-use splitbrain_collections::SortedMap;
+use std::collections::BTreeMap;
+
 use splitbrain_nemesis::node::Node;
 
 use super::anchors::Anchor;
@@ -11,7 +12,7 @@ pub(super) fn tell(anchor: &Anchor, end_ns: u64, turns: &[Turn]) -> Vec<(u64, St
     let first = turns.partition_point(|turn| turn.at_ns < anchor.at_ns);
     let within = turns[first..].iter().take_while(|turn| turn.at_ns < end_ns);
     // What each node was told last.
-    let mut told: SortedMap<Node, String> = SortedMap::new();
+    let mut told: BTreeMap<Node, String> = BTreeMap::new();
     let sentence = |turn: &Turn| {
         let act = describe(anchor, turn);
         let cause = told.get(&turn.from).filter(|cause| **cause != act);

@@ -23,8 +23,9 @@ mod messages;
 mod scene;
 mod turns;
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
-use splitbrain_collections::{SortIndirect as _, SortedSet};
 
 use crate::workload::mix_seed;
 use anchors::anchors;
@@ -96,14 +97,14 @@ impl Sights {
                 .into_iter()
                 .chain(clients::tell(anchor, end_ns, scene.history));
             // Once for each anchor: how often a thing is repeated within a moment is chance.
-            let mut known = SortedSet::new();
+            let mut known = BTreeSet::new();
             for (at_ns, text) in told {
                 if known.insert(text.clone()) {
                     seen.push((at_ns, anchor.fault, text));
                 }
             }
         }
-        seen.sort_indirect();
+        seen.sort();
         let sight = |(at_ns, fault, text): (u64, Option<u32>, String)| Sight {
             id: id(&text),
             text,

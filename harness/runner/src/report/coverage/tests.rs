@@ -147,7 +147,7 @@ fn messages_of_which_neither_can_be_the_cause_have_no_order() {
     let healed = |first: [u16; 2], second: [u16; 2]| {
         let segments = vec![said(2010, first, 40), said(2011, second, 40)];
         let seen = sights(segments, &[partition(3)], &[leads(10, 1, 1)], Vec::new());
-        let ids: SortedSet<String> = seen.into_iter().map(|sight| sight.id).collect();
+        let ids: BTreeSet<String> = seen.into_iter().map(|sight| sight.id).collect();
         ids
     };
     assert_eq!(healed([1, 2], [3, 2]), healed([3, 2], [1, 2]));

@@ -1,15 +1,15 @@
 //! The roles in which nodes were seen, and when.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
-use splitbrain_collections::SortedMap;
 use splitbrain_reports::results::NemesisEvent;
 
 /// What stands in place of a role where a node is held up, or nothing is known of it.
 const NO_ROLES: [&str; 4] = ["unknown", "down", "paused", "blocked"];
 
 /// All sightings of each node, in their order.
-pub(super) struct Roles(SortedMap<String, Vec<Sighting>>);
+pub(super) struct Roles(BTreeMap<String, Vec<Sighting>>);
 
 /// A node was seen in this role at this moment.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -22,7 +22,7 @@ pub(super) struct Sighting {
 impl Roles {
     /// From the log of a run. Earlier versions did not write down how long a node was seen to be the same: then less is known.
     pub(super) fn new(nemesis: &[NemesisEvent]) -> Self {
-        let mut roles: SortedMap<String, Vec<Sighting>> = SortedMap::new();
+        let mut roles: BTreeMap<String, Vec<Sighting>> = BTreeMap::new();
         for event in nemesis {
             let (node, sighting) = match event {
                 NemesisEvent::Node {

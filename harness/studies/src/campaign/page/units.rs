@@ -1,8 +1,8 @@
 //! Units as the page shows them, with what is left of their runs.
 
+use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
 
-use splitbrain_collections::SortedMap;
 use splitbrain_reports::campaign::{self as shown, Kept, State};
 use splitbrain_reports::results::{ClaimVerdict, RunVerdict};
 
@@ -13,14 +13,14 @@ use crate::campaign::record::Record;
 /// Where the runs of each night may be, from the folder of the page.
 pub(super) struct Places {
     page: PathBuf,
-    nights: SortedMap<String, Vec<PathBuf>>,
+    nights: BTreeMap<String, Vec<PathBuf>>,
 }
 
 impl Places {
     pub(super) fn of(page: &Path) -> Self {
         Self {
             page: page.to_owned(),
-            nights: SortedMap::new(),
+            nights: BTreeMap::new(),
         }
     }
 
@@ -148,8 +148,8 @@ fn mode_state(mode: &str, record: Option<&Record>) -> State {
 
 /// For each failure by its id, how a run that showed it is run again, and what is left of it: the newest run that is
 /// still there, or else the newest.
-pub(super) fn examples(nights: &[Night], places: &Places) -> SortedMap<String, (String, Kept)> {
-    let mut found: SortedMap<String, (String, Kept)> = SortedMap::new();
+pub(super) fn examples(nights: &[Night], places: &Places) -> BTreeMap<String, (String, Kept)> {
+    let mut found: BTreeMap<String, (String, Kept)> = BTreeMap::new();
     for night in nights.iter().rev() {
         // The runs of other machines first, which show what they show and no more.
         let records = night.records.iter().flatten();

@@ -4,10 +4,11 @@
 //! which counts its changes and goes on from the latest that it has heard of (Lamport, CACM 1978), so clocks of busy replicas are
 //! ahead of others.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
 use serde_json::Value;
-use splitbrain_collections::{SortedMap, SortedSet};
 
 use super::request::Request;
 
@@ -21,9 +22,9 @@ type Stamped = ((u64, usize), Value);
 pub(super) struct LastWriteWins {
     clocks: [u64; REPLICAS],
     /// What each replica holds.
-    keys: SortedMap<String, [Option<Stamped>; REPLICAS]>,
+    keys: BTreeMap<String, [Option<Stamped>; REPLICAS]>,
     /// The keys of which not all hold the same.
-    apart: SortedSet<String>,
+    apart: BTreeSet<String>,
     /// Who tells the next one what it holds.
     teller: usize,
     rng: ChaCha8Rng,
@@ -33,8 +34,8 @@ impl LastWriteWins {
     pub(super) fn new(seed: u64) -> Self {
         Self {
             clocks: [0; REPLICAS],
-            keys: SortedMap::new(),
-            apart: SortedSet::new(),
+            keys: BTreeMap::new(),
+            apart: BTreeSet::new(),
             teller: 0,
             rng: ChaCha8Rng::seed_from_u64(seed),
         }

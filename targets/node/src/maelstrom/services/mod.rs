@@ -9,6 +9,7 @@ mod link;
 mod request;
 mod sequential;
 
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -16,7 +17,6 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
-use splitbrain_collections::SortedMap;
 use splitbrain_service::wire::{ErrorCode, big_integers};
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream};
@@ -45,7 +45,7 @@ struct Message {
 /// The services.
 struct Services {
     /// What each key of `lin-kv` holds.
-    linearizable: SortedMap<String, Value>,
+    linearizable: BTreeMap<String, Value>,
     sequential: Sequential,
     last_write_wins: LastWriteWins,
     /// The next timestamp of `lin-tso`.
@@ -60,7 +60,7 @@ pub(super) fn has(name: &str) -> bool {
 impl Services {
     fn new(seed: u64) -> Self {
         Self {
-            linearizable: SortedMap::new(),
+            linearizable: BTreeMap::new(),
             sequential: Sequential::new(seed),
             last_write_wins: LastWriteWins::new(seed),
             timestamp: 0,

@@ -3,12 +3,11 @@
 //! Every change makes a new state. One that changes something happens to the newest; one that does not may be answered by an
 //! older state. No client goes back behind a state that it has seen, so all requests have one order that keeps that of each client.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
 use serde_json::Value;
-use splitbrain_collections::SortedMap;
 
 use super::request::Request;
 
@@ -20,9 +19,9 @@ pub(super) struct Sequential {
     /// The number of the newest state. The first one is 0, and empty.
     newest: u64,
     /// What each key held, each with the first state that had it: all that a state that may be asked needs.
-    keys: SortedMap<String, VecDeque<(u64, Value)>>,
+    keys: BTreeMap<String, VecDeque<(u64, Value)>>,
     /// The last state that each client has seen.
-    seen: SortedMap<String, u64>,
+    seen: BTreeMap<String, u64>,
     rng: ChaCha8Rng,
 }
 
@@ -30,8 +29,8 @@ impl Sequential {
     pub(super) fn new(seed: u64) -> Self {
         Self {
             newest: 0,
-            keys: SortedMap::new(),
-            seen: SortedMap::new(),
+            keys: BTreeMap::new(),
+            seen: BTreeMap::new(),
             rng: ChaCha8Rng::seed_from_u64(seed),
         }
     }
@@ -122,7 +121,7 @@ mod tests {
     fn every_answer_fits_a_state_that_its_client_had_not_passed() {
         for seed in 0..20 {
             let (mut service, mut rng) = (Sequential::new(seed), ChaCha8Rng::seed_from_u64(seed));
-            let (mut states, mut at) = (vec![SortedMap::<u64, u64>::new()], [0; 3]);
+            let (mut states, mut at) = (vec![BTreeMap::<u64, u64>::new()], [0; 3]);
             for value in 1..400 {
                 let mut draw = |count| rng.next_u64() % count;
                 let (client, key) = (draw(3) as usize, draw(4));

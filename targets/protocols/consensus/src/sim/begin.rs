@@ -1,8 +1,9 @@
 //! What a run begins with: drawn from a seed, or as a script has it.
 
+use std::collections::BTreeSet;
+
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
-use splitbrain_collections::SortedSet;
 
 use crate::sim::config::SimConfig;
 use crate::sim::faults::{Nemesis, PlannedFault, Temper, plan_faults};
@@ -115,7 +116,7 @@ pub fn features(seed: u64, config: &SimConfig, threads: usize) -> Vec<String> {
         format!("faults up to {}", planned.len().next_power_of_two()),
     ];
     let kinds = planned.iter().map(|fault| format!("{:?}", fault.kind));
-    features.extend(kinds.collect::<SortedSet<String>>());
+    features.extend(kinds.collect::<BTreeSet<String>>());
     features
 }
 

@@ -103,7 +103,7 @@ mod tests {
 
     #[test]
     fn a_crash_keeps_what_was_synced_and_a_prefix_of_the_rest() {
-        let mut lengths = splitbrain_collections::SortedSet::new();
+        let mut lengths = std::collections::BTreeSet::new();
         for seed in 0..200 {
             let mut disk = Disk::new();
             disk.write(0, 10, 1, vec![1, 2], false);

@@ -306,7 +306,7 @@ mod tests {
     #[test]
     fn in_a_ring_everyone_hears_a_majority() {
         for n in 3..=9 {
-            let mut seen = splitbrain_collections::SortedSet::new();
+            let mut seen = std::collections::BTreeSet::new();
             let (_, pairs) = cut_pairs(FaultKind::MajoritiesRing, &ids(n), None);
             for to in ids(n) {
                 let hears = |from: &NodeId| !pairs.contains(&(*from, to));

@@ -4,12 +4,12 @@
 //! comes later. So one that is [played](super::play) has a stream for each matter of chance: the delays of one link, the syncs of
 //! one disk. They begin with what was recorded of the run that it is made from, and what is left out changes little else.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 use rustc_hash::FxHashMap;
-use splitbrain_collections::SortedMap;
 
 use crate::NodeId;
 
@@ -50,7 +50,7 @@ impl Matter {
 
 /// What chance decided in a run, by matter and in order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Tape(SortedMap<Matter, Vec<u64>>);
+pub struct Tape(BTreeMap<Matter, Vec<u64>>);
 
 /// Where the chance of a played run comes from.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,9 +1,7 @@
 //! One simulated node: the core with its state machine, disk, clock and connected clients. It keeps the duties
 //! of a host, but does not know of time or of the rest of the cluster.
 
-use std::collections::VecDeque;
-
-use splitbrain_collections::SortedMap;
+use std::collections::{BTreeMap, VecDeque};
 
 use crate::sim::clock::Clock;
 use crate::sim::disk::Disk;
@@ -33,7 +31,7 @@ pub(super) struct Life<P: Protocol, S> {
     /// The position up to which all is on disk.
     pub(super) persisted: u64,
     /// The client threads that wait for an answer, by request number.
-    pub(super) pending: SortedMap<u64, usize>,
+    pub(super) pending: BTreeMap<u64, usize>,
     pub(super) requests: u64,
     /// The virtual time of the earliest wake-up in the queue.
     pub(super) wake_at_us: u64,

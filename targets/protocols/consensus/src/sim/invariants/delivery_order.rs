@@ -1,7 +1,7 @@
 //! Delivery order: in one life a node applies commands in ascending order, and none at or below what a snapshot that it
 //! started from stands for (Raft §5.3; DSN paper, §III, "total order"). Where commands may overtake each other it applies none twice.
 
-use splitbrain_collections::SortedSet;
+use std::collections::BTreeSet;
 
 use super::Broken;
 use crate::{NodeId, Version, Words};
@@ -14,7 +14,7 @@ pub(super) struct DeliveryOrder {
     /// each other.
     last: Vec<Version>,
     /// By node, where they may: what was applied since.
-    since: Vec<SortedSet<Version>>,
+    since: Vec<BTreeSet<Version>>,
 }
 
 impl DeliveryOrder {
@@ -23,7 +23,7 @@ impl DeliveryOrder {
             words,
             in_order,
             last: vec![Version(0); nodes.into()],
-            since: vec![SortedSet::new(); nodes.into()],
+            since: vec![BTreeSet::new(); nodes.into()],
         }
     }
 

@@ -1,7 +1,7 @@
 //! Election safety: at most one leader is elected in a term (Raft §5.2), or established in an epoch (ZAB). A node that restarts and is elected again in
 //! the same term is another leader: it does not know what the first one said.
 
-use splitbrain_collections::SortedMap;
+use std::collections::BTreeMap;
 
 use super::Broken;
 use crate::{Incarnation, NodeId, Words};
@@ -9,14 +9,14 @@ use crate::{Incarnation, NodeId, Words};
 #[derive(Debug)]
 pub(super) struct OneLeader {
     words: Words,
-    by_term: SortedMap<u64, (NodeId, Incarnation)>,
+    by_term: BTreeMap<u64, (NodeId, Incarnation)>,
 }
 
 impl OneLeader {
     pub(super) fn new(words: Words) -> Self {
         Self {
             words,
-            by_term: SortedMap::new(),
+            by_term: BTreeMap::new(),
         }
     }
 
