@@ -210,7 +210,9 @@ fn an_indeterminate_dequeue_accounts_for_one_element() {
     });
     assert_eq!(queue(&[&sent, &timeout(2), &empty]), "lost");
     assert_eq!(queue(&[&sent, &timeout(2), &timeout(3), &empty]), "unknown");
-    assert_eq!(queue(&[&sent, &timeout(2), &empty, &timeout(3)]), "lost");
+    // An element may arrive after a dequeue has found the queue empty.
+    let late = op(1, "dequeue", "nil", "ok", "1");
+    assert_eq!(queue(&[&sent, &empty, &late, &timeout(3)]), "unknown");
 }
 
 #[test]

@@ -352,11 +352,7 @@ fn what_was_put_into_a_queue_comes_out() {
         let is_certain = empty
             .map(|(at, _)| &calls.calls[*at as usize])
             .is_some_and(|empty| {
-                let is_hidden = |call: &&Call| {
-                    &*call.f == "dequeue"
-                        && call.outcome == Outcome::Info
-                        && Some(call.invoked_ns) <= empty.completed_ns
-                };
+                let is_hidden = |call: &&Call| &*call.f == "dequeue" && call.outcome == Outcome::Info;
                 rest < Some(empty.invoked_ns) && calls.calls.iter().filter(is_hidden).count() < missing
             });
         let expected = match removed.iter().any(is_unexpected) || (lacks && is_certain) {

@@ -121,13 +121,6 @@ pub(in crate::model) fn check(whole: &Whole<'_>) -> Result<RuleReport, Stop> {
     for (key, _, element) in &elements {
         queues.entry(*key).or_default().missing += element.acknowledged.saturating_sub(element.removed);
     }
-    for queue in queues.values_mut() {
-        // A dequeue that began later cannot be why the queue was found empty.
-        let end_ns = queue.empty.and_then(|empty| calls[empty as usize].end_ns());
-        queue
-            .indeterminate
-            .retain(|at| Some(calls[*at as usize].invoked_ns) <= end_ns);
-    }
     // By queue, the missing elements so far, and the enqueues of those that indeterminate dequeues account for.
     let mut excused: FxHashMap<&Option<Datum>, (u64, Vec<u32>)> = FxHashMap::default();
     for (key, name, element) in &elements {

@@ -132,10 +132,9 @@ const LOST_MAX: usize = 32;
 pub(super) struct Queue {
     elements: Vec<Element>,
     last_insertion_ns: u64,
-    /// The index, the start and the end of the last operation that found it empty.
-    empty: Option<(u32, u64, u64)>,
-    /// The start of each indeterminate removal.
-    unknown_removals: Vec<u64>,
+    /// The index and the start of the last operation that found it empty.
+    empty: Option<(u32, u64)>,
+    unknown_removals: usize,
     /// Missing elements, in order, if they prove a loss.
     lost: Vec<i64>,
 }
@@ -154,15 +153,12 @@ impl Screen for Queue {
         let value = match entry.ok() {
             _ if !is_removal => entry.start.value(),
             Some(end) if end.value() != "null" => end.value(),
-            Some(end) => {
-                self.empty = self
-                    .empty
-                    .max(Some((entry.index, entry.start.time_ns, end.time_ns)));
+            Some(_) => {
+                self.empty = self.empty.max(Some((entry.index, entry.start.time_ns)));
                 return Some(());
             }
             None => {
-                self.unknown_removals
-                    .extend((entry.outcome() == Outcome::Info).then_some(entry.start.time_ns));
+                self.unknown_removals += usize::from(entry.outcome() == Outcome::Info);
                 return Some(());
             }
         };
@@ -194,20 +190,16 @@ impl Screen for Queue {
         let Some(&first) = missing.peek() else {
             return Some(());
         };
-        let Some((.., end_ns)) = self
+        if self
             .empty
-            .filter(|(_, start_ns, _)| *start_ns > self.last_insertion_ns)
-        else {
+            .is_none_or(|(_, start_ns)| start_ns <= self.last_insertion_ns)
+        {
             suspects.doubt = Some(
                 "an acknowledged element was never dequeued, but no op found the queue empty after the last enqueue",
             );
             return Some(());
-        };
-        let excused = self
-            .unknown_removals
-            .iter()
-            .filter(|start_ns| **start_ns <= end_ns)
-            .count();
+        }
+        let excused = self.unknown_removals;
         let missing: Vec<i64> = missing.take(excused + LOST_MAX).collect();
         if missing.len() > excused {
             suspects.add("lost", &[first]);
