@@ -67,6 +67,11 @@ fn poll(process: u32, logs: &str) -> String {
     )
 }
 
+/// Assigns the logs, and seeks to their beginning.
+fn rewind(process: u32, logs: &str) -> String {
+    ok(process, "assign", &format!("{logs} :seek-to-beginning? true"))
+}
+
 #[test]
 fn the_end_of_a_log_must_be_polled() {
     let sent = send(1, 0, ":a") + &send(1, 1, ":b") + &poll(1, "1 [[0 :a]]");
@@ -116,10 +121,15 @@ fn an_indeterminate_transaction_commits_all_of_its_sends_or_none() {
         op(5, "txn", steps, "info", "[[:send 1 [0 :a]] [:send 2 [0 :b]]]"),
         info(5, "txn", steps),
     );
-    let (first, later) = (poll(1, "1 [[0 :a]]"), send(2, 1, ":c") + &poll(2, "2 [[1 :c]]"));
+    let (first, from_middle) = (poll(1, "1 [[0 :a]]"), send(2, 1, ":c") + &poll(2, "2 [[1 :c]]"));
+    let later = rewind(2, "[2]") + &from_middle;
     for txn in [&placed, &unplaced] {
         assert_eq!(kafka(&[txn, &later]), "valid");
-        assert_eq!(kafka(&[txn, &first, &poll(3, "2 [[0 :b]]"), &later]), "valid");
+        assert_eq!(
+            kafka(&[txn, &first, &poll(3, "2 [[0 :b]]"), &from_middle]),
+            "valid"
+        );
+        assert_eq!(kafka(&[txn, &first, &from_middle]), "unknown");
         assert_eq!(kafka(&[txn, &first]), "unknown");
         assert_eq!(kafka(&[txn, &first, &later]), "torn");
     }
@@ -132,6 +142,7 @@ fn an_indeterminate_transaction_commits_all_of_its_sends_or_none() {
     assert_eq!(
         kafka(&[
             &info(5, "txn", "[[:send 1 :a] [:send 1 :b]]"),
+            &rewind(1, "[1]"),
             &poll(1, "1 [[1 :b]]")
         ]),
         "torn"

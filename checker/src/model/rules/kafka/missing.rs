@@ -80,9 +80,16 @@ pub(super) fn find<'a>(
             };
             format!("{described} {what}: {evidence}, but no poll returned it, though {skip}")
         };
-        if message.passed.or(scan.map(|(_, by)| by)).is_some()
-            || hidden.is_none_or(|end| end < calls[sender as usize].invoked_ns)
-        {
+        let was_skipped = message.passed.is_some() || scan.is_some();
+        if !was_skipped && message.acknowledged.is_none() {
+            findings.count("unseen", 1);
+            findings.doubt(|| {
+                format!(
+                    "{}; but that consumer may have started after it",
+                    describe("may be lost")
+                )
+            });
+        } else if was_skipped || hidden.is_none_or(|end| end < calls[sender as usize].invoked_ns) {
             let kind = if message.acknowledged.is_some() {
                 "lost"
             } else {
