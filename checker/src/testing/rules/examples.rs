@@ -155,6 +155,13 @@ fn an_indeterminate_transaction_commits_all_of_its_sends_or_none() {
 }
 
 #[test]
+fn the_sends_of_an_indeterminate_transaction_keep_their_order() {
+    let txn = info(5, "txn", "[[:send 1 :a] [:send 1 :b]]");
+    assert_eq!(kafka(&[&txn, &poll(1, "1 [[0 :a] [1 :b]]")]), "valid");
+    assert_eq!(kafka(&[&txn, &poll(1, "1 [[0 :b] [1 :a]]")]), "reordered");
+}
+
+#[test]
 fn transactions_do_not_poll_each_other_in_a_cycle() {
     let invoke = |process: u32| {
         format!("{{:process {process} :type :invoke :f :txn :value [[:send {process} :m] [:poll]]}}\n")

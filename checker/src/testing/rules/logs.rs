@@ -283,6 +283,18 @@ fn kinds(calls: &Calls, marks: &Marks) -> BTreeSet<&'static str> {
             }
         }
     }
+    let polled_at = |send: &Told<'_>| {
+        let of_send = polls.iter().filter(|poll| is_same(poll, send));
+        of_send.filter_map(|poll| poll.offset).min()
+    };
+    for pair in sends.windows(2) {
+        let (a, b) = (&pair[0], &pair[1]);
+        if (a.at, a.log, a.call.outcome) == (b.at, b.log, Outcome::Info)
+            && polled_at(a).zip(polled_at(b)).is_some_and(|(a, b)| a > b)
+        {
+            kinds.insert("reordered");
+        }
+    }
     let is_seen = |place: &Told<'_>| polls.iter().any(|poll| is_same(poll, place));
     let mut passed: Vec<(i64, i64)> = Vec::new();
     // The steps of each consumer in each log, until it is given others or ends without an answer.
@@ -368,7 +380,11 @@ fn what_a_broker_does_wrong_is_found_by_its_kind() {
             .filter(|(name, count)| *count > 0 && !figures.contains(name));
         let found: BTreeSet<&str> = found.map(|(name, _)| *name).collect();
         assert_eq!(found, expected, "seed {seed}: {report:#?}{calls:#?}");
-        assert!(expected.is_empty() || violation(&report).is_some());
+        let is_torn = report
+            .counts
+            .iter()
+            .any(|(name, count)| *name == "torn" && *count > 0);
+        assert_eq!(violation(&report).is_some(), is_torn || !expected.is_empty());
         expected
             .into_iter()
             .for_each(|kind| *times.entry(kind).or_default() += 1);

@@ -52,6 +52,7 @@ pub(in crate::model) fn check(whole: &Whole<'_>) -> Result<RuleReport, Stop> {
     drop(dependencies);
     logs.poll(whole, &all, &mut findings)?;
     logs.place(whole, &mut findings)?;
+    transactions::find_reordered_sends(whole, &all, &logs, &mut findings)?;
     let scans = consumers::follow(whole, &all, &mut logs, &mut findings)?;
     missing::find(whole, &all, &logs, &scans, &mut findings)?;
     if all.iter().any(|steps| steps.len() > 1) {

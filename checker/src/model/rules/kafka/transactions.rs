@@ -4,6 +4,7 @@
 
 use rustc_hash::FxHashMap;
 
+use super::log::Logs;
 use super::{Step, Whole, who};
 use crate::call::{Call, Datum};
 use crate::history::Outcome;
@@ -133,6 +134,50 @@ impl Dependencies {
         }
         Ok(())
     }
+}
+
+/// Finds sends of one call that polls returned in the wrong order. [`Logs::sent`] checks the offsets that the call itself reports.
+pub(super) fn find_reordered_sends<'a>(
+    whole: &Whole<'_>,
+    all: &[Vec<Step<'a>>],
+    logs: &Logs<'a>,
+    findings: &mut Findings,
+) -> Result<(), Stop> {
+    for (at, (call, steps)) in (0..).zip(whole.calls.calls.iter().zip(all)) {
+        whole.budget.spend(0)?;
+        let mut latest = FxHashMap::default();
+        for step in steps
+            .iter()
+            .filter(|_| steps.len() > 1 && call.outcome != Outcome::Fail)
+        {
+            let Step::Send {
+                log,
+                message,
+                offset: None,
+            } = step
+            else {
+                continue;
+            };
+            let sent_once = logs.find(log, message).filter(|message| message.sends == 1);
+            let Some((later, offset)) = sent_once.and_then(|it| Some((it, it.offset?))) else {
+                continue;
+            };
+            if let Some((earlier, before)) = latest.insert(later.log, (later, offset))
+                && offset < before
+            {
+                findings.found("reordered", || {
+                    let (first, second) = (logs.describe(earlier), logs.describe(later));
+                    let reason = format!(
+                        "{} sent {first} before {second}, but polls returned them at offsets {before} and {offset}",
+                        who(call)
+                    );
+                    let ops: Vec<u32> = [Some(at), earlier.polled, later.polled].into_iter().flatten().collect();
+                    Example::new(ops, reason)
+                });
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Describes calls each of which polled a message of the next.
