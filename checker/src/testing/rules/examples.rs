@@ -84,6 +84,16 @@ fn the_end_of_a_log_must_be_polled() {
 }
 
 #[test]
+fn the_final_polls_must_return_what_earlier_ones_did() {
+    let (whole, end) = (poll(2, "1 [[0 :a] [1 :b]]"), poll(2, ""));
+    let read = send(1, 0, ":a") + &send(1, 1, ":b") + &whole + &rewind(2, "[1]");
+    assert_eq!(kafka(&[&read, &whole, &end]), "valid");
+    assert_eq!(kafka(&[&read, &poll(2, "1 [[0 :a]]"), &end]), "unknown");
+    assert_eq!(kafka(&[&read, &end]), "unknown");
+    assert_eq!(kafka(&[&read, &end, &whole]), "valid");
+}
+
+#[test]
 fn only_a_subscriber_may_move_and_only_between_polls() {
     let sent =
         send(1, 0, ":a") + &send(1, 1, ":b") + &send(1, 2, ":c") + &poll(3, "1 [[0 :a] [1 :b] [2 :c]]");

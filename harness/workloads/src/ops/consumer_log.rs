@@ -47,6 +47,8 @@ pub(super) struct ConsumerLogs {
     lists: (bool, bool),
     /// Whether the next operation of a client alone begins another round of final polls.
     pauses: bool,
+    /// Whether the final polls have begun. Only these show that a message survived.
+    is_final: bool,
 }
 
 impl ConsumerLogs {
@@ -62,6 +64,7 @@ impl ConsumerLogs {
             commits: (false, false),
             lists: (false, false),
             pauses: false,
+            is_final: false,
             mix: mix.clone(),
         }
     }
@@ -191,6 +194,9 @@ impl OpGenerator for ConsumerLogs {
 
     /// Reads every log from its beginning, and then again those of which no poll has returned all acknowledged messages.
     fn last(&mut self, thread: Thread, before: Option<&Value>) -> Option<Op> {
+        if !std::mem::replace(&mut self.is_final, true) {
+            self.polled.clear();
+        }
         let mut consumer = self.consumers.remove(&thread).unwrap_or_default();
         let next = match before {
             Some(before) if !is_at_end(before) => Some(poll(&consumer.positions)),
@@ -225,7 +231,7 @@ impl OpGenerator for ConsumerLogs {
             }
             (0, _) => None,
             (unread, _) => Some(format!(
-                "no poll returned {unread} of the {} acknowledged messages",
+                "no final poll returned {unread} of the {} acknowledged messages",
                 self.acknowledged.len()
             )),
         }
@@ -306,7 +312,7 @@ mod tests {
         assert_eq!(polls, FINAL_ROUNDS_MAX + 1);
         assert_eq!(
             logs.unread().unwrap(),
-            "no poll returned 1 of the 1 acknowledged messages"
+            "no final poll returned 1 of the 1 acknowledged messages"
         );
     }
 }

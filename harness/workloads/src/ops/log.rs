@@ -18,6 +18,7 @@ pub const LOG: Operations = Operations {
             mix: mix.clone(),
             places: HashMap::new(),
             messages: Vec::new(),
+            is_final: false,
         })
     },
     model: Model::BuiltIn(BuiltIn::Kafka),
@@ -102,6 +103,8 @@ struct Logs {
     places: HashMap<Thread, BTreeMap<String, u64>>,
     /// For each message, from 1: whether its `send` succeeded, and whether a poll returned it.
     messages: Vec<[bool; 2]>,
+    /// Whether the final polls have begun. Only these show that a message survived.
+    is_final: bool,
 }
 
 impl Logs {
@@ -173,6 +176,11 @@ impl OpGenerator for Logs {
 
     /// Reads all logs once more, from their beginning to their end.
     fn last(&mut self, thread: Thread, before: Option<&Value>) -> Option<Op> {
+        if !std::mem::replace(&mut self.is_final, true) {
+            self.messages
+                .iter_mut()
+                .for_each(|[_, is_polled]| *is_polled = false);
+        }
         let Some(before) = before else {
             return Some(self.assign(thread));
         };
@@ -188,7 +196,7 @@ impl OpGenerator for Logs {
             acknowledged.clone().count(),
             acknowledged.filter(|[_, is_polled]| !is_polled).count(),
         );
-        (unread > 0).then(|| format!("no poll returned {unread} of the {all} acknowledged messages"))
+        (unread > 0).then(|| format!("no final poll returned {unread} of the {all} acknowledged messages"))
     }
 
     /// From the offsets that the thread has come to now, so that it misses nothing.
@@ -213,6 +221,25 @@ impl OpGenerator for Logs {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_final_poll_shows_that_a_message_survived() {
+        let (mut logs, thread) = ((LOG.generator)(&crate::ops::mix(), 1), Thread(0));
+        let send = std::iter::repeat_with(|| logs.next(thread, false))
+            .find(|op| op.f == "send")
+            .unwrap();
+        let (sent, polled) = (
+            json!({"type": "send_ok", "offset": 0}),
+            json!({"type": "poll_ok", "msgs": {"0": [[0, 1]]}}),
+        );
+        logs.complete(thread, &send, sent.as_object().unwrap()).unwrap();
+        let poll = logs.next(thread, true);
+        logs.complete(thread, &poll, polled.as_object().unwrap()).unwrap();
+        logs.last(thread, None);
+        assert!(logs.unread().is_some());
+        logs.complete(thread, &poll, polled.as_object().unwrap()).unwrap();
+        assert_eq!(logs.unread(), None);
+    }
 
     #[test]
     fn a_poll_that_is_asked_again_goes_on_from_what_was_read_this_time() {

@@ -24,6 +24,8 @@ pub(super) struct Message<'a> {
     pub(super) implied: Option<(u32, u32)>,
     /// The first poll that succeeded and returned it.
     pub(super) polled: Option<u32>,
+    /// When the last such poll ended.
+    pub(super) last_polled_ns: Option<u64>,
     /// Whether any call returned it, whatever became of that.
     pub(super) is_seen: bool,
     /// Where it stands: the first offset that was told.
@@ -211,6 +213,7 @@ impl<'a> Logs<'a> {
         let message = &mut self.messages[number as usize];
         let is_known = message.polled.is_some();
         message.polled.get_or_insert(at);
+        message.last_polled_ns = message.last_polled_ns.max(calls[at as usize].end_ns());
         let message = &self.messages[number as usize];
         let poll = &calls[at as usize];
         let told = |what: &str| format!("{} {what}: {} returned it", self.describe(message), who(poll));
@@ -354,6 +357,7 @@ impl<'a> Logs<'a> {
                 acknowledged: None,
                 implied: None,
                 polled: None,
+                last_polled_ns: None,
                 is_seen: false,
                 offset: None,
                 passed: None,

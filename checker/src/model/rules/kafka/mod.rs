@@ -10,6 +10,7 @@
 //! unknown result can have consumed it. Otherwise it may still arrive, and the verdict is unknown.
 
 mod consumers;
+mod final_polls;
 mod log;
 mod missing;
 mod steps;
@@ -55,6 +56,7 @@ pub(in crate::model) fn check(whole: &Whole<'_>) -> Result<RuleReport, Stop> {
     transactions::find_reordered_sends(whole, &all, &logs, &mut findings)?;
     let scans = consumers::follow(whole, &all, &mut logs, &mut findings)?;
     missing::find(whole, &all, &logs, &scans, &mut findings)?;
+    final_polls::check(whole, &all, &mut logs, &mut findings);
     if all.iter().any(|steps| steps.len() > 1) {
         findings.warn("cycles with write-write dependencies (G0) were not checked, because Kafka interleaves the sends of transactions");
     }
