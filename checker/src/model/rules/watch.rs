@@ -58,6 +58,11 @@ pub(in crate::model) fn check(whole: &Whole<'_>) -> Result<RuleReport, Stop> {
             Example::new([before, at], reason)
         });
     }
+    if let Some(revision) = watched.undelivered(whole) {
+        findings.doubt(|| {
+            format!("no final watch returned the acknowledged revision {revision}, so the last changes may be lost")
+        });
+    }
     Ok(findings.report(1))
 }
 
@@ -124,6 +129,23 @@ impl Watched {
         if known.0 != value {
             self.others.push((change, at));
         }
+    }
+
+    /// The greatest acknowledged revision, if the history has final watches and none of them reached it.
+    fn undelivered(&self, whole: &Whole<'_>) -> Option<i64> {
+        let call = |at: u32| &whole.calls.calls[at as usize];
+        let acknowledged = self
+            .given
+            .iter()
+            .filter(|put| call(put.at).outcome == Outcome::Ok);
+        let greatest = acknowledged.map(|put| put.number).max()?;
+        let finals = self
+            .answers
+            .iter()
+            .filter(|(at, ..)| whole.marks.is_final(call(*at)));
+        let mut delivered = finals.flat_map(|(.., changes)| changes);
+        (whole.marks.has_finals() && !delivered.any(|(revision, ..)| *revision >= greatest))
+            .then_some(greatest)
     }
 
     /// The revisions of all changes, in order; one that has several comes as often.

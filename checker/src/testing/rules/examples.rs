@@ -195,6 +195,17 @@ fn transactions_do_not_poll_each_other_in_a_cycle() {
 }
 
 #[test]
+fn a_final_watch_must_reach_the_last_acknowledged_change() {
+    let read = op(0, "put", "[nil 1 7]", "ok", "[1 1 7]") + &op(1, "watch", "1", "ok", "[[1 1 7]]");
+    let last = |changes| op(1, "watch", "1 :final? true", "ok", changes);
+    assert_eq!(verdict(BuiltIn::Watch, &[&read, &last("[]")]), "unknown");
+    assert_eq!(
+        verdict(BuiltIn::Watch, &[&read, &last("[]"), &last("[[1 1 7]]")]),
+        "valid"
+    );
+}
+
+#[test]
 fn a_lease_is_measured_only_with_timestamps() {
     let (first, second) = (op(0, "acquire", "5", "ok", "1"), op(1, "acquire", "5", "ok", "2"));
     let lock = |ops: &[&str]| verdict(BuiltIn::LeasedLock, ops);

@@ -7,7 +7,7 @@ use splitbrain_checker::call::Call;
 use splitbrain_checker::model::BuiltIn;
 
 use super::set::reads;
-use super::{Effect, OWN_RULE, Op, OpGenerator, Operations, field, no_greeting, request};
+use super::{Effect, Mark, OWN_RULE, Op, OpGenerator, Operations, field, no_greeting, request};
 use crate::{Mix, Model, Random, Thread};
 
 /// Values are put under keys, and all keys are watched.
@@ -102,9 +102,15 @@ impl OpGenerator for Watch {
         Ok(events.clone())
     }
 
-    /// Watches until it was told of the last change that somebody knows of.
+    /// Watches until it has received the last acknowledged change. It requests that one again, to show that it survived.
     fn last(&mut self, thread: Thread, before: Option<&Value>) -> Option<Op> {
+        if let Some(next) = self.places.get_mut(&thread).filter(|_| before.is_none()) {
+            *next = self.greatest.max(1).min(*next);
+        }
         let is_behind = self.places.get(&thread).is_none_or(|next| *next <= self.greatest);
-        (before.is_none() || is_behind && self.greatest > 0).then(|| self.watch(thread))
+        (before.is_none() || is_behind && self.greatest > 0).then(|| Op {
+            mark: Some(Mark::Final),
+            ..self.watch(thread)
+        })
     }
 }
