@@ -47,6 +47,7 @@ impl Project {
         let (with_clients, exempt) = (named("nodes")?, named("exempt")?);
 
         let has_driver = settings.contains_key("client") || settings.contains_key("read-mode");
+        let sets_signal = settings.contains_key("setup-signal");
         let mut testers = self.find_suite(&mut settings, &services, has_driver, has_directory)?;
         if has_driver {
             // The image of the servers may contain the templates too.
@@ -54,6 +55,10 @@ impl Project {
             let is_cluster = likely.iter().map(|name| replicas(&services[name])).sum::<usize>() > 1;
             let servers = with_clients.clone().or(is_cluster.then_some(likely));
             testers.retain(|name| !servers.iter().flatten().any(|server| server == name));
+            // Without a workload container, no service can be expected to send the signal.
+            if testers.is_empty() && !sets_signal {
+                settings.remove("setup-signal");
+            }
         }
         let is_job = |name: &String| is_job(name, &services);
         let has_server = services

@@ -249,7 +249,8 @@ fn test_templates_run_next_to_a_driver() {
             "services: {{ {services} }}\nx-splitbrain: {{ client: {{ driver: etcd }} }}"
         ))
         .unwrap();
-        assert!(!file.is_driverless() && file.setup_signal && file.test_templates.is_some());
+        assert!(!file.is_driverless() && file.test_templates.is_some());
+        assert_eq!(file.setup_signal, services.contains("load:"));
         assert_eq!((file.nodes, file.group_nodes(true)), with_faults);
     }
 }
