@@ -1,8 +1,9 @@
 //! Which nodes the clients use. Cutting the link of another node to the clients tests nothing.
 
+use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::{HARNESS_ADDRESS, Network};
 use crate::firewall::{Firewall, FirewallError};
@@ -13,6 +14,14 @@ use crate::node::Node;
 pub(super) struct ClientLinks {
     uncertain: Vec<(Node, Vec<Ipv4Addr>)>,
     is_counting: Arc<AtomicBool>,
+    /// Those of them that have since become known to have clients.
+    used: Arc<Mutex<BTreeSet<Node>>>,
+}
+
+impl ClientLinks {
+    fn used(&self) -> MutexGuard<'_, BTreeSet<Node>> {
+        self.used.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 impl Network {
@@ -28,6 +37,11 @@ impl Network {
         let others = self.nodes.iter().filter(|node| !connected.contains(node));
         self.client_links.uncertain = others.map(with_sources).collect();
         self
+    }
+
+    /// Records that the clients use `node`, for example because they follow the leader.
+    pub fn record_clients_at(&self, node: Node) {
+        self.client_links.used().insert(node);
     }
 
     /// Starts counting the packets of the clients, unless that is done already.
@@ -48,6 +62,9 @@ impl Network {
     pub fn nodes_without_clients(&self) -> Result<Vec<Node>, FirewallError> {
         let mut unused = Vec::new();
         for (node, sources) in &self.client_links.uncertain {
+            if self.client_links.used().contains(node) {
+                continue;
+            }
             let is_counted = !sources.is_empty() && self.client_links.is_counting.load(Ordering::SeqCst);
             if !is_counted || Firewall::find()?.metered(self.namespace(*node))? == 0 {
                 unused.push(*node);

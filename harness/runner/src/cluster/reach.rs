@@ -48,10 +48,10 @@ impl Reach {
     }
 }
 
-/// The nodes to which the driver's clients send requests.
-pub(super) fn nodes_with_clients(test: &Test) -> Vec<Node> {
+/// The nodes to which the driver's clients are certain to send requests. If they follow the leader, the poller adds each leader.
+pub(super) fn nodes_with_clients(test: &Test, follow_leader: bool) -> Vec<Node> {
     let (layout, mut nodes) = (test.layout(), Vec::new());
-    if test.is_driverless() {
+    if test.is_driverless() || follow_leader {
         return nodes;
     }
     for place in test.placements() {

@@ -419,6 +419,9 @@ async fn look(
         )
         .await
     {
+        if status.role == Role::Leader && cluster.driver().routes_requests() {
+            cluster.network().record_clients_at(node_of(&at));
+        }
         let standing = match status.in_doubt_ms {
             Some(BLOCKED_MS..) => Standing::Blocked,
             _ => Standing::Role(status.role),
