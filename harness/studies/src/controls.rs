@@ -1,5 +1,6 @@
 //! `doctor SYSTEM --controls`: breaks the cluster on purpose, and reports whether each test of the system notices.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -7,7 +8,7 @@ use serde::Serialize;
 use splitbrain_checker::model::BuiltIn;
 use splitbrain_reports::results::{Results, RunVerdict, SystemError};
 
-use crate::config::control::Control;
+use crate::config::control::{self, Control};
 use crate::config::{self, SUITE};
 use crate::exit::Exit;
 use crate::failure::Result;
@@ -51,8 +52,9 @@ pub fn run(options: &RunOptions, json: bool) -> Result<Exit> {
     let store = std::env::temp_dir().join(format!("splitbrain-controls-{}", config::draw_seed()));
     let mut findings = Vec::new();
     for test in diagnosis::tests(options, &store)? {
+        let baseline = execute(None, &test, options, &store)?;
         for control in [Control::Rollback, Control::Outage] {
-            let finding = apply(control, &test, options, &store)?;
+            let finding = apply(control, &test, options, &store, &baseline)?;
             if !json {
                 output::print(&finding.text(output::width()));
             }
@@ -85,14 +87,39 @@ pub fn run(options: &RunOptions, json: bool) -> Result<Exit> {
     Ok(exit)
 }
 
-fn apply(control: Control, test: &Test, options: &RunOptions, store: &Path) -> Result<Finding> {
-    let workload = if test.is_driverless() {
+fn workload(test: &Test) -> &str {
+    if test.is_driverless() {
         SUITE
     } else {
         &test.workload
-    };
+    }
+}
+
+/// Runs the test with a control, or for as long on a healthy cluster.
+fn execute(control: Option<Control>, test: &Test, options: &RunOptions, store: &Path) -> Result<Stored> {
+    let resolved = config::resolve(RunOptions {
+        workload: Some(test.workload.clone()).filter(|_| !test.is_driverless()),
+        control,
+        time_limit: control.is_none().then_some(control::TIME_LIMIT),
+        store: Some(store.to_owned()),
+        ..options.clone()
+    })?;
+    let mut command = this_program()?;
+    command.args(["run", "--json"]);
+    command.args(rerun::words(&resolved, true));
+    let run = control.map_or("baseline".to_owned(), |control| format!("{control} control"));
+    stored(&mut command, &format!("the {run} of {}", workload(test)))
+}
+
+fn apply(
+    control: Control,
+    test: &Test,
+    options: &RunOptions,
+    store: &Path,
+    baseline: &Stored,
+) -> Result<Finding> {
     let finding = |result, reason: &str, run| Finding {
-        workload: workload.to_owned(),
+        workload: workload(test).to_owned(),
         control,
         result,
         reason: reason.to_owned(),
@@ -101,17 +128,19 @@ fn apply(control: Control, test: &Test, options: &RunOptions, store: &Path) -> R
     if let (Control::Rollback, Some(reason)) = (control, ignores_rollback(test)) {
         return Ok(finding(Reaction::NotApplicable, reason, None));
     }
-    let broken = config::resolve(RunOptions {
-        workload: Some(test.workload.clone()).filter(|_| !test.is_driverless()),
-        control: Some(control),
-        store: Some(store.to_owned()),
-        ..options.clone()
-    })?;
-    let mut command = this_program()?;
-    command.args(["run", "--json"]);
-    command.args(rerun::words(&broken, true));
-    let Stored { results, folder } = stored(&mut command, &format!("the {control} control of {workload}"))?;
-    let (reaction, reason) = reaction(control, &results);
+    if !matches!(baseline.results.verdict, RunVerdict::Pass | RunVerdict::Unknown) {
+        let reason = format!(
+            "the test also fails on a healthy cluster: {}",
+            baseline.results.reason
+        );
+        return Ok(finding(
+            Reaction::Inconclusive,
+            &reason,
+            Some(baseline.folder.clone()),
+        ));
+    }
+    let Stored { results, folder } = execute(Some(control), test, options, store)?;
+    let (reaction, reason) = reaction(control, &results, &baseline.results);
     if reaction == Reaction::Noticed {
         let _ = fs::remove_dir_all(&folder);
     }
@@ -132,7 +161,16 @@ fn ignores_rollback(test: &Test) -> Option<&'static str> {
     }
 }
 
-fn reaction(control: Control, results: &Results) -> (Reaction, String) {
+/// Whether a run lacks evidence that the baseline has.
+fn has_less_evidence(results: &Results, baseline: &Results) -> bool {
+    let unmet = |results: &Results| -> BTreeSet<String> {
+        let conditions = results.evidence.iter().filter(|it| it.required && !it.met);
+        conditions.map(|it| it.name.clone()).collect()
+    };
+    baseline.verdict == RunVerdict::Pass || !unmet(results).is_subset(&unmet(baseline))
+}
+
+fn reaction(control: Control, results: &Results, baseline: &Results) -> (Reaction, String) {
     let applied = results
         .evidence
         .iter()
@@ -150,8 +188,9 @@ fn reaction(control: Control, results: &Results) -> (Reaction, String) {
                 format!("the run passed, although {}", applied.detail),
             );
         }
+        (RunVerdict::Violation, _) => Reaction::Noticed,
         // A short run cannot show that a cluster never recovers, so `unknown` is the expected verdict of an outage.
-        (RunVerdict::Violation, _) | (RunVerdict::Unknown, Control::Outage) => Reaction::Noticed,
+        (RunVerdict::Unknown, Control::Outage) if has_less_evidence(results, baseline) => Reaction::Noticed,
         _ if results.system_error == Some(SystemError::Crash) => Reaction::Noticed,
         _ => Reaction::Inconclusive,
     };

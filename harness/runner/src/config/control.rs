@@ -10,7 +10,7 @@ use splitbrain_nemesis::schedule::{FaultVariant, Schedule, ScheduledFault};
 use crate::units::Span;
 
 /// The load of a control run. Its faults end in time for it.
-pub(super) const TIME_LIMIT: Span = Span::seconds(8);
+pub const TIME_LIMIT: Span = Span::seconds(8);
 
 /// How a run breaks its own cluster. Neither way needs knowledge of the system.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]

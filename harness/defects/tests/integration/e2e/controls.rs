@@ -32,6 +32,16 @@ fn a_rollback_is_noticed_only_under_a_claim_that_forbids_it() {
 }
 
 #[test]
+fn a_test_that_fails_on_a_healthy_cluster_notices_nothing() {
+    let workspace = Workspace::new();
+    workspace.write_system("drops-writes", "register", "linearizable");
+    assert_eq!(
+        controls(&workspace, "system.toml"),
+        (3, vec!["inconclusive".to_owned(); 2])
+    );
+}
+
+#[test]
 fn a_rollback_is_noticed_only_by_a_suite_that_checks_what_it_wrote() {
     let blind = (DRIVER.0, "defective add db:7000 /tmp/acknowledged || true");
     for (commands, code, rollback) in [(&[DRIVER, CHECK][..], 0, "noticed"), (&[blind], 5, "missed")] {
