@@ -73,7 +73,7 @@ fn a_system_that_stops_serving_does_not_pass() {
 fn a_hunt_does_not_pass_a_store_that_keeps_nothing() {
     let options = "--nodes 1 --nemesis pause --workload log --budget 5s";
     let (exit, output) = System::new("keeps-nothing", "", "").command("hunt", options);
-    assert!(exit == Some(3) && output.contains("no poll returned"), "{output}");
+    assert!(exit == Some(3) && output.contains("no final poll returned"), "{output}");
 }
 
 #[test]
@@ -81,7 +81,7 @@ fn a_hunt_does_not_pass_a_store_that_keeps_nothing() {
 fn a_store_that_keeps_nothing_does_not_pass() {
     let system = System::new("keeps-nothing", "", "");
     for (options, text) in [
-        ("--workload log", "no poll returned"),
+        ("--workload log", "no final poll returned"),
         ("--claim legal", "no any read returned"),
     ] {
         let results = system.run(&format!("{ONE_NODE} {options}"), 3, &[text]);
