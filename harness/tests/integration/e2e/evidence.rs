@@ -73,7 +73,10 @@ fn a_system_that_stops_serving_does_not_pass() {
 fn a_hunt_does_not_pass_a_store_that_keeps_nothing() {
     let options = "--nodes 1 --nemesis pause --workload log --budget 5s";
     let (exit, output) = System::new("keeps-nothing", "", "").command("hunt", options);
-    assert!(exit == Some(3) && output.contains("no final poll returned"), "{output}");
+    assert!(
+        exit == Some(3) && output.contains("no final poll returned"),
+        "{output}"
+    );
 }
 
 #[test]
