@@ -54,7 +54,6 @@ pub mod model;
 mod necessary;
 pub mod ongoing;
 pub mod orders;
-mod parallel;
 mod recent;
 mod restored;
 #[doc(hidden)]

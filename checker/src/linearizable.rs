@@ -3,12 +3,13 @@
 use std::time::{Duration, Instant};
 
 pub use crate::budget::{Budget, Reached, Spent, Undecided};
+use rayon::prelude::*;
+
 use crate::counterexample::{Counterexample, explain};
 use crate::frontier::{self, Register, register_ops};
 use crate::history::{History, Key, OpIndex};
 use crate::lower::{KeyOps, split};
 use crate::necessary::{self, Access};
-use crate::parallel;
 use crate::recent;
 use crate::restored;
 use crate::sort::SortByInts;
@@ -220,8 +221,8 @@ fn decide_all(history: &History, options: &Options, deadline: Option<Instant>) -
     // Longest first, so that no long key starts when all others are done.
     keys.sort_by_ints(|key| std::cmp::Reverse(key.ops.len()));
     let each = |decided: Vec<Decided>, act: &(dyn Fn(Decided) -> Decided + Sync)| match threads {
-        1 => decided.into_iter().map(act).collect(),
-        _ => parallel::map(decided, act),
+        1 => decided.into_iter().map(act).collect::<Vec<_>>(),
+        _ => decided.into_par_iter().map(act).collect(),
     };
     let open = |key| Decided {
         key,
@@ -434,7 +435,7 @@ fn explained(
         }
     };
     let counterexamples: Vec<Result<Counterexample, UnknownReason>> = match in_parallel {
-        true => parallel::map(invalid.iter().enumerate().collect(), explain_key),
+        true => invalid.par_iter().enumerate().map(explain_key).collect(),
         false => invalid.iter().enumerate().map(explain_key).collect(),
     };
     let mut best: Option<Counterexample> = None;

@@ -41,4 +41,3 @@ mod rng;
 pub mod sandbox;
 pub mod schedule;
 mod shaper;
-mod threads;

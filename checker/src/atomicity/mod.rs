@@ -18,11 +18,12 @@ mod window;
 use std::fmt;
 use std::time::Instant;
 
+use rayon::prelude::*;
+
 use crate::history::{Action, History};
 use crate::ledger::Ledger;
 use crate::linearizable::Options;
 use crate::lower::{KeyOps, split};
-use crate::parallel;
 
 /// The least Δ, over all keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -72,13 +73,18 @@ pub fn atomicity(history: &History, options: &Options) -> Atomicity {
     let deadline = options.time_limit.map(|limit| Instant::now() + limit);
     let ledger = Ledger::new(history);
     let keys = split(history);
-    let keys: Vec<(Key<'_>, DeltaAtomicity, KAtomicity)> = parallel::map(keys.iter().collect(), |ops| {
-        let is_read = |position: u32| history.ops[position as usize].action == Action::Read;
-        let stale = ops.ops.iter().map(|op| is_read(op.op)).collect();
-        let key = Key { ops, stale };
-        let (delta, k) = (delta::least(&key), k::bounds(&key, &ledger));
-        (key, delta, k)
-    });
+    let keys: Vec<(Key<'_>, DeltaAtomicity, KAtomicity)> = keys
+        .iter()
+        .collect::<Vec<_>>()
+        .into_par_iter()
+        .map(|ops| {
+            let is_read = |position: u32| history.ops[position as usize].action == Action::Read;
+            let stale = ops.ops.iter().map(|op| is_read(op.op)).collect();
+            let key = Key { ops, stale };
+            let (delta, k) = (delta::least(&key), k::bounds(&key, &ledger));
+            (key, delta, k)
+        })
+        .collect();
     let delta =
         (keys.iter().map(|(_, delta, _)| *delta)).fold(DeltaAtomicity::Least(0), DeltaAtomicity::worse);
     let keys: Vec<(Key<'_>, KAtomicity)> = keys.into_iter().map(|(key, _, k)| (key, k)).collect();

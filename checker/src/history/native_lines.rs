@@ -3,10 +3,11 @@
 
 use std::io::{BufRead, ErrorKind};
 
+use rayon::prelude::*;
+
 use super::native::{Line, MAX_LINE_BYTES, parse_line};
 use super::native_line::parse_written;
 use super::{Problem, Warning};
-use crate::parallel;
 
 /// How much of a file is in memory at a time: enough that handing out chunks costs nothing beside parsing them.
 const WINDOW_BYTES: usize = 2 << 20;
@@ -120,7 +121,7 @@ fn take_lines(
     let parsed: Vec<Chunk<'_>> = match chunks[..] {
         [] => Vec::new(),
         [chunk] => vec![parse_chunk(chunk)],
-        _ => parallel::map(chunks, parse_chunk),
+        _ => chunks.into_par_iter().map(parse_chunk).collect(),
     };
     for chunk in parsed {
         let mut blanks = chunk.blanks.into_iter().peekable();

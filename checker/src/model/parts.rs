@@ -3,6 +3,8 @@
 
 use std::time::Instant;
 
+use rayon::prelude::*;
+
 use super::ModelVerdict;
 use super::any_part::{AnyPart, Lower};
 use super::certify::place;
@@ -17,7 +19,6 @@ use crate::certificate::{Certificate, Linearization, Proof, Refusal};
 use crate::linearizable::{Options, is_worth_threads};
 use crate::necessary::Impossible;
 use crate::orders::{FoundOrder, ObjectOrders, OrdersEnd};
-use crate::parallel;
 use crate::sort::SortByInts;
 
 /// So many objects without a linearization are explained at most; the smallest counterexample is shown.
@@ -134,7 +135,10 @@ fn each<T: Send, R: Send>(
 ) -> Vec<R> {
     if in_parallel {
         let items: Vec<(Budget, T)> = items.into_iter().map(|item| (budget.clone(), item)).collect();
-        parallel::map(items, |(budget, item)| act(budget, item))
+        items
+            .into_par_iter()
+            .map(|(budget, item)| act(budget, item))
+            .collect()
     } else {
         items.into_iter().map(|item| act(budget.clone(), item)).collect()
     }

@@ -15,15 +15,19 @@ use nix::sched::{CloneFlags, unshare};
 use nix::unistd::close;
 
 use super::DEVICE;
-use crate::threads;
 
 /// Does `work`, which uses files on the disk and no others that are open already, in a thread of its own.
 pub(super) fn apart<T: Send>(work: impl FnOnce() -> io::Result<T> + Send) -> io::Result<T> {
-    let joined = threads::run(thread::Builder::new().name("ask-disk".to_owned()), || {
-        let_go_of_servers()?;
-        work()
-    })?;
-    joined.unwrap_or_else(|_| Err(io::Error::other("the thread that accesses the disk panicked")))
+    thread::scope(|scope| {
+        let builder = thread::Builder::new().name("ask-disk".to_owned());
+        let worker = builder.spawn_scoped(scope, || {
+            let_go_of_servers()?;
+            work()
+        })?;
+        worker
+            .join()
+            .unwrap_or_else(|_| Err(io::Error::other("the thread that accesses the disk panicked")))
+    })
 }
 
 /// Closes every `/dev/fuse`, for this thread alone.

@@ -11,10 +11,10 @@ use nix::libc;
 use nix::net::if_::if_nametoindex;
 use nix::sys::socket::{MsgFlags, SockProtocol, recv};
 
+use super::namespace::on_new_thread;
 use super::{HARNESS_ADDRESS, Namespace, NetworkError, PREFIX_LENGTH, address};
 use crate::netlink::{self, attribute};
 use crate::node::Node;
-use crate::threads;
 
 const BRIDGE: &str = "sb0";
 /// The name of a node's link in its namespace.
@@ -33,8 +33,7 @@ const ACKNOWLEDGEMENT_BYTES_MAX: usize = 1024;
 
 /// Connects the namespaces by a bridge in the caller's.
 pub(super) fn build(nodes: &[Node], namespaces: &[Namespace]) -> Result<(), NetworkError> {
-    // A separate thread enters the namespaces, so that the caller stays in its own.
-    threads::run_or_unwind(|| build_all(nodes, namespaces)).map_err(failed("starting a thread"))?
+    on_new_thread(|| Ok(build_all(nodes, namespaces))).map_err(failed("starting a thread"))?
 }
 
 fn build_all(nodes: &[Node], namespaces: &[Namespace]) -> Result<(), NetworkError> {

@@ -12,8 +12,6 @@ use nix::sched::{CloneFlags, setns, unshare};
 
 use super::loopback;
 
-use crate::threads;
-
 /// A network namespace. It lives as long as this value, a copy of it, or a process in it.
 #[derive(Clone, Debug)]
 pub struct Namespace {
@@ -24,7 +22,7 @@ impl Namespace {
     /// Creates an empty namespace with `lo` up.
     pub(super) fn create() -> io::Result<Self> {
         // A namespace is made for a thread, so one that has nothing else to do makes it.
-        on_thread_of_its_own(|| {
+        on_new_thread(|| {
             unshare(CloneFlags::CLONE_NEWNET)?;
             loopback::bring_up()?;
             let file = File::open("/proc/thread-self/ns/net")?;
@@ -55,7 +53,7 @@ impl Namespace {
     /// # Errors
     /// If the thread cannot enter, or `work` fails.
     pub fn run<T: Send>(&self, work: impl FnOnce() -> io::Result<T> + Send) -> io::Result<T> {
-        on_thread_of_its_own(|| {
+        on_new_thread(|| {
             self.enter()?;
             work()
         })
@@ -70,6 +68,10 @@ impl Namespace {
     }
 }
 
-fn on_thread_of_its_own<T: Send>(work: impl FnOnce() -> io::Result<T> + Send) -> io::Result<T> {
-    threads::run_or_unwind(work)?
+/// Runs `work` on a temporary thread, so that the caller stays in its own namespace.
+pub(super) fn on_new_thread<T: Send>(work: impl FnOnce() -> io::Result<T> + Send) -> io::Result<T> {
+    std::thread::scope(|scope| {
+        let joined = std::thread::Builder::new().spawn_scoped(scope, work)?.join();
+        joined.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    })
 }

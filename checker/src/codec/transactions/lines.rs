@@ -2,7 +2,7 @@
 
 use std::io::Read;
 
-use crate::parallel;
+use rayon::prelude::*;
 
 /// How much is read at a time: enough that handing out parts costs nothing beside parsing them.
 const WINDOW_BYTES: u64 = 4 << 20;
@@ -26,7 +26,7 @@ pub(in crate::codec) fn for_each_part<T: Send>(
         let (taken, next) = match parts[..] {
             [] | [_] => (take_parsed(), parts.into_iter().map(&parse).collect()),
             // What was parsed before is taken meanwhile.
-            _ => rayon::join(take_parsed, || parallel::map(parts, &parse)),
+            _ => rayon::join(take_parsed, || parts.into_par_iter().map(&parse).collect()),
         };
         taken?;
         parsed = next;
