@@ -1,4 +1,5 @@
-//! The framing of netlink messages and their attributes, as described in netlink(7).
+//! The framing of netlink messages and their attributes, as described in netlink(7). The packet queue needs it, because
+//! `netlink-packet-route` covers only rtnetlink.
 
 use std::io;
 use std::os::fd::{AsRawFd, OwnedFd};

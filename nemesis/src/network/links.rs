@@ -1,33 +1,36 @@
 //! Creates the bridge, veth pairs, addresses and neighbor entries with rtnetlink(7).
-//!
-//! The requests are encoded here, because a netlink library adds over 20 CPU-seconds to a cold build.
 
 use std::io;
 use std::net::Ipv4Addr;
 use std::os::fd::{AsRawFd, OwnedFd};
 
+use netlink_packet_core::{
+    NLM_F_ACK, NLM_F_CREATE, NLM_F_EXCL, NLM_F_REQUEST, NetlinkMessage, NetlinkPayload,
+};
+use netlink_packet_route::address::{AddressAttribute, AddressMessage};
+use netlink_packet_route::link::{
+    BridgeStpState, InfoBridge, InfoData, InfoKind, InfoVeth, LinkAttribute, LinkFlags, LinkInfo, LinkMessage,
+};
+use netlink_packet_route::neighbour::{
+    NeighbourAddress, NeighbourAttribute, NeighbourMessage, NeighbourState,
+};
+use netlink_packet_route::route::{
+    RouteAddress, RouteAttribute, RouteHeader, RouteMessage, RouteProtocol, RouteType,
+};
+use netlink_packet_route::{AddressFamily, RouteNetlinkMessage as Request};
 use nix::errno::Errno;
-use nix::libc;
 use nix::net::if_::if_nametoindex;
-use nix::sys::socket::{MsgFlags, SockProtocol, recv};
+use nix::sys::socket::{MsgFlags, SockProtocol, recv, send};
 
 use super::namespace::on_new_thread;
 use super::{HARNESS_ADDRESS, Namespace, NetworkError, PREFIX_LENGTH, address};
-use crate::netlink::{self, attribute};
+use crate::netlink;
 use crate::node::Node;
 
 const BRIDGE: &str = "sb0";
 /// The name of a node's link in its namespace.
 pub(crate) const NODE_LINK: &str = "eth0";
 
-/// From linux/if_link.h and linux/veth.h.
-const IFLA_BR_FORWARD_DELAY: u16 = 1;
-const IFLA_BR_STP_STATE: u16 = 5;
-const IFLA_BR_MCAST_SNOOPING: u16 = 23;
-const VETH_INFO_PEER: u16 = 1;
-
-const CREATE: u16 = (libc::NLM_F_CREATE | libc::NLM_F_EXCL) as u16;
-const UP: u32 = libc::IFF_UP as u32;
 /// An acknowledgement repeats at most the request, and no request is longer than 200 bytes.
 const ACKNOWLEDGEMENT_BYTES_MAX: usize = 1024;
 
@@ -56,12 +59,9 @@ fn build_all(nodes: &[Node], namespaces: &[Namespace]) -> Result<(), NetworkErro
         let link = link_index(NODE_LINK)?;
         inside.add_address(link, address(*node))?;
         // The peer of a veth pair cannot be brought up by the request that creates it.
-        inside.request(
-            "bringing up a link",
-            libc::RTM_SETLINK,
-            0,
-            &[&link_header(link, UP)],
-        )?;
+        let mut up = enabled_link(Vec::new());
+        up.header.index = link;
+        inside.request("bringing up a link", Request::SetLink(up))?;
         inside.add_neighbors(link, address(*node), &addresses)?;
     }
     Ok(())
@@ -71,25 +71,15 @@ fn build_all(nodes: &[Node], namespaces: &[Namespace]) -> Result<(), NetworkErro
 pub(super) fn add_default_route(namespace: &Namespace) -> Result<(), NetworkError> {
     // A router reports that it has no route, whereas a host drops the packet and the sender waits. This only saves time.
     let _ = std::fs::write(format!("/proc/sys/net/ipv4/conf/{BRIDGE}/forwarding"), "1");
-    let parts: [&[u8]; _] = [
-        // `rtmsg`: the family, prefix lengths and type of service, then the table, protocol, scope, type and flags.
-        &[libc::AF_INET as u8, 0, 0, 0],
-        &[
-            libc::RT_TABLE_MAIN,
-            libc::RTPROT_BOOT,
-            libc::RT_SCOPE_UNIVERSE,
-            libc::RTN_UNICAST,
-        ],
-        &[0; 4],
-        &attribute(libc::RTA_GATEWAY, &HARNESS_ADDRESS.octets()),
-    ];
+    let mut route = RouteMessage::default();
+    route.header.address_family = AddressFamily::Inet;
+    route.header.table = RouteHeader::RT_TABLE_MAIN;
+    route.header.protocol = RouteProtocol::Boot;
+    route.header.kind = RouteType::Unicast;
+    route.attributes = vec![RouteAttribute::Gateway(RouteAddress::Inet(HARNESS_ADDRESS))];
     let socket = namespace.run(|| netlink::open(SockProtocol::NetlinkRoute));
-    RouteSocket(socket.map_err(failed("opening netlink"))?).request(
-        "adding a route",
-        libc::RTM_NEWROUTE,
-        CREATE,
-        &parts,
-    )
+    RouteSocket(socket.map_err(failed("opening netlink"))?)
+        .request("adding a route", Request::NewRoute(route))
 }
 
 /// A `NETLINK_ROUTE` socket.
@@ -102,47 +92,49 @@ impl RouteSocket {
     }
 
     fn add_bridge(&self) -> Result<(), NetworkError> {
-        let options = [
-            attribute(IFLA_BR_STP_STATE, &0_u32.to_ne_bytes()),
-            attribute(IFLA_BR_FORWARD_DELAY, &0_u32.to_ne_bytes()),
-            attribute(IFLA_BR_MCAST_SNOOPING, &[0]),
+        let options = vec![
+            InfoBridge::StpState(BridgeStpState::Disabled),
+            InfoBridge::ForwardDelay(0),
+            InfoBridge::MulticastSnooping(false),
         ];
-        let parts: [&[u8]; _] = [
-            &link_header(0, UP),
-            &link_name(BRIDGE),
-            &attribute(libc::IFLA_ADDRESS, &hardware_address(HARNESS_ADDRESS)),
-            &link_info("bridge", &options.concat()),
-        ];
-        self.request("creating the bridge", libc::RTM_NEWLINK, CREATE, &parts)
+        let bridge = enabled_link(vec![
+            LinkAttribute::IfName(BRIDGE.to_owned()),
+            LinkAttribute::Address(hardware_address(HARNESS_ADDRESS)),
+            LinkAttribute::LinkInfo(vec![
+                LinkInfo::Kind(InfoKind::Bridge),
+                LinkInfo::Data(InfoData::Bridge(options)),
+            ]),
+        ]);
+        self.request("creating the bridge", Request::NewLink(bridge))
     }
 
     fn add_veth_pair(&self, bridge: u32, node: Node, namespace: &Namespace) -> Result<(), NetworkError> {
-        let peer = [
-            link_header(0, 0),
-            link_name(NODE_LINK),
-            attribute(libc::IFLA_ADDRESS, &hardware_address(address(node))),
-            attribute(libc::IFLA_NET_NS_FD, &namespace.as_fd().as_raw_fd().to_ne_bytes()),
+        let mut peer = LinkMessage::default();
+        peer.attributes = vec![
+            LinkAttribute::IfName(NODE_LINK.to_owned()),
+            LinkAttribute::Address(hardware_address(address(node))),
+            LinkAttribute::NetNsFd(namespace.as_fd().as_raw_fd()),
         ];
-        let parts: [&[u8]; _] = [
-            &link_header(0, UP),
-            &link_name(&format!("sb{node}")),
-            &attribute(libc::IFLA_MASTER, &bridge.to_ne_bytes()),
-            &link_info("veth", &attribute(VETH_INFO_PEER, &peer.concat())),
-        ];
-        self.request("creating a veth pair", libc::RTM_NEWLINK, CREATE, &parts)
+        let peer = InfoData::Veth(InfoVeth::Peer(peer));
+        let pair = enabled_link(vec![
+            LinkAttribute::IfName(format!("sb{node}")),
+            LinkAttribute::Controller(bridge),
+            LinkAttribute::LinkInfo(vec![LinkInfo::Kind(InfoKind::Veth), LinkInfo::Data(peer)]),
+        ]);
+        self.request("creating a veth pair", Request::NewLink(pair))
     }
 
     fn add_address(&self, link: u32, address: Ipv4Addr) -> Result<(), NetworkError> {
-        let broadcast = address.to_bits() | u32::MAX >> PREFIX_LENGTH;
-        let parts: [&[u8]; _] = [
-            // `ifaddrmsg`: the family, prefix length, flags, scope and link.
-            &[libc::AF_INET as u8, PREFIX_LENGTH, 0, libc::RT_SCOPE_UNIVERSE],
-            &link.to_ne_bytes(),
-            &attribute(libc::IFA_ADDRESS, &address.octets()),
-            &attribute(libc::IFA_LOCAL, &address.octets()),
-            &attribute(libc::IFA_BROADCAST, &broadcast.to_be_bytes()),
+        let mut message = AddressMessage::default();
+        message.header.family = AddressFamily::Inet;
+        message.header.prefix_len = PREFIX_LENGTH;
+        message.header.index = link;
+        message.attributes = vec![
+            AddressAttribute::Address(address.into()),
+            AddressAttribute::Local(address.into()),
+            AddressAttribute::Broadcast(Ipv4Addr::from_bits(address.to_bits() | u32::MAX >> PREFIX_LENGTH)),
         ];
-        self.request("adding an address", libc::RTM_NEWADDR, CREATE, &parts)
+        self.request("adding an address", Request::NewAddress(message))
     }
 
     /// Adds permanent entries for all other addresses. First packets then do not wait for ARP, and runs do not compete
@@ -150,58 +142,50 @@ impl RouteSocket {
     /// share. Permanent entries do not count toward it.
     fn add_neighbors(&self, link: u32, own: Ipv4Addr, addresses: &[Ipv4Addr]) -> Result<(), NetworkError> {
         for address in addresses.iter().filter(|address| **address != own) {
-            let parts: [&[u8]; _] = [
-                // `ndmsg`: the family with padding, then the link, state, flags and type.
-                &[libc::AF_INET as u8, 0, 0, 0],
-                &link.to_ne_bytes(),
-                &libc::NUD_PERMANENT.to_ne_bytes(),
-                &[0, 0],
-                &attribute(libc::NDA_DST, &address.octets()),
-                &attribute(libc::NDA_LLADDR, &hardware_address(*address)),
+            let mut neighbor = NeighbourMessage::default();
+            neighbor.header.family = AddressFamily::Inet;
+            neighbor.header.ifindex = link;
+            neighbor.header.state = NeighbourState::Permanent;
+            neighbor.attributes = vec![
+                NeighbourAttribute::Destination(NeighbourAddress::Inet(*address)),
+                NeighbourAttribute::LinkLayerAddress(hardware_address(*address)),
             ];
-            self.request("adding a neighbor", libc::RTM_NEWNEIGH, CREATE, &parts)?;
+            self.request("adding a neighbor", Request::NewNeighbour(neighbor))?;
         }
         Ok(())
     }
 
     /// Sends a request and reads its acknowledgement, which the kernel has queued by the time `send` returns.
-    fn request(
-        &self,
-        step: &'static str,
-        kind: u16,
-        flags: u16,
-        parts: &[&[u8]],
-    ) -> Result<(), NetworkError> {
+    fn request(&self, step: &'static str, request: Request) -> Result<(), NetworkError> {
+        let create = if request.is_set_link() {
+            0
+        } else {
+            NLM_F_CREATE | NLM_F_EXCL
+        };
+        let mut message = NetlinkMessage::from(request);
+        message.header.flags = NLM_F_REQUEST | NLM_F_ACK | create;
+        message.finalize();
+        let mut bytes = vec![0; message.buffer_len()];
+        message.serialize(&mut bytes);
         let exchange = || {
-            netlink::request(&self.0, kind, flags | libc::NLM_F_ACK as u16, parts)?;
+            send(self.0.as_raw_fd(), &bytes, MsgFlags::empty())?;
             let mut buffer = [0; ACKNOWLEDGEMENT_BYTES_MAX];
             let length = recv(self.0.as_raw_fd(), &mut buffer, MsgFlags::MSG_DONTWAIT)?;
-            match netlink::parse_error(&buffer[..length]) {
-                Some(0) => Ok(()),
-                Some(errno) => Err(io::Error::from_raw_os_error(errno)),
-                None => Err(Errno::EBADMSG.into()),
+            match NetlinkMessage::<Request>::deserialize(&buffer[..length]).map(|response| response.payload) {
+                Ok(NetlinkPayload::Error(error)) => error.code.map_or(Ok(()), |_| Err(error.to_io())),
+                _ => Err(Errno::EBADMSG.into()),
             }
         };
         exchange().map_err(|source| NetworkError::Netlink { step, source })
     }
 }
 
-/// An `ifinfomsg` that sets `flags` and leaves the others unchanged. A new link has the index 0.
-fn link_header(index: u32, flags: u32) -> Vec<u8> {
-    [0, index, flags, flags].map(u32::to_ne_bytes).concat()
-}
-
-fn link_name(name: &str) -> Vec<u8> {
-    attribute(libc::IFLA_IFNAME, &[name.as_bytes(), &[0]].concat())
-}
-
-/// The type of a link, and the attributes that are specific to that type.
-fn link_info(kind: &str, data: &[u8]) -> Vec<u8> {
-    let info = [
-        attribute(libc::IFLA_INFO_KIND, kind.as_bytes()),
-        attribute(libc::IFLA_INFO_DATA, data),
-    ];
-    attribute(libc::IFLA_LINKINFO, &info.concat())
+/// A request that brings a link up, and leaves its other flags unchanged.
+fn enabled_link(attributes: Vec<LinkAttribute>) -> LinkMessage {
+    let mut link = LinkMessage::default();
+    (link.header.flags, link.header.change_mask) = (LinkFlags::Up, LinkFlags::Up);
+    link.attributes = attributes;
+    link
 }
 
 fn link_index(name: &str) -> Result<u32, NetworkError> {
