@@ -7,7 +7,6 @@ use std::io::{self, BufReader, Read};
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
 use std::time::{Duration, SystemTime};
 
 use flate2::read::MultiGzDecoder;
@@ -102,28 +101,11 @@ fn decompress(
     let mut magic = [0; 4];
     let _ = source.file(name)?.read_exact(&mut magic);
     let mut file = source.file(name)?;
-    if magic.starts_with(&GZIP) {
-        return read(&mut MultiGzDecoder::new(Box::new(file) as Box<dyn Read>));
-    } else if magic != ZSTD {
-        return read(&mut file);
+    match magic {
+        ZSTD => read(&mut zstd::Decoder::new(file)?),
+        _ if magic.starts_with(&GZIP) => read(&mut MultiGzDecoder::new(file)),
+        _ => read(&mut file),
     }
-    let zstd = Command::new("zstd")
-        .arg("-dc")
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .spawn();
-    let mut zstd = zstd.map_err(|error| {
-        invalid(format!(
-            "it is compressed with zstd, which cannot be run ({error}); install it"
-        ))
-    })?;
-    let (mut input, mut output) = zstd.stdin.take().zip(zstd.stdout.take()).expect("both are pipes");
-    let feeder = std::thread::Builder::new().spawn(move || io::copy(&mut file, &mut input))?;
-    // If zstd fails, the digest of the content is wrong.
-    let result = read(&mut output);
-    drop(output);
-    let _ = (zstd.wait(), feeder.join());
-    result
 }
 
 /// Creates missing directories, regardless of the umask.
