@@ -1,22 +1,16 @@
 //! Wrapping text to the width of a terminal.
 
-/// Breaks a text into lines of at most `width` columns, between words.
+pub(super) use textwrap::core::display_width as visible_width;
+use textwrap::{Options, WordSplitter};
+
+/// Breaks a text into lines of at most `width` columns, between words. A longer word, such as a path, is not broken.
 #[must_use]
 pub fn wrap(text: &str, width: usize) -> String {
-    let mut lines: Vec<String> = Vec::new();
-    let mut used = 0;
-    for word in text.split_whitespace() {
-        let columns = visible_width(word);
-        used += 1 + columns;
-        match lines.last_mut() {
-            Some(line) if used <= width => line.extend([" ", word]),
-            _ => {
-                lines.push(word.to_owned());
-                used = columns;
-            }
-        }
-    }
-    lines.join("\n")
+    let words: Vec<&str> = text.split_whitespace().collect();
+    let options = Options::new(width)
+        .break_words(false)
+        .word_splitter(WordSplitter::NoHyphenation);
+    textwrap::fill(&words.join(" "), options)
 }
 
 /// Breaks a text into lines that begin `indent` columns in, and those after the first two more.
@@ -27,17 +21,16 @@ pub fn paragraph(text: &str, indent: usize, width: usize) -> String {
     format!("{}{}\n", " ".repeat(indent), lines.replace('\n', &rest))
 }
 
-/// How many columns a text takes, its colour codes left out.
-pub(super) fn visible_width(text: &str) -> usize {
-    let mut width = 0;
-    let mut in_code = false;
-    for c in text.chars() {
-        match (in_code, c) {
-            (false, '\x1b') => in_code = true,
-            (false, _) => width += 1,
-            (true, 'm') => in_code = false,
-            (true, _) => {}
-        }
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn wide_characters_take_two_columns_and_color_codes_none() {
+        assert_eq!(wrap("日本語 日本語 a", 10), "日本語\n日本語 a");
+        assert_eq!(
+            wrap("\x1b[1mab\x1b[0m cd read-your-writes", 5),
+            "\x1b[1mab\x1b[0m cd\nread-your-writes"
+        );
     }
-    width
 }
