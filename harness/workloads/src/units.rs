@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-/// A length of time, written `500ms`, `30s`, `2m`, `1h`, or as a plain number of seconds.
+/// A length of time, written `500ms`, `30s`, `1m30s`, `1h`, or as a plain number of seconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Span(pub Duration);
@@ -35,24 +35,33 @@ impl Span {
     }
 }
 
+/// Parses any number with one unit or none, or else a sum such as `1m30s`.
+fn seconds(text: &str) -> Option<f64> {
+    // `M` would be a month, where minutes were probably meant.
+    let parse = |text: &str| {
+        Some(
+            humantime::parse_duration(text)
+                .ok()
+                .filter(|_| !text.contains('M'))?
+                .as_secs_f64(),
+        )
+    };
+    let digits = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
+    match (digits.trim().parse::<f64>(), &text[digits.len()..]) {
+        (Ok(number), "") => Some(number),
+        (Ok(number), unit) => Some(number * parse(&format!("1{unit}"))?),
+        (Err(_), _) => parse(text),
+    }
+}
+
 impl FromStr for Span {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
         let text = text.trim();
-        let digits = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
-        let unit_seconds = match &text[digits.len()..] {
-            "ms" => 0.001,
-            "" | "s" => 1.0,
-            "m" | "min" => 60.0,
-            "h" => 3600.0,
-            unit => return Err(format!("unknown unit `{unit}`; known: ms, s, m, h")),
-        };
-        let number: f64 = digits
-            .trim()
-            .parse()
-            .map_err(|_| format!("`{text}` is not a duration; use a value such as 500ms, 30s or 2m"))?;
-        let seconds = number * unit_seconds;
+        let seconds = seconds(text).ok_or_else(|| {
+            format!("`{text}` is not a duration; use a value such as 500ms, 30s, 1m30s or 2h")
+        })?;
         if !(0.0..=SPAN_MAX_SECONDS).contains(&seconds) {
             return Err(format!("`{text}` is out of range: expected 0 to 1 year"));
         }
@@ -251,6 +260,9 @@ mod tests {
             ("1h", 3_600_000),
             ("7", 7_000),
             ("1.5s", 1_500),
+            (".5min", 30_000),
+            ("1m30s", 90_000),
+            ("1h 0.5s", 3_600_500),
         ];
         for (text, millis) in cases {
             assert_eq!(
@@ -271,7 +283,18 @@ mod tests {
 
     #[test]
     fn bad_spans_are_refused() {
-        for text in ["-1s", "soon", "", "5 parsecs", "NaN", "inf", "1e300h"] {
+        for text in [
+            "-1s",
+            "soon",
+            "",
+            "5 parsecs",
+            "NaN",
+            "inf",
+            "1e300h",
+            "1M",
+            "1m30",
+            "1us",
+        ] {
             assert!(text.parse::<Span>().is_err(), "{text}");
         }
     }

@@ -104,28 +104,9 @@ pub(super) fn resolve(ready: &mut Ready, of_image: &Value, is_awaited: bool) -> 
 
 /// A duration in Go's syntax, such as `1m30s`.
 fn duration(text: &str) -> Option<Duration> {
-    let is_digit = |c: char| c.is_ascii_digit() || c == '.';
-    let (mut rest, mut seconds) = (if text == "0" { "0s" } else { text }, 0.0);
-    loop {
-        let (number, after) = rest.split_at(rest.find(|c| !is_digit(c))?);
-        let unit;
-        (unit, rest) = after.split_at(after.find(is_digit).unwrap_or(after.len()));
-        let units = [
-            ("ns", 1e-9),
-            ("us", 1e-6),
-            ("µs", 1e-6),
-            ("ms", 1e-3),
-            ("s", 1.0),
-            ("m", 60.0),
-            ("h", 3_600.0),
-        ];
-        seconds += number.parse::<f64>().ok()? * units.iter().find(|(name, _)| *name == unit)?.1;
-        if rest.is_empty() {
-            return Duration::try_from_secs_f64(seconds)
-                .ok()
-                .filter(|it| *it <= DURATION_MAX);
-        }
-    }
+    humantime::parse_duration(text)
+        .ok()
+        .filter(|it| *it <= DURATION_MAX)
 }
 
 #[cfg(test)]
