@@ -1,9 +1,9 @@
 //! Facts about the host that a reader of old results will want to know.
 
-use std::fs;
 use std::thread;
 
 use nix::sys::utsname::uname;
+use procfs::{Current as _, Meminfo};
 use serde::{Deserialize, Serialize};
 
 /// The host of a run.
@@ -39,8 +39,5 @@ fn kernel() -> Option<String> {
 }
 
 fn memory_mb() -> Option<u64> {
-    let text = fs::read_to_string("/proc/meminfo").ok()?;
-    let total = text.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;
-    let kilobytes: u64 = total.trim().strip_suffix("kB")?.trim().parse().ok()?;
-    Some(kilobytes / 1024)
+    Some(Meminfo::current().ok()?.mem_total >> 20)
 }

@@ -22,6 +22,7 @@ use rustix::process::{Pid, PidfdFlags, pidfd_open};
 
 use super::death::how_it_ended;
 use super::group::{Group, network_of};
+use super::threads;
 
 /// Signals that report a program error.
 const PROGRAM_ERRORS: [i32; 7] = [
@@ -179,13 +180,13 @@ impl Descendants {
             .running
             .extract_if(.., |_, process| has_exited(&process.pidfd));
         for (pid, process) in exited.collect::<Vec<_>>() {
-            let zombie = Stat::of(pid).filter(|stat| stat.is_zombie);
+            let zombie = threads::stat(pid).ok().filter(threads::is_zombie);
             let program = match &zombie {
-                Some(stat) if stat.name != process.program.name => Program::of(pid, stat.name.clone()),
+                Some(stat) if stat.comm != process.program.name => Program::of(pid, stat.comm.clone()),
                 _ => process.program.clone(),
             };
             let status = zombie
-                .map(|stat| stat.status)
+                .and_then(|stat| stat.exit_code)
                 .or_else(|| reaped_status(&process.pidfd));
             let exited = Exited {
                 was_server: self.is_server(&process, &program),
@@ -212,18 +213,19 @@ impl Descendants {
         // The harness's own tools also run in the node's network namespace, but in the harness's process group.
         let ours = getpgrp().as_raw().cast_unsigned();
         for pid in pids.difference(&self.scanned).filter(|pid| **pid != group.first) {
-            let Some(stat) = Stat::of(*pid) else { continue };
-            let belongs = stat.group == group.first
-                || stat.parent == group.first
-                || stat.group != ours && network_of(*pid) == Some(group.namespace);
+            let Ok(stat) = threads::stat(*pid) else { continue };
+            let (parent, process_group) = (stat.ppid.cast_unsigned(), stat.pgrp.cast_unsigned());
+            let belongs = process_group == group.first
+                || parent == group.first
+                || process_group != ours && network_of(*pid) == Some(group.namespace);
             let pidfd = Pid::from_raw(pid.cast_signed())
                 .filter(|_| belongs)
                 .and_then(|pid| pidfd_open(pid, PidfdFlags::empty()).ok());
             if let Some(pidfd) = pidfd {
                 let process = Process {
                     pidfd,
-                    program: Program::of(*pid, stat.name),
-                    parent: stat.parent,
+                    program: Program::of(*pid, stat.comm),
+                    parent,
                     seen: Instant::now(),
                     listens: false,
                 };
@@ -280,7 +282,7 @@ impl Descendants {
 
 /// The name of the program that a process runs.
 pub(super) fn name_of(pid: u32) -> Option<String> {
-    Stat::of(pid).map(|stat| stat.name)
+    threads::stat(pid).ok().map(|stat| stat.comm)
 }
 
 /// The listening TCP sockets in the network namespace of `pid`, named as the links in `/proc/PID/fd` name them.
@@ -300,32 +302,6 @@ fn listening_sockets(pid: u32) -> BTreeSet<String> {
         }));
     }
     sockets
-}
-
-/// Fields of proc_pid_stat(5).
-struct Stat {
-    name: String,
-    is_zombie: bool,
-    parent: u32,
-    group: u32,
-    /// The wait status of a zombie.
-    status: i32,
-}
-
-impl Stat {
-    fn of(pid: u32) -> Option<Self> {
-        let bytes = fs::read(format!("/proc/{pid}/stat")).ok()?;
-        let text = String::from_utf8_lossy(&bytes);
-        let (name, rest) = text.split_once('(')?.1.rsplit_once(')')?;
-        let fields: Vec<&str> = rest.split_whitespace().collect();
-        Some(Self {
-            name: name.to_owned(),
-            is_zombie: matches!(*fields.first()?, "Z" | "X"),
-            parent: fields.get(1)?.parse().ok()?,
-            group: fields.get(2)?.parse().ok()?,
-            status: fields.get(49)?.parse().ok()?,
-        })
-    }
 }
 
 fn has_exited(pidfd: &OwnedFd) -> bool {

@@ -156,21 +156,16 @@ fn all_processes() -> io::Result<BTreeMap<u32, Relations>> {
         let Some(pid) = entry?.file_name().to_str().and_then(|name| name.parse().ok()) else {
             continue;
         };
-        // One that cannot be read has ended since the folder was listed.
-        let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
-        all.extend(relations(&stat).map(|relations| (pid, relations)));
+        // It may have exited since the directory was listed.
+        let Ok(stat) = threads::stat(pid) else { continue };
+        let relations = Relations {
+            parent: stat.ppid.cast_unsigned(),
+            group: stat.pgrp.cast_unsigned(),
+            has_ended: threads::is_zombie(&stat),
+        };
+        all.insert(pid, relations);
     }
     Ok(all)
-}
-
-fn relations(stat: &str) -> Option<Relations> {
-    let mut fields = stat.rsplit_once(')')?.1.split_whitespace();
-    let state = fields.next()?;
-    Some(Relations {
-        parent: fields.next()?.parse().ok()?,
-        group: fields.next()?.parse().ok()?,
-        has_ended: matches!(state, "Z" | "X"),
-    })
 }
 
 /// Those of `all` that are inside of the node's namespace or of the group of the first, or descend from one that is, and have not ended.
@@ -200,11 +195,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_process_tells_its_parent_and_its_group() {
-        let told = |stat: &str| relations(stat).map(|of| (of.parent, of.group, of.has_ended));
-        assert_eq!(told("12 (a) b) S 1 7 12 0 -1"), Some((1, 7, false)));
-        assert_eq!(told("12 (a) Z 1 7 12 0 -1"), Some((1, 7, true)));
-        assert_eq!(told(""), None);
+    fn the_parent_and_the_group_of_a_process_are_known() {
+        let own = &all_processes().unwrap()[&std::process::id()];
+        let group = getpgrp().as_raw().cast_unsigned();
+        assert_eq!(
+            (own.parent, own.group, own.has_ended),
+            (std::os::unix::process::parent_id(), group, false)
+        );
     }
 
     #[test]

@@ -8,6 +8,8 @@ use std::thread;
 use std::time::Instant;
 use std::{fs, io};
 
+use procfs::FromRead as _;
+use procfs::process::{LimitValue, Limits, Status};
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
 
 use super::{BEGINNING_MAX, NodeProcess, ProcessError, SIGNAL_PATIENCE, SIGNAL_POLL, State, threads};
@@ -48,24 +50,18 @@ impl Limit {
     }
 
     fn of(pid: u32) -> io::Result<Self> {
-        let status = fs::read_to_string(format!("/proc/{pid}/status"))?;
-        let mapped = status.lines().find_map(|line| line.strip_prefix("VmData:"));
-        let mapped_kb = mapped.and_then(|text| text.trim().strip_suffix(" kB")?.parse::<u64>().ok());
-        let limits = fs::read_to_string(format!("/proc/{pid}/limits"))?;
-        let limits = limits.lines().find_map(|line| line.strip_prefix("Max data size"));
-        let mut limits = limits
-            .unwrap_or_default()
-            .split_whitespace()
-            .map(|limit| match limit {
-                "unlimited" => Some(None),
-                bytes => bytes.parse().ok().map(Some),
-            });
-        let (Some(mapped_kb), Some(Some(limit)), Some(Some(limit_max))) =
-            (mapped_kb, limits.next(), limits.next())
-        else {
-            // A process that has ended, and was not waited for, has no memory.
+        let read = |name| fs::read(format!("/proc/{pid}/{name}"));
+        let status = Status::from_read(String::from_utf8_lossy(&read("status")?).as_bytes());
+        let limits = Limits::from_read(&read("limits")?[..]);
+        let (Ok(Some(mapped_kb)), Ok(limits)) = (status.map(|status| status.vmdata), limits) else {
+            // A zombie has no memory.
             return Err(io::ErrorKind::UnexpectedEof.into());
         };
+        let data = limits.max_data_size;
+        let [limit, limit_max] = [data.soft_limit, data.hard_limit].map(|limit| match limit {
+            LimitValue::Unlimited => None,
+            LimitValue::Value(bytes) => Some(bytes),
+        });
         Ok(Self {
             pid,
             mapped: mapped_kb * 1024,

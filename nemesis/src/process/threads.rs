@@ -1,12 +1,12 @@
-//! The states of a process's threads and the time they used, from `/proc/<pid>/task/<tid>/stat` and
-//! `/proc/<pid>/stat` (proc_pid_stat(5)).
+//! The states of a process's threads and their CPU time, from proc_pid_stat(5).
 
-use std::fs;
-use std::io;
+use std::path::Path;
 use std::time::Duration;
+use std::{fs, io};
 
 use nix::errno::Errno;
-use nix::unistd::{SysconfVar, sysconf};
+use procfs::FromRead as _;
+use procfs::process::Stat;
 
 use super::ThreadStates;
 
@@ -15,13 +15,13 @@ pub(super) fn read(pid: u32) -> io::Result<ThreadStates> {
     count(pid, |_| true)
 }
 
-/// The same without threads in the state `D`. One that has started a process waits there until that has begun (vfork(2)), for ever if it
-/// was stopped before. None of them runs a line of its program once it has got SIGSTOP.
+/// The same without threads in the state `D`. A thread that called vfork(2) stays in it for as long as its child is stopped, and
+/// executes no instruction of its program once it has received SIGSTOP.
 pub(super) fn read_without_waiting(pid: u32) -> io::Result<ThreadStates> {
-    count(pid, |state| state != Some('D'))
+    count(pid, |state| state != 'D')
 }
 
-fn count(pid: u32, counts: impl Fn(Option<char>) -> bool) -> io::Result<ThreadStates> {
+fn count(pid: u32, counts: impl Fn(char) -> bool) -> io::Result<ThreadStates> {
     let mut states = ThreadStates {
         pid,
         threads: 0,
@@ -29,55 +29,60 @@ fn count(pid: u32, counts: impl Fn(Option<char>) -> bool) -> io::Result<ThreadSt
         busy: 0,
     };
     for task in fs::read_dir(format!("/proc/{pid}/task"))? {
-        let stat = match fs::read_to_string(task?.path().join("stat")) {
-            Ok(stat) => stat,
-            // The thread has ended since the folder was listed.
-            Err(error) if is_gone(&error) => continue,
-            Err(error) => return Err(error),
+        let state = match read_stat(&task?.path()) {
+            Ok(stat) if counts(stat.state) => stat.state,
+            Err(error) if !is_gone(&error) => return Err(error),
+            _ => continue,
         };
-        let state = state_letter(&stat);
-        if !counts(state) {
-            continue;
-        }
         states.threads += 1;
         match state {
-            Some('T') => states.stopped += 1,
-            Some('R' | 'D') => states.busy += 1,
+            'T' => states.stopped += 1,
+            'R' | 'D' => states.busy += 1,
             _ => {}
         }
     }
     Ok(states)
 }
 
-/// Whether the first thread of `pid` waits for something: the state `S`.
-pub(super) fn is_waiting(pid: u32) -> bool {
-    fs::read_to_string(format!("/proc/{pid}/stat")).is_ok_and(|stat| state_letter(&stat) == Some('S'))
+/// The status of a process.
+pub(super) fn stat(pid: u32) -> io::Result<Stat> {
+    read_stat(Path::new(&format!("/proc/{pid}")))
 }
 
-/// Whether this says that a process or a thread has ended.
+/// Reads the file itself, so that [`is_gone`] sees the kernel's error.
+fn read_stat(directory: &Path) -> io::Result<Stat> {
+    Stat::from_read(&fs::read(directory.join("stat"))?[..]).map_err(io::Error::other)
+}
+
+/// Whether the process has exited, but was not yet reaped.
+pub(super) fn is_zombie(stat: &Stat) -> bool {
+    matches!(stat.state, 'Z' | 'X')
+}
+
+/// Whether the first thread of `pid` is in an interruptible sleep.
+pub(super) fn is_waiting(pid: u32) -> bool {
+    stat(pid).is_ok_and(|stat| stat.state == 'S')
+}
+
+/// Whether the error means that a process or a thread has exited.
 pub(super) fn is_gone(error: &io::Error) -> bool {
     error.kind() == io::ErrorKind::NotFound || error.raw_os_error() == Some(Errno::ESRCH as i32)
 }
 
-/// The processor's time that all threads of `pid` have used, those that have ended among them: fields 14 and 15.
+/// The CPU time of all threads of `pid`, including those that have exited.
 pub(super) fn cpu_time(pid: u32) -> io::Result<Duration> {
-    let stat = fs::read_to_string(format!("/proc/{pid}/stat"))?;
-    let ticks = cpu_ticks(&stat).ok_or(io::ErrorKind::InvalidData)?;
-    let per_second = sysconf(SysconfVar::CLK_TCK)?.unwrap_or(100).max(1);
-    Ok(Duration::from_secs_f64(ticks as f64 / per_second as f64))
+    let ticks = stat(pid).map(|stat| stat.utime + stat.stime)?;
+    Ok(Duration::from_secs_f64(
+        ticks as f64 / procfs::ticks_per_second() as f64,
+    ))
 }
 
-/// For how many clock ticks a process has run, by the text of its `/proc/PID/stat`.
+/// The CPU time of a process in clock ticks, given the text of its `/proc/PID/stat`.
 #[must_use]
 pub fn cpu_ticks(stat: &str) -> Option<u64> {
-    let mut fields = stat.rsplit_once(')')?.1.split_whitespace().skip(11);
-    let mut ticks = || fields.next()?.parse::<u64>().ok();
-    Some(ticks()? + ticks()?)
-}
-
-/// The third field. The second is the program's name in parentheses, and may hold anything, parentheses too.
-fn state_letter(stat: &str) -> Option<char> {
-    stat.rsplit_once(')')?.1.trim_start().chars().next()
+    Stat::from_read(stat.as_bytes())
+        .ok()
+        .map(|stat| stat.utime + stat.stime)
 }
 
 #[cfg(test)]
@@ -85,12 +90,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_cannot_disguise_the_state() {
-        assert_eq!(state_letter("12 (node) T 1 12 12"), Some('T'));
-        assert_eq!(state_letter("12 (a) R (b) S 1 12"), Some('S'));
-        assert_eq!(state_letter("nonsense"), None);
-        let stat = "7 (a) b) S 1 7 7 0 -1 4 1 2 3 4 50 6 0 0 20 0 4 0";
-        assert_eq!(cpu_ticks(stat), Some(56));
+    fn a_name_with_parentheses_does_not_shift_the_fields() {
+        let stat = format!("7 (a) b) S 1 7 7 0 -1 4 1 2 3 4 50 6{}", " 0".repeat(37));
+        assert_eq!(cpu_ticks(&stat), Some(56));
         assert_eq!(cpu_ticks("7 (a) S 1"), None);
     }
 

@@ -7,6 +7,8 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use nix::sys::resource::{Resource, getrlimit};
+use procfs::process::Process;
+use procfs::{Current as _, Meminfo};
 use splitbrain_checker::history::{Problem, ReadError};
 
 use crate::store::limits;
@@ -20,7 +22,6 @@ const LOOK_BYTES: usize = 1 << 20;
 const LEFT_MIN: u64 = 32 << 20;
 /// How long a measurement of the available memory is reused.
 const FRESH_FOR: Duration = Duration::from_millis(100);
-const PAGE_BYTES: u64 = 4096;
 
 /// The last measurement of the available memory. One takes as long as checking several small files.
 static LATEST: Mutex<Option<(Instant, u64)>> = Mutex::new(None);
@@ -103,11 +104,10 @@ struct Held {
 
 impl Held {
     fn now() -> Option<Self> {
-        let text = fs::read_to_string("/proc/self/statm").ok()?;
-        let mut pages = text.split(' ').map(|pages| pages.parse::<u64>().ok());
+        let pages = Process::myself().ok()?.statm().ok()?;
         Some(Self {
-            addresses: pages.next()?? * PAGE_BYTES,
-            resident: pages.next()?? * PAGE_BYTES,
+            addresses: pages.size * procfs::page_size(),
+            resident: pages.resident * procfs::page_size(),
         })
     }
 }
@@ -128,15 +128,14 @@ fn left(held: &Held) -> u64 {
 }
 
 fn of_machine() -> Option<u64> {
-    let text = fs::read_to_string("/proc/meminfo").ok()?;
-    let available = field(&text, "MemAvailable:")? + field(&text, "SwapFree:").unwrap_or(0);
-    Some(available * 1024)
+    let memory = Meminfo::current().ok()?;
+    Some(memory.mem_available? + memory.swap_free)
 }
 
 /// Of a control group of version 2. What it keeps of files can be given up.
 fn of_group() -> Option<u64> {
-    let groups = fs::read_to_string("/proc/self/cgroup").ok()?;
-    let group = groups.lines().find_map(|line| line.strip_prefix("0::"))?;
+    let groups = Process::myself().ok()?.cgroups().ok()?;
+    let group = groups.into_iter().find(|group| group.hierarchy == 0)?.pathname;
     let read = |name: &str| fs::read_to_string(format!("/sys/fs/cgroup{group}/{name}")).ok();
     let max: u64 = read("memory.max")?.trim().parse().ok()?;
     let current: u64 = read("memory.current")?.trim().parse().ok()?;

@@ -7,6 +7,7 @@ use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use procfs::process::Process;
 use splitbrain_nemesis::process::{NodeState, Nodes};
 
 /// The greatest share of its time, in percent, that a node's threads may have waited for a processor.
@@ -110,14 +111,14 @@ fn running(nodes: &dyn Nodes) -> Vec<(String, u32)> {
 /// keeps no such account writes zeros.
 fn waited(pid: u32) -> io::Result<Duration> {
     let (mut ran_ns, mut waited_ns) = (0, 0);
-    for task in fs::read_dir(format!("/proc/{pid}/task"))? {
-        // A thread that has ended since the folder was listed waits for nothing.
-        let Ok(text) = fs::read_to_string(task?.path().join("schedstat")) else {
-            continue;
-        };
-        let mut numbers = text.split_whitespace().map_while(|text| text.parse::<u64>().ok());
-        ran_ns += numbers.next().unwrap_or(0);
-        waited_ns += numbers.next().unwrap_or(0);
+    let tasks = Process::new(pid.cast_signed()).and_then(|process| process.tasks());
+    // A thread may have exited since the directory was listed.
+    for times in tasks
+        .map_err(io::Error::other)?
+        .flat_map(|task| task?.schedstat())
+    {
+        ran_ns += times.sum_exec_runtime;
+        waited_ns += times.run_delay;
     }
     match ran_ns {
         0 => Err(io::ErrorKind::Unsupported.into()),

@@ -1,13 +1,13 @@
 //! Runs side by side, as many as the machine bears.
 
-use std::fs;
 use std::io;
 use std::process::Output;
 use std::thread::available_parallelism;
 use std::time::{Duration, Instant};
 
+use procfs::process::Process;
+use procfs::{Current as _, CurrentSI as _, KernelStats, Meminfo};
 use rustix::process::{Pid, getpriority_process, setpriority_process};
-use splitbrain_nemesis::process::cpu_ticks;
 use tokio::process::Command;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -167,23 +167,19 @@ struct Processors {
 impl Processors {
     /// Other work of low priority is not idle: where the kernel schedules by sessions, it gives way to no node.
     fn now(simulators: &[u32]) -> Option<Self> {
-        let mut now = Self::parse(&fs::read_to_string("/proc/stat").ok()?)?;
-        let ticks = |pid| cpu_ticks(&fs::read_to_string(format!("/proc/{pid}/stat")).ok()?);
-        now.idle += simulators.iter().filter_map(ticks).sum::<u64>();
-        Some(now)
-    }
-
-    fn parse(stat: &str) -> Option<Self> {
-        let line = stat.lines().find_map(|line| line.strip_prefix("cpu "))?;
-        // user, nice, system, idle, iowait, irq, softirq, steal; what comes after is part of these.
-        let ticks: Vec<u64> = line
-            .split_whitespace()
-            .take(8)
-            .map_while(|word| word.parse().ok())
-            .collect();
+        let cpu = KernelStats::current().ok()?.total;
+        let idle = cpu.idle + cpu.iowait.unwrap_or(0);
+        // Guest time is part of user time.
+        let busy = cpu.user
+            + cpu.nice
+            + cpu.system
+            + [cpu.irq, cpu.softirq, cpu.steal].iter().flatten().sum::<u64>();
+        let stats = simulators
+            .iter()
+            .flat_map(|pid| Process::new(pid.cast_signed())?.stat());
         Some(Self {
-            idle: ticks.get(3)? + ticks.get(4)?,
-            all: ticks.iter().sum(),
+            idle: idle + stats.map(|stat| stat.utime + stat.stime).sum::<u64>(),
+            all: idle + busy,
         })
     }
 
@@ -195,9 +191,7 @@ impl Processors {
 }
 
 fn memory_kb() -> Option<u64> {
-    let text = fs::read_to_string("/proc/meminfo").ok()?;
-    let line = text.lines().find_map(|line| line.strip_prefix("MemAvailable:"))?;
-    line.split_whitespace().next()?.parse().ok()
+    Some(Meminfo::current().ok()?.mem_available? / 1024)
 }
 
 #[cfg(test)]
@@ -206,10 +200,11 @@ mod tests {
 
     #[test]
     fn idle_is_what_processors_did_not_use() {
-        let before = Processors::parse("cpu  100 10 50 790 50 0 0 0 0 0\ncpu0 1 2 3\n").unwrap();
-        let after = Processors::parse("cpu  160 15 70 795 60 0 0 0 0 0\n").unwrap();
+        let (before, after) = (
+            Processors { idle: 840, all: 1000 },
+            Processors { idle: 855, all: 1100 },
+        );
         assert_eq!(after.idle_since(before), 0.15);
-        assert_eq!(Processors::parse("cpu0 1 2 3 4 5"), None);
         assert!(Processors::now(&[std::process::id()]).is_some() && memory_kb().is_some());
     }
 
