@@ -1,8 +1,8 @@
-//! A stable sort by integer keys that is compiled once.
+//! A stable sort by integer keys, for the operations of a history.
 //!
-//! The standard library compiles its sort, about 6 kB of heavily inlined code, for each element type and closure. With
-//! a hundred call sites that was a quarter of this crate's build time. [`SortByInts::sort_by_ints`] instead packs each
-//! key and its position into one integer, sorts those, and permutes the elements.
+//! [`SortByInts::sort_by_ints`] packs each key and its position into one integer, sorts those, and permutes the
+//! elements. It reads each key once, and takes linear time if the keys are nearly sorted, as timestamps are. On large
+//! histories it is therefore faster than `sort_by_key`; `cargo bench -p splitbrain-checker --bench sort` compares them.
 
 use std::cmp::Reverse;
 
