@@ -3,15 +3,40 @@
 /// Servers start slowly on a busy machine, so these tests run alone.
 mod exclusive {
     use crate::docs::blocks;
-    use crate::support::{Workspace, assert_contains};
+    use crate::support::{Workspace, assert_contains, concurrently};
 
-    /// A pass needs ten successful operations of each kind, which the default rates do not reach in a few seconds.
-    const LOAD: &str = "--rate 150 --mix read=1,write=1,cas=1 --time-limit 5s --seed 1";
+    /// Each system, and the node to kill. Asynchronous replication may lose writes when the leader is killed.
+    const CATALOG: [(&str, &str); 8] = [
+        ("rabbitmq", "n3"),
+        ("patroni", "follower"),
+        ("mongodb", "follower"),
+        ("seaweedfs", "follower"),
+        // It is not linearizable under faults; see the findings in docs/systems/catalog.md.
+        ("minio --claim legal", "n4"),
+        ("consul --option raft_multiplier=1", "follower"),
+        ("valkey-cluster", "n6"),
+        ("valkey-sentinel", "n3"),
+    ];
 
-    /// Checks every workload with `doctor`, and then asserts that a short run without faults passes.
-    fn works(workspace: &Workspace, system: &str) {
-        workspace.expect(&format!("doctor {system}"), 0);
-        workspace.expect(&format!("run {system} {LOAD}"), 0);
+    #[test]
+    #[ignore = "needs conda-forge and PyPI; run make test-systems"]
+    fn every_catalog_system_survives_the_crash_of_a_replica() {
+        let listed = splitbrain_systems::CATALOG.len();
+        assert_eq!(CATALOG.len(), listed, "add the new system to this test");
+        concurrently(2, &CATALOG, |(system, target)| {
+            let workspace = Workspace::with_faults(&["kill one 1s 2s"]);
+            let trigger = format!("at = {{ event = 'now', target = '{target}' }}");
+            workspace.write("faults.toml", &(workspace.read("faults.toml") + &trigger));
+            let mix = if *system == "rabbitmq" {
+                ""
+            } else {
+                "--mix read=1,write=1,cas=1"
+            };
+            let options = "--schedule faults.toml --rate 100 --time-limit 6s --seed 1";
+            workspace.expect(&format!("run {system} {options} {mix}"), 0);
+            let results = workspace.results();
+            assert!(results.nodes.len() > 2 && results.faults.len() == 1, "{system}");
+        });
     }
 
     #[test]
@@ -51,34 +76,15 @@ mod exclusive {
     }
 
     #[test]
-    #[ignore = "needs conda-forge; run make test-systems"]
-    fn mongodb_works() {
-        works(&Workspace::new(), "mongodb --nodes 1");
-    }
-
-    #[test]
     #[ignore = "needs conda-forge and PyPI; run make test-systems"]
-    fn patroni_serves_every_workload() {
-        Workspace::new().expect("doctor patroni", 0);
-    }
-
-    #[test]
-    #[ignore = "needs conda-forge; run make test-systems"]
-    fn s3_works_with_minio_and_seaweedfs() {
-        works(&Workspace::new(), "minio");
-        Workspace::new().expect("doctor seaweedfs", 0);
-    }
-
-    #[test]
-    #[ignore = "needs conda-forge; run make test-systems"]
-    fn rabbitmq_passes() {
-        Workspace::new().expect("run rabbitmq --nodes 1 --time-limit 3s", 0);
-    }
-
-    #[test]
-    #[ignore = "needs conda-forge; run make test-systems"]
-    fn consul_passes() {
-        Workspace::new().expect(&format!("run consul --option raft_multiplier=1 {LOAD}"), 0);
+    fn the_drivers_serve_every_workload() {
+        concurrently(
+            2,
+            &["patroni", "seaweedfs", "mongodb --nodes 1", "minio"],
+            |system| {
+                Workspace::new().expect(&format!("doctor {system}"), 0);
+            },
+        );
     }
 
     #[test]

@@ -5,6 +5,7 @@ mod catalog;
 mod cluster_claims;
 mod compare;
 mod containers;
+mod controls;
 mod counterexamples;
 mod coverage;
 mod deploy;

@@ -6,6 +6,7 @@ use std::fs;
 use std::io::{Read as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
+use std::sync::Mutex;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -99,6 +100,17 @@ pub fn schedule(faults: &[&str]) -> String {
         )
     };
     "wait-for-load = true\n".to_owned() + &faults.iter().map(table).collect::<String>()
+}
+
+/// Calls `test` for each item, on this many threads.
+pub fn concurrently<T: Sync>(threads: usize, items: &[T], test: impl Fn(&T) + Sync) {
+    let queue = Mutex::new(items.iter());
+    let next = || queue.lock().unwrap().next();
+    thread::scope(|scope| {
+        for _ in 0..threads {
+            scope.spawn(|| std::iter::from_fn(next).for_each(&test));
+        }
+    });
 }
 
 /// A temporary working directory for commands. Runs are stored in its `store`.
