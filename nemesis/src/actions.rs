@@ -5,7 +5,7 @@ use std::sync::mpsc::Receiver;
 use crate::node::Node;
 use crate::schedule::Selector;
 
-/// How the evidence of an action begins if the system rejected it.
+/// The prefix of an action's evidence if the system rejected the action.
 pub const REJECTED: &str = "the system rejected it";
 
 /// The response of the system, or why it rejected the action.
@@ -19,6 +19,6 @@ pub trait Actions: Sync {
     /// Starts an action for `node`. The response must arrive within a time limit.
     fn start(&self, name: &str, node: Node) -> Receiver<Response>;
 
-    /// Starts to revert it, if it needs that.
+    /// Starts reverting an action. Returns `None` if the action needs no revert.
     fn revert(&self, name: &str, node: Node) -> Option<Receiver<Response>>;
 }

@@ -1,4 +1,4 @@
-//! What faults need of the host beyond a sandbox, tried and not guessed.
+//! The host features that faults need in addition to a sandbox. Each is detected by trying it.
 
 use std::net::Ipv4Addr;
 
@@ -9,27 +9,27 @@ use crate::network::address;
 use crate::node::Node;
 use crate::shaper::{self, Shaper};
 
-/// Something that a host may lack.
+/// A host feature that some faults need.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Facility {
     /// Dropping all packets from a source, and counting them.
     Cuts,
-    /// Dropping a share of them.
+    /// Dropping a fraction of the packets.
     Losses,
-    /// Answering them with a reset.
+    /// Rejecting packets with a TCP reset.
     Resets,
     /// Holding packets in a queue that a program reads.
     Queues,
-    /// Limiting how much leaves in a time.
+    /// Limiting bandwidth.
     Rates,
-    /// Disks that fail: file systems of the run's own.
+    /// Mounting the FUSE file systems that disk faults use.
     Disks,
 }
 
-/// Why a host lacks something.
+/// Why a facility is unavailable.
 #[derive(Debug, thiserror::Error)]
 pub enum Lack {
-    /// Packets cannot be dropped, or not counted.
+    /// Packets cannot be dropped or counted.
     #[error(transparent)]
     Firewall(#[from] FirewallError),
     /// File systems cannot be mounted.
@@ -38,7 +38,7 @@ pub enum Lack {
 }
 
 impl Lack {
-    /// The one line that mends it, where there is one.
+    /// A one-line fix, if there is one.
     #[must_use]
     pub fn mend(&self) -> Option<&'static str> {
         match self {
@@ -59,7 +59,7 @@ impl Facility {
         Self::Disks,
     ];
 
-    /// What is shown to work where it does.
+    /// A sentence that describes what a successful probe verified.
     #[must_use]
     pub fn shown(self) -> &'static str {
         match self {
@@ -72,7 +72,7 @@ impl Facility {
         }
     }
 
-    /// Does once, in the network namespace of the caller, what the faults do in a node's.
+    /// Tries the facility once in the caller's network namespace, as a fault would in a node's.
     ///
     /// # Errors
     /// If it does not work here.
@@ -99,9 +99,9 @@ impl Facility {
         Ok(())
     }
 
-    /// Reads back a complaint of [`try_out`](Self::try_out)'s, from a process in a sandbox.
+    /// Reconstructs the error that [`try_out`](Self::try_out) printed in a sandboxed process.
     pub(crate) fn lack(self, complaint: String) -> Lack {
-        // A tool that is not there is so outside of the sandbox too, and has a mend of its own.
+        // A missing tool is also missing outside the sandbox, and has a specific fix.
         let found = match self {
             Self::Disks => return disk::lack(&complaint).into(),
             Self::Rates => Firewall::find().and_then(|_| Shaper::find().map(|_| ())),

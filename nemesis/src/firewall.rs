@@ -1,11 +1,10 @@
-//! The firewall of a node's namespace: chains of our own, and what they do to packets from or to some peers.
+//! The iptables chains that drop, reject, queue or classify packets in a node's namespace.
 //!
-//! Each kind of fault has a chain of its own, so that they overlap without knowing of each other. A chain and the
-//! jump to it exist only while it is in force. Each change is one transaction of
-//! `iptables-restore`, which takes effect as a whole or not at all.
+//! Each fault type has its own chain, so that faults can overlap independently. A chain and the jump to it exist only
+//! while the fault is active. Each change is one atomic `iptables-restore` transaction.
 //!
-//! A chain lets the probes by which other faults are proven pass ([`Channel`]): a partition is still
-//! seen to cut exactly what it should while packets are lost as well, and the other way round.
+//! A chain passes the probes of other faults ([`Channel`]), so that a partition can be confirmed during packet loss,
+//! and vice versa.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -16,27 +15,27 @@ use std::process::{Command, Output, Stdio};
 
 use crate::network::{Channel, Namespace};
 
-/// With what the names of all our chains begin.
+/// The prefix of the names of the fault chains.
 const PREFIX: &str = "SPLITBRAIN";
 /// The chain that only counts packets. It lacks the prefix, because it outlasts the faults.
 const METER: &str = "METER";
 
-/// What is done to some packets. Each is a chain of its own.
+/// An action on the packets from or to some peers. Each has its own chain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Treatment {
-    /// All that come from some addresses are dropped: a partition.
+    /// Drops all packets from the peers, for a partition.
     Drop,
-    /// So many percent of them are, each by a draw of its own.
+    /// Drops each packet from the peers with this probability, in percent.
     DropShare(u8),
-    /// All are dropped, as by [`Treatment::Drop`]: a cut.
+    /// Like [`Treatment::Drop`], in a separate chain for the `cut` fault.
     Sever,
-    /// Those of TCP are answered by a reset, all others dropped.
+    /// Rejects TCP packets with a reset, and drops all others.
     Reset,
-    /// All that come from some addresses, or go there, are dropped.
+    /// Drops all packets from and to the peers.
     SeverBothWays,
-    /// All that come from some addresses are handed to the queue of this number, or pass while nobody reads it.
+    /// Sends packets from the peers to the queue with this number. They pass if the queue has no reader.
     Queue(u16),
-    /// All that go to some addresses leave by this class of the link's queueing discipline, as `1:4`.
+    /// Assigns packets to the peers to this class of the link's queueing discipline, such as `1:4`.
     Classify(&'static str),
 }
 
@@ -54,8 +53,8 @@ impl Treatment {
         format!("{PREFIX}-{name}")
     }
 
-    /// A packet that comes back from a queue goes on after its table, not after its rule. So what queues packets
-    /// stands in a table of its own, before that which drops them.
+    /// A packet that returns from a queue skips the rest of its table. Queueing rules are therefore in a separate
+    /// table, which precedes the one that drops packets.
     fn table(self) -> &'static str {
         match self {
             Self::Queue(_) | Self::Classify(_) => "mangle",
@@ -63,7 +62,7 @@ impl Treatment {
         }
     }
 
-    /// The chains of the kernel from which ours is called.
+    /// The built-in chains that jump to this one.
     fn hooks(self) -> &'static [&'static str] {
         match self {
             Self::SeverBothWays => &["INPUT", "OUTPUT"],
@@ -72,7 +71,7 @@ impl Treatment {
         }
     }
 
-    /// The probes that this is seen by; the others pass. What reads a queue tells them apart itself.
+    /// The probe channels that it applies to; all others pass. The reader of a queue distinguishes its channels itself.
     fn channels(self) -> &'static [Channel] {
         match self {
             Self::Drop => &[Channel::Ways],
@@ -99,14 +98,14 @@ impl Treatment {
                 let draw = format!("-m statistic --mode random --probability {probability}");
                 vec![from.clone(), format!("{from} {draw} -j DROP")]
             }
-            // The answers of the other side are resets too, and must come through.
+            // The resets from the other side must pass.
             Self::Reset => vec![
                 format!("{from} -p tcp --tcp-flags RST RST -j RETURN"),
                 format!("{from} -p tcp -j REJECT --reject-with tcp-reset"),
                 format!("{from} -j DROP"),
             ],
             Self::SeverBothWays => vec![format!("{from} -j DROP"), format!("{to} -j DROP")],
-            // Copies of packets are put in by the loopback interface, and must not be queued again.
+            // Duplicates are injected through the loopback interface, and must not be queued again.
             Self::Queue(number) => {
                 vec![format!(
                     "{from} ! -i lo -j NFQUEUE --queue-num {number} --queue-bypass"
@@ -117,53 +116,53 @@ impl Treatment {
     }
 }
 
-/// Packets from one peer, or to it.
+/// The packet counters for one peer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Count {
-    /// Those that came. Counted only where a share is dropped.
+    /// The packets received. Only `DropShare` counts them.
     pub seen: u64,
-    /// Those from the peer that were dropped, or answered by a reset.
+    /// The packets from the peer that were dropped or reset.
     pub dropped: u64,
-    /// Those to the peer that were dropped.
+    /// The packets to the peer that were dropped.
     pub dropped_to: u64,
 }
 
-/// Why packets could not be dropped, or the drops not counted.
+/// Why packet filtering, queueing or rate limiting failed.
 #[derive(Debug, thiserror::Error)]
 pub enum FirewallError {
-    /// iptables is not installed.
+    /// This program is not installed.
     #[error("{0} was not found in PATH, /usr/sbin or /sbin")]
     Missing(&'static str),
-    /// iptables is there, but does not work here.
+    /// iptables is installed, but does not work on this host.
     #[error("iptables does not work on this machine: {0}")]
     Unusable(String),
-    /// Packets cannot be queued for a program here.
+    /// The host does not support packet queues.
     #[error("packets cannot be queued on this machine (NFQUEUE): {0}")]
     NoQueue(String),
-    /// What leaves cannot be limited here.
+    /// The host does not support rate limiting.
     #[error("tc cannot rate-limit links on this machine (htb, tbf): {0}")]
     NoRate(String),
-    /// It could not be run.
+    /// A program could not be executed.
     #[error("running {program} failed")]
     Run {
         /// The program.
         program: String,
-        /// How it failed.
+        /// The cause.
         #[source]
         source: io::Error,
     },
-    /// It refused.
+    /// A program exited with an error.
     #[error("{program} failed: {complaint}")]
     Refused {
         /// The program.
         program: String,
-        /// What it said.
+        /// The first line of its error output.
         complaint: String,
     },
 }
 
 impl FirewallError {
-    /// The one line that mends it, where there is one.
+    /// A one-line fix, if there is one.
     #[must_use]
     pub fn mend(&self) -> Option<&'static str> {
         match self {
@@ -177,7 +176,7 @@ impl FirewallError {
     }
 }
 
-/// The tools, found once.
+/// The iptables programs, with the operations that faults need.
 #[derive(Clone, Debug)]
 pub struct Firewall {
     restore: PathBuf,
@@ -185,7 +184,8 @@ pub struct Firewall {
 }
 
 impl Firewall {
-    /// Looks for iptables in `PATH`, and in the folders of system tools, which an ordinary user's often lacks.
+    /// Searches for iptables in `PATH` and in the `sbin` directories, which are often not in an unprivileged user's
+    /// `PATH`.
     ///
     /// # Errors
     /// If it is not installed.
@@ -196,11 +196,11 @@ impl Firewall {
         })
     }
 
-    /// Treats what comes from `peers`, or goes there, with counters that start at 0. There must be no such treatment
-    /// yet, be it of another share. `None` is the caller's own namespace.
+    /// Applies a treatment to the traffic of `peers`, with counters that start at 0. No treatment of the same type may
+    /// be active, even with another percentage. A `namespace` of `None` is the caller's.
     ///
     /// # Errors
-    /// If iptables fails; nothing is treated then.
+    /// If iptables fails. Nothing is changed then.
     pub fn add(
         &self,
         namespace: Option<&Namespace>,
@@ -224,7 +224,7 @@ impl Firewall {
     /// Removes the chain and the jumps to it.
     ///
     /// # Errors
-    /// If iptables fails, as it does where there is no such treatment.
+    /// If iptables fails, for example because the treatment is not active.
     pub fn remove(&self, namespace: Option<&Namespace>, treatment: Treatment) -> Result<(), FirewallError> {
         let chain = treatment.chain();
         let mut rules = String::new();
@@ -235,7 +235,7 @@ impl Firewall {
         self.transact(namespace, treatment.table(), &rules)
     }
 
-    /// How many packets came and were dropped, by peer, since the treatment was added.
+    /// The packet counters of each peer, since the treatment was added.
     ///
     /// # Errors
     /// If iptables fails.
@@ -269,7 +269,7 @@ impl Firewall {
         Ok(counts.values().map(|count| count.seen).sum())
     }
 
-    /// Whether any chain of ours is there, in any table, or anything that refers to one.
+    /// Whether any table has a fault chain or a reference to one.
     ///
     /// # Errors
     /// If iptables fails.
@@ -286,13 +286,13 @@ impl Firewall {
 
     fn transact(&self, namespace: Option<&Namespace>, table: &str, rules: &str) -> Result<(), FirewallError> {
         let mut command = Command::new(&self.restore);
-        // The legacy variant takes a lock, for which the namespaces of one world compete.
+        // The legacy backend takes a lock that all namespaces of the sandbox share.
         command.args(["--noflush", "--wait", "5"]);
         run(namespace, command, &format!("*{table}\n{rules}COMMIT\n")).map(|_| ())
     }
 }
 
-/// What the probes of other faults look like: their datagrams, and the connections by which resets are seen.
+/// The matches for other faults' probes: their datagrams, and the connections that confirm resets.
 fn passes(treatment: Treatment) -> impl Iterator<Item = String> {
     let others = Channel::ALL.into_iter();
     let others = others.filter(move |channel| !treatment.channels().contains(channel));
@@ -306,7 +306,7 @@ fn passes(treatment: Treatment) -> impl Iterator<Item = String> {
     })
 }
 
-/// Runs a tool of the system to its end, with this input.
+/// Runs a system program to completion, with this input.
 pub(crate) fn run(
     namespace: Option<&Namespace>,
     command: Command,
@@ -314,8 +314,8 @@ pub(crate) fn run(
 ) -> Result<Output, FirewallError> {
     let program = command.get_program().to_string_lossy().into_owned();
     let work = || run_with_input(command, input);
-    // Started by a thread in the namespace, and not by a copy of this process that goes there: to copy one that holds the disks
-    // of all nodes in its memory takes a second.
+    // Spawn it from a thread in the namespace instead of forking. A fork of this process, which holds all disks in
+    // memory, takes a second.
     let output = match namespace {
         Some(namespace) => namespace.run(work),
         None => work(),
@@ -343,7 +343,8 @@ fn run_with_input(mut command: Command, input: &str) -> io::Result<Output> {
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()?;
-    // The input is far smaller than a pipe, so this cannot block; a program that does not read it says why itself.
+    // The input is much smaller than a pipe buffer, so this cannot block. A program that does not read it reports its
+    // own error.
     let written = child
         .stdin
         .take()
@@ -355,7 +356,8 @@ fn run_with_input(mut command: Command, input: &str) -> io::Result<Output> {
     }
 }
 
-/// Looks for a tool in `PATH`, and in the folders of system tools, which an ordinary user's often lacks.
+/// Searches for a program in `PATH` and in the `sbin` directories, which are often not in an unprivileged user's
+/// `PATH`.
 ///
 /// # Errors
 /// If it is not installed.
@@ -393,7 +395,7 @@ fn parse_counters(saved: &str, chain: &str) -> BTreeMap<Ipv4Addr, Count> {
     counts
 }
 
-/// The peer, whether it is the source, the packets, and what comes after.
+/// Returns the peer, whether it is the source, the packet count, and the rest of the rule.
 fn parse_counter<'a>(line: &'a str, chain: &str) -> Option<(Ipv4Addr, bool, u64, &'a str)> {
     let (counters, rule) = line.strip_prefix('[')?.split_once("] ")?;
     let rule = rule.strip_prefix("-A ")?.strip_prefix(chain)?;

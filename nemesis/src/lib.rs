@@ -1,27 +1,46 @@
-//! A private network of namespaces for the processes of one run, and faults that prove they bit.
+//! Fault injection for processes in Linux namespaces, with evidence that each fault took effect.
 //!
-//! | module | what it is |
+//! The crate gives the nodes of a cluster a private network and disks, and then injects, confirms and heals the faults
+//! of a schedule. To add a fault type, implement [`faults::Fault`].
+//!
+//! | Module | Purpose |
 //! |---|---|
-//! | [`sandbox`] | a process tree of its own, from which nothing leaks, and what the host allows of it |
-//! | [`network`] | a bridge and a network namespace for each node, probes between them, and an ear for what passes |
-//! | [`process`] | the nodes' processes: start, kill, pause, resume, and how one died |
-//! | [`disk`] | a file system that loses what was not synced, fills up and fails |
-//! | [`facility`] | what faults need of the host beyond a sandbox |
-//! | [`firewall`] | dropping packets in a namespace, and counting them |
-//! | [`impair`] | holding packets back, copying and damaging them |
-//! | [`grudge`] | who drops packets from whom: the shapes of partitions |
-//! | [`membership`] | who belongs to the cluster, where that may change |
-//! | [`actions`] | administrative actions, which the caller performs |
-//! | [`events`] | file operations, messages and other events that triggers wait for |
-//! | [`schedule`] | which fault strikes when, drawn from a seed |
-//! | [`faults`] | each fault with its evidence |
-//! | [`conductor`] | carries out a schedule and heals |
+//! | [`sandbox`] | Namespaces that contain a run, so that no process or mount outlives it |
+//! | [`network`] | A bridge, a network namespace per node, probes and packet capture |
+//! | [`process`] | Starting, killing, pausing and resuming nodes, and detecting crashes |
+//! | [`disk`] | A file system that can lose unsynced data, fill up and fail |
+//! | [`facility`] | The host features that faults need in addition to a sandbox |
+//! | [`firewall`] | Dropping and counting packets in a namespace |
+//! | [`impair`] | Delaying, reordering, duplicating and corrupting packets |
+//! | [`grudge`] | The shapes of network partitions |
+//! | [`membership`] | The interface for membership changes |
+//! | [`actions`] | Administrative actions, which the caller performs |
+//! | [`events`] | File operations, messages and other events that triggers wait for |
+//! | [`schedule`] | Fault schedules, and their generation from a seed |
+//! | [`faults`] | The faults and their evidence |
+//! | [`conductor`] | Executing a schedule, and healing every fault |
 //!
-//! The order of use is the order of the table: `sandbox::enter` first thing in `main`, then a network, processes in
-//! it, and a schedule that is conducted while something else loads the nodes.
+//! A program calls `sandbox::enter` at the start of `main`. It then creates a network, starts processes in it, and
+//! executes a schedule while its clients apply load.
 //!
-//! This crate deliberately knows nothing of histories, protocols or reports: what a node is, who leads, who belongs to
-//! the cluster, and what the time is, it is told by its caller.
+//! The crate is independent of histories, protocols and reports. The caller supplies the node commands, the current
+//! leaders, the membership and the clock.
+//!
+//! # Example
+//!
+//! Generating a schedule needs no sandbox. This one is for 30 s of load on five nodes:
+//!
+//! ```
+//! use splitbrain_nemesis::schedule::{FaultKind, Intervals, Schedule};
+//!
+//! let kinds = [FaultKind::Partition, FaultKind::Kill];
+//! let schedule = Schedule::generate(1, &kinds, 30_000, &Intervals::for_time_limit(30_000), 5)?;
+//! assert_eq!(schedule.kinds(), kinds);
+//! for fault in &schedule.events {
+//!     println!("{} ms to {} ms: {}", fault.start_ms, fault.stop_ms, fault.variant);
+//! }
+//! # Ok::<(), splitbrain_nemesis::schedule::ScheduleError>(())
+//! ```
 
 pub mod actions;
 pub mod conductor;

@@ -1,42 +1,42 @@
-//! Who belongs to the cluster, as far as that may change while it runs. This crate knows no protocol: somebody else asks
-//! the cluster, and tells what it says.
+//! The interface for membership changes. This crate knows no protocol, so the caller queries and reconfigures the
+//! cluster.
 
 use crate::node::Node;
 
-/// What the cluster said last of its members, among those nodes that can come and go.
+/// The membership that the cluster last reported, among the nodes that can join and leave.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MembersInForce {
-    /// The members, ascending.
+    /// The members, in ascending order.
     pub members: Vec<Node>,
-    /// Where in its order of things they became so: greater for every later change.
+    /// The version at which this membership took effect. It increases with every change.
     pub since: u64,
-    /// Which node said that this is decided; none before any did, and these are the members that it was started with.
+    /// The node that reported it as committed. `None` for the initial membership, before any report.
     pub said_by: Option<Node>,
 }
 
-/// Knows the members, and lets them change. No call blocks.
+/// Reports and changes the membership of a cluster. No method blocks.
 pub trait Membership: Sync {
-    /// The nodes that can come and go, whether or not they are members just now; none, where members never change.
+    /// The nodes that can join and leave, whether or not they are members now. It is empty if the membership is fixed.
     fn can_change(&self) -> Vec<Node>;
 
-    /// Who of them were members when the cluster was started.
+    /// Those of them that were members when the cluster started.
     fn at_first(&self) -> Vec<Node>;
 
-    /// Who of them are members: the latest change that some node knows to be decided.
+    /// Those of them that are members, according to the latest change that any node knows to be committed.
     fn in_force(&self) -> MembersInForce;
 
-    /// Sees to it that these of them become the members: asks whoever leads, for as long as it takes, or until others are
-    /// wanted.
+    /// Requests these of them as the members. The request is retried at the current leader until it succeeds or another
+    /// replaces it.
     fn want(&self, members: &[Node]);
 
-    /// Whether whoever leads has the members that are wanted, for good, and knows of no other change.
+    /// Whether the leader has committed the requested membership, and knows of no pending change.
     fn has_what_is_wanted(&self) -> bool;
 
-    /// Who has a vote just now, if that may change.
+    /// The current voters, or `None` if they cannot change.
     fn voters(&self) -> Option<Vec<Node>>;
 }
 
-/// Members that never change.
+/// The membership of a cluster that cannot be reconfigured.
 #[derive(Clone, Copy, Debug)]
 pub struct FixedMembers;
 

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::rng;
 
-/// A node, numbered from 1; written `n1`, in data as well.
+/// A node, numbered from 1. It is displayed and serialized as `n1`, `n2` and so on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Node(pub u16);
@@ -17,7 +17,7 @@ pub struct Node(pub u16);
 /// The number in the displayed name of the first node.
 static FIRST: AtomicU16 = AtomicU16::new(1);
 
-/// Text that names no node.
+/// The error for text that is not a node name.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("`{0}` is not a node name: expected n{1}, n{next}, ...", next = .1 + 1)]
 pub struct NodeNameError(String, u16);
@@ -38,7 +38,7 @@ impl Node {
     /// The node of this name if the names begin at `first`.
     ///
     /// # Errors
-    /// If there can be none.
+    /// If `text` is not a valid node name.
     pub fn named(text: &str, first: u16) -> Result<Self, NodeNameError> {
         let number = text
             .strip_prefix('n')
@@ -55,7 +55,7 @@ impl Node {
         (1..=count).map(Self).collect()
     }
 
-    /// The node's place in a list of all nodes.
+    /// The node's zero-based index in a list of all nodes.
     #[must_use]
     pub fn index(self) -> usize {
         usize::from(self.0) - 1
@@ -96,27 +96,27 @@ pub fn names(nodes: &[Node]) -> String {
     nodes.iter().map(Node::to_string).collect::<Vec<_>>().join(", ")
 }
 
-/// The least number of nodes that is more than half of `count`.
+/// The smallest number of nodes that is more than half of `count`.
 #[must_use]
 pub fn majority(count: usize) -> usize {
     count / 2 + 1
 }
 
-/// How the nodes that a fault strikes are chosen, at the moment it strikes.
+/// How the targets of a fault are chosen when it is injected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum NodeSet {
     /// One node at random.
     One,
-    /// As many as a cluster survives: one less than half, rounded up.
+    /// The largest minority, whose loss a cluster tolerates.
     Minority,
-    /// As few as a cluster does not survive.
+    /// The smallest majority.
     Majority,
-    /// Those that lead just then; one at random where none is known to.
+    /// The current leaders, or one random node if no leader is known.
     Primaries,
-    /// All of them.
+    /// All nodes.
     All,
-    /// Those that the schedule names.
+    /// The nodes that the schedule names.
     Named,
 }
 
@@ -153,7 +153,7 @@ impl NodeSet {
         }
     }
 
-    /// How many of `count` nodes it takes by itself; of the primaries there is mostly one.
+    /// The size of the set in a cluster of `count` nodes. `Primaries` counts as one.
     #[must_use]
     pub fn size(self, count: usize) -> usize {
         match self {
@@ -165,8 +165,8 @@ impl NodeSet {
         }
     }
 
-    /// Chooses among the `candidates` (those that can be struck) of a cluster of `count` nodes, in ascending
-    /// order. Where too few can be struck, all of them are.
+    /// Chooses among the `candidates` in a cluster of `count` nodes, and returns them in ascending order. If there are
+    /// too few candidates, it returns all of them.
     #[must_use]
     pub fn choose(
         self,

@@ -1,16 +1,16 @@
-//! Seeded draws. They are written out here, over the raw stream of ChaCha8, so that what a seed means does not
-//! change with a library's sampling algorithms.
+//! Seeded sampling. It is implemented here on the raw ChaCha8 stream, so that a seed's meaning does not depend
+//! on a library's sampling algorithms.
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 
-/// The generator that belongs to `seed`.
+/// The generator for `seed`.
 #[must_use]
 pub(crate) fn from_seed(seed: u64) -> ChaCha8Rng {
     ChaCha8Rng::seed_from_u64(seed)
 }
 
-/// The generator of part `stream` of what `seed` decides. Streams of one seed are independent.
+/// The generator for one stream of `seed`. The streams of a seed are independent.
 #[must_use]
 pub(crate) fn from_seed_and_stream(seed: u64, stream: u64) -> ChaCha8Rng {
     let mut rng = from_seed(seed);
@@ -20,7 +20,7 @@ pub(crate) fn from_seed_and_stream(seed: u64, stream: u64) -> ChaCha8Rng {
 
 /// A number in `0..bound`, all equally likely. `bound` must not be 0.
 pub(crate) fn below(bound: u64, rng: &mut ChaCha8Rng) -> u64 {
-    // Draws from the incomplete last stretch of the range would favour small numbers: draw again.
+    // Reject values from the incomplete last interval, which would favor small numbers.
     let unfair = (u64::MAX - bound + 1) % bound;
     loop {
         let draw = rng.next_u64();
@@ -39,7 +39,7 @@ pub(crate) fn between(low: u64, high: u64, rng: &mut ChaCha8Rng) -> u64 {
     }
 }
 
-/// One of these, each as likely as it weighs. `None` if nothing weighs anything.
+/// Picks an item with a probability proportional to its weight. Returns `None` if all weights are 0.
 pub(crate) fn pick<T: Copy>(items: &[T], weight: impl Fn(T) -> u64, rng: &mut ChaCha8Rng) -> Option<T> {
     let all: u64 = items.iter().copied().map(&weight).sum();
     let mut left = (all > 0).then(|| below(all, rng))?;
@@ -52,7 +52,7 @@ pub(crate) fn pick<T: Copy>(items: &[T], weight: impl Fn(T) -> u64, rng: &mut Ch
     None
 }
 
-/// Brings `items` into a random order (Fisher-Yates).
+/// Shuffles `items` (Fisher-Yates).
 pub(crate) fn shuffle<T>(items: &mut [T], rng: &mut ChaCha8Rng) {
     for last in (1..items.len()).rev() {
         let other = below(last as u64 + 1, rng) as usize;

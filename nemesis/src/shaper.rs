@@ -1,5 +1,5 @@
-//! Rate limits on what leaves a namespace: a token bucket (tc-tbf(8)) behind a class of the link's root discipline
-//! (tc-htb(8)), so that only packets which the firewall puts into that class are limited.
+//! Limits on a namespace's outgoing bandwidth. A token bucket (tc-tbf(8)) is attached to one class of the link's
+//! root discipline (tc-htb(8)), so only the packets that the firewall assigns to that class are limited.
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -7,16 +7,16 @@ use std::process::Command;
 use crate::firewall::{self, FirewallError, Treatment};
 use crate::network::Namespace;
 
-/// The class that is limited. Packets of no class leave at once.
+/// The limited class. Unclassified packets are sent immediately.
 const CLASS: &str = "1:4";
-/// How packets come into it.
+/// The firewall treatment that assigns packets to it.
 pub(crate) const TREATMENT: Treatment = Treatment::Classify(CLASS);
-/// How much the bucket holds: what may leave at once after a pause, bytes. Two packets and some.
+/// The size of the bucket, in bytes, which is a little more than two packets.
 pub(crate) const BURST_BYTES: u64 = 4_096;
-/// For how long a packet may wait, milliseconds; one that would have to wait for longer is dropped.
+/// The maximum queueing delay, in milliseconds. A packet that would wait longer is dropped.
 pub(crate) const LATENCY_MS: u64 = 200;
 
-/// The tool, found once.
+/// The `tc` program.
 #[derive(Clone, Debug)]
 pub(crate) struct Shaper {
     tc: PathBuf,
@@ -33,11 +33,11 @@ impl Shaper {
         })
     }
 
-    /// Limits the class of `link` to so many bits a second. There must be no limit yet. `None` is the caller's own
-    /// namespace.
+    /// Limits the class of `link` to `bits_per_s`. The link must not have a limit yet. A `namespace` of `None` is
+    /// the caller's.
     ///
     /// # Errors
-    /// If tc fails, as it does where the kernel lacks a discipline; some of it may then be in force.
+    /// If tc fails, for example because the kernel lacks a discipline. The limit may then be partly installed.
     pub(crate) fn add(
         &self,
         namespace: Option<&Namespace>,
@@ -55,17 +55,17 @@ impl Shaper {
         firewall::run(namespace, command, &orders).map(|_| ())
     }
 
-    /// Lifts the limit. What waits is lost.
+    /// Removes the limit. Queued packets are lost.
     ///
     /// # Errors
-    /// If tc fails, as it does where there is no limit.
+    /// If tc fails, for example because there is no limit.
     pub(crate) fn remove(&self, namespace: Option<&Namespace>, link: &str) -> Result<(), FirewallError> {
         let mut command = Command::new(&self.tc);
         command.args(["qdisc", "del", "dev", link, "root"]);
         firewall::run(namespace, command, "").map(|_| ())
     }
 
-    /// How often a packet had to wait, since the limit was added; `None` where there is none.
+    /// The number of times that a packet had to wait since the limit was added, or `None` if there is no limit.
     ///
     /// # Errors
     /// If tc fails.
@@ -77,7 +77,7 @@ impl Shaper {
         Ok(parse_waits(&self.shown(namespace, link)?))
     }
 
-    /// Whether anything of a limit is there.
+    /// Whether any part of a limit is installed.
     ///
     /// # Errors
     /// If tc fails.

@@ -1,14 +1,14 @@
-//! The conductor: carries out a schedule, and leaves everything healed.
+//! Executes a fault schedule, and heals every fault before it returns.
 //!
-//! However a run of it ends, by the schedule's end, a stop request or an error, every fault in force is stopped
-//! first, in the reverse order of their starts, and then the heal is verified.
+//! Whether it ends with the schedule, on a stop request or with an error, the conductor first stops all active faults,
+//! in reverse order of injection, and then verifies that they are healed.
 //!
-//! A fault that comes late, since another took long or a leader had to be waited for, still gets half of its time, and the
-//! rest of the schedule waits for that. Faults leave each other nodes to strike only in the order in which they were drawn.
-//! One that does not get its half, because everything was to stop, is not proven: it hardly was what its schedule says.
+//! A fault can start late, because another fault was slow or no leader was known. It still gets half of its scheduled
+//! duration, and the rest of the schedule waits, because faults leave each other enough targets only in their generated
+//! order. A fault that a stop cuts to less than half is not confirmed.
 //!
-//! What the cluster itself must agree to, as a change of its members, comes and goes when it does (`settle.rs`): nobody waits
-//! for it, since it may be another fault that it waits for.
+//! A fault that needs the cluster's agreement, such as a membership change, starts and ends asynchronously
+//! (`settle.rs`). The schedule does not wait for it, because another active fault may be what blocks it.
 
 mod hold;
 mod selection;
@@ -28,25 +28,26 @@ use crate::node::Node;
 use crate::process::{Death, NodeState, ProcessError};
 use crate::schedule::{FaultKind, FaultVariant, Schedule, ScheduledFault, Trigger};
 
-/// How often nodes are looked after between faults.
+/// The interval at which nodes are polled between faults.
 const WATCH_INTERVAL: Duration = Duration::from_millis(50);
-/// The same while a fault waits for its moment, which may be over in some milliseconds.
+/// The same interval while a fault waits for its moment, which may last only a few milliseconds.
 const WATCH_CLOSELY_INTERVAL: Duration = Duration::from_millis(2);
 
-/// What happened, in the order in which it did. Times are nanoseconds on the caller's clock.
+/// An event in the execution of a schedule. Events are reported in order, and times are nanoseconds on the caller's
+/// clock.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
-    /// A fault is in force.
+    /// A fault has taken effect.
     Started {
-        /// Its number in the schedule.
+        /// The fault's number in the schedule.
         id: u32,
-        /// What it is.
+        /// The fault's type and variant.
         variant: FaultVariant,
-        /// The nodes struck.
+        /// The affected nodes.
         nodes: Vec<Node>,
-        /// When it was asked for: nothing of it was in force before.
+        /// When injection began. No part of the fault was active earlier.
         start_asked_ns: u64,
-        /// When all of it was in force.
+        /// When the fault was fully in effect.
         start_ns: u64,
         /// The event at which it was injected, as a clause.
         trigger: Option<String>,
@@ -60,48 +61,48 @@ pub enum Event {
     },
     /// A fault is healed.
     Stopped {
-        /// Its number in the schedule.
+        /// The fault's number in the schedule.
         id: u32,
-        /// When its healing began: until then all of it was in force.
+        /// When healing began. The fault was fully in effect until then.
         stop_asked_ns: u64,
-        /// When the last of it was gone.
+        /// When healing was complete.
         stop_ns: u64,
-        /// Whether it is proven that it had been in force, and is no longer.
+        /// Whether the evidence confirms both that the fault took effect and that it was healed.
         proven: bool,
-        /// What shows it, or speaks against it.
+        /// The observations for and against that.
         evidence: Vec<String>,
     },
-    /// A node's process ended without being asked to, and no fault of its disk excuses that. It is not started again.
+    /// A node's process exited unexpectedly, and no disk or memory fault explains the exit. The node is not restarted.
     Died {
-        /// When it was noticed.
+        /// When the exit was noticed.
         time_ns: u64,
-        /// What is known of it.
+        /// The exit status and last log lines.
         death: Death,
     },
 }
 
-/// How the conducting of a schedule went, where nothing failed.
+/// The outcome of a schedule that was executed without an error.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Conducted {
-    /// Whether it ended early, because it was asked to.
+    /// Whether a stop request ended it early.
     pub interrupted: bool,
-    /// The nodes that are still down, since what a fault did to them cannot be undone.
+    /// The nodes that are still down, because a fault caused damage that cannot be reverted.
     pub kept_down: Vec<Node>,
 }
 
-/// A failure of the harness or the host. Everything that could be healed has been.
+/// A failure of the harness or the host. Every fault that could be healed has been healed.
 #[derive(Debug, thiserror::Error)]
 pub enum ConductError {
     /// A fault could not be set up, started, observed or stopped.
     #[error("{step} fault {id} ({variant}) failed")]
     Fault {
-        /// What was tried.
+        /// The step that failed.
         step: &'static str,
         /// The fault's number in the schedule.
         id: u32,
-        /// What it is.
+        /// The fault's type and variant.
         variant: FaultVariant,
-        /// How it failed.
+        /// The cause.
         #[source]
         source: FaultError,
     },
@@ -114,19 +115,19 @@ pub enum ConductError {
     /// The packets between nodes could not be passed through the harness.
     #[error("watching the messages between nodes failed")]
     Messages(#[source] FaultError),
-    /// The heal could not be verified.
+    /// The healing could not be verified.
     #[error("verifying the heal failed")]
     Verify(#[source] FaultError),
-    /// Something is still broken after the heal.
+    /// A fault is still in effect after healing.
     #[error("not everything was healed: {}", .0.join("; "))]
     NotHealed(Vec<String>),
 }
 
-/// Carries out `schedule`, whose times count from `origin_ns` on `clock` (nanoseconds, monotonic). Blocks until the
-/// last fault is healed, or until shortly after `stop` is requested. Events go to `sink` as they happen.
+/// Executes `schedule`, whose times count from `origin_ns` on `clock` (nanoseconds, monotonic). Blocks until the last
+/// fault is healed, or until shortly after `stop` is requested. Events go to `sink` as they happen.
 ///
 /// # Errors
-/// If a fault fails, as opposed to not being proven; or if something is not healed at the end.
+/// If a step of a fault fails, or if a fault is not healed at the end. An unconfirmed fault is not an error.
 pub fn conduct(
     schedule: &Schedule,
     arena: Arena<'_>,
@@ -206,7 +207,7 @@ pub fn conduct_holding(
 
 #[derive(Clone, Copy)]
 enum Action {
-    // In this order where both are due: a fault may follow another of its kind at once.
+    // Stops come first if both are due, so that a fault can immediately follow another of its type.
     Stop,
     Start,
 }
@@ -214,23 +215,23 @@ enum Action {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum PartState {
     Waiting,
-    /// It waits for its moment until `deadline_ns`.
+    /// Waiting for its moment, until `deadline_ns`.
     Armed {
         since: Instant,
         deadline_ns: u64,
     },
-    /// It waits for an earlier one of its kind to be over.
+    /// Waiting for an earlier fault of its type to end.
     Due,
-    /// Its start failed: some of it may be in force.
+    /// Its injection failed, so it may be partly in effect.
     Broken,
-    /// It was started, and is not wholly in force yet.
+    /// Started, but not yet fully in effect.
     Coming {
         start_asked_ns: u64,
     },
     InForce {
         start_ns: u64,
     },
-    /// It was stopped, and is not wholly over yet.
+    /// Stopped, but not yet fully healed.
     Going {
         start_ns: u64,
         stop_asked_ns: u64,
@@ -242,16 +243,16 @@ struct Part<'a> {
     event: &'a ScheduledFault,
     fault: Box<dyn Fault>,
     state: PartState,
-    /// What it is about the moment at which it struck, where it waited for one.
+    /// A description of the moment at which it was injected, if it waited for one.
     moment: Option<String>,
     /// The event at which it was injected, and a sentence about the one at which it was healed.
     fired: Option<Fired>,
     healed_at: Option<String>,
-    /// Whom it strikes, once it was started.
+    /// The affected nodes, once it has started.
     nodes: Vec<Node>,
-    /// Whether it is to stop as soon as it has had half of its time.
+    /// Whether to stop it as soon as it has had half of its duration.
     overdue: bool,
-    /// What was seen of it before it was stopped.
+    /// The evidence collected before it was stopped.
     during: Option<Result<Evidence, FaultError>>,
 }
 
@@ -263,7 +264,7 @@ struct Conductor<'a> {
     sink: &'a mut dyn FnMut(Event),
     parts: Vec<Part<'a>>,
     deaths: Vec<Death>,
-    /// When the nodes were last looked after.
+    /// When the nodes were last polled.
     watched: Option<Instant>,
     /// The nodes of the fault that was due last; `None` if it was skipped.
     previous: Option<Vec<Node>>,
@@ -322,7 +323,7 @@ impl<'a> Conductor<'a> {
                 Action::Start => self.start_fault(index)?,
                 Action::Stop => {
                     if let PartState::Armed { .. } = self.parts[index].state {
-                        // What came before it took so long that it was armed too late.
+                        // Earlier faults took so long that this one was armed too late.
                         self.start_fault(index)?;
                     }
                     match self.hold(index, hold)? {
@@ -363,7 +364,7 @@ impl<'a> Conductor<'a> {
         self.origin_ns.saturating_add(time_ms.saturating_mul(1_000_000))
     }
 
-    /// Until when a fault that came late holds up the rest of the schedule, so as to have half of its time.
+    /// The time until which a late fault delays the schedule, so that it gets half of its duration.
     fn holds_up_until(&self, index: usize) -> Option<u64> {
         let Part { event, state, .. } = self.parts[index];
         let PartState::InForce { start_ns } = state else {
@@ -406,7 +407,7 @@ impl<'a> Conductor<'a> {
         }
     }
 
-    /// Lets a fault wait for its moment, but no longer than it leaves half of its time.
+    /// Makes a fault wait for its moment, for at most half of its duration.
     fn arm(&mut self, index: usize) {
         let now_ns = (self.clock)();
         let Part { event, state, .. } = &mut self.parts[index];
@@ -417,7 +418,7 @@ impl<'a> Conductor<'a> {
         self.arena.moments.look_closely(true);
     }
 
-    /// Starts the faults whose moment has come, or whose patience has ended. Returns whether others still wait.
+    /// Starts the armed faults whose moment or deadline has arrived. Returns whether others are still waiting.
     fn strike_where_armed(&mut self) -> Result<bool, ConductError> {
         let mut waits = false;
         for index in 0..self.parts.len() {
@@ -444,7 +445,7 @@ impl<'a> Conductor<'a> {
         Ok(waits)
     }
 
-    /// Lets the faults in force do what they do again and again.
+    /// Runs the periodic work of the active faults.
     fn keep_up(&mut self) -> Result<(), ConductError> {
         for Part {
             event, fault, state, ..
@@ -473,7 +474,8 @@ impl<'a> Conductor<'a> {
         Ok(())
     }
 
-    /// Stops what is in force, the last first, and waits until it is over. Tries everything; returns the first failure.
+    /// Stops the active faults in reverse order, and waits until they are healed. Continues after a failure, and
+    /// returns the first one.
     fn heal(&mut self) -> Result<(), ConductError> {
         // A trigger may still be armed, or hold an operation.
         let _ = self.arena.network.events().disarm();
@@ -488,7 +490,7 @@ impl<'a> Conductor<'a> {
                 PartState::Waiting | PartState::Armed { .. } | PartState::Due | PartState::Healed => Ok(()),
                 PartState::Broken => fault.stop(self.arena).map_err(failed("stopping", event)),
                 PartState::Coming { start_asked_ns } => {
-                    // What is seen of it says that it never came.
+                    // Its evidence will show that it never took effect.
                     let start_asked_ns = *start_asked_ns;
                     self.tell_start(index, start_asked_ns);
                     self.stop_fault(index)
@@ -550,12 +552,12 @@ fn failed(step: &'static str, event: &ScheduledFault) -> impl FnOnce(FaultError)
     }
 }
 
-/// For how long a fault must be in force at least to count as what was scheduled, in nanoseconds.
+/// The minimum time for which a fault must be active to be confirmed, in nanoseconds.
 fn least_ns(event: &ScheduledFault) -> u64 {
     u64::try_from(event.duration().as_nanos() / 2).unwrap_or(u64::MAX)
 }
 
-/// Objects to a fault that was in force for too short a time.
+/// Adds negative evidence if a fault was active for too short a time.
 fn weigh_duration(in_force_ns: u64, event: &ScheduledFault, evidence: &mut Evidence) {
     if in_force_ns < least_ns(event) {
         evidence.add(

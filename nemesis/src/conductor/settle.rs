@@ -1,5 +1,5 @@
-//! How faults come and go. Most are in force as soon as they were started, and over as soon as they were stopped. What the
-//! cluster must agree to takes its time: it is asked again and again, while other faults come and go.
+//! Starting and stopping faults. Most take effect and heal immediately. Those that need the cluster's agreement are
+//! polled while the schedule continues.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -11,14 +11,14 @@ use crate::faults::{Arena, Evidence};
 use crate::node::Node;
 use crate::schedule::{FaultKind, FaultVariant};
 
-/// How long what was stopped may take to be over once all else is healed. A cluster that is whole again elects a leader and
-/// agrees within a second or two.
+/// How long a stopped fault may take to end once all others are healed. A healthy cluster elects a leader and reaches
+/// agreement within a second or two.
 const OVER_LIMIT: Duration = Duration::from_secs(10);
-/// How often it is looked after meanwhile.
+/// The polling interval during that wait.
 const OVER_POLL: Duration = Duration::from_millis(20);
 
 impl Conductor<'_> {
-    /// Starts a fault, unless an earlier one of its kind is not over yet: then as soon as that is.
+    /// Starts a fault, or defers it until an earlier fault of its type has ended.
     pub(super) fn start_fault(&mut self, index: usize) -> Result<(), ConductError> {
         let events = self.arena.network.events();
         events.set_injecting(true);
@@ -59,7 +59,7 @@ impl Conductor<'_> {
         self.advance(index)
     }
 
-    /// Whom the faults in force cut off that are to leave them alone.
+    /// The nodes that active partitions have isolated and that other faults must avoid.
     fn cut_off(&self) -> Vec<Node> {
         let leaves_alone = |part: &&Part<'_>| {
             part.event.alone && matches!(part.state, PartState::Coming { .. } | PartState::InForce { .. })
@@ -68,7 +68,7 @@ impl Conductor<'_> {
         parts.flat_map(|part| part.nodes.iter().copied()).collect()
     }
 
-    /// Looks for the effect of a fault, and stops it.
+    /// Collects the evidence that a fault took effect, and stops it.
     pub(super) fn stop_fault(&mut self, index: usize) -> Result<(), ConductError> {
         let part = &mut self.parts[index];
         let PartState::InForce { start_ns } = part.state else {
@@ -99,7 +99,7 @@ impl Conductor<'_> {
         self.advance(index)
     }
 
-    /// Lets faults come and go whose time it is.
+    /// Advances every fault that is due to start or end.
     pub(super) fn settle(&mut self) -> Result<(), ConductError> {
         for index in 0..self.parts.len() {
             match self.parts[index].state {
@@ -112,7 +112,7 @@ impl Conductor<'_> {
         Ok(())
     }
 
-    /// Stops a fault whose time is over, once it has had half of it.
+    /// Stops an overdue fault once it has had half of its duration.
     pub(super) fn stop_where_overdue(&mut self, index: usize) -> Result<(), ConductError> {
         let Part {
             event,
@@ -130,7 +130,7 @@ impl Conductor<'_> {
         }
     }
 
-    /// Waits, after the last time of the schedule, until every fault has come and gone. Returns whether a stop was requested.
+    /// Waits, after the end of the schedule, until every fault is healed. Returns whether a stop was requested.
     pub(super) fn wait_until_settled(&mut self) -> Result<bool, ConductError> {
         while self.parts.iter().any(|part| part.state != PartState::Healed) {
             let soon_ns = (self.clock)().saturating_add(WATCH_INTERVAL.as_nanos() as u64);
@@ -141,7 +141,8 @@ impl Conductor<'_> {
         Ok(false)
     }
 
-    /// Waits until all that was stopped is over, for as long as that may take. What is not by then says so itself.
+    /// Waits until all stopped faults are healed, or the limit expires. A fault that is not healed by then shows that
+    /// in its evidence.
     pub(super) fn wait_until_over(&mut self) -> Result<(), ConductError> {
         let deadline = Instant::now() + OVER_LIMIT;
         loop {
@@ -160,7 +161,7 @@ impl Conductor<'_> {
         }
     }
 
-    /// Takes note of a fault that is in force now, or over.
+    /// Reports a fault that has now taken effect or been healed.
     fn advance(&mut self, index: usize) -> Result<(), ConductError> {
         let part = &mut self.parts[index];
         let settled = part
@@ -175,7 +176,7 @@ impl Conductor<'_> {
         Ok(())
     }
 
-    /// From now on a fault counts as being in force.
+    /// Marks a fault as active, and reports that.
     pub(super) fn tell_start(&mut self, index: usize, start_asked_ns: u64) {
         let start_ns = (self.clock)();
         let part = &mut self.parts[index];
@@ -190,7 +191,7 @@ impl Conductor<'_> {
         });
     }
 
-    /// A fault that was stopped is over, or was waited for long enough. Tells of it even where there is no evidence to be had.
+    /// Reports that a stopped fault is healed or has timed out, even if no evidence can be collected.
     fn tell_stop(&mut self, index: usize) -> Result<(), ConductError> {
         let stop_ns = (self.clock)();
         let part = &mut self.parts[index];
@@ -202,7 +203,7 @@ impl Conductor<'_> {
             return Ok(());
         };
         let mut evidence = Evidence::default();
-        // What came while it was healed does not count: some of it was gone by then.
+        // The time spent healing does not count, because the fault was only partly in effect then.
         weigh_duration(stop_asked_ns.saturating_sub(start_ns), part.event, &mut evidence);
         part.state = PartState::Healed;
         let mut observed = Ok(());

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::Duration;
 
-/// A request to stop, which any thread may make, once and for all. Clones are the same request.
+/// A request to stop, which any thread can make and none can withdraw. Clones share the same request.
 #[derive(Clone, Debug, Default)]
 pub struct StopRequest {
     shared: Arc<(Mutex<Request>, Condvar)>,
@@ -18,7 +18,7 @@ enum Request {
 }
 
 impl StopRequest {
-    /// Not requested yet.
+    /// Creates a request that has not been made yet.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
@@ -51,7 +51,7 @@ impl StopRequest {
         changed.notify_all();
     }
 
-    /// Waits for the request, but no longer than `patience`. Returns whether it was made.
+    /// Waits for the request for at most `patience`. Returns whether it was made.
     #[must_use]
     pub fn wait(&self, patience: Duration) -> bool {
         let (requested, changed) = &*self.shared;

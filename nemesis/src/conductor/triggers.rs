@@ -14,7 +14,7 @@ const POLL: Duration = Duration::from_millis(1);
 enum Awaited {
     /// With the event, unless the trigger is `now`.
     Fired(Option<Fired>),
-    /// The event did not happen, as this sentence says.
+    /// The event did not happen. The string gives the reason.
     Missed(String),
     Interrupted,
 }
@@ -113,7 +113,7 @@ impl<'a> Conductor<'a> {
         }
     }
 
-    /// When a trigger that is due now has waited long enough.
+    /// The deadline of a trigger that is due now.
     fn deadline_ns(&self, trigger: &Trigger) -> u64 {
         (self.clock)().saturating_add(trigger.wait_ms().saturating_mul(1_000_000))
     }

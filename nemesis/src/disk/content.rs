@@ -1,15 +1,16 @@
-//! The bytes of a file, of which holes take no memory and no time: etcd and ZooKeeper set 64 MB aside for each log.
+//! Sparse file content. Holes cost neither memory nor time, because etcd and ZooKeeper preallocate 64 MB for each
+//! log.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 
 const PAGE: usize = 4096;
 
-/// What a file holds.
+/// The bytes of a file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Content {
     len: usize,
-    /// The pages that were written to, by where they begin. Beyond `len` they hold zeros.
+    /// The pages that were written, by offset. Bytes beyond `len` are zero.
     pages: BTreeMap<usize, Box<[u8; PAGE]>>,
 }
 
@@ -18,7 +19,7 @@ impl Content {
         self.len
     }
 
-    /// Up to `size` bytes from `at` on.
+    /// Reads up to `size` bytes at offset `at`.
     pub(super) fn read(&self, at: usize, size: usize) -> Vec<u8> {
         let (start, end) = (at.min(self.len), at.saturating_add(size).min(self.len));
         let mut bytes = vec![0; end - start];
@@ -43,7 +44,7 @@ impl Content {
         }
     }
 
-    /// Cuts it, or appends zeros.
+    /// Truncates the file, or extends it with zeros.
     pub(super) fn resize(&mut self, len: usize) {
         self.pages.split_off(&len);
         if let Some(last) = self.pages.get_mut(&(len - len % PAGE)) {
@@ -59,12 +60,12 @@ impl Content {
         }
     }
 
-    /// Flips one of the eight bits of the byte `at`, which must be within it.
+    /// Flips one bit of the byte at offset `at`, which must be within the file.
     pub(super) fn flip(&mut self, at: usize, bit: u64) {
         self.write(at, &[self.read(at, 1)[0] ^ (1 << bit)]);
     }
 
-    /// All that is no hole, each part with where it begins.
+    /// The allocated pages, each with its offset.
     pub(super) fn parts(&self) -> impl Iterator<Item = (usize, &[u8])> {
         self.pages
             .iter()

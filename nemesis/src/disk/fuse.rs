@@ -1,12 +1,12 @@
-//! Serving a disk to the kernel. One thread takes all requests in their order; only a sync that is delayed is
-//! answered by a thread of its own, so that the rest goes on.
+//! The FUSE server of a disk. One thread handles all requests in order. Only a delayed sync gets a thread of its own,
+//! so that other requests can continue.
 //!
-//! The kernel caches no names, and no attributes except those of directories, which every lookup refreshes. It drops what it knows of a file's
-//! content when the file is opened: so a power failure need not tell it anything. Writes go through to this thread at
-//! once, since the writeback cache is not asked for.
+//! The kernel caches no names, and no attributes except those of directories, which every lookup refreshes. It drops a
+//! file's cached content when the file is opened, so a power failure needs no cache invalidation. The writeback cache
+//! is disabled, so writes reach this thread immediately.
 //!
-//! What is not served here fails as programs know it from other file systems: the kernel makes `EOPNOTSUPP` of it
-//! (`O_TMPFILE`, extended attributes) or does it itself (locks, `copy_file_range`, `SEEK_DATA`).
+//! Unimplemented operations behave as on other file systems: the kernel returns `EOPNOTSUPP` (`O_TMPFILE`, extended
+//! attributes) or implements them itself (locks, `copy_file_range`, `SEEK_DATA`).
 
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
@@ -28,13 +28,13 @@ use super::watch::Subject;
 use super::{Disk, Refusal};
 use crate::schedule::FileOp;
 
-/// Names and attributes are asked for anew each time.
+/// Names and attributes are not cached.
 const TTL: Duration = Duration::ZERO;
 /// The kernel checks the permissions of each directory in a path right after the lookup that returned them. Without this, that is a
 /// second request for each component.
 const DIRECTORY_ATTR_TTL: Duration = Duration::from_secs(1);
 const BLOCK: u64 = 512;
-/// How often a sync on a stalled disk looks whether it may go on.
+/// The interval at which a sync on a stalled disk checks whether it can continue.
 const STALL_POLL: Duration = Duration::from_millis(2);
 /// `RENAME_NOREPLACE` of rename(2).
 const NO_REPLACE: u32 = 1;
@@ -99,7 +99,7 @@ fn attr(state: &State, ino: Ino) -> Result<FileAttr, Errno> {
         crtime: SystemTime::UNIX_EPOCH,
         kind: kind(&inode.body),
         perm: inode.about.mode,
-        // Of a folder 1 says, as on btrfs, that the folders in it are not counted.
+        // As on btrfs, a link count of 1 means that a directory's subdirectories are not counted.
         nlink: if inode.is_folder() { 1 } else { inode.links },
         uid: inode.about.owner.user,
         gid: inode.about.owner.group,
@@ -156,7 +156,7 @@ impl Server {
         };
         match (admitted, delay) {
             (Ok(()), Some(delay)) => {
-                // As many at once as programs wait for, and no more.
+                // The number of these threads is bounded by the number of blocked callers.
                 thread::spawn(move || {
                     thread::sleep(delay);
                     while waiting.state().is_stalled(handle) {

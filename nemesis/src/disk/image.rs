@@ -1,7 +1,7 @@
-//! The content of a disk, twice: as programs see it, and as it would be found after a power failure.
+//! The content of a disk in two states: as programs see it, and as it would be after a power failure.
 //!
-//! Pure data, without a kernel or a clock, so that the model can be tested by itself. See the [module](super) for what
-//! it promises.
+//! This is pure data, without a kernel or a clock, so that the model can be tested in isolation. The [module](super)
+//! describes its guarantees.
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
@@ -15,18 +15,18 @@ use super::content::Content;
 use super::inode::{Attributes, Body, Change, File, Folder, Ino, Inode, Owner};
 use super::journal::{Journal, Undo};
 
-/// The folder that all else is in.
+/// The root directory.
 pub(super) const ROOT: Ino = 1;
 /// The longest name, in bytes, as on most file systems.
 pub(super) const NAME_MAX: usize = 255;
-/// How many files, folders and others there can be.
+/// The maximum number of inodes.
 pub(super) const INODES_MAX: usize = 1 << 20;
-/// The mode of a folder whose group is that of all that is made in it (`S_ISGID`).
+/// The mode bit of a directory whose new entries inherit its group (`S_ISGID`).
 const GROUP_STICKS: u16 = 0o2000;
-/// How old the time of the last reading may become before it is noted anew, though nothing has changed since.
+/// The age at which the access time of an unmodified file is updated.
 const READ_NOTED_EVERY: Duration = Duration::from_secs(24 * 3600);
 
-/// All that is on a disk.
+/// The content of a disk.
 #[derive(Debug)]
 pub(super) struct Image {
     pub(super) inodes: BTreeMap<Ino, Inode>,
@@ -34,9 +34,9 @@ pub(super) struct Image {
     pub(super) used: u64,
     capacity: u64,
     pub(super) journal: Journal,
-    /// How often power has failed. What was opened before the last time is open no more.
+    /// The number of power failures. Handles from an earlier epoch are invalid.
     pub(super) epoch: u64,
-    /// What time it is, as whoever asks for something has said before.
+    /// The current time, which the caller sets before each request.
     pub(super) time: SystemTime,
 }
 
@@ -104,7 +104,7 @@ impl Image {
         }
     }
 
-    /// The number behind a name.
+    /// Looks up a name in a directory.
     pub(super) fn find(&self, parent: Ino, name: &OsStr) -> Result<Ino, Errno> {
         if name.len() > NAME_MAX {
             return Err(Errno::ENAMETOOLONG);
@@ -112,7 +112,7 @@ impl Image {
         self.folder(parent)?.now.get(name).copied().ok_or(Errno::ENOENT)
     }
 
-    /// Every file that programs see below `folder`, with its path from there.
+    /// Every file that programs see below `folder`, with its relative path.
     pub(super) fn files_below(&self, folder: Ino) -> Vec<(Ino, PathBuf)> {
         let (mut found, mut folders) = (Vec::new(), vec![(folder, PathBuf::new())]);
         while let Some((folder, path)) = folders.pop() {
@@ -135,14 +135,14 @@ impl Image {
         open.map(|(_, path)| path).collect()
     }
 
-    /// The kernel was told of it.
+    /// Counts a lookup by the kernel.
     pub(super) fn looked_up(&mut self, ino: Ino) {
         if let Some(inode) = self.inodes.get_mut(&ino) {
             inode.lookups += 1;
         }
     }
 
-    /// The kernel has forgotten it so many times.
+    /// Subtracts the lookups that the kernel has forgotten.
     pub(super) fn forget(&mut self, ino: Ino, times: u64) {
         if let Some(inode) = self.inodes.get_mut(&ino) {
             inode.lookups = inode.lookups.saturating_sub(times);
@@ -162,7 +162,7 @@ impl Image {
         self.drop_if_unused(ino);
     }
 
-    /// Forgets what has no name and no user any more; of a folder, also the names that were durable in it.
+    /// Frees an inode that has no links and no users. For a directory, this also releases its durable entries.
     pub(super) fn drop_if_unused(&mut self, ino: Ino) {
         let mut maybe = vec![ino];
         while let Some(ino) = maybe.pop() {
@@ -190,7 +190,7 @@ impl Image {
         }
     }
 
-    /// Makes something new.
+    /// Creates an inode and its directory entry.
     pub(super) fn make(
         &mut self,
         parent: Ino,
@@ -222,7 +222,7 @@ impl Image {
         named.map(|()| ino)
     }
 
-    /// Gives something that is no folder a further name (a hard link).
+    /// Creates a hard link. Directories cannot be linked.
     pub(super) fn link(&mut self, ino: Ino, parent: Ino, name: &OsStr) -> Result<(), Errno> {
         match self.get(ino)?.is_folder() {
             true => Err(Errno::EPERM),
@@ -246,7 +246,7 @@ impl Image {
         Ok(())
     }
 
-    /// Removes a name; of a folder only if it is empty.
+    /// Removes a directory entry. A directory must be empty.
     pub(super) fn remove(&mut self, parent: Ino, name: &OsStr, is_folder: bool) -> Result<(), Errno> {
         let ino = self.find(parent, name)?;
         match (&self.get(ino)?.body, is_folder) {
@@ -263,8 +263,8 @@ impl Image {
         inode.links -= 1;
         inode.about.changed = time;
         if inode.links > 0 {
-            // Its other names are durable no later than that this one is gone: who gives a file a new name and then removes
-            // the old one has it under one of them, as after a rename.
+            // The file's other links become durable no later than this removal. A link followed by an unlink therefore
+            // keeps one of the names, as a rename does.
             let others = inode.folders.clone();
             self.folder_mut(parent)?.tied.extend(others);
         } else {
@@ -274,7 +274,7 @@ impl Image {
         Ok(())
     }
 
-    /// Gives something another name, in the place of what has that name, unless it must not `replace` anything.
+    /// Renames an entry. An existing target is an error unless `replace` is set.
     pub(super) fn rename(
         &mut self,
         (parent, name): (Ino, &OsStr),
@@ -330,8 +330,8 @@ impl Image {
         }
     }
 
-    /// What lies there, or less at the end of the file. When it was read is noted as by default on Linux (`relatime`): once
-    /// after each change, and once a day.
+    /// Reads up to `size` bytes. The access time follows Linux's default (`relatime`): it is updated once after each
+    /// modification, and once a day.
     pub(super) fn read(&mut self, ino: Ino, at: u64, size: usize) -> Result<Vec<u8>, Errno> {
         let time = self.time;
         let about = &mut self.get_mut(ino)?.about;
@@ -345,7 +345,7 @@ impl Image {
             .read(usize::try_from(at).unwrap_or(usize::MAX), size))
     }
 
-    /// Writes.
+    /// Writes `bytes` at offset `at`, extending the file if necessary.
     pub(super) fn write(&mut self, ino: Ino, at: u64, bytes: &[u8]) -> Result<(), Errno> {
         if bytes.is_empty() {
             return Ok(());
@@ -357,7 +357,7 @@ impl Image {
         self.change(ino, Change::Write { at, bytes })
     }
 
-    /// Cuts a file, or appends zeros to it.
+    /// Truncates a file, or extends it with zeros.
     pub(super) fn resize(&mut self, ino: Ino, len: u64) -> Result<(), Errno> {
         self.grow(ino, len)?;
         let before = self.file(ino)?.now.len() as u64;
@@ -382,7 +382,7 @@ impl Image {
         self.set(ino, |about| about.modified = time)
     }
 
-    /// Accounts for a file's growth to `end`, if it is one.
+    /// Accounts for the space that a file needs to extend to `end`.
     fn grow(&mut self, ino: Ino, end: u64) -> Result<(), Errno> {
         let more = end.saturating_sub(self.file(ino)?.now.len() as u64);
         let used = self.used.saturating_add(more);
@@ -393,7 +393,7 @@ impl Image {
         Ok(())
     }
 
-    /// Replaces the content of a file on both images, and returns what it was: nobody asked for it.
+    /// Replaces both the visible and the durable content of a file, to inject corruption. Returns the previous content.
     pub(super) fn replace(&mut self, ino: Ino, content: Content) -> Result<Content, Errno> {
         self.commit();
         let file = self.file_mut(ino)?;

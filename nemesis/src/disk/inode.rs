@@ -1,4 +1,4 @@
-//! What has a number on a disk: files, folders, symbolic links, sockets and pipes.
+//! Inodes: files, directories, symbolic links, sockets and pipes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -12,29 +12,29 @@ use super::content::Content;
 use super::power::{Lost, Tail};
 use crate::rng;
 
-/// The number of a file, a folder or anything else that can have a name. Numbers are never used again.
+/// An inode number. Numbers are never reused.
 pub(super) type Ino = u64;
 
 /// The unit that a disk writes atomically, in bytes.
 pub(super) const SECTOR: usize = 512;
 
-/// A file, a folder or anything else that can have a name.
+/// A file, directory, symbolic link, socket or pipe.
 #[derive(Debug)]
 pub(super) struct Inode {
     pub(super) body: Body,
     pub(super) about: Attributes,
     pub(super) about_durable: Attributes,
-    /// Names that programs see, and names on the durable image.
+    /// The number of links that programs see, and the number that are durable.
     pub(super) links: u32,
     pub(super) links_durable: u32,
     /// Names that a rollback of the journal would restore.
     pub(super) links_journaled: u32,
     /// Whether it belongs to the harness's probes. They bypass the journal, so that they do not change what a node loses.
     pub(super) is_probe: bool,
-    /// The folders in which it was ever given a name.
+    /// Every directory that has ever linked to it.
     pub(super) folders: BTreeSet<Ino>,
     pub(super) opens: u64,
-    /// How often the kernel was told of it, less what it has forgotten.
+    /// The kernel's lookup count.
     pub(super) lookups: u64,
 }
 
@@ -42,22 +42,22 @@ pub(super) struct Inode {
 pub(super) enum Body {
     File(File),
     Folder(Folder),
-    /// A symbolic link, and where it leads. That never changes.
+    /// A symbolic link and its target, which never changes.
     Link(PathBuf),
-    /// Where a program listens. What is said there passes through the kernel alone.
+    /// A Unix socket. Its traffic passes only through the kernel.
     Socket,
     /// A named pipe, likewise.
     Pipe,
 }
 
-/// Whose something is.
+/// The owner of an inode.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Owner {
     pub(super) user: u32,
     pub(super) group: u32,
 }
 
-/// What `stat` tells beside the length.
+/// The attributes that `stat` returns, except the size.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Attributes {
     pub(super) mode: u16,
@@ -71,7 +71,7 @@ pub(super) struct Attributes {
 pub(super) struct File {
     pub(super) now: Content,
     pub(super) durable: Content,
-    /// What leads from `durable` to `now`.
+    /// The changes from `durable` to `now`.
     pub(super) unsynced: Vec<Change>,
 }
 
@@ -87,7 +87,7 @@ pub(super) struct Folder {
     pub(super) now: BTreeMap<OsString, Ino>,
     pub(super) durable: BTreeMap<OsString, Ino>,
     pub(super) parent: Ino,
-    /// Folders whose names are durable together with those of this one.
+    /// The directories whose entries become durable together with this one's.
     pub(super) tied: BTreeSet<Ino>,
 }
 
@@ -103,7 +103,7 @@ impl Inode {
         Self {
             body,
             about,
-            // A name that is durable is never that of something without a mode and an owner.
+            // An inode with a durable name always has a mode and an owner.
             about_durable: about,
             links: 0,
             links_durable: 0,
@@ -123,7 +123,7 @@ impl Inode {
         }
     }
 
-    /// How many bytes of the disk it takes.
+    /// The disk space that it uses, in bytes.
     pub(super) fn room(&self) -> u64 {
         match &self.body {
             Body::File(_) => self.len(),
@@ -211,7 +211,7 @@ impl File {
     pub(super) fn lose_bytes(&mut self, tail: Tail, rng: &mut ChaCha8Rng, lost: &mut Lost) {
         let total = self.unsynced_bytes();
         let mut left = match tail {
-            // At least a byte is always lost: a tear without one is none.
+            // A torn write loses at least one byte.
             Tail::Torn if total > 0 => rng::below(total as u64, rng) as usize,
             Tail::Lost | Tail::Torn => 0,
         };

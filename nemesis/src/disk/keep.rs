@@ -1,4 +1,4 @@
-//! Copies what is on a disk to a folder, for those who look into a run afterwards.
+//! Copies the content of a disk to a directory, for inspection after a run.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, FileTimes, Permissions};
@@ -9,11 +9,11 @@ use std::path::{Path, PathBuf};
 use super::image::Image;
 use super::inode::{Body, Ino, Inode};
 
-/// What their owner may do with the copies, whatever the originals allow: they are to be read, and removed one day.
+/// The permissions that the owner always has on the copies, so that they can be read and deleted.
 const OWNER: u32 = 0o600;
 const OWNER_OF_FOLDER: u32 = 0o700;
 
-/// Copies a folder with all that is in it, but for sockets and pipes: they were good only while programs used them.
+/// Copies a directory recursively. Sockets and pipes are omitted, because they are meaningful only while in use.
 pub(super) fn copy(image: &Image, folder: Ino, to: &Path) -> io::Result<()> {
     fs::create_dir_all(to)?;
     copy_names(image, folder, to, &mut BTreeMap::new())

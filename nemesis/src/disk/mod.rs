@@ -1,11 +1,11 @@
-//! A node's disk: a file system of the run's own (FUSE), which knows what would be left after a power failure.
+//! A node's disk: a FUSE file system that tracks which data would survive a power failure.
 //!
-//! # Where it lives
+//! # Lifetime
 //!
-//! It is served by a thread of the harness, inside of the sandbox, and mounted below the sandbox's own `/run`. So it
-//! dies with the run, however that ends, and nobody outside ever sees it. Content is kept in memory, since only so can a
-//! power failure take it away: killing the process that serves a FUSE file system breaks the mount instead. What the
-//! disk holds in the end can be [copied](Mount::end) to a folder.
+//! A thread of the harness serves the disk, which is mounted below the sandbox's private `/run`. It is therefore
+//! invisible outside the sandbox, and disappears however the run ends. Its content is kept in memory so that a power
+//! failure can discard it; killing the server of a FUSE file system would break the mount instead. The final content
+//! can be [copied](Mount::end) to a directory.
 //!
 //! # What survives a power failure
 //!
@@ -36,9 +36,9 @@
 //! The kernel sends fsync, fdatasync, `msync(MS_SYNC)` and writes with `O_SYNC` or `O_DSYNC` as FUSE sync requests. It does not send
 //! sync(2) and syncfs(2), so [`Disk::spawn`] intercepts them. `O_DIRECT` and `sync_file_range` guarantee no durability.
 //!
-//! Once fsync has failed, what it was to sync stays unsynced, and the next fsync syncs it. Linux forgets it instead
-//! (Rebello et al., "Can Applications Recover from fsync Failures?", USENIX ATC 2020); no system that starts again
-//! from what it reads survives that, so it would accuse all of them of what is the kernel's doing.
+//! After a failed fsync, the data stays unsynced, and the next fsync syncs it. Linux discards it instead (Rebello et
+//! al., "Can Applications Recover from fsync Failures?", USENIX ATC 2020). No system that recovers from what it reads
+//! back survives that, so modeling it would blame every system for the kernel's behavior.
 
 mod apart;
 mod content;
@@ -80,36 +80,36 @@ use image::{Image, ROOT};
 use inode::{Body, Folder, Ino, Owner};
 use state::State;
 
-/// The most that a disk holds, in bytes, since it lies in memory. A node that writes more meets a full disk.
+/// The capacity of a disk in bytes, limited because it is held in memory. A node that writes more gets `ENOSPC`.
 const CAPACITY: u64 = 4 << 30;
-/// The folder on the disk that is the node's. What lies beside it is for probes.
+/// The node's directory on the disk. The files next to it are probes.
 const DATA: &str = "data";
-/// How a Rust program ends that panicked.
+/// The exit status of a Rust program that panicked.
 const PANICKED: i32 = 101;
 const DEVICE: &str = "/dev/fuse";
 
-/// Why there is no such disk.
+/// Why a disk is unavailable.
 #[derive(Debug, thiserror::Error)]
 pub enum DiskError {
     /// The kernel has no FUSE.
     #[error("there is no {DEVICE}")]
     Missing,
-    /// It is there, but not for this user.
+    /// FUSE exists, but this user cannot mount it.
     #[error("FUSE file systems cannot be mounted here: {0}")]
     Unusable(String),
-    /// Something else went wrong.
+    /// Another I/O operation failed.
     #[error("{step} a disk failed")]
     Io {
-        /// What was tried.
+        /// The step that failed.
         step: &'static str,
-        /// How it failed.
+        /// The cause.
         #[source]
         source: io::Error,
     },
 }
 
 impl DiskError {
-    /// The one line that mends it, where there is one.
+    /// A one-line fix, if there is one.
     #[must_use]
     pub fn mend(&self) -> Option<&'static str> {
         match self {
@@ -126,12 +126,12 @@ impl DiskError {
     }
 }
 
-/// What a disk refuses.
+/// The requests that a faulty disk rejects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Refusal {
-    /// To let any file grow: it is full (ENOSPC).
+    /// Requests that need more space (`ENOSPC`).
     Growth,
-    /// To read, write, sync, or change names (EIO).
+    /// Reads, writes, syncs and directory changes (`EIO`).
     Everything,
 }
 
@@ -147,27 +147,27 @@ impl Refusal {
 /// How a file is corrupted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Corruption {
-    /// One bit of its first half is flipped.
+    /// One bit in the first half of the file is flipped.
     BitFlip,
-    /// All of its content is gone, its name is not.
+    /// The file is truncated to zero bytes.
     Truncation,
 }
 
-/// A file that was corrupted, as it was.
+/// A corrupted file, with its original content.
 #[derive(Debug)]
 pub struct Corrupted {
     ino: Ino,
     before: Content,
     after: Content,
-    /// What was done to which file.
+    /// A description of the corruption.
     pub told: String,
 }
 
-/// The least length of a file whose bits are flipped, in bytes: enough for records after the bit, which show that it was
-/// no torn tail.
+/// The minimum size of a file in which a bit is flipped, in bytes. Records must follow the bit, so that the node can
+/// distinguish it from a torn write.
 const FLIP_MIN: usize = 1024;
 
-/// A disk. Clones are the same disk.
+/// A handle to a disk. Clones refer to the same disk.
 #[derive(Clone, Debug)]
 pub struct Disk {
     state: Arc<Mutex<State>>,
@@ -183,11 +183,11 @@ pub struct Mount {
 }
 
 impl Mount {
-    /// Mounts an empty disk at `root`, a folder that is made where it is missing. On it is one folder, the node's, which
-    /// is durable. Power failures follow `model` by default. To be called in a sandbox.
+    /// Mounts an empty disk at `root`, which is created if necessary. The disk contains the node's data directory,
+    /// which is durable. Power failures follow `model` by default. Call this inside a sandbox.
     ///
     /// # Errors
-    /// If FUSE cannot be used, or the folder not be made.
+    /// If FUSE is unavailable, or a directory cannot be created.
     pub fn new(root: &Path, model: Model) -> Result<Self, DiskError> {
         fs::create_dir_all(root).map_err(DiskError::io("creating the mount point of"))?;
         let disk = Disk {
@@ -211,7 +211,7 @@ impl Mount {
             MountOption::FSName("splitbrain".to_owned()),
             MountOption::DefaultPermissions,
         ];
-        // A program may serve as another user than it was started by.
+        // A server may switch to another user after it starts.
         config.acl = SessionACL::All;
         let session = fuser::spawn_mount(fuse::Server::new(disk.clone()), root, &config)
             .map_err(|error| DiskError::Unusable(error.to_string()))?;
@@ -225,7 +225,7 @@ impl Mount {
         &self.disk
     }
 
-    /// Copies what the node has on it to the folder `to`, and unmounts it. Nothing must be using it any more.
+    /// Copies the node's data to the directory `to`, and unmounts the disk. No process may be using it.
     ///
     /// # Errors
     /// If the copy cannot be written.
@@ -245,7 +245,8 @@ impl Mount {
 impl Drop for Mount {
     fn drop(&mut self) {
         if let Some(session) = self.session.take() {
-            // At once, whoever uses it: the thread ends when the kernel lets go of it, at the latest with the run.
+            // Detach it even if it is busy. The thread ends when the kernel releases the mount, at the latest with the
+            // run.
             let _ = umount2(&self.disk.root, MntFlags::MNT_DETACH);
             drop(session);
         }
@@ -254,29 +255,29 @@ impl Drop for Mount {
 
 impl Disk {
     fn state(&self) -> MutexGuard<'_, State> {
-        // A panic elsewhere leaves an image that is as good as any: whoever uses it must still be served.
+        // The image remains usable after a panic in another thread, and its users must still be served.
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         state.image.time = SystemTime::now();
         state
     }
 
-    /// The folder for the node.
+    /// The node's data directory.
     #[must_use]
     pub fn data(&self) -> PathBuf {
         self.root.join(DATA)
     }
 
-    /// Makes all that is on it durable, as after half a minute in which nothing happens.
+    /// Makes all data durable, as the kernel's writeback would after half an idle minute.
     ///
     /// # Errors
-    /// Never, unless its folders are in disorder.
+    /// Only if the directory tree is inconsistent.
     pub fn settle(&self) -> Result<(), DiskError> {
         let settled = self.state().image.settle();
         settled.map_err(|errno| DiskError::io("syncing")(errno.into()))
     }
 
-    /// Power is cut: what was opened until now is open no more, and no sync that is under way comes to anything. To be
-    /// followed by [`lose_power`](Self::lose_power).
+    /// Cuts the power: open handles become invalid, and syncs in progress have no effect. Call
+    /// [`lose_power`](Self::lose_power) next.
     pub fn go_dark(&self) {
         self.state().image.epoch += 1;
     }
@@ -294,7 +295,7 @@ impl Disk {
         self.state().missed_syncs.filter(|_| self.model != Model::Strict)
     }
 
-    /// Power fails, and returns at once. The processes that used the disk must be dead.
+    /// Simulates a power failure, and restores power immediately. The processes that used the disk must have exited.
     ///
     /// # Errors
     /// If the disk does not respond.
@@ -311,12 +312,12 @@ impl Disk {
         lost.map_err(|errno| DiskError::io("recovering")(errno.into()))
     }
 
-    /// Waits until it has answered a request.
+    /// Waits until the disk has responded to a request.
     fn answer(&self) -> Result<(), DiskError> {
         apart(|| Ok(statvfs(&self.root).map(|_| ())?)).map_err(DiskError::io("querying"))
     }
 
-    /// Lets it refuse requests from now on, unless it refuses some already: then this returns false.
+    /// Starts rejecting requests. Returns `false`, and changes nothing, if the disk already rejects some.
     #[must_use]
     pub fn refuse(&self, refusal: Refusal) -> bool {
         let mut state = self.state();
@@ -327,12 +328,13 @@ impl Disk {
         is_free
     }
 
-    /// Lets it refuse nothing any more.
+    /// Stops rejecting requests.
     pub fn accept(&self) {
         self.state().refusal = None;
     }
 
-    /// The same, but only if no request of the node's was refused: then nothing can have come of it. Returns whether so.
+    /// Stops rejecting requests only if none of the node's was rejected, so that the fault had no consequences. Returns
+    /// whether it stopped.
     #[must_use]
     pub fn accept_if_nothing_was_refused(&self) -> bool {
         let mut state = self.state();
@@ -343,25 +345,25 @@ impl Disk {
         untouched
     }
 
-    /// What it refuses just now.
+    /// The requests that the disk currently rejects.
     #[must_use]
     pub fn refusal(&self) -> Option<Refusal> {
         self.state().refusal
     }
 
-    /// Lets each fsync take so much longer.
+    /// Delays each fsync by this duration. `None` removes the delay.
     pub fn delay_syncs(&self, by: Option<Duration>) {
         self.state().sync_delay = by;
     }
 
-    /// Lets no fsync that begins from now on return, as a disk whose queue has filled up, or lets them return again. Where
-    /// power fails meanwhile they come to nothing.
+    /// Blocks every new fsync, like a disk with a full queue, or releases them. A power failure discards the blocked
+    /// ones.
     pub fn stall(&self, stalled: bool) {
         self.state().stalled = stalled;
     }
 
-    /// Corrupts the largest file of the node. `None` if there is none that is large enough. Whoever used the disk must be
-    /// dead, and what it had written counts as synced.
+    /// Corrupts the node's largest file. Returns `None` if no file is large enough. The processes that used the disk
+    /// must have exited, and their writes count as synced.
     pub fn corrupt(&self, corruption: Corruption, seed: u64) -> Result<Option<Corrupted>, DiskError> {
         self.answer()?;
         let mut state = self.state();
@@ -371,7 +373,7 @@ impl Disk {
         Ok(corrupted)
     }
 
-    /// Undoes a corruption. Returns false if the file was changed since, so that it cannot be undone.
+    /// Reverts a corruption. Returns `false` if the file has changed since, so that it cannot be restored.
     #[must_use]
     pub fn restore(&self, corrupted: &Corrupted) -> bool {
         let mut state = self.state();
@@ -383,8 +385,9 @@ impl Disk {
         unchanged && state.image.replace(*ino, before.clone()).is_ok()
     }
 
-    /// Whether a death is this disk's doing: it refuses requests just now, or is corrupted, and the process ended with a
-    /// status of its own and a last word. One that panicked, was ended by a signal, or said nothing has died by itself.
+    /// Whether a fault of this disk explains an exit. That requires a disk that is corrupted or has rejected requests,
+    /// and a process that logged a message and exited with a nonzero status. A panic, a signal or a silent exit is a
+    /// crash.
     #[must_use]
     pub fn excuses(&self, death: &Death) -> bool {
         let state = self.state();
@@ -397,7 +400,7 @@ impl Disk {
     }
 }
 
-/// Whose an empty disk is: the program's that serves it.
+/// The owner of an empty disk, which is the user of the process that serves it.
 fn own() -> Owner {
     Owner {
         user: nix::unistd::getuid().as_raw(),
@@ -452,7 +455,7 @@ fn corrupt(image: &mut Image, corruption: Corruption, seed: u64) -> Result<Optio
     }))
 }
 
-/// Reads back what [`try_out`] said, from a process in a sandbox.
+/// Reconstructs the error that [`try_out`] printed in a sandboxed process.
 pub(crate) fn lack(complaint: &str) -> DiskError {
     if !Path::new(DEVICE).exists() {
         return DiskError::Missing;
@@ -461,10 +464,10 @@ pub(crate) fn lack(complaint: &str) -> DiskError {
     DiskError::Unusable(told.unwrap_or(complaint).to_owned())
 }
 
-/// Mounts a FUSE file system that nobody serves, and unmounts it: is that allowed here?
+/// Checks that FUSE can be used here, by mounting and unmounting a file system without a server.
 ///
 /// # Errors
-/// If it is not.
+/// If FUSE is missing, or the mount fails.
 pub(crate) fn try_out() -> Result<(), DiskError> {
     let unusable = |step: &str| {
         let step = step.to_owned();

@@ -85,11 +85,11 @@ impl Image {
         self.sync_folders(folders)
     }
 
-    /// Makes the names in these folders durable, and those in all that are tied to them.
+    /// Makes the entries of these directories durable, and those of all directories tied to them.
     fn sync_folders(&mut self, mut folders: Vec<Ino>) -> Result<(), Errno> {
         let mut synced = BTreeSet::new();
         while let Some(ino) = folders.pop() {
-            // Syncing a folder ends what had no name in it any more.
+            // Syncing a directory frees the inodes that were no longer linked in it.
             if synced.insert(ino) && self.inodes.contains_key(&ino) {
                 folders.extend(std::mem::take(&mut self.folder_mut(ino)?.tied));
                 self.sync_names(ino)?;
@@ -197,7 +197,7 @@ impl Image {
     }
 }
 
-/// How many names are in one and not, or for something else, in the other.
+/// The number of entries that differ between two directories.
 fn changed_names(a: &BTreeMap<OsString, Ino>, b: &BTreeMap<OsString, Ino>) -> u64 {
     let names: BTreeSet<&OsString> = a.keys().chain(b.keys()).collect();
     names

@@ -1,4 +1,4 @@
-//! Looking at a disk from the outside, as any program would: by files beside the node's.
+//! Probes that observe a disk through the kernel, as any program would, using files next to the node's directory.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
@@ -20,10 +20,10 @@ pub struct Planted {
 }
 
 impl Disk {
-    /// Plants a file that shows afterwards whether power has failed.
+    /// Writes a probe file that later shows whether power has failed.
     ///
     /// # Errors
-    /// If it cannot be written: another fault may hold the disk.
+    /// If the file cannot be written, for example because of another disk fault.
     pub fn plant(&self) -> io::Result<Planted> {
         let path = self.root.join("planted");
         apart(|| {
@@ -39,7 +39,7 @@ impl Disk {
     /// Writes a small file and syncs it. Returns how long the sync took.
     ///
     /// # Errors
-    /// If the disk refuses.
+    /// If the disk rejects a request.
     pub fn sync_once(&self) -> io::Result<Duration> {
         apart(|| {
             let mut file = OpenOptions::new()

@@ -1,4 +1,4 @@
-//! A disk with its faults: what each request does to it, or is refused.
+//! The state of a disk and its faults, which decide whether each request is executed or rejected.
 
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
@@ -15,26 +15,25 @@ use super::inode::{Body, File, Ino, Owner};
 use crate::events::Events;
 use crate::node::Node;
 
-/// Where the number of a reader begins in a handle, above that of the last power failure.
+/// The offset of the reader number in a handle. The lower bits hold the epoch.
 const READER_BITS: u32 = 32;
 
 #[derive(Debug)]
 pub(super) struct State {
     pub(super) image: Image,
     pub(super) refusal: Option<Refusal>,
-    /// Requests of the node's refused since the present refusal began.
+    /// The number of the node's requests that the current fault has rejected.
     pub(super) refused: u64,
     pub(super) sync_delay: Option<Duration>,
-    /// Whether no sync ends.
+    /// Whether syncs are blocked.
     pub(super) stalled: bool,
-    /// Whether what programs read is not what they wrote.
+    /// Whether a file is corrupted.
     pub(super) corrupted: bool,
     /// Why sync(2) and syncfs(2) cannot be intercepted, if they cannot.
     pub(super) missed_syncs: Option<Errno>,
-    /// What those who read a folder are told, by their handles: the names that it had when they began. So none is passed over
-    /// because another one was removed meanwhile.
+    /// For each directory handle, the entries when its listing began. Removing one entry therefore never skips another.
     listings: BTreeMap<u64, Vec<(OsString, Ino)>>,
-    /// How many have read a folder.
+    /// The number of directory handles that have been opened.
     readers: u64,
     /// Where the operations are reported, and as whose.
     pub(super) events: Option<(Events, Node)>,
@@ -42,16 +41,16 @@ pub(super) struct State {
     pub(super) entries: BTreeMap<Ino, (Ino, OsString)>,
 }
 
-/// What a request does, as far as a disk may refuse it.
+/// The class of a request, which determines whether a fault rejects it.
 #[derive(Clone, Copy)]
 pub(super) enum Doing {
-    /// Letting a file grow.
+    /// A request that needs more space.
     Growing,
     /// Anything else that reaches the disk.
     Using,
 }
 
-/// What is to be set; `None` where it stays.
+/// The attributes to set. `None` leaves one unchanged.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Settings {
     pub(super) mode: Option<u32>,
@@ -79,7 +78,7 @@ impl State {
         }
     }
 
-    /// Lets a request pass, or not.
+    /// Rejects a request if a fault applies to it.
     pub(super) fn admit(&mut self, by: &Request, doing: Doing) -> Result<(), Errno> {
         match (self.refusal, doing) {
             (Some(refusal @ Refusal::Growth), Doing::Growing) | (Some(refusal @ Refusal::Everything), _) => {
@@ -90,7 +89,7 @@ impl State {
         }
     }
 
-    /// A handle is good until the next power failure.
+    /// Fails if the handle was opened before the last power failure.
     pub(super) fn is_open(&self, handle: FileHandle) -> Result<(), Errno> {
         match handle.0 & ((1 << READER_BITS) - 1) == self.image.epoch {
             true => Ok(()),
@@ -98,7 +97,7 @@ impl State {
         }
     }
 
-    /// Whether a sync has to wait still: one that power failed for has not.
+    /// Whether a sync must keep waiting. A power failure ends the wait.
     pub(super) fn is_stalled(&self, handle: FileHandle) -> bool {
         self.stalled && self.is_open(handle).is_ok()
     }
@@ -161,7 +160,7 @@ impl State {
         }
         match mode {
             0 | ZEROS if end > size => self.resize(by, ino, end),
-            // What is set aside beyond the end is not kept apart, but there must be room for it.
+            // Space beyond the end of the file is not reserved, but it must be available.
             KEEP_SIZE if end.saturating_sub(size) > self.image.capacity() - self.image.used() => {
                 Err(Errno::ENOSPC)
             }
@@ -202,7 +201,7 @@ impl State {
         Ok(FileHandle(epoch | self.readers << READER_BITS))
     }
 
-    /// What is in a folder from the entry `at` on, with the number of the next entry for each.
+    /// The entries of a directory from offset `at`, each with the offset of the next.
     pub(super) fn list(
         &mut self,
         by: &Request,
@@ -238,7 +237,7 @@ impl State {
         body: Body,
         mode: u32,
     ) -> Result<Ino, Errno> {
-        // A name takes room as well.
+        // A directory entry also needs space.
         self.admit(by, Doing::Growing)?;
         let owner = Owner {
             user: by.uid(),
@@ -262,13 +261,13 @@ impl State {
     }
 }
 
-/// What mknod(2) makes.
+/// The inode that mknod(2) creates for a mode.
 pub(super) fn body_of(mode: u32) -> Result<Body, Errno> {
     match mode & libc::S_IFMT {
         0 | libc::S_IFREG => Ok(Body::File(File::default())),
         libc::S_IFSOCK => Ok(Body::Socket),
         libc::S_IFIFO => Ok(Body::Pipe),
-        // Devices, as on every disk of an ordinary user.
+        // An unprivileged user cannot create devices.
         _ => Err(Errno::EPERM),
     }
 }
@@ -277,7 +276,7 @@ fn permissions(mode: u32) -> u16 {
     (mode & 0o7777) as u16
 }
 
-/// Whether a request is the harness's: the id that it bears is that of a thread.
+/// Whether a request comes from a thread of the harness.
 fn is_own(request: &Request) -> bool {
     Path::new(&format!("/proc/self/task/{}", request.pid())).exists()
 }

@@ -1,4 +1,4 @@
-//! The events of a run, on their way from where they happen to the trigger that waits for one.
+//! Delivers the events of a run to the trigger that waits for one.
 //!
 //! Disks report file operations, packet queues report messages, and the caller reports roles and acknowledgements. At most one
 //! trigger is armed at a time. The file operation or the message that fires it is held until the conductor has injected the fault.
@@ -19,7 +19,7 @@ pub(crate) use messages::{Connections, Flow, Packet};
 use crate::node::Node;
 use crate::schedule::{EventKind, Trigger};
 
-/// The events of one run. Clones are the same.
+/// The events of one run. Clones share the same state.
 #[derive(Clone, Debug, Default)]
 pub struct Events(Arc<Shared>);
 
@@ -27,7 +27,7 @@ pub struct Events(Arc<Shared>);
 struct Shared {
     state: Mutex<State>,
     fired: Condvar,
-    /// These spare frequent events the lock.
+    /// These flags let frequent events avoid the lock.
     awaits_ack: AtomicBool,
     watches_files: AtomicBool,
     is_injecting: AtomicBool,

@@ -1,6 +1,7 @@
 //! Administrative actions as faults. They run in the background, so that other faults can interrupt them.
 //!
-//! An action is proven once the system has responded, even with a rejection. If it needs to be reverted, that must succeed.
+//! An action is confirmed once the system has responded, even with a rejection. If it needs to be reverted, that must
+//! succeed.
 
 use std::sync::mpsc::{Receiver, TryRecvError};
 

@@ -1,4 +1,4 @@
-//! Whom a fault strikes: chosen at the moment of the strike, or named by the schedule.
+//! Target selection. The nodes of a fault are named by the schedule, or chosen when the fault is injected.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -11,21 +11,21 @@ use crate::process::NodeState;
 use crate::rng;
 use crate::schedule::ScheduledFault;
 
-/// How long a fault that is aimed at the leader waits at most for one to be known. An election takes less, unless
-/// it cannot succeed.
+/// The longest time for which a fault that targets the leader waits for one. An election takes less, unless it cannot
+/// succeed.
 const LEADER_PATIENCE: Duration = Duration::from_secs(1);
 const LEADER_POLL: Duration = Duration::from_millis(20);
 
-/// How the nodes to strike are chosen.
+/// Chooses the nodes that a fault targets.
 pub struct Aim {
     set: NodeSet,
-    /// The nodes that the schedule names, if any: then the set does not matter.
+    /// The nodes that the schedule names. If there are any, they override `set`.
     named: Vec<Node>,
     rng: ChaCha8Rng,
     leader_patience: Duration,
-    /// Whether a leader was wanted, but none that can be struck was known.
+    /// Whether the fault targets the leader, but no eligible leader was known.
     leaderless: bool,
-    /// Whom it left alone, since a partition had cut them off.
+    /// The nodes that were skipped because a partition had isolated them.
     cut_off: Vec<Node>,
 }
 
@@ -41,7 +41,7 @@ impl Aim {
         }
     }
 
-    /// Chooses from the nodes that fit, by their state; in ascending order.
+    /// Chooses among the nodes that `fits` accepts, and returns them in ascending order.
     ///
     /// # Errors
     /// If the state of a node cannot be determined.
@@ -79,15 +79,16 @@ impl Aim {
             count = (count - completed).max(count.min(3));
         }
         if let (NodeSet::Minority | NodeSet::Majority, Some(voters)) = (self.set, arena.membership.voters()) {
-            // Of what they are a part changes with the members. Where one of three has left, two have no minority: then it is
-            // one node, as it would have been.
+            // The size of a minority or majority follows the membership. Two remaining voters have no minority, so one
+            // node is chosen, as among three.
             candidates.retain(|node| voters.contains(node));
             count = voters.len().max(3);
         }
         Ok(self.set.choose(&candidates, count, &leaders, &mut self.rng))
     }
 
-    /// Says where nodes were struck (killed, paused, ...) only because no leader was known, and who was left alone.
+    /// Adds to the evidence which nodes were skipped, and whether others were targeted because no leader was known.
+    /// `done` is a participle such as "killed".
     pub(super) fn tell(&self, struck: &[Node], done: &str, evidence: &mut Evidence) {
         if !self.cut_off.is_empty() {
             let cut_off = names(&self.cut_off);
@@ -101,7 +102,7 @@ impl Aim {
     }
 }
 
-/// Takes those out of `candidates` that a partition has cut off, unless nobody would be left. Returns them.
+/// Removes isolated nodes from `candidates`, unless none would remain. Returns the removed nodes.
 pub(super) fn leave_alone(cut_off: &[Node], candidates: &mut Vec<Node>) -> Vec<Node> {
     let (alone, others): (Vec<Node>, Vec<Node>) = candidates
         .iter()
@@ -113,8 +114,8 @@ pub(super) fn leave_alone(cut_off: &[Node], candidates: &mut Vec<Node>) -> Vec<N
     alone
 }
 
-/// Whose links are struck: those of the nodes that the schedule names, or of all nodes, or, if `of_leader`, of whoever
-/// leads; and whether none was known to, and the first node has to stand in.
+/// The nodes whose links a fault targets: those that the schedule names, the leaders if `of_leader`, or else all. The
+/// flag is set if no leader was known, so that the first member was chosen instead.
 pub(super) fn choose_links(
     scheduled: &ScheduledFault,
     of_leader: bool,
@@ -136,13 +137,12 @@ pub(super) fn choose_links(
     }
 }
 
-/// How long the fault may wait for a leader: it must leave at least half of its time for the fault itself.
+/// How long a fault may wait for a leader. At least half of its duration must remain.
 pub(super) fn leader_patience(scheduled: &ScheduledFault) -> Duration {
     LEADER_PATIENCE.min(scheduled.duration() / 2)
 }
 
-/// Which of the `candidates` lead. Waits no longer than `patience` until some are known to, and not at all where the system has no
-/// leader.
+/// The `candidates` that are leaders. Waits for one for at most `patience`, and not at all in a leaderless system.
 pub(super) fn find_leaders(arena: Arena<'_>, candidates: &[Node], patience: Duration) -> Vec<Node> {
     match arena.has_leader {
         true => wait_for_leaders(arena.primaries, candidates, patience),
@@ -150,7 +150,8 @@ pub(super) fn find_leaders(arena: Arena<'_>, candidates: &[Node], patience: Dura
     }
 }
 
-/// Waits until some of the `candidates` are known to lead, and returns those; empty where none is within `patience`.
+/// Waits until some of the `candidates` are known to be leaders, and returns them. The result is empty if `patience`
+/// expires.
 fn wait_for_leaders(
     primaries: &(dyn Fn() -> Vec<Node> + Sync),
     candidates: &[Node],
@@ -167,7 +168,7 @@ fn wait_for_leaders(
     }
 }
 
-/// Tells that a fault meant for the leader struck others.
+/// A sentence that reports that a fault meant for the leader targeted other nodes.
 pub(super) fn instead_of_leader(struck: &[Node], done: &str) -> String {
     match struck {
         [] => format!("no known leader could be {done}"),

@@ -1,11 +1,11 @@
-//! Cuts between clients and nodes: packets from and to where clients are, are dropped in the nodes' namespaces. What
-//! nodes send to each other is not touched.
+//! Partitions between clients and nodes. Packets from and to the clients' addresses are dropped in the nodes'
+//! namespaces. Traffic between nodes is unaffected.
 //!
-//! # When it is proven
+//! # Confirmation
 //!
-//! Datagrams are sent between the harness, where the clients are, and every node. From and to a node that is cut off
-//! none must arrive, and its rules must have counted dropped packets each way; all others must. After healing all
-//! must arrive.
+//! Probe datagrams are sent between the harness, which hosts the clients, and every node. None may pass to or from a
+//! disconnected node, whose rules must have counted drops in both directions. All others must arrive. After healing,
+//! all must arrive.
 
 use std::collections::BTreeMap;
 
@@ -20,10 +20,10 @@ use crate::node::Node;
 use crate::rng;
 use crate::schedule::ScheduledFault;
 
-/// How often datagrams are sent again where the rules have counted none.
+/// The maximum number of probe rounds while the rules have counted no drops.
 const ROUNDS: usize = 3;
 
-/// A cut between clients and nodes.
+/// A partition between clients and nodes.
 pub(super) struct Clients {
     scheduled: ScheduledFault,
     nodes: Vec<Node>,
@@ -56,7 +56,7 @@ impl Fault for Clients {
 
     fn start(&mut self, arena: Arena<'_>) -> Result<Vec<Node>, FaultError> {
         let mut rng = rng::from_seed(self.scheduled.seed);
-        // Who is cut off from the other nodes keeps its clients: they are the ones that hear what it says.
+        // A node that is isolated from its peers keeps its clients, so that they can observe its responses.
         let mut members = arena.members();
         if self.scheduled.nodes.is_empty() {
             leave_alone(&arena.network.nodes_without_clients()?, &mut members);
@@ -93,7 +93,7 @@ impl Fault for Clients {
                 break;
             }
         }
-        // Counting took longer than any datagram needs: what has not arrived by now has been dropped.
+        // Reading the counters took longer than a delivery, so any missing datagram was dropped.
         for round in &mut rounds {
             round.receive().map_err(FaultError::Probe)?;
         }
@@ -120,7 +120,7 @@ impl Fault for Clients {
     }
 }
 
-/// Judges one node by the rule at the top.
+/// Checks one node against the confirmation rule of this module.
 fn weigh(node: Node, passed: bool, count: Count, evidence: &mut Evidence) {
     let Count {
         dropped, dropped_to, ..

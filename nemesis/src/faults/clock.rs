@@ -1,15 +1,15 @@
-//! Clocks that run wrong: nodes are told to bend the clock by which their protocol knows time.
+//! Clock skew: nodes are instructed to change the rate or offset of the clock that their protocol uses.
 //!
-//! # When it is proven
+//! # Confirmation
 //!
-//! A thread of its own reads the clocks of the struck nodes all the while. What a node's clock has gained since it was told
-//! to go wrong is known within bounds ([`Bounds`]), and so is what it should have gained. It is
-//! proven if no reading contradicts that, and one shows it: it cannot be the reading of a clock that is right.
+//! A thread reads the affected clocks throughout the fault. Both the actual and the expected offset since injection are
+//! known within bounds ([`Bounds`]). The fault is confirmed if no reading contradicts the expected offset, and at least
+//! one could not have come from a correct clock.
 //!
-//! # What is healed
+//! # Healing
 //!
-//! Only differences of its own clock's times mean anything to a node. So a clock is healed when it runs at its right
-//! rate again and jumps no more; what it has gained or lost by then, it keeps.
+//! A node uses only differences between readings of its own clock. A clock is therefore healed when it runs at the
+//! correct rate and no longer jumps. It keeps the offset that it has accumulated.
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
@@ -22,39 +22,39 @@ use crate::conductor::StopRequest;
 use crate::node::Node;
 use crate::process::{Bounds, ClockClaim, ClockControl, ClockOrder, ClockReading, NodeState};
 
-/// How long a node may take to carry out an order. A loaded node may well need some time.
+/// The timeout of a clock command. A loaded node may be slow to respond.
 pub(super) const PATIENCE: Duration = Duration::from_millis(500);
-/// How long an order takes to be put where a node finds it.
+/// The time needed to send a command, without waiting for its execution.
 const NO_PATIENCE: Duration = Duration::from_millis(20);
-/// How often a process that does not listen yet is tried within that.
+/// The retry interval for a process that is not listening yet.
 const LISTEN_POLL: Duration = Duration::from_millis(5);
 /// How often the clocks are read.
 const READ_INTERVAL: Duration = Duration::from_millis(50);
-/// By how much clocks jump: more than an election takes.
+/// The size of a clock jump, which is longer than an election.
 pub(super) const JUMP_US: i64 = 500_000;
-/// By how much a strobing clock jumps to and fro, and how often: it is right, or stands still, in between.
+/// The amplitude and interval of a strobing clock. Between jumps, it runs correctly or is frozen.
 const STROBE_US: i64 = 200_000;
 const STROBE_INTERVAL: Duration = Duration::from_millis(250);
-/// How often a clock is looked at right after it was bent, until it is seen to be wrong. On a busy machine an answer may take so
-/// long that it says little.
+/// The maximum number of readings after injection until one shows the skew. On a busy machine, a slow response gives
+/// only loose bounds.
 const SHOWN_LOOKS: u32 = 5;
-/// What a clock must have gained or lost at least to be told from a right one.
+/// The minimum offset that distinguishes a skewed clock from a correct one.
 const SHOWN_US: f64 = 5_000.0;
-/// What readings may miss of their bounds: the quartz by which they are taken is the same, so almost nothing.
+/// The tolerance of the bounds. It is small, because all readings use the same hardware clock.
 const SLACK_US: f64 = 500.0;
-/// How a clock is bent.
+/// The type of skew.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Bend {
     /// It runs at this rate.
     Rate(f64),
-    /// It is set ahead once by so many microseconds, or back.
+    /// It jumps once by this many microseconds, forward or backward.
     Jump(i64),
-    /// It is set ahead and back, again and again.
+    /// It repeatedly jumps forward and back.
     Strobe,
 }
 
 impl Bend {
-    /// How long it takes at most until a reading tells the clock from a right one.
+    /// The longest time until a reading distinguishes the clock from a correct one.
     fn settling(self) -> Duration {
         match self {
             Self::Rate(rate) => Duration::from_secs_f64(1.5 * SHOWN_US / 1e6 / (rate - 1.0).abs()),
@@ -62,12 +62,12 @@ impl Bend {
         }
     }
 
-    /// What the clock should have gained, the given microseconds after it was bent.
+    /// The expected offset, `after_us` microseconds after injection.
     fn gain_us(self, after_us: f64, goes_back: bool) -> f64 {
         match self {
             Self::Rate(rate) => (rate - 1.0) * after_us,
             Self::Jump(micros) if goes_back => micros as f64,
-            // Set back it stands still, and so loses what passes, until it has lost it all.
+            // A monotonic clock that is set back freezes until the offset has accumulated.
             Self::Jump(micros) => (micros as f64).max(-after_us),
             Self::Strobe => 0.0,
         }
@@ -79,25 +79,25 @@ pub(super) struct Clock {
     aim: Aim,
     bend: Bend,
     struck: Vec<Struck>,
-    /// That nobody else bends the clocks of those struck until they are seen to be right.
+    /// Prevents other faults from changing these clocks until they are confirmed to be healed.
     claims: Vec<ClockClaim>,
-    /// Nodes that had been chosen, but did not carry out the order, and why.
+    /// The chosen nodes that did not execute the command, with the reason.
     refused: Vec<(Node, String)>,
     worker: Option<(StopRequest, JoinHandle<Vec<Struck>>)>,
 }
 
-/// A node whose clock is wrong.
+/// A node with a skewed clock.
 #[derive(Clone, Debug)]
 struct Struck {
     node: Node,
     control: ClockControl,
-    /// Before the order that bent it.
+    /// The reading before the command.
     before: ClockReading,
-    /// Right after it.
+    /// The reading immediately after it.
     bent: ClockReading,
-    /// Thereafter, of the same process.
+    /// Later readings from the same process.
     readings: Vec<ClockReading>,
-    /// Whether it is ahead: clocks that strobe are, half of the time.
+    /// Whether the clock is ahead. A strobing clock is ahead half of the time.
     ahead: bool,
 }
 
@@ -113,11 +113,11 @@ impl Clock {
         }
     }
 
-    /// Stops the thread, and takes over what it has read.
+    /// Stops the thread, and collects its readings.
     fn join(&mut self) {
         if let Some((stop, worker)) = self.worker.take() {
             stop.request();
-            // It has nothing to panic about; if it does all the same, its readings are lost, and nothing is proven.
+            // If the thread panicked, its readings are lost and the fault is not confirmed.
             self.struck = worker.join().unwrap_or_default();
         }
     }
@@ -132,7 +132,7 @@ impl Fault for Clock {
     }
 
     fn start(&mut self, arena: Arena<'_>) -> Result<Vec<Node>, FaultError> {
-        // All that can be claimed are, so that the choice is among these; those not chosen are let go again.
+        // Claim every available clock, choose among them, and release the rest.
         let mut claims = BTreeMap::new();
         let fits = |node, state: &NodeState| {
             let control = matches!(state, NodeState::Running { .. }).then(|| arena.nodes.clock(node));
@@ -148,7 +148,7 @@ impl Fault for Clock {
                 Err(error) => self.refused.push((node, error.to_string())),
             }
         }
-        // Before anything else can strike the same nodes: what nobody has read cannot be proven.
+        // Take readings before another fault can affect these nodes. Without them, the skew cannot be confirmed.
         thread::sleep(self.bend.settling());
         self.struck.iter_mut().for_each(|struck| struck.settle(self.bend));
         let (stop, bend, struck) = (StopRequest::new(), self.bend, self.struck.clone());
@@ -185,10 +185,10 @@ impl Fault for Clock {
     fn stop(&mut self, arena: Arena<'_>) -> Result<(), FaultError> {
         self.join();
         for struck in &mut self.struck {
-            // The clock of another process was never bent.
+            // The clock of a restarted process was never skewed.
             let (is_same, patience) = match arena.nodes.state(struck.node)? {
                 NodeState::Running { pid } => (pid == struck.bent.pid, PATIENCE),
-                // It carries the order out when it goes on: no other fault is to wait for that.
+                // It executes the command when it resumes, and other faults must not wait for that.
                 NodeState::Paused { pid } => (pid == struck.bent.pid, NO_PATIENCE),
                 NodeState::Down | NodeState::Died(_) => (false, NO_PATIENCE),
             };
@@ -198,14 +198,14 @@ impl Fault for Clock {
                 Bend::Strobe | Bend::Jump(_) => continue,
             };
             if is_same {
-                // Whether it did shows afterwards.
+                // Later readings show whether it was executed.
                 let _ = struck.control.order(order, patience);
                 struck.ahead = false;
             }
         }
         if let Bend::Rate(_) = self.bend {
             for (node, _) in &self.refused {
-                // The order that was not answered in time may have been carried out all the same.
+                // A command that timed out may still have been executed.
                 let _ = control(arena, *node)?.order(ClockOrder::Rate(1.0), PATIENCE);
             }
         }
@@ -254,10 +254,10 @@ impl Struck {
         })
     }
 
-    /// Sees to it that there are readings which show the bend.
+    /// Takes readings until they show the skew.
     fn settle(&mut self, bend: Bend) {
         if bend == Bend::Strobe {
-            // Set back, it stands still, and so is ahead by less with every moment.
+            // A clock that was set back is frozen, so its lead keeps shrinking.
             self.strobe();
             thread::sleep(bend.settling());
         }
@@ -274,13 +274,13 @@ impl Struck {
 
     fn strobe(&mut self) {
         let micros = if self.ahead { -STROBE_US } else { STROBE_US };
-        // Where it comes too late, or another process answers, that shows in the readings.
+        // The readings show whether the command was late, or reached another process.
         let _ = self.control.order(ClockOrder::Jump(micros), PATIENCE);
         self.ahead = !self.ahead;
     }
 
     fn read(&mut self, patience: Duration) {
-        // A clock that cannot be read just now, as that of a paused node, may be so later.
+        // A clock that is unreadable now, such as that of a paused node, may be readable later.
         if let Ok(reading) = self.control.order(ClockOrder::Show, patience)
             && reading.pid == self.bent.pid
         {
@@ -288,7 +288,7 @@ impl Struck {
         }
     }
 
-    /// Judges it by the rule at the top.
+    /// Checks the readings against the confirmation rule of this module.
     fn weigh(&self, bend: Bend, evidence: &mut Evidence) {
         let gains: Vec<(Bounds, Bounds)> = [self.bent]
             .iter()
@@ -342,8 +342,8 @@ impl Struck {
         evidence.add(distance(furthest) > SHOWN_US, sentence);
     }
 
-    /// What the clock should have gained at a reading, which was some time after it was bent, which was some time
-    /// after the order.
+    /// The bounds of the expected offset at a reading. The times of both the reading and the injection are known only
+    /// as intervals.
     fn expected(&self, bend: Bend, reading: &ClockReading) -> Bounds {
         let micros = |span: Duration| span.as_secs_f64() * 1e6;
         let soonest = micros(reading.asked.saturating_duration_since(self.bent.answered));
@@ -357,8 +357,8 @@ impl Struck {
     }
 }
 
-/// Reads the clock of a process that runs, but may have been started just now: it does not listen yet then, and the
-/// socket is missing, or that of its earlier life.
+/// Reads the clock of a process that may have just started. Until it listens, its socket is missing or belongs to the
+/// previous incarnation.
 fn first_reading(control: &ClockControl) -> io::Result<ClockReading> {
     let deadline = Instant::now() + PATIENCE;
     loop {
@@ -374,8 +374,8 @@ fn first_reading(control: &ClockControl) -> io::Result<ClockReading> {
     }
 }
 
-/// Reads a clock once it runs. One that an earlier fault set back may stand still yet, if its node was paused when that ended:
-/// what it gains now could not be told from what it catches up.
+/// Reads a clock once it is advancing. If the node was paused when an earlier backward jump ended, its clock may still
+/// be frozen, and a new offset would be indistinguishable from the old one.
 fn reading_of_running(control: &ClockControl) -> io::Result<ClockReading> {
     let deadline = Instant::now() + Duration::from_micros(JUMP_US.unsigned_abs()) + PATIENCE;
     let mut before = first_reading(control)?;
@@ -390,7 +390,7 @@ fn reading_of_running(control: &ClockControl) -> io::Result<ClockReading> {
     Ok(before)
 }
 
-/// Reads the clocks, and lets them strobe, until it is told to stop.
+/// Reads the clocks, and strobes them if required, until a stop is requested.
 fn watch(mut struck: Vec<Struck>, bend: Bend, stop: &StopRequest) -> Vec<Struck> {
     let mut strobe_at = Instant::now() + STROBE_INTERVAL;
     loop {

@@ -1,14 +1,14 @@
-//! Corruption: a process is killed, and its log is not what it was when it is started again. Raft and ZAB promise
-//! nothing on a disk that lies; what a node must do is to notice, and not go on.
+//! File corruption: a process is killed, its log is corrupted, and it is restarted. Raft and ZAB guarantee nothing on a
+//! disk that returns wrong data, so a node must detect the corruption and exit.
 //!
-//! So no claim is at stake: a node that notices ends, as if it were down, and gets its true log back when the fault ends.
-//! One that starts all the same is killed, and the fault is not proven. What is corrupted is chosen such that a log with
-//! checksums cannot take it for the torn tail of a power failure: a bit with records after it, or all of the log.
-//! (A flipped bit in the last record cannot be told from a torn tail, so that a node would forget in good
-//! faith what it had promised: Alagappan et al., "Protocol-Aware Recovery for Consensus-Based Storage", FAST 2018.)
+//! No consistency claim is affected. A node that detects the corruption stays down, and gets its original log back when
+//! the fault ends. A node that keeps running is killed, and the fault is not confirmed. The corruption is a flipped bit
+//! that has records after it, or the loss of the whole log, so that a log with checksums cannot mistake it for a torn
+//! write. (A flipped bit in the last record is indistinguishable from a torn write, so a correct node would discard
+//! data that it had acknowledged: Alagappan et al., "Protocol-Aware Recovery for Consensus-Based Storage", FAST 2018.)
 //!
-//! It is proven if the process ended by itself, with a status of its own and a last word, when it was started on the
-//! corrupted log, and another process ran on the true one.
+//! The fault is confirmed if the process logged a message and exited with a nonzero status on the corrupted log, and a
+//! new process ran on the restored log.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -20,17 +20,17 @@ use crate::node::Node;
 use crate::process::{NodeState, ProcessError};
 use crate::schedule::ScheduledFault;
 
-/// How long a process may take to notice. It reads its log first of all, which takes milliseconds.
+/// How long a process may take to detect the corruption. It reads its log first, which takes milliseconds.
 const PATIENCE: Duration = Duration::from_secs(5);
 const POLL: Duration = Duration::from_millis(2);
 
-/// A corruption.
+/// A file corruption fault.
 pub(super) struct CorruptFile {
     aim: Aim,
     corruption: Corruption,
     seed: u64,
     struck: Vec<Struck>,
-    /// Those whose true logs are gone.
+    /// The nodes whose original logs cannot be restored.
     kept_down: Vec<Node>,
     seen: Evidence,
 }
@@ -39,9 +39,9 @@ struct Struck {
     node: Node,
     /// The process that was killed.
     before: u32,
-    /// None once it is restored, or where there was nothing to corrupt.
+    /// `None` once the file is restored, or if there was nothing to corrupt.
     corrupted: Option<Corrupted>,
-    /// Whether it is for us to start it again.
+    /// Whether this fault must restart the node.
     ours: bool,
 }
 
@@ -89,7 +89,7 @@ impl CorruptFile {
         self.see_it_end(arena, node)
     }
 
-    /// Waits until the process has noticed, and kills it if it has not.
+    /// Waits for the process to exit, and kills it if it does not.
     fn see_it_end(&mut self, arena: Arena<'_>, node: Node) -> Result<(), FaultError> {
         let deadline = Instant::now() + PATIENCE;
         while Instant::now() < deadline {
@@ -150,7 +150,7 @@ impl Fault for CorruptFile {
             if let Some(corrupted) = struck.corrupted.take()
                 && !disk.restore(&corrupted)
             {
-                // It must not go on with what it has made of it: whatever it then said would be our doing.
+                // The node must not run on the modified file, because the harness would be the cause of any anomaly.
                 struck.ours = false;
                 self.kept_down.push(struck.node);
                 let sentence = format!(

@@ -1,8 +1,8 @@
-//! Crash loops: processes are killed again and again, soon after each start, as a supervisor that starts a broken
-//! program makes them. A node comes back in the midst of an election or of catching up, and is gone before it is done.
+//! Crash loops: processes are killed repeatedly, soon after each start, as when a supervisor restarts a broken
+//! program. A node returns during an election or a catch-up, and is killed before it completes.
 //!
-//! A crash loop is proven if wait(2) told at least twice that a process of the node had been ended by signal 9,
-//! each time another process; and in the end one ran. Where another fault holds the node down, one kill is enough.
+//! A crash loop is confirmed if wait(2) reported signal 9 for at least two different processes of the node, and a
+//! process ran at the end. One kill is enough if another fault keeps the node down.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -16,15 +16,15 @@ use crate::process::{Death, NodeState, ProcessError};
 use crate::rng;
 use crate::schedule::ScheduledFault;
 
-/// How long a process lives, in milliseconds: from before it listens until it may just have caught up.
+/// The range of a process's lifetime, in milliseconds: from before it listens until it may just have caught up.
 const UP_MS: (u64, u64) = (20, 400);
-/// How long it is dead, in milliseconds.
+/// The range of its downtime, in milliseconds.
 const DOWN_MS: (u64, u64) = (10, 200);
-/// Fewer kills make no loop.
+/// The minimum number of kills in a loop.
 const KILLS_MIN: usize = 2;
-/// How often a loop that is too short is looked after until it is one.
+/// The polling interval while a loop has too few kills.
 const POLL: Duration = Duration::from_millis(5);
-/// How long that may take: several times the longest life and death.
+/// The limit on that wait, which is several times the longest cycle.
 const PATIENCE: Duration = Duration::from_secs(5);
 
 /// A crash loop.
@@ -39,9 +39,9 @@ struct Loop {
     node: Node,
     /// The processes killed.
     killed: Vec<u32>,
-    /// Whether the last kill was ours, and nobody has started the node since.
+    /// Whether this fault killed the node last, and it has not been restarted since.
     down: bool,
-    /// Whether it was found down by another fault's doing.
+    /// Whether another fault was found to keep it down.
     held: bool,
     /// When it is to be killed or started next.
     next: Instant,
@@ -51,7 +51,7 @@ impl CrashLoop {
     pub(super) fn new(aim: Aim, scheduled: &ScheduledFault) -> Self {
         Self {
             aim,
-            // Whom it strikes is drawn from the first stream.
+            // The first stream selects the targets.
             rng: rng::from_seed_and_stream(scheduled.seed, 1),
             loops: Vec::new(),
             died: Vec::new(),
@@ -72,7 +72,7 @@ impl CrashLoop {
                     match arena.nodes.kill(it.node) {
                         Ok(killed) => it.killed.push(killed.pid),
                         Err(ProcessError::Died(death)) => {
-                            // A fault of its disk may start it again.
+                            // A disk fault may restart it.
                             it.held = is_excused(arena, &death);
                             if !it.held {
                                 self.died.push(*death);
@@ -84,7 +84,7 @@ impl CrashLoop {
                     it.down = true;
                     DOWN_MS
                 }
-                // Another fault holds it down, or it has died by itself.
+                // Another fault keeps it down, or it has crashed.
                 (_, NodeState::Down | NodeState::Died(_)) => {
                     it.down = false;
                     it.held = true;
@@ -187,7 +187,7 @@ impl Fault for CrashLoop {
         let mut evidence = Evidence::default();
         for Loop { node, killed, .. } in &self.loops {
             if let Some(last) = killed.last() {
-                // Another fault may have had reason to hold it down.
+                // Another fault may be keeping it down.
                 if arena.nodes.state(*node)? != NodeState::Down {
                     evidence.extend(super::runs_again(arena, *node, *last)?);
                 }

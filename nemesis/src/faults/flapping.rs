@@ -1,12 +1,11 @@
-//! Links that flap: they go down and up again, each time for 100 to 400 ms, as a loose plug or a port that renegotiates
-//! would. Which links, and for how long each time, follows from the seed.
+//! Flapping links: they alternate between down and up, for 100 to 400 ms each, like a loose cable or a port that
+//! renegotiates. The seed determines the links and the durations.
 //!
-//! # When it is proven
+//! # Confirmation
 //!
-//! A datagram is sent each way between any two nodes whenever the links have gone down, and whenever they have come up.
-//! No datagram must ever pass a link that is down. Each way of a link must at least once have been seen down, by a
-//! rule that counted a packet of it, and at least once up, by a datagram that passed; and every other way must have
-//! passed one.
+//! After each transition, a probe datagram is sent in both directions between all nodes. None may pass a link that is
+//! down. Each direction of a flapping link must have been observed down at least once, by a rule that counted a drop,
+//! and up at least once, by a delivered probe. Every other direction must have delivered a probe.
 
 use std::collections::BTreeSet;
 use std::thread::{self, JoinHandle};
@@ -25,7 +24,7 @@ use crate::node::Node;
 use crate::rng;
 use crate::schedule::ScheduledFault;
 
-/// For how long links stay down, and stay up, in milliseconds.
+/// The range of the time that links stay down or up, in milliseconds.
 const HOLD_MS: (u64, u64) = (100, 400);
 
 /// Links that flap.
@@ -34,14 +33,14 @@ pub(super) struct Flapping {
     grudge: Grudge,
     worker: Option<(StopRequest, JoinHandle<Flapped>)>,
     links: Option<Links>,
-    /// How the thread failed, if it did.
+    /// The thread's error, if any.
     failed: Result<(), FaultError>,
 }
 
-/// The links when the thread has ended, and how it failed, if it did.
+/// The result of the thread: the links, and its error, if any.
 type Flapped = (Links, Result<(), FaultError>);
 
-/// The links, and what was seen of them.
+/// The links and their observations.
 #[derive(Clone, Debug)]
 struct Links {
     drops: Treated,
@@ -51,14 +50,14 @@ struct Links {
 #[derive(Clone, Debug, Default)]
 struct Seen {
     grudge: Grudge,
-    /// How often they have gone down, and come up again.
+    /// The number of transitions to down, and to up.
     downs: u32,
     ups: u32,
-    /// `(by, from)`: that `by` dropped packets from `from`.
+    /// `(by, from)` if `by` dropped packets from `from`.
     down: BTreeSet<(Node, Node)>,
-    /// `(from, to)`: that a datagram passed.
+    /// `(from, to)` if a probe was delivered.
     passed: BTreeSet<(Endpoint, Endpoint)>,
-    /// `(from, to)`: that a datagram passed while it must not.
+    /// `(from, to)` if a probe was delivered while the link was down.
     leaked: BTreeSet<(Node, Node)>,
 }
 
@@ -73,7 +72,7 @@ impl Flapping {
         }
     }
 
-    /// Stops the thread, and takes the links over.
+    /// Stops the thread, and takes ownership of the links.
     fn join(&mut self) {
         if let Some((stop, worker)) = self.worker.take() {
             stop.request();
@@ -131,14 +130,14 @@ impl Fault for Flapping {
     }
 
     fn evidence_after(&mut self, arena: Arena<'_>) -> Result<Evidence, FaultError> {
-        // Nothing of what was seen before the heal may prove another time.
+        // Observations from before the healing must not confirm a later injection.
         self.links = None;
         evidence_of_healing(arena, Channel::Cuts, "all nodes")
     }
 }
 
 impl Links {
-    /// Lets them come up and go down in turn until the stop is requested. They are down at the start.
+    /// Toggles the links until a stop is requested. They are down initially.
     fn flap(mut self, network: &Network, mut rng: ChaCha8Rng, stop: &StopRequest) -> Flapped {
         let mut hold = || Duration::from_millis(rng::between(HOLD_MS.0, HOLD_MS.1, &mut rng));
         let mut stopped = Ok(false);
@@ -151,7 +150,7 @@ impl Links {
         (self, stopped.map(|_| ()))
     }
 
-    /// Holds them down. Returns whether the stop was requested.
+    /// Keeps the links down for `hold`. Returns whether a stop was requested.
     fn look_down(
         &mut self,
         network: &Network,
@@ -161,7 +160,7 @@ impl Links {
         let mut round = network.probe(Channel::Cuts).map_err(FaultError::Probe)?;
         let stopped = stop.wait(hold);
         let counts = self.drops.counts(network)?;
-        // Counting took longer than any datagram needs: what has not arrived by now has been dropped.
+        // Reading the counters took longer than a delivery, so any missing datagram was dropped.
         round.receive().map_err(FaultError::Probe)?;
         let seen = &mut self.seen;
         for (by, from) in seen.grudge.pairs() {
@@ -177,7 +176,7 @@ impl Links {
         Ok(stopped)
     }
 
-    /// Brings them up, holds them, and takes them down again unless the stop is requested, which is returned.
+    /// Brings the links up for `hold`, and takes them down again unless a stop was requested. Returns whether it was.
     fn look_up(&mut self, network: &Network, stop: &StopRequest, hold: Duration) -> Result<bool, FaultError> {
         self.drops.lift(network)?;
         self.seen.ups += 1;
@@ -194,7 +193,7 @@ impl Links {
 }
 
 impl Seen {
-    /// Takes note of the ways that passed a datagram: those of the links only if they are up.
+    /// Records the directions that delivered a probe. Flapping links count only while they are up.
     fn note_passed(&mut self, nodes: &[Node], round: &ProbeRound<'_>, up: bool) {
         for (from, to) in ways(nodes) {
             let ends = (Endpoint::Node(from), Endpoint::Node(to));
@@ -204,7 +203,7 @@ impl Seen {
         }
     }
 
-    /// Judges by the rule at the top.
+    /// Checks the observations against the confirmation rule of this module.
     fn weigh(&self, nodes: &[Node], evidence: &mut Evidence) {
         let Self { downs, ups, .. } = self;
         for (from, to) in &self.leaked {

@@ -3,7 +3,7 @@
 //! This is a long delay, which any network can cause. Nothing is lost, so delivery does not wait for a retransmission. Holds may
 //! overlap, which reorders the messages of different connections.
 //!
-//! A hold is proven if a packet of a node, or else a probe, was held, and probes pass afterwards.
+//! A hold is confirmed if a packet of a node, or else a probe, was held, and probes pass afterwards.
 
 use std::thread;
 use std::time::{Duration, Instant};

@@ -1,7 +1,7 @@
-//! Impaired links: packets between nodes come late, out of order, twice, or damaged.
+//! Impaired links: packets between nodes are delayed, reordered, duplicated or corrupted.
 //!
-//! What it takes to prove one is said in [`super::sightings`]. After healing the opposite must be seen: datagrams that
-//! come at once, in order, once, and all of them.
+//! [`super::sightings`] has the confirmation rules. After healing, all probes must arrive promptly, in order and
+//! exactly once.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -18,26 +18,27 @@ use crate::node::Node;
 use crate::rng;
 use crate::schedule::{DelayVariant, FaultVariant, ScheduledFault};
 
-/// For how long a packet is held back that others are to overtake.
+/// How long a packet is held so that others overtake it.
 const HELD_BACK: Duration = Duration::from_millis(20);
-/// How many percent of the packets are held back, copied and damaged.
+/// The percentages of packets that are reordered, duplicated and corrupted.
 const REORDER_PERCENT: u8 = 25;
 const DUPLICATE_PERCENT: u8 = 25;
 const CORRUPT_PERCENT: u8 = 10;
-/// How many datagrams a way gets at most: one in ten of them is damaged, so that the chance that none is, is that of one
-/// in 10^18.
+/// The maximum number of probes per direction. One in ten is corrupted, so the probability that none is, is one in
+/// 10^18.
 const DATAGRAMS_MAX: u64 = 400;
-/// How many rounds there are at most until the control comes sooner than what is delayed.
+/// The maximum number of rounds for a control probe to arrive before the delayed ones.
 const DELAY_ROUNDS: u64 = 10;
-/// About how many datagrams are sent at a time.
+/// The approximate number of probes per round.
 const BATCH: u64 = 800;
-/// How long datagrams are waited for, beyond their delay. They take microseconds; this bounds a starved machine.
+/// The timeout of a probe, in addition to its delay. Delivery takes microseconds, except on an overloaded machine.
 const PATIENCE: Duration = Duration::from_secs(1);
-/// How many rounds may lack a datagram that nothing should have lost: the kernel may drop one for want of memory.
+/// The number of rounds that may have an unexplained loss, because the kernel can drop a datagram under memory
+/// pressure.
 const SPARE_ROUNDS: u32 = 2;
-/// How often it is looked in between.
+/// The polling interval while waiting for probes.
 const LOOK: Duration = Duration::from_millis(10);
-/// How often links are looked at until they are seen to be whole: a busy machine delays datagrams by itself.
+/// The maximum number of attempts to confirm the healing. A busy machine also delays datagrams.
 const ATTEMPTS: usize = 10;
 
 /// Impaired links.
@@ -45,11 +46,11 @@ pub(super) struct Impaired {
     scheduled: ScheduledFault,
     effect: Effect,
     leaderless: bool,
-    /// The nodes struck.
+    /// The targeted nodes.
     struck: Vec<Node>,
-    /// The nodes where packets are impaired, with the peers from which.
+    /// The nodes whose incoming packets are impaired, each with the senders.
     plan: Vec<(Node, Vec<Node>)>,
-    /// How many datagrams each node had refused at the start.
+    /// The number of datagrams that each node had rejected before the fault.
     refused: BTreeMap<Node, u64>,
     in_force: bool,
 }
@@ -75,9 +76,9 @@ impl Impaired {
         ways.collect()
     }
 
-    /// Sends datagrams all ways, and takes in what arrives until nothing more can. `damaging` says that some may not,
-    /// which the nodes' kernels then count. Where others did not arrive, this goes into `sightings` only if `spare` is
-    /// 0, and lowers it otherwise.
+    /// Sends probes in all directions, and receives until no more can arrive. If `damaging`, some may be corrupted, and
+    /// the nodes' kernels count those. A round with other losses decrements `spare`, and is added to `sightings` only
+    /// if that is already 0.
     fn look(
         &self,
         arena: Arena<'_>,
@@ -118,7 +119,7 @@ impl Impaired {
                 break;
             }
         }
-        // A copy comes right after its original, but after it.
+        // Wait for duplicates, which arrive just after their originals.
         round.listen(LOOK).map_err(FaultError::Probe)?;
         sightings.take(&round, network.nodes());
         Ok(())
@@ -134,7 +135,7 @@ impl Impaired {
 
     fn batch(&self, ways: usize) -> u64 {
         match self.effect {
-            // One would do; each is held for a while.
+            // One would be enough, and each is delayed.
             Effect::Delay(_) => 5,
             _ => (BATCH / ways.max(1) as u64).clamp(5, 50),
         }
@@ -158,7 +159,7 @@ impl Fault for Impaired {
         self.in_force = true;
         let results = parallel::for_each(&arena.network.hosts(), |to| {
             let sources = arena.network.affected_peers(*to, &self.struck);
-            // Each node draws for itself.
+            // Each node has its own random stream.
             let rng = rng::from_seed_and_stream(self.scheduled.seed, u64::from(to.0));
             Ok(arena.network.impairer(*to).add(self.effect, &sources, rng)?)
         });
@@ -205,7 +206,7 @@ impl Fault for Impaired {
         let results = parallel::for_each(&arena.network.hosts(), |to| {
             Ok(arena.network.impairer(*to).remove(self.effect.channel())?)
         });
-        // What failed is tried again at the next call.
+        // The next call retries any removal that failed.
         let first_error = results.into_iter().collect::<Result<Vec<()>, _>>();
         self.in_force = first_error.is_err();
         first_error.map(|_| ())
@@ -255,7 +256,7 @@ fn effect(variant: FaultVariant) -> Effect {
     }
 }
 
-/// How many datagrams the kernel of each node has refused, those with a wrong checksum among them.
+/// The number of datagrams that each node's kernel has rejected, including those with a wrong checksum.
 fn refused(network: &Network) -> Result<BTreeMap<Node, u64>, FaultError> {
     let results = parallel::for_each(network.nodes(), |node| {
         udp_errors(network.namespace(*node)).map_err(FaultError::Probe)
@@ -273,7 +274,7 @@ fn udp_errors(namespace: &Namespace) -> io::Result<u64> {
     parse_udp_errors(&text).ok_or_else(|| io::Error::other("/proc/net/snmp has no UDP error counter"))
 }
 
-/// A line names the fields of a protocol, the next one says their values.
+/// Each protocol has one line of field names, followed by one line of values.
 fn parse_udp_errors(text: &str) -> Option<u64> {
     let mut lines = text.lines().filter_map(|line| line.strip_prefix("Udp: "));
     let (names, values) = (lines.next()?, lines.next()?);

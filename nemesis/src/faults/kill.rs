@@ -1,7 +1,7 @@
-//! Kills: processes are ended by SIGKILL, which no process can catch, and started again.
+//! Kills: processes are terminated with SIGKILL, which they cannot catch, and later restarted.
 //!
-//! A kill is proven if wait(2) told that the process had been ended by signal 9, the node stayed down until it was
-//! to be started, and then another process ran.
+//! A kill is confirmed if wait(2) reported signal 9, the node stayed down until its restart, and a new process
+//! then ran.
 
 use super::aim::Aim;
 use super::{Arena, Evidence, Fault, FaultError, is_excused, parallel};
@@ -12,7 +12,7 @@ use crate::process::{Death, Killed, NodeState, ProcessError};
 pub(super) struct Kill {
     aim: Aim,
     killed: Vec<(Node, Killed)>,
-    /// Nodes that had been chosen, but died by themselves before the signal.
+    /// The chosen nodes that crashed before the signal.
     too_late: Vec<Death>,
 }
 
@@ -36,7 +36,7 @@ impl Fault for Kill {
         for (node, result) in chosen.iter().zip(results) {
             match result {
                 Ok(killed) => self.killed.push((*node, killed)),
-                // A fault of its disk will start it again.
+                // A disk fault will restart it.
                 Err(FaultError::Process(ProcessError::Died(death))) if is_excused(arena, &death) => {}
                 Err(FaultError::Process(ProcessError::Died(death))) => self.too_late.push(*death),
                 Err(error) => first_error = first_error.and(Err(error)),
@@ -48,7 +48,7 @@ impl Fault for Kill {
     fn evidence_during(&mut self, arena: Arena<'_>) -> Result<Evidence, FaultError> {
         let mut evidence = Evidence::default();
         for (node, killed) in &self.killed {
-            // `NodeProcess::kill` vouches for the signal: another end is a death.
+            // `NodeProcess::kill` has verified the signal, and reports any other exit as a crash.
             evidence.add(
                 true,
                 format!("{node} (process {}) was killed by signal 9", killed.pid),

@@ -1,14 +1,14 @@
-//! Packet loss: nodes lose a share of the packets from other nodes, each by a draw of its own.
+//! Packet loss: nodes drop each packet from other nodes independently, with a fixed probability.
 //!
-//! # When a loss is proven
+//! # Confirmation
 //!
-//! Datagrams are sent each way between any two nodes, on a channel that no other fault touches, while
-//! rules count what comes and what is dropped. A lossy way from `a` to `b` is proven if
+//! Probe datagrams are sent in both directions between all nodes, on a channel that no other fault affects, while
+//! rules count received and dropped packets. Loss from `a` to `b` is confirmed if
 //! 1. some datagrams from `a` to `b` arrived and some did not,
-//! 2. the rule at `b` has dropped at least as many packets as datagrams are missing, so that nothing else lost them,
-//! 3. the share that it dropped of all that came is what was asked for, within six standard deviations.
+//! 2. the rule at `b` dropped at least as many packets as datagrams are missing, so that it explains every loss,
+//! 3. the fraction that it dropped is within six standard deviations of the requested one.
 //!
-//! Where chance has spared a way, more datagrams are sent. After healing, all must arrive.
+//! If a direction has no loss by chance, more datagrams are sent. After healing, all must arrive.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -21,37 +21,38 @@ use crate::network::{Channel, Endpoint, Network};
 use crate::node::Node;
 use crate::schedule::{LossVariant, ScheduledFault};
 
-/// How many datagrams a way gets at most: one in ten of them is lost, so that the chance that none is
-/// is that of one in 10^18.
+/// The maximum number of probes per direction. At a loss of one in ten, the probability that none is lost is one in
+/// 10^18.
 const DATAGRAMS_MAX: u64 = 400;
-/// About how many datagrams are sent before the counters are read.
+/// The approximate number of probes that are sent before the counters are read.
 const BATCH: u64 = 1_000;
-/// How long datagrams that should arrive are waited for. They take microseconds; this bounds a starved machine.
+/// The timeout of probes that should arrive. Delivery takes microseconds, except on an overloaded machine.
 const PATIENCE: Duration = Duration::from_secs(1);
-/// How often all datagrams of a batch may fail to arrive after healing: the kernel may drop one for want of memory.
+/// The number of attempts to deliver a whole batch after healing. The kernel can drop a datagram under memory
+/// pressure.
 const ATTEMPTS: usize = 3;
 
-/// A loss.
+/// A packet loss fault.
 pub(super) struct Loss {
     variant: LossVariant,
-    /// Whose packets are lost, where the schedule names them.
+    /// The targets, if the schedule names them.
     named: Vec<Node>,
     leader_patience: Duration,
-    /// Whether the leader's packets were to be lost, but none was known.
+    /// Whether the fault targets the leader, but none was known.
     leaderless: bool,
-    /// The ways that are to be lossy.
+    /// The directions that lose packets.
     ways: BTreeSet<Way>,
     losses: Option<Treated>,
 }
 
-/// What became of the datagrams of one way.
+/// The outcome of the probes in one direction.
 #[derive(Clone, Copy, Debug, Default)]
 struct Sent {
     arrived: u64,
     missing: u64,
 }
 
-/// From which node to which.
+/// One direction of a link: the sender and the receiver.
 type Way = (Node, Node);
 
 impl Loss {
@@ -66,7 +67,7 @@ impl Loss {
         }
     }
 
-    /// Whose packets are lost.
+    /// Chooses the nodes whose packets are dropped.
     fn struck(&mut self, arena: Arena<'_>) -> Vec<Node> {
         let nodes = arena.network.nodes();
         match self.variant {
@@ -84,7 +85,7 @@ impl Loss {
         }
     }
 
-    /// What the rules of the lossy ways have counted.
+    /// The counters of the rule for each lossy direction.
     fn counts(&self, network: &Network) -> Result<BTreeMap<Way, Count>, FaultError> {
         let by_address = match &self.losses {
             Some(losses) => losses.counts(network)?,
@@ -124,7 +125,7 @@ impl Fault for Loss {
             let round = arena.network.probe_often(Channel::Losses, batch);
             let mut round = round.map_err(FaultError::Probe)?;
             counts = self.counts(arena.network)?;
-            // Counting took longer than any datagram needs: what has not arrived by now was lost.
+            // Reading the counters took longer than a delivery, so any missing datagram was lost.
             round.receive().map_err(FaultError::Probe)?;
             for (from, to) in &self.ways {
                 let arrived = round.arrivals(Endpoint::Node(*from), Endpoint::Node(*to));
@@ -189,12 +190,12 @@ impl Fault for Loss {
     }
 }
 
-/// How many datagrams each of so many ways gets before the counters are read.
+/// The number of probes per direction before the counters are read.
 fn batch(ways: usize) -> u64 {
     (BATCH / ways.max(1) as u64).clamp(5, 50)
 }
 
-/// Judges a way by the rule at the top.
+/// Checks one direction against the confirmation rule of this module.
 fn weigh((from, to): Way, sent: Sent, count: Count, percent: u8, evidence: &mut Evidence) {
     let Sent { arrived, missing } = sent;
     let Count { seen, dropped, .. } = count;

@@ -1,11 +1,10 @@
-//! Members come and go: a spare node joins, a member leaves, perhaps the one that leads, or one takes the other's place in
-//! a single change. The processes run all the while, as they would until their operator has heard that the change is done.
+//! Membership changes: a spare node joins, a member (possibly the leader) leaves, or one replaces the other in a single
+//! change. All processes keep running, as they would until an operator learns that the change is complete.
 //!
-//! # When it is proven
+//! # Confirmation
 //!
-//! Not when it was asked for, but when a node of the cluster says that the new members are decided; and it is healed when
-//! one says so of the old ones, at a later place in the cluster's order of changes. Both need a quorum, which other faults
-//! may take away: the change then takes as long as they do.
+//! The change is confirmed when a node reports that the new membership is committed. It is healed when a node reports
+//! the original membership at a later version. Both need a quorum, so other faults can delay them.
 
 use std::collections::BTreeSet;
 
@@ -18,22 +17,22 @@ use crate::node::{Node, names};
 use crate::rng;
 use crate::schedule::{MembershipVariant, ScheduledFault};
 
-/// A change of members.
+/// A membership change.
 pub(super) struct Membership {
     variant: MembershipVariant,
     scheduled: ScheduledFault,
-    /// Whether a leader was to leave, but none that can was known.
+    /// Whether the leader was to leave, but no eligible leader was known.
     leaderless: bool,
-    /// Once it was started.
+    /// Set once the fault has started.
     change: Option<Change>,
 }
 
-/// What was asked for, and what became of it.
+/// The requested change and its progress.
 struct Change {
     before: MembersInForce,
     wanted: Vec<Node>,
     came: Option<MembersInForce>,
-    /// Whether the old members are wanted again.
+    /// Whether the original membership has been requested again.
     undone: bool,
     gone: Option<MembersInForce>,
 }
@@ -48,7 +47,7 @@ impl Membership {
         }
     }
 
-    /// Who comes or goes: members go, and others come.
+    /// Chooses the members that leave and the other nodes that join.
     fn choose(&mut self, arena: Arena<'_>, members: &[Node]) -> Vec<Node> {
         let can_change = arena.membership.can_change();
         if !self.scheduled.nodes.is_empty() {
@@ -56,7 +55,7 @@ impl Membership {
             named.retain(|node| can_change.contains(node));
             return named;
         }
-        // Where only nodes without a vote come and go, none of them ever leads.
+        // If only non-voting nodes can join and leave, none of them is ever the leader.
         let voters = arena.membership.voters().unwrap_or_default();
         let may_lead = members.iter().any(|node| voters.contains(node));
         let leaders = match self.variant {
@@ -75,7 +74,7 @@ impl Membership {
     }
 }
 
-/// Who comes or goes by a variant, of these members and others.
+/// Chooses the nodes that join or leave under a variant.
 fn choose(
     variant: MembershipVariant,
     members: &[Node],
@@ -91,14 +90,14 @@ fn choose(
         MembershipVariant::Join => (None, one_of(others)),
         MembershipVariant::Leave => (one_of(members), None),
         MembershipVariant::LeaderLeaves if leaders.is_empty() => (one_of(members), None),
-        // Two may believe to lead: the last was elected last.
+        // If two nodes claim to lead, the last was elected most recently.
         MembershipVariant::LeaderLeaves => (leaders.last().copied(), None),
         MembershipVariant::Replace => (one_of(members), one_of(others)),
     };
     leaves.into_iter().chain(joins).collect()
 }
 
-/// The members after these have come or gone, ascending.
+/// The members after the `changed` nodes have joined or left, in ascending order.
 fn toggled(members: &[Node], changed: &[Node]) -> Vec<Node> {
     let staying = members.iter().filter(|node| !changed.contains(node));
     let joining = changed.iter().filter(|node| !members.contains(node));
@@ -109,7 +108,7 @@ fn toggled(members: &[Node], changed: &[Node]) -> Vec<Node> {
 impl Fault for Membership {
     fn start(&mut self, arena: Arena<'_>) -> Result<Vec<Node>, FaultError> {
         let before = MembersInForce {
-            // An order that came late may have changed them once more: they are what they were at first in a moment.
+            // A late request may have changed the membership again, but it is about to return to the initial one.
             members: arena.membership.at_first(),
             ..arena.membership.in_force()
         };
@@ -138,7 +137,7 @@ impl Fault for Membership {
         let (wanted, after) = match &change.came {
             _ if !change.undone => (&change.wanted, &change.before),
             Some(came) => (&change.before.members, came),
-            // It never came, as far as anybody said, but may be under way.
+            // No node reported the change, but it may be in progress.
             None => return Ok(arena.membership.has_what_is_wanted()),
         };
         let settled = now.members == *wanted && now.since > after.since;
@@ -215,7 +214,7 @@ fn told(members: &[Node]) -> String {
     }
 }
 
-/// What a node said of the members.
+/// A sentence with the membership that a node reported.
 fn said(in_force: &MembersInForce, were: &str) -> String {
     let MembersInForce {
         members,

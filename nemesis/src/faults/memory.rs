@@ -1,10 +1,11 @@
-//! No more memory: the processes of a node keep what they have, and the kernel refuses them every further mapping.
+//! Memory exhaustion: the processes of a node keep their memory, but the kernel rejects every new mapping.
 //!
-//! A node may go on with what it has, or end and name the want of memory in its last words. Such an end is the fault's
-//! doing, and the node is started again when the fault ends.
+//! A node may continue, or exit with an out-of-memory message. Such an exit is expected, and the node is restarted when
+//! the fault ends.
 //!
-//! It is proven if the kernel's own account says, until the end, that each process has more than it may have; or if the
-//! first process ended and named the cause. Afterwards that account must say otherwise, or another process run.
+//! The fault is confirmed if the kernel reports that each process is above its limit until the end, or if the first
+//! process exited with such a message. After healing, the kernel must report that the limit is lifted, or a new process
+//! must run.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -14,18 +15,18 @@ use super::{Arena, Evidence, Fault, FaultError, is_excused};
 use crate::node::Node;
 use crate::process::{Death, Memory, NodeState, ProcessError};
 
-/// How long a process that was refused memory just before it may have more takes to end, where a processor is free.
+/// How long a process takes to exit, on an idle CPU, if an allocation failed just before the limit was lifted.
 const LAST_GASP: Duration = Duration::from_millis(50);
-/// How long its end is awaited where none is: as long as a thread of it is busy, but no longer than this.
+/// The limit on that wait on a busy machine, where it continues while any thread of the process is runnable.
 const LAST_GASP_MAX: Duration = Duration::from_secs(2);
 
-/// Processes without more memory.
+/// A memory exhaustion fault.
 pub(super) struct NoMemory {
     aim: Aim,
-    /// The nodes and processes struck, until they are healed.
+    /// The affected nodes and processes, until they are healed.
     struck: Vec<(Node, u32)>,
     healed: Vec<(Node, u32)>,
-    /// Nodes that had been chosen, but died by themselves before.
+    /// The chosen nodes that crashed before the injection.
     too_late: Vec<Death>,
 }
 
@@ -74,7 +75,7 @@ impl NoMemory {
         Ok(())
     }
 
-    /// Waits until those that were refused memory have ended, or have done what they had begun.
+    /// Waits until the processes whose allocations failed have exited or become idle.
     fn await_last_gasps(&self, arena: Arena<'_>) {
         thread::sleep(LAST_GASP);
         let deadline = Instant::now() + LAST_GASP_MAX;
@@ -108,7 +109,7 @@ impl Fault for NoMemory {
         for node in self.aim.choose(arena, is_running)? {
             match arena.nodes.deny_memory(node) {
                 Ok(pid) => self.struck.push((node, pid)),
-                // Another fault will start it again.
+                // Another fault will restart it.
                 Err(ProcessError::Died(death)) if is_excused(arena, &death) => {}
                 Err(ProcessError::Died(death)) => self.too_late.push(*death),
                 Err(error) => return Err(error.into()),
@@ -137,7 +138,7 @@ impl Fault for NoMemory {
         let mut first_error = Ok(());
         for (node, pid) in std::mem::take(&mut self.struck) {
             match arena.nodes.give_back_memory(node) {
-                // Dead, and perhaps alive again as another process: that has all the memory.
+                // The process has exited. A restarted one has no limit.
                 Ok(()) | Err(ProcessError::NotRunning(_) | ProcessError::Died(_)) => {
                     self.healed.push((node, pid));
                 }
@@ -160,7 +161,7 @@ impl Fault for NoMemory {
                     evidence.add(memory.denied == 0, sentence);
                 }
                 Ok(memory) => evidence.add(true, format!("{node} restarted as process {}", memory.pid)),
-                // Another fault holds it down.
+                // Another fault keeps it down.
                 Err(ProcessError::NotRunning(_)) => {}
                 Err(ProcessError::Died(death)) => {
                     evidence.add_death(arena, "after the memory limit was lifted", &death);

@@ -1,18 +1,20 @@
-//! The faults. Each is a small part with one protocol, so that they compose and are healed alike:
+//! The built-in faults, and the [`Fault`] trait. All faults follow the same steps, so that they can overlap and are
+//! healed in the same way:
 //!
-//! 1. `set_up`, before the run: is everything there that it needs?
-//! 2. `start`: strike. It is in force when this returns, or, where the cluster must agree, when `is_settled` says so.
-//! 3. `evidence_during`, just before the end: what shows that it was in force?
-//! 4. `stop`: heal. It is no longer in force when this returns, or when `is_settled` says so.
-//! 5. `evidence_after`: what shows that?
+//! 1. `set_up`, before the run, checks the prerequisites.
+//! 2. `start` injects the fault. It is in effect when this returns or, if the cluster must agree, when `is_settled`
+//!    returns `true`.
+//! 3. `evidence_during`, just before the end, collects evidence that it was in effect.
+//! 4. `stop` heals it. It is healed when this returns, or when `is_settled` returns `true`.
+//! 5. `evidence_after` collects evidence that it was healed.
 //!
-//! Faults of different kinds overlap. Each undoes only what it did itself and nobody has changed since: a paused
-//! node that was killed meanwhile is not resumed, a killed node that somebody started is not started again, and a
-//! node that died by itself is left dead, for it is a finding. A node whose disk fails may well end, if it says why and
-//! does not panic: the fault of its disk excuses that, and starts it again.
+//! Faults of different types can overlap. Each reverts only its own changes, and only if they still stand: a paused
+//! node that was since killed is not resumed, and a killed node that was since restarted is not started again. A node
+//! that crashed stays down, because the crash is a finding. A node whose disk fails may exit, if it logs a message and
+//! does not panic. That exit is expected, and the disk fault restarts the node.
 //!
-//! A fault that is aimed at the leader waits a while for one to be known. Where none comes to be, it strikes
-//! another node, and its evidence says so.
+//! A fault that targets the leader waits briefly for one to be known. If none is, it targets another node, and reports
+//! that in its evidence.
 
 mod action;
 mod aim;
@@ -66,32 +68,32 @@ use crate::schedule::{
     ClockVariant, DRIFT, DriftVariant, FaultVariant, FileCorruption, Moments, ScheduledFault,
 };
 
-/// What faults act upon.
+/// The cluster that faults act on.
 #[derive(Clone, Copy)]
 pub struct Arena<'a> {
     /// The network.
     pub network: &'a Network,
     /// The processes.
     pub nodes: &'a dyn Nodes,
-    /// Asks which nodes lead just now, or believe that they do, the one that was elected last at the end. Empty where none
-    /// is known to.
+    /// Returns the nodes that currently claim to be the leader, with the most recently elected last. The result is
+    /// empty if no leader is known.
     pub primaries: &'a (dyn Fn() -> Vec<Node> + Sync),
-    /// Whether the system has a leader at all.
+    /// Whether the system has leaders.
     pub has_leader: bool,
-    /// Tells when moments come that faults wait for.
+    /// Reports the cluster states that faults wait for.
     pub moments: &'a dyn Moments,
-    /// Knows who belongs to the cluster, and lets that change.
+    /// Reports and changes the membership.
     pub membership: &'a dyn Membership,
     /// Performs administrative actions, if the system has any.
     pub actions: Option<&'a dyn Actions>,
-    /// Whom a partition has cut off that is to be left [alone](ScheduledFault::alone): no fault that chooses whom it strikes
-    /// chooses these.
+    /// The nodes that a partition has isolated and that are to be left [alone](ScheduledFault::alone). Faults that
+    /// choose their targets avoid them.
     pub cut_off: &'a [Node],
 }
 
 impl Arena<'_> {
-    /// The nodes that belong to the cluster just now: not those that could join it, have left or have completed. A fault
-    /// that affects none of these tests nothing.
+    /// The current members, excluding spare nodes and nodes that have left or completed. A fault that affects no member
+    /// tests nothing.
     pub(crate) fn members(&self) -> Vec<Node> {
         let (can_change, members) = (self.membership.can_change(), self.membership.in_force().members);
         let mut nodes = self.nodes.nodes();
@@ -101,17 +103,17 @@ impl Arena<'_> {
     }
 }
 
-/// What shows that a fault was in force.
+/// The observations for and against a fault having taken effect or been healed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Evidence {
-    /// What was seen, a sentence each.
+    /// The supporting observations, one sentence each.
     pub sentences: Vec<String>,
-    /// What speaks against it, a sentence each.
+    /// The contradicting observations, one sentence each.
     pub objections: Vec<String>,
 }
 
 impl Evidence {
-    /// Adds what was seen: for the fault if `holds`, else against it.
+    /// Adds an observation, which supports the fault if `holds` and contradicts it otherwise.
     pub fn add(&mut self, holds: bool, sentence: String) {
         if holds {
             &mut self.sentences
@@ -121,7 +123,7 @@ impl Evidence {
         .push(sentence);
     }
 
-    /// Adds a death: for the fault if a fault of the node's disk excuses it, else against it.
+    /// Adds a process exit. It supports the fault if a disk or memory fault explains it, and contradicts it otherwise.
     fn add_death(&mut self, arena: Arena<'_>, when: &str, death: &Death) {
         match is_excused(arena, death) {
             true => self.sentences.push(format!("{when}, {}", death.in_short())),
@@ -129,13 +131,13 @@ impl Evidence {
         }
     }
 
-    /// Whether it proves the fault: something was seen, and nothing speaks against it.
+    /// Whether the fault is confirmed: there is a supporting observation, and no contradicting one.
     #[must_use]
     pub fn is_proof(&self) -> bool {
         self.objections.is_empty() && !self.sentences.is_empty()
     }
 
-    /// Adds what was seen at another time.
+    /// Appends other evidence.
     pub fn extend(&mut self, other: Self) {
         self.sentences.extend(other.sentences);
         self.objections.extend(other.objections);
@@ -145,13 +147,13 @@ impl Evidence {
 /// Why a fault could not be started, observed or stopped: a failure of the harness or the host, never a finding.
 #[derive(Debug, thiserror::Error)]
 pub enum FaultError {
-    /// A process did not do as it should.
+    /// An operation on a process failed.
     #[error(transparent)]
     Process(#[from] ProcessError),
-    /// Packets could not be dropped, or counted, or let through again.
+    /// A firewall rule could not be added, read or removed.
     #[error(transparent)]
     Firewall(#[from] FirewallError),
-    /// Packets could not be impaired, or let pass again.
+    /// A packet impairment could not be added or removed.
     #[error(transparent)]
     Impair(#[from] ImpairError),
     /// The network could not be probed.
@@ -160,32 +162,32 @@ pub enum FaultError {
     /// The file of blocked links could not be written.
     #[error("cannot write the file of blocked links")]
     Publish(#[source] io::Error),
-    /// The node is of a system whose clocks cannot be bent.
+    /// The node's system does not support clock faults.
     #[error("the clock of {0} cannot be skewed: its system does not support clock control")]
     NoClock(Node),
-    /// The node is of a system whose nodes cannot be told to lie.
+    /// The node's system has no Byzantine mode.
     #[error("{0} cannot be made Byzantine: its system has no Byzantine mode")]
     Candid(Node),
-    /// A disk did not do as it should.
+    /// An operation on a disk failed.
     #[error(transparent)]
     Disk(#[from] DiskError),
-    /// The node's data folder is on no disk of the run's.
+    /// The node's data directory is not on a FUSE disk.
     #[error("the data directory of {0} is on a host disk, where faults cannot be injected")]
     NoDisk(Node),
     /// A thread could not be started.
     #[error("starting a thread failed")]
     Thread(#[source] io::Error),
-    /// A custom fault failed, as this message says.
+    /// A custom fault failed with this message.
     #[error("{0}")]
     Custom(String),
 }
 
-/// A fault of a schedule. See the [module](self) for the protocol.
+/// A fault that can be injected, confirmed and healed. The [module](self) describes the order of the calls.
 pub trait Fault: Send {
-    /// Checks that all is there that it needs.
+    /// Checks the fault's prerequisites, before the run.
     ///
     /// # Errors
-    /// If something is missing.
+    /// If a prerequisite is missing.
     fn set_up(&mut self, _arena: Arena<'_>) -> Result<(), FaultError> {
         Ok(())
     }
@@ -193,49 +195,50 @@ pub trait Fault: Send {
     /// Injects the fault, and returns the nodes that it affects.
     ///
     /// # Errors
-    /// If it cannot; part of it may then be in force, and `stop` must be called all the same.
+    /// If the injection fails. The fault may then be partly in effect, so `stop` must still be called.
     fn start(&mut self, arena: Arena<'_>) -> Result<Vec<Node>, FaultError>;
 
-    /// Whether what `start` began is in force, or what `stop` began is over. Both mostly are when these return; what the
-    /// cluster itself must agree to takes its time, and other faults come and go meanwhile. Called some times a second until
-    /// it holds.
+    /// Whether the injection that `start` began, or the healing that `stop` began, is complete. Most faults complete
+    /// within those calls. One that needs the cluster's agreement takes longer, and other faults start and stop
+    /// meanwhile. It is called several times per second until it returns `true`.
     ///
     /// # Errors
-    /// If that cannot be found out.
+    /// If the state cannot be determined.
     fn is_settled(&mut self, _arena: Arena<'_>) -> Result<bool, FaultError> {
         Ok(true)
     }
 
-    /// Does what it does again and again while it is in force. Called some times a second, never while another fault
-    /// starts, stops or is observed.
+    /// Does the periodic work of an active fault. It is called several times per second, and never while another fault
+    /// is being started, stopped or observed.
     ///
     /// # Errors
-    /// If it cannot.
+    /// If that work fails.
     fn keep_up(&mut self, _arena: Arena<'_>) -> Result<(), FaultError> {
         Ok(())
     }
 
-    /// The nodes that it has to keep down for good, since nobody can undo what it did to them.
+    /// The nodes that must stay down permanently, because the fault's damage cannot be reverted.
     fn keeps_down(&self) -> Vec<Node> {
         Vec::new()
     }
 
-    /// Looks for its effect, while it is in force.
+    /// Collects evidence of the fault's effect, while it is active.
     ///
     /// # Errors
-    /// If there is no looking.
+    /// If the effect cannot be observed.
     fn evidence_during(&mut self, arena: Arena<'_>) -> Result<Evidence, FaultError>;
 
-    /// Heals all of it that is in force. Legal at any time, also after a failed `start` or `stop`.
+    /// Heals whatever part of the fault is in effect. It can be called at any time, including after a failed `start` or
+    /// `stop`.
     ///
     /// # Errors
-    /// If something could not be healed; the rest is.
+    /// If some part could not be healed. The other parts are still healed.
     fn stop(&mut self, arena: Arena<'_>) -> Result<(), FaultError>;
 
-    /// Looks for its absence, after `stop`.
+    /// Collects evidence that the fault is healed, after `stop`.
     ///
     /// # Errors
-    /// If there is no looking.
+    /// If the healing cannot be observed.
     fn evidence_after(&mut self, arena: Arena<'_>) -> Result<Evidence, FaultError>;
 }
 
@@ -303,7 +306,7 @@ pub fn build(scheduled: &ScheduledFault) -> Box<dyn Fault> {
     }
 }
 
-/// Starts those of the nodes that are down. One that somebody has started meanwhile is left alone. All are tried.
+/// Restarts those of the nodes that are still down. Continues after a failure, and returns the first one.
 fn start_again(arena: Arena<'_>, nodes: impl Iterator<Item = Node>) -> Result<(), FaultError> {
     let mut first_error = Ok(());
     for node in nodes {
@@ -317,7 +320,7 @@ fn start_again(arena: Arena<'_>, nodes: impl Iterator<Item = Node>) -> Result<()
     first_error
 }
 
-/// Whether a node whose process `before` was ended runs again, as another process.
+/// Checks that a node has a new process in place of `before`.
 fn runs_again(arena: Arena<'_>, node: Node, before: u32) -> Result<Evidence, FaultError> {
     let mut evidence = Evidence::default();
     match arena.nodes.state(node)? {
@@ -330,7 +333,7 @@ fn runs_again(arena: Arena<'_>, node: Node, before: u32) -> Result<Evidence, Fau
     Ok(evidence)
 }
 
-/// Whether a node's death is the doing of a fault of its disk or memory, which starts it again.
+/// Whether a disk or memory fault explains a node's exit. That fault restarts the node.
 pub(crate) fn is_excused(arena: Arena<'_>, death: &Death) -> bool {
     let disk = arena.nodes.disk(death.node);
     death.is_for_want_of_memory() || disk.is_some_and(|disk| disk.excuses(death))
@@ -341,7 +344,7 @@ fn disk(arena: Arena<'_>, node: Node) -> Result<Disk, FaultError> {
     arena.nodes.disk(node).ok_or(FaultError::NoDisk(node))
 }
 
-/// Checks that every node has a disk that can fail.
+/// Checks that every node has a FUSE disk.
 fn require_disks(arena: Arena<'_>) -> Result<(), FaultError> {
     arena
         .nodes

@@ -1,16 +1,17 @@
-//! Partitions: nodes drop packets from other nodes, in their own namespaces. Also the cuts that are like them.
+//! Network partitions, and the cuts that work in the same way: nodes drop packets from other nodes in their own
+//! namespaces.
 //!
-//! # When a partition is proven
+//! # Confirmation
 //!
-//! Before it is healed a datagram is sent each way between any two nodes and the harness, and the drops are
-//! counted. A cut from `a` to `b` is proven if
+//! Before healing, a probe datagram is sent in both directions between all nodes and the harness, and the drops are
+//! counted. The link from `a` to `b` is confirmed to be blocked if
 //! 1. the datagram from `a` to `b` did not arrive, and
-//! 2. the rule at `b` has counted at least one packet from `a`: the datagram itself, where nothing else was sent.
+//! 2. the rule at `b` counted at least one packet from `a`, which is the datagram itself if there was no other traffic.
 //!
-//! A count of zero therefore means that the datagram was lost before it came to the rule. It is sent again a few
-//! times, and then speaks against the cut.
+//! A count of zero therefore means that the datagram was lost before it reached the rule. It is resent a few times, and
+//! then counts against the fault.
 //!
-//! Every way that was not meant to be cut must have passed its datagram; so must, after healing, every way at all.
+//! Every direction that is not meant to be blocked must deliver its datagram. After healing, all directions must.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -25,22 +26,22 @@ use crate::node::Node;
 use crate::rng;
 use crate::schedule::{FaultVariant, ScheduledFault};
 
-/// How long datagrams that should pass are waited for. They take microseconds; this bounds a starved machine.
+/// The timeout of probes that should arrive. Delivery takes microseconds, except on an overloaded machine.
 const PROBE_PATIENCE: Duration = Duration::from_secs(1);
-/// How many rounds of probes there are at most, until all arrive that should: the kernel may drop a datagram for
-/// want of memory, and drops what leaves by a link while another fault changes how that link queues its packets.
+/// The maximum number of probe rounds. The kernel can drop a datagram under memory pressure, or while another fault
+/// changes the link's queueing discipline.
 const PROBE_ROUNDS: usize = 3;
 
 /// A partition.
 pub(super) struct Partition {
     scheduled: ScheduledFault,
-    /// By what nodes are parted.
+    /// The firewall treatment that blocks the links.
     treatment: Treatment,
-    /// On which the partition is seen.
+    /// The probe channel that observes the partition.
     channel: Channel,
     /// Whether a leader was to be isolated, but none was known.
     leaderless: bool,
-    /// The member that is isolated instead of whom the draw would have struck, where no two members would have been parted.
+    /// The member that is isolated instead, if the generated partition would have separated no two members.
     instead: Option<Node>,
     grudge: Grudge,
     /// Which nodes each workload was partitioned from.
@@ -66,12 +67,12 @@ impl Partition {
         }
     }
 
-    /// Who drops packets from whom, once it was started.
+    /// The blocked links, once the fault has started.
     pub(super) fn grudge(&self) -> &Grudge {
         &self.grudge
     }
 
-    /// Decides who drops packets from whom.
+    /// Chooses the links to block.
     pub(super) fn choose(&mut self, arena: Arena<'_>) {
         let nodes = arena.network.nodes();
         let seeks_leader = self.scheduled.nodes.is_empty()
@@ -90,7 +91,7 @@ impl Partition {
         }
     }
 
-    /// Puts in force what was chosen. Returns the nodes struck.
+    /// Blocks the chosen links, and returns the affected nodes.
     pub(super) fn part(&mut self, arena: Arena<'_>) -> Result<Vec<Node>, FaultError> {
         let mut grudge = self.grudge.clone();
         if !workloads::spares_clients(self.scheduled.variant, arena.has_leader) {
@@ -145,7 +146,7 @@ impl Fault for Partition {
                 break;
             }
         }
-        // Counting took longer than any datagram needs: what has not arrived by now has been dropped.
+        // Reading the counters took longer than a delivery, so any missing datagram was dropped.
         for round in &mut probes {
             round.receive().map_err(FaultError::Probe)?;
         }
@@ -191,8 +192,8 @@ impl Fault for Partition {
     }
 }
 
-/// Whom to isolate instead, where a grudge parts no two members: one that it does not strike, if there is any, so that the
-/// nodes struck tell what was done ([`ScheduledFault::grudge`]).
+/// The member to isolate instead if a grudge separates no two members. It prefers one that the grudge does not target,
+/// so that the reported nodes identify the actual partition ([`ScheduledFault::grudge`]).
 fn instead(drawn: &Grudge, nodes: &[Node], members: &[Node], seed: u64) -> Option<Node> {
     let parts = |(by, from): (Node, Node)| members.contains(&by) && members.contains(&from);
     if drawn.is_empty() || members.len() < 2 || drawn.pairs().any(parts) {
@@ -205,20 +206,20 @@ fn instead(drawn: &Grudge, nodes: &[Node], members: &[Node], seed: u64) -> Optio
     Some(candidates[at])
 }
 
-/// What was seen of the way from `from` to `by`, which was to be cut.
+/// The observations of the blocked direction from `from` to `by`.
 struct Cut {
     by: Node,
     from: Node,
-    /// How many datagrams were sent that way.
+    /// The number of probes that were sent.
     probes: u64,
     /// Whether any of them arrived.
     arrived: bool,
-    /// How many packets the rule dropped, the datagrams among them.
+    /// The number of packets that the rule dropped, including the probes.
     dropped: u64,
 }
 
 impl Cut {
-    /// Judges it by the rule at the top.
+    /// Checks the link against the confirmation rule of this module.
     fn weigh(&self, evidence: &mut Evidence) {
         let Self {
             by, from, dropped, ..
@@ -246,7 +247,7 @@ impl Cut {
 
 pub(super) type Ways = Vec<(Endpoint, Endpoint)>;
 
-/// Objects to datagrams that were lost on ways that were not cut.
+/// Adds negative evidence for probes that were lost on links that are not blocked.
 pub(super) fn object_to_losses(missing: Ways, evidence: &mut Evidence) {
     for (from, to) in missing {
         evidence.add(
@@ -256,7 +257,7 @@ pub(super) fn object_to_losses(missing: Ways, evidence: &mut Evidence) {
     }
 }
 
-/// Looks whether datagrams pass again between all that are named by `between`.
+/// Checks that probes pass on all links again. `between` names the endpoints in the evidence.
 pub(super) fn evidence_of_healing(
     arena: Arena<'_>,
     channel: Channel,
@@ -276,8 +277,8 @@ pub(super) fn evidence_of_healing(
     Ok(evidence)
 }
 
-/// Probes until a round has every datagram with `expected(from, to)` arrive. Returns all rounds, and the ways that
-/// the last one lacked.
+/// Sends rounds of probes until one delivers every datagram with `expected(from, to)`. Returns all rounds, and the
+/// directions that were missing in the last one.
 pub(super) fn probe<'a>(
     network: &'a Network,
     channel: Channel,

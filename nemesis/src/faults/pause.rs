@@ -1,8 +1,8 @@
-//! Pauses: processes are stopped by SIGSTOP, as a long garbage collection or a starved machine would, and
-//! continued.
+//! Pauses: processes are stopped with SIGSTOP and later resumed, as in a long garbage collection or on an
+//! overloaded machine.
 //!
-//! A pause is proven if all threads of the process were seen stopped after the signal, and still before SIGCONT
-//! unless the process was killed meanwhile, and none of them after.
+//! A pause is confirmed if all threads of the process were stopped after the signal, were still stopped before
+//! SIGCONT (unless the process was killed meanwhile), and none was stopped afterwards.
 
 use super::aim::Aim;
 use super::{Arena, Evidence, Fault, FaultError, is_excused};
@@ -13,9 +13,9 @@ use crate::process::{Death, NodeState, ProcessError, ThreadStates};
 pub(super) struct Pause {
     aim: Aim,
     paused: Vec<(Node, ThreadStates)>,
-    /// Nodes that had been chosen, but died by themselves before the signal.
+    /// The chosen nodes that crashed before the signal.
     too_late: Vec<Death>,
-    /// The nodes that `stop` continued.
+    /// The nodes that `stop` resumed.
     resumed: Vec<Node>,
 }
 
@@ -36,9 +36,9 @@ impl Fault for Pause {
         for node in self.aim.choose(arena, is_running)? {
             match arena.nodes.pause(node) {
                 Ok(states) => self.paused.push((node, states)),
-                // It has got the signal, so it must be resumed; how many of its threads stood is for the evidence.
+                // It received the signal, so it must be resumed. The evidence records how many threads stopped.
                 Err(ProcessError::Late { .. }) => self.paused.push((node, arena.nodes.thread_states(node)?)),
-                // A fault of its disk will start it again.
+                // A disk fault will restart it.
                 Err(ProcessError::Died(death)) if is_excused(arena, &death) => {}
                 Err(ProcessError::Died(death)) => self.too_late.push(*death),
                 Err(error) => return Err(error.into()),
@@ -91,7 +91,7 @@ impl Fault for Pause {
     fn stop(&mut self, arena: Arena<'_>) -> Result<(), FaultError> {
         let mut first_error = Ok(());
         for (node, states) in &self.paused {
-            // Only the very process that was paused, and only if it still is.
+            // Resume only the same process, and only if it is still paused.
             let resumed = match arena.nodes.state(*node) {
                 Ok(NodeState::Paused { pid }) if pid == states.pid => arena.nodes.resume(*node),
                 Ok(_) => continue,
@@ -99,7 +99,7 @@ impl Fault for Pause {
             };
             match resumed {
                 Ok(_) => self.resumed.push(*node),
-                // Killed by something else while it was stopped: a finding for whoever looks at its state.
+                // It was killed while paused, which its state will report as a crash.
                 Err(ProcessError::Died(_)) => {}
                 Err(error) => first_error = first_error.and(Err(error.into())),
             }

@@ -1,10 +1,9 @@
-//! Power failures: processes are killed at once, and what they had not synced is gone, as the page cache is when a machine
-//! loses power. What survives is said in [`disk`](crate::disk). It is the busy machine that has much to lose: so the queues
-//! of the disks fill up just before, and nothing that is written then is synced in time.
+//! Power failures: processes are killed simultaneously, and their unsynced data is discarded, as the page cache would
+//! be. [`disk`](crate::disk) describes what survives. A busy machine has the most to lose, so the disks stall just
+//! before the failure, and nothing that is written then gets synced.
 //!
-//! A power failure is proven if wait(2) told that the processes had been ended by signal 9, and of a file beside the
-//! node's, of which a part was synced, all of that is there and not all of the rest; if the nodes stayed down until
-//! they were to be started, and then other processes ran.
+//! A power failure is confirmed if wait(2) reported signal 9, a probe file kept all of its synced part but not all of
+//! the rest, the nodes stayed down until their restart, and new processes then ran.
 
 use std::thread;
 use std::time::Duration;
@@ -16,14 +15,13 @@ use crate::node::{Node, NodeSet};
 use crate::process::{NodeState, ProcessError};
 use crate::schedule::ScheduledFault;
 
-/// For how long nothing is synced before power fails: much longer than an acknowledgement takes, and less than an
-/// election.
+/// How long syncs stall before power fails: much longer than an acknowledgement, and shorter than an election.
 const BACKLOG: Duration = Duration::from_millis(150);
 
 /// A power failure.
 pub(super) struct Power {
     aim: Aim,
-    /// Whether it is one of the whole cluster, named by no schedule.
+    /// Whether it affects the whole cluster, rather than nodes that the schedule names.
     of_all: bool,
     /// Whether it uses the strict model, regardless of the disk's default.
     is_strict: bool,
@@ -93,7 +91,7 @@ impl Power {
         }
     }
 
-    /// Where the whole cluster has no power, neither have the nodes that were down.
+    /// In a cluster-wide power failure, the nodes that are already down also lose power.
     fn darken_the_rest(&mut self, arena: Arena<'_>) -> Result<(), FaultError> {
         for node in arena.nodes.nodes() {
             let struck = self.killed.iter().any(|(killed, _)| *killed == node);
@@ -117,7 +115,7 @@ impl Fault for Power {
         let is_alive =
             |_, state: &NodeState| matches!(state, NodeState::Running { .. } | NodeState::Paused { .. });
         let chosen = self.aim.choose(arena, is_alive)?;
-        // At once: a slow disk may take its time.
+        // In parallel, because a disk may be slow.
         let plant = || {
             let planted = parallel::for_each(&chosen, |node| Ok(disk(arena, *node)?.plant()));
             planted.into_iter().collect::<Result<Vec<_>, _>>()

@@ -1,10 +1,10 @@
-//! Disks that are full, and disks that fail: requests are refused, with ENOSPC or EIO.
+//! Full and failing disks, which reject requests with ENOSPC or EIO.
 //!
-//! A node may go on as well as it can, or end: with a status of its own, a last word, and no panic. Such an end is the
-//! fault's doing, and the node is started again when the disk is well; and so is one that was refused something and has
-//! not ended yet, since it may be about to.
+//! A node may continue, or log a message and exit with a nonzero status, without a panic. Such an exit is expected, and
+//! the node is restarted when the disk is healed. A node that had a request rejected is restarted even if it is still
+//! running, because it may be about to exit.
 //!
-//! It is proven if a write beside the node's files fails with the very error, and one is synced again afterwards.
+//! The fault is confirmed if a write to a probe file fails with the expected error, and one is synced after healing.
 
 use nix::errno::Errno;
 
@@ -14,16 +14,16 @@ use crate::disk::Refusal;
 use crate::node::Node;
 use crate::process::{NodeState, ProcessError};
 
-/// Disks that refuse requests.
+/// A fault that makes disks reject requests.
 pub(super) struct Refusing {
     aim: Aim,
     refusal: Refusal,
-    /// The nodes whose disks refuse just now.
+    /// The nodes whose disks currently reject requests.
     struck: Vec<Node>,
     healed: Vec<Node>,
-    /// The nodes that `stop` has started, with the processes before.
+    /// The nodes that `stop` restarted, each with its previous process.
     restarted: Vec<(Node, u32)>,
-    /// Why nodes were not started again.
+    /// The crashes that prevented a restart.
     findings: Vec<String>,
 }
 
@@ -39,7 +39,7 @@ impl Refusing {
         }
     }
 
-    /// The error that a write must meet, and what it is called.
+    /// The error that a write must get, and an adjective for such a disk.
     fn expected(&self) -> (Errno, &'static str) {
         match self.refusal {
             Refusal::Growth => (Errno::ENOSPC, "full"),
@@ -52,7 +52,7 @@ impl Refusing {
         if disk.accept_if_nothing_was_refused() {
             return Ok(());
         }
-        // It must be dead before its disk is well: one that ends a moment later would seem to do so for no reason.
+        // Kill it before healing the disk. An exit just after healing would look like a crash.
         let ended = match arena.nodes.kill(node) {
             Ok(killed) => Some(killed.pid),
             Err(ProcessError::Died(death)) if disk.excuses(&death) => Some(death.pid),
@@ -60,7 +60,7 @@ impl Refusing {
                 self.findings.push(death.to_string());
                 None
             }
-            // Another fault holds it down, and will start it.
+            // Another fault keeps it down, and will restart it.
             Err(ProcessError::NotRunning(_)) => None,
             Err(error) => {
                 disk.accept();
@@ -134,7 +134,7 @@ impl Fault for Refusing {
             let disk = disk(arena, *node)?;
             match disk.sync_once() {
                 Ok(_) => evidence.add(true, format!("a write to the disk of {node} was synced again")),
-                // Another fault holds it.
+                // Another fault still affects the disk.
                 Err(_) if disk.refusal().is_some() => {}
                 Err(error) => {
                     let sentence = format!("a write to the disk of {node} still failed: {error}");

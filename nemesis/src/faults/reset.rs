@@ -1,12 +1,12 @@
-//! Cuts by resets: of two halves of the cluster, each answers what TCP sends it from the other with a reset, and drops
-//! all else. So a connection between them is torn down by the first packet that it carries, and none can be
-//! made, as where a firewall rejects, or where a process dies behind an address that another one took over.
+//! Partitions with resets: each half of the cluster responds to TCP packets from the other with a reset, and drops all
+//! other packets. A connection between them is torn down by its first packet, and no new one can be established. This
+//! models a firewall that rejects traffic, or an address that another host has taken over.
 //!
-//! # When it is proven
+//! # Confirmation
 //!
-//! By datagrams as a partition is, on a channel of its own. Besides, each node holds a connection to a node of the other
-//! half, made before it was cut. Both of its ends must get a reset once they write, and after healing a new
-//! one must carry what is written.
+//! Probe datagrams confirm it like a partition, on a separate channel. In addition, each node has a connection to a
+//! node of the other half, opened before the injection. Both ends must get a reset when they write, and after healing a
+//! new connection must deliver data.
 
 use std::collections::BTreeSet;
 use std::io::{self, ErrorKind, Read as _, Write as _};
@@ -20,10 +20,10 @@ use crate::network::{Channel, Network};
 use crate::node::Node;
 use crate::schedule::ScheduledFault;
 
-/// How long a connection may take to be made, or to be reset. It takes microseconds; this bounds a starved machine.
+/// The timeout for opening or resetting a connection. It takes microseconds, except on an overloaded machine.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// A cut by resets.
+/// A partition with resets.
 pub(super) struct Reset {
     cut: Partition,
     connections: Vec<Connection>,
@@ -52,7 +52,7 @@ impl Fault for Reset {
 
     fn start(&mut self, arena: Arena<'_>) -> Result<Vec<Node>, FaultError> {
         self.cut.choose(arena);
-        // One for each node: links are too many in a large cluster.
+        // One connection per node, because a large cluster has too many links.
         let first = (self.cut.grudge())
             .by_node()
             .filter_map(|(by, sources)| Some((by, *sources.first()?)));
@@ -111,7 +111,7 @@ impl Connection {
         let what = format!("the connection between {from} and {to}");
         match ends {
             Ok(ends) => {
-                // Each end is reset by the answer to what it sends itself.
+                // Each end is reset by the response to its own write.
                 let written = ends.each_ref().map(|mut end| end.write_all(b"?"));
                 let was_reset = |(end, written): (&TcpStream, &io::Result<()>)| match written {
                     Err(error) => is_reset(error),

@@ -1,4 +1,4 @@
-//! Whether clocks run right, as they must once they are healed.
+//! Checking that healed clocks run at the correct rate.
 
 use std::io;
 use std::ops::RangeInclusive;
@@ -10,19 +10,18 @@ use super::{Arena, FaultError};
 use crate::node::Node;
 use crate::process::{ClockControl, ClockOrder, ClockReading, NodeState};
 
-/// The rates that count as right, as far as a short look can tell them.
+/// The rates that count as correct, given the precision of a short measurement.
 const RIGHT: RangeInclusive<f64> = 0.98..=1.02;
-/// For how long a clock is looked at to see that it runs right. Where that does not tell, as on a busy machine, or the
-/// clock stands still yet, it is looked at for twice as long each time.
+/// The duration of the first measurement. Each retry doubles it, for a busy machine or a clock that is still frozen.
 const RIGHT_LOOK: Duration = Duration::from_millis(100);
 const RIGHT_LOOKS: u32 = 5;
-/// A reading that took no longer says as much as any.
+/// A reading with at most this round-trip time is precise enough.
 const SHARP: Duration = Duration::from_millis(1);
-/// How many readings are taken for a sharp one.
+/// The maximum number of attempts to get such a reading.
 const SHARP_TRIES: u32 = 5;
 
-/// Looks whether the clock of a node runs at its right rate, for as long as it may take to: says so, or what it does
-/// instead.
+/// Measures the rate of a node's clock, with retries. The inner result describes the rate, and is `Ok` if it is
+/// correct.
 pub(super) fn rate(arena: Arena<'_>, node: Node) -> Result<Result<String, String>, FaultError> {
     let control = control(arena, node)?;
     let mut seen = look(&control, RIGHT_LOOK);
@@ -37,7 +36,7 @@ pub(super) fn rate(arena: Arena<'_>, node: Node) -> Result<Result<String, String
 
 fn look(control: &ClockControl, span: Duration) -> Result<String, String> {
     let first = sharp_reading(control);
-    // Also where it cannot be read: a process that has just been started takes orders soon.
+    // Wait even if the reading failed, because a process that has just started will soon accept commands.
     thread::sleep(span);
     let both = first.and_then(|first| Ok((first, sharp_reading(control)?)));
     let (first, last) = both.map_err(|error| format!("its clock could not be read: {error}"))?;
@@ -58,8 +57,8 @@ fn look(control: &ClockControl, span: Duration) -> Result<String, String> {
     }
 }
 
-/// Of a few readings the one that was answered soonest, which says most (Cristian, "Probabilistic clock synchronization",
-/// 1989). A process that another fault stops again and again is at work just after it has answered.
+/// Of a few readings, the one with the shortest round trip, which is the most precise (Cristian, "Probabilistic clock
+/// synchronization", 1989). A process that another fault stops periodically is running just after it has responded.
 fn sharp_reading(control: &ClockControl) -> io::Result<ClockReading> {
     let took = |reading: &ClockReading| reading.answered.saturating_duration_since(reading.asked);
     let mut sharpest = control.order(ClockOrder::Show, PATIENCE)?;
@@ -75,7 +74,7 @@ fn sharp_reading(control: &ClockControl) -> io::Result<ClockReading> {
     Ok(sharpest)
 }
 
-/// Checks that the clocks of all nodes that run do so at their right rates. Returns what speaks against it.
+/// Checks that the clocks of all running nodes run at the correct rate. Returns the problems found.
 pub(crate) fn check_clocks_are_right(arena: Arena<'_>) -> Result<Vec<String>, FaultError> {
     let mut objections = Vec::new();
     for node in arena.nodes.nodes() {

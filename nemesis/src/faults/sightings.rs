@@ -1,19 +1,21 @@
-//! What datagrams tell of impaired links.
+//! The evidence that probes give of impaired links.
 //!
-//! # When an impairment is proven
+//! # Confirmation
 //!
-//! Numbered datagrams are sent each way between any two nodes, and between the harness and the nodes, on a channel that
-//! no other fault touches. Those of the harness come to the same sockets, but are never impaired: they are the control.
-//! A way from `a` to `b` is proven to be
-//! - *delayed* if every datagram arrived, none before the least delay, and one from the harness to `b` did sooner;
-//! - *out of order* if every datagram arrived, one after another that was sent later, as many packets as that at least
-//!   were held back, and those from the harness to `b` came in order at least once;
-//! - *doubled* if every datagram arrived, some twice, no more so than packets were copied, and none from the harness was;
-//! - *damaged* if some datagrams arrived and some did not, at least as many packets were damaged, the kernel of `b`
-//!   has refused as many for a wrong checksum, the share that was damaged is what was asked for within six standard
-//!   deviations, and all from the harness arrived.
+//! Numbered datagrams are sent in both directions between all nodes and the harness, on a channel that no other fault
+//! affects. Those from the harness reach the same sockets but are never impaired, so they are the control. The link
+//! from `a` to `b` is confirmed to be
+//! - *delayed* if every datagram arrived, none within the minimum delay, and one from the harness to `b` was faster
+//!   than that;
+//! - *reordered* if every datagram arrived, at least one after a later one, at least that many packets were held back,
+//!   and the control arrived in order in at least one round;
+//! - *duplicated* if every datagram arrived, some twice, the duplicates do not exceed the copied packets, and the
+//!   control has none;
+//! - *corrupted* if some datagrams arrived and some did not, at least as many packets were corrupted, the kernel of `b`
+//!   rejected as many for a wrong checksum, the corrupted fraction is within six standard deviations of the requested
+//!   one, and the whole control arrived.
 //!
-//! Where chance or a busy machine has left a way undecided, more datagrams are sent.
+//! If a link is undecided, by chance or on a busy machine, more datagrams are sent.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -23,28 +25,28 @@ use crate::impair::{Effect, Tally};
 use crate::network::{Arrival, Endpoint, ProbeRound};
 use crate::node::Node;
 
-/// From where to where.
+/// One direction of a link: the sender and the receiver.
 pub(super) type Way = (Node, Node);
 
-/// What was seen of all ways.
+/// The observations of all directions.
 #[derive(Debug)]
 pub(super) struct Sightings {
     effect: Effect,
     ways: BTreeMap<(Endpoint, Endpoint), Seen>,
 }
 
-/// What was seen of one way.
+/// The observations of one direction.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Seen {
     pub(super) arrived: u64,
     pub(super) missing: u64,
-    /// How many came after one that was sent later.
+    /// The number of probes that arrived after a later one.
     pub(super) overtaken: u64,
-    /// How many rounds came in order.
+    /// The number of rounds that arrived in order.
     pub(super) orderly: u64,
-    /// How many came again.
+    /// The number of duplicates.
     pub(super) copies: u64,
-    /// The shortest and the longest time that one took.
+    /// The minimum and maximum latency.
     pub(super) took: Option<(Duration, Duration)>,
 }
 
@@ -69,7 +71,7 @@ impl Seen {
     }
 }
 
-/// Each is a part of the rule at the top: whether it holds, and what was seen.
+/// Each method checks one case of the confirmation rule, and returns whether it holds with a description.
 impl Seen {
     fn weigh_delay(self, control: Self, least: Duration) -> (bool, String) {
         let holds = self.arrived > 0 && !self.came_within(least) && control.came_within(least);
@@ -112,7 +114,7 @@ impl Seen {
 }
 
 impl Sightings {
-    /// Nothing was seen yet.
+    /// Starts with no observations.
     pub(super) fn new(effect: Effect) -> Self {
         Self {
             effect,
@@ -120,7 +122,7 @@ impl Sightings {
         }
     }
 
-    /// Takes a round into account that is over.
+    /// Adds the observations of a finished round.
     pub(super) fn take(&mut self, round: &ProbeRound<'_>, nodes: &[Node]) {
         for to in nodes {
             let others = nodes.iter().filter(|from| *from != to);
@@ -140,7 +142,7 @@ impl Sightings {
         self.ways.get(&way).copied().unwrap_or_default()
     }
 
-    /// Whether more datagrams could tell nothing more of this way.
+    /// Whether more probes could not change the result for this direction.
     pub(super) fn is_decided(&self, (from, to): Way) -> bool {
         let (seen, control) = (self.of(Endpoint::Node(from), to), self.of(Endpoint::Harness, to));
         match self.effect {
@@ -151,8 +153,8 @@ impl Sightings {
         }
     }
 
-    /// Judges a way by the rule at the top. `tally` is of all packets that came this way, `refused` of all
-    /// datagrams that came to its end.
+    /// Checks one direction against the confirmation rule of this module. `tally` counts all packets in this direction,
+    /// and `refused` all datagrams that the receiver rejected.
     pub(super) fn weigh(&self, (from, to): Way, tally: Tally, refused: u64, evidence: &mut Evidence) {
         let (seen, control) = (self.of(Endpoint::Node(from), to), self.of(Endpoint::Harness, to));
         let sent = seen.arrived + seen.missing;
@@ -178,7 +180,7 @@ impl Sightings {
         evidence.add(holds, format!("{what}: {sentence}"));
     }
 
-    /// What shows that some link is still impaired, or may be.
+    /// Describes a link that is, or may be, still impaired.
     pub(super) fn impairment(&self, nodes: &[Node]) -> Option<String> {
         for (from, to) in self.ways.keys() {
             let &Endpoint::Node(node) = to else { continue };
@@ -205,7 +207,7 @@ impl Sightings {
     }
 }
 
-/// Whether so many percent of the packets were struck, within six standard deviations of so many draws.
+/// Whether the affected fraction of the packets is within six standard deviations of `percent`.
 fn is_share(Tally { seen, struck }: Tally, percent: u8) -> bool {
     let share = f64::from(percent) / 100.0;
     let expected = share * seen as f64;

@@ -1,14 +1,13 @@
-//! Slow links: nodes send to others no more than 1 Mbit/s, all of it together, as over a line that is too thin or too
-//! full. What they send to the harness is not limited.
+//! Slow links: each node's total traffic to other nodes is limited to 1 Mbit/s, as on a narrow or congested link.
+//! Traffic to the harness is not limited.
 //!
-//! # When it is proven
+//! # Confirmation
 //!
-//! All nodes and the harness send a burst of datagrams each way at once, on a channel that no other fault touches. A
-//! bucket of `b` bytes that fills at a rate `r` lets no more than `b + r t` bytes pass in a time `t`. A node is
-//! proven to send slowly if so much of its burst arrived that a bucket alone does not explain it, but no more than that
-//! bound, with a twentieth for the headers of links; if packets had to wait at its token bucket; and if
-//! what the harness sent in the same round was more than twice the bound, as nothing limits it. After healing,
-//! what each node sends must be so.
+//! All nodes and the harness send a burst of datagrams to each other at the same time, on a channel that no other fault
+//! affects. A token bucket of `b` bytes with a rate `r` passes at most `b + r t` bytes in a time `t`. A node is
+//! confirmed to be limited if more of its burst arrived than the initial tokens explain, but at most that bound plus a
+//! twentieth for link headers; if packets waited at its bucket; and if the unlimited harness delivered more than twice
+//! the bound in the same round. After healing, each node must also deliver more than twice the bound.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -22,24 +21,25 @@ use crate::node::Node;
 use crate::schedule::ScheduledFault;
 use crate::shaper::{BURST_BYTES, LATENCY_MS, Shaper, TREATMENT};
 
-/// What the links carry, bits a second.
+/// The bandwidth of a slow link, in bits per second.
 const BITS_PER_S: u64 = 1_000_000;
-/// What a datagram of a burst carries, and what it takes of the link with its headers (UDP, IPv4, Ethernet), bytes.
+/// The payload of a burst's datagram, and its size with the UDP, IPv4 and Ethernet headers, in bytes.
 const DATAGRAM_BYTES: usize = 1_000;
 const FRAME_BYTES: u64 = DATAGRAM_BYTES as u64 + 8 + 20 + 14;
-/// How many datagrams go each way in a burst: about three times what a bucket holds, also for a node that sends slowly
-/// to one other only.
+/// The number of datagrams per direction in a burst. That is about three times the bucket size, even if only one peer
+/// is affected.
 const TIMES: u64 = 12;
-/// So much must have arrived of a node's burst, and then no more is waited for, bytes.
+/// The wait ends when this many bytes of a node's burst have arrived.
 const ENOUGH_BYTES: u64 = 2 * BURST_BYTES;
-/// About how much each node sends in a burst after healing, bytes: the more, the longer it may take on a busy machine.
+/// The approximate size of each node's burst after healing, in bytes. A larger burst tolerates more delay on a busy
+/// machine.
 const BURST_AFTER_BYTES: u64 = 60_000;
-/// How long nothing must arrive any more until a burst counts as over.
+/// A burst is over after this time without an arrival.
 const SILENCE: Duration = Duration::from_millis(LATENCY_MS + 50);
-/// For how long a burst is followed at most.
+/// The longest wait for a burst.
 const PATIENCE: Duration = Duration::from_secs(3);
 const LOOK: Duration = Duration::from_millis(20);
-/// How many bursts there are at most, until one is seen on a machine that is not too busy.
+/// The maximum number of bursts, because a busy machine can make one inconclusive.
 const ATTEMPTS: usize = 6;
 
 /// Slow links.
@@ -47,23 +47,23 @@ pub(super) struct Slow {
     scheduled: ScheduledFault,
     leaderless: bool,
     struck: Vec<Node>,
-    /// For each node the nodes to which it sends slowly.
+    /// For each node, the peers to which its traffic is limited.
     plan: Vec<(Node, Vec<Node>)>,
     classified: Option<Treated>,
     /// The nodes that have a bucket.
     limited: Vec<Node>,
 }
 
-/// What arrived of what one endpoint sent.
+/// The part of one endpoint's burst that arrived.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Carried {
     bytes: u64,
-    /// From when the first was sent to when the last arrived, at most.
+    /// An upper bound on the time from the first send to the last arrival.
     time: Duration,
 }
 
 impl Carried {
-    /// What a limited link may carry in that time, bytes.
+    /// The number of bytes that a limited link can deliver in that time.
     fn bound(self) -> f64 {
         BURST_BYTES as f64 + BITS_PER_S as f64 / 8.0 * self.time.as_secs_f64()
     }
@@ -105,7 +105,7 @@ impl Fault for Slow {
         let slow = |from: &Node, to: &Node| from != to && (struck.contains(from) || struck.contains(to));
         let receivers = |from: &Node| nodes.iter().copied().filter(|to| slow(from, to)).collect();
         self.plan = nodes.iter().map(|from| (*from, receivers(from))).collect();
-        // One that fails may be in force in part: it is removed like the others.
+        // A failed addition may be partly in effect, so it is removed like the others.
         self.limited = nodes.to_vec();
         let results = parallel::for_each(nodes, |node| {
             Ok(shaper.add(Some(arena.network.namespace(*node)), NODE_LINK, BITS_PER_S)?)
@@ -173,7 +173,7 @@ impl Fault for Slow {
             let namespace = Some(arena.network.namespace(*node));
             match shaper.is_shaped(namespace, NODE_LINK)? {
                 true => Ok(shaper.remove(namespace, NODE_LINK)?),
-                // Its start failed before there was anything.
+                // The injection failed before it created the bucket.
                 false => Ok(()),
             }
         });
@@ -219,14 +219,14 @@ impl Fault for Slow {
     }
 }
 
-/// Sends a burst each way. Returns how long the sending took as well.
+/// Sends a burst in all directions. Also returns how long sending took.
 fn burst<'a>(arena: Arena<'a>, times: u64) -> Result<(ProbeRound<'a>, Duration), FaultError> {
     let start = Instant::now();
     let round = arena.network.probe_with(Channel::Rates, times, DATAGRAM_BYTES);
     Ok((round.map_err(FaultError::Probe)?, start.elapsed()))
 }
 
-/// Takes in what arrives until it is enough, or all has, or nothing does any more.
+/// Receives until enough or all datagrams have arrived, or the arrivals stop.
 fn follow(round: &mut ProbeRound<'_>, enough: impl Fn(&ProbeRound<'_>) -> bool) -> Result<(), FaultError> {
     let start = Instant::now();
     let (mut count, mut last) = (round.total(), Instant::now());
@@ -263,7 +263,7 @@ fn waits(arena: Arena<'_>) -> Result<BTreeMap<Node, u64>, FaultError> {
     Ok(waits)
 }
 
-/// Judges one node by the rule at the top.
+/// Checks one node against the confirmation rule of this module.
 fn weigh(node: Node, carried: Carried, control: Carried, waits: u64, evidence: &mut Evidence) {
     let Carried { bytes, time } = carried;
     let sentence = format!(

@@ -1,10 +1,10 @@
-//! Slow processors: the processes of a node get a fifth of the time, as on a machine with too many virtual ones. They are stopped and
-//! continued several times a second, each time for less than a protocol's time-outs: unlike a paused node, such a
-//! node answers, and late.
+//! CPU throttling: the processes of a node run for a fifth of the time, as on an oversubscribed host. They are stopped
+//! and resumed several times per second, each time for less than a protocol's timeouts. Unlike a paused node, such a
+//! node still responds, but late.
 //!
-//! It is proven if all threads of its processes were seen stopped each time, for at least half of the fault together,
-//! the processor's time that they used is no more than they can have got in the rest, and none of their threads is
-//! stopped thereafter. One that another fault had paused all the while got no time at all, which is less still.
+//! The fault is confirmed if all threads were observed to stop each time, for at least half of the fault in total;
+//! their CPU time fits into the remainder; and no thread is stopped after healing. A process that another fault paused
+//! throughout got no CPU time, which also counts.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -14,20 +14,20 @@ use super::{Arena, Evidence, Fault, FaultError, is_excused};
 use crate::node::Node;
 use crate::process::{Death, NodeState, ProcessError, ThreadStates, Throttle, Throttled};
 
-/// By how much the kernel's account of a process's time may be off: some ticks.
+/// The tolerance of the kernel's CPU time accounting, which is a few ticks.
 const TICKS: Duration = Duration::from_millis(50);
 
-/// How long the first stop may take to come.
+/// The timeout for the first stop.
 const PATIENCE: Duration = Duration::from_secs(5);
 const POLL: Duration = Duration::from_millis(5);
 
-/// A slow processor.
+/// A CPU throttling fault.
 pub(super) struct SlowCpu {
     aim: Aim,
     throttles: Vec<(Node, Throttle)>,
-    /// What `stop` ended.
+    /// The results of the throttles that `stop` ended.
     ended: Vec<(Node, Throttled)>,
-    /// Nodes that had been chosen, but died by themselves before.
+    /// The chosen nodes that crashed before the injection.
     too_late: Vec<Death>,
 }
 
@@ -41,7 +41,7 @@ impl SlowCpu {
         }
     }
 
-    /// Waits until each process was stopped at least once: a starved machine may not have come to it yet.
+    /// Waits until each process has been stopped at least once, which can take a while on an overloaded machine.
     fn wait_for_stops(&self) {
         let deadline = Instant::now() + PATIENCE;
         let waits = |(_, throttle): &(Node, Throttle)| {
@@ -60,7 +60,7 @@ impl Fault for SlowCpu {
         for node in self.aim.choose(arena, is_running)? {
             match arena.nodes.throttle(node) {
                 Ok(throttle) => self.throttles.push((node, throttle)),
-                // A fault of its disk will start it again.
+                // A disk fault will restart it.
                 Err(ProcessError::Died(death)) if is_excused(arena, &death) => {}
                 Err(ProcessError::Died(death)) => self.too_late.push(*death),
                 Err(error) => return Err(error.into()),
@@ -69,7 +69,7 @@ impl Fault for SlowCpu {
         Ok(self.throttles.iter().map(|(node, _)| *node).collect())
     }
 
-    /// A process that another fault has started in the place of one that was slow is slow as well.
+    /// Also throttles a process that another fault has restarted.
     fn keep_up(&mut self, arena: Arena<'_>) -> Result<(), FaultError> {
         for index in 0..self.throttles.len() {
             let (node, throttle) = &self.throttles[index];
@@ -84,7 +84,7 @@ impl Fault for SlowCpu {
             if matches!(arena.nodes.state(node)?, NodeState::Running { pid } if pid != got.pid) {
                 match arena.nodes.throttle(node) {
                     Ok(throttle) => self.throttles.push((node, throttle)),
-                    // It has died by itself: a finding for whoever looks at its state.
+                    // It has crashed, which its state will report.
                     Err(ProcessError::Died(_)) => {}
                     Err(error) => return Err(error.into()),
                 }
@@ -160,7 +160,7 @@ impl Fault for SlowCpu {
     fn evidence_after(&mut self, arena: Arena<'_>) -> Result<Evidence, FaultError> {
         let mut evidence = Evidence::default();
         for (node, got) in &self.ended {
-            // A process that another fault has paused or ended meanwhile is that fault's business.
+            // If another fault has paused or killed the process, that fault checks it.
             if arena.nodes.state(*node)? != (NodeState::Running { pid: got.pid }) {
                 continue;
             }

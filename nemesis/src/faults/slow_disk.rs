@@ -1,7 +1,7 @@
-//! Slow disks: each sync takes longer, as behind a controller without a cache or among neighbours who write a lot.
-//! What is being synced is not durable before the sync has returned; so a power failure meets a node with much to lose.
+//! Slow disks: each sync takes longer, as with a controller without a cache or with write-heavy neighbors. Data is not
+//! durable until its sync returns, so a power failure during this fault loses more.
 //!
-//! It is proven if a sync beside the node's files takes that long, and one takes less afterwards.
+//! The fault is confirmed if the sync of a probe file takes at least the delay, and less after healing.
 
 use std::time::Duration;
 
@@ -10,9 +10,9 @@ use super::{Arena, Evidence, Fault, FaultError, disk, require_disks};
 use crate::node::Node;
 use crate::process::NodeState;
 
-/// By how much longer a sync takes: about as long as on a bad day of a hard disk, and less than an election.
+/// The delay of each sync: about that of an overloaded hard disk, and shorter than an election.
 const DELAY: Duration = Duration::from_millis(100);
-/// How often a sync may take long afterwards, since the machine is busy.
+/// The number of attempts to observe a fast sync after healing, because the machine may be busy.
 const ATTEMPTS: usize = 20;
 
 /// Slow disks.
@@ -55,7 +55,7 @@ impl Fault for SlowDisk {
                     took >= DELAY,
                     format!("a sync on the disk of {node} took {} ms", took.as_millis()),
                 ),
-                // Another fault holds it.
+                // Another fault may make the disk reject it.
                 Err(error) => evidence.add(
                     disk.refusal().is_some(),
                     format!("a sync on the disk of {node} failed: {error}"),

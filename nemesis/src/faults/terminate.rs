@@ -1,9 +1,8 @@
-//! Terminations: processes are asked to end by SIGTERM, as an operator or a supervisor asks them, and started again.
-//! One that has not ended within its grace is killed, as `systemctl stop` and Kubernetes do.
+//! Graceful shutdowns: processes receive SIGTERM, as from an operator or a supervisor, and are later restarted. One
+//! that does not exit within the grace period is killed, as by `systemctl stop` and Kubernetes.
 //!
-//! A termination is proven if the process ended after the signal, by it or with status 0, or was killed after its
-//! grace; stayed down until it was to be started; and then another process ran. One that ends otherwise, by a
-//! panic say, has died by itself: that is a finding.
+//! The fault is confirmed if the process exited by the signal or with status 0, or was killed after the grace
+//! period; stayed down until its restart; and a new process then ran. Any other exit, such as a panic, is a crash.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -14,7 +13,7 @@ use crate::node::Node;
 use crate::process::{Death, NodeState, ProcessError};
 use crate::schedule::ScheduledFault;
 
-/// How long a process may take to end at most. Supervisors give more (90 s, 30 s), for systems that have more to do.
+/// The longest grace period. Supervisors allow more (90 s, 30 s), for systems with more work to finish.
 const GRACE_MAX: Duration = Duration::from_secs(2);
 const POLL: Duration = Duration::from_millis(2);
 
@@ -23,15 +22,15 @@ pub(super) struct Terminate {
     aim: Aim,
     grace: Duration,
     ended: Vec<(Node, Ended)>,
-    /// Nodes that had been chosen, but died by themselves before the signal or because of it.
+    /// The chosen nodes that crashed, before the signal or because of it.
     died: Vec<Death>,
 }
 
 struct Ended {
     pid: u32,
-    /// How long after the signal; none if it was killed.
+    /// The time from the signal to the exit, or `None` if it was killed.
     after: Option<Duration>,
-    /// Its death, where a fault of its disk excuses that.
+    /// Its exit, if a disk fault explains it.
     died: Option<Death>,
 }
 
@@ -46,14 +45,14 @@ impl Terminate {
     pub(super) fn new(aim: Aim, scheduled: &ScheduledFault) -> Self {
         Self {
             aim,
-            // It must leave half of the fault for the time without the process.
+            // The node must be down for at least half of the fault.
             grace: GRACE_MAX.min(scheduled.duration() / 2),
             ended: Vec::new(),
             died: Vec::new(),
         }
     }
 
-    /// Waits for the end of a process that was asked to, and kills it if its grace is over.
+    /// Waits for a signalled process to exit, and kills it when the grace period expires.
     fn see_off(
         &mut self,
         arena: Arena<'_>,
@@ -68,7 +67,7 @@ impl Terminate {
                     self.ended.push((node, Ended::of(pid, after)));
                     return Ok(());
                 }
-                // A fault of its disk will start it again.
+                // A disk fault will restart it.
                 NodeState::Died(death) if super::is_excused(arena, &death) => {
                     let after = Some(asked.elapsed());
                     let died = Some(death);
@@ -87,7 +86,7 @@ impl Terminate {
         }
         match arena.nodes.kill(node) {
             Ok(_) => self.ended.push((node, Ended::of(pid, None))),
-            // Just now it did end.
+            // It exited just before the kill.
             Err(ProcessError::NotRunning(_)) => {
                 let after = Some(asked.elapsed());
                 self.ended.push((node, Ended::of(pid, after)));

@@ -1,10 +1,11 @@
-//! Traitors: nodes that tell each other node something else. They are told to at the socket that takes orders to their clocks.
+//! Byzantine nodes, which send conflicting messages to different peers. The mode is switched through the node's clock
+//! control socket.
 //!
-//! In a run it is the same nodes each time: a protocol that bears f liars bears so many in all, and not so many at a time. So a
-//! node that does not run when it is to lie is told as soon as it does.
+//! The same nodes are Byzantine throughout a run, because a protocol tolerates f such nodes in total, not f at a time.
+//! A node that is down at the injection is switched as soon as it runs.
 //!
-//! It is proven if each node said that it was lying, one of them at least says how many messages it has forged, and all say
-//! afterwards that they are honest.
+//! The fault is confirmed if each node reported Byzantine mode, at least one reported forged messages, and all report
+//! honest mode after healing.
 
 use std::io::{self, ErrorKind};
 use std::thread;
@@ -17,12 +18,12 @@ use crate::process::{Candor, NodeState};
 use crate::rng;
 use crate::schedule::{ScheduledFault, TraitorVariant};
 
-/// How often a process that does not listen yet is tried within the patience for an order.
+/// The retry interval for a process that is not listening yet.
 const LISTEN_POLL: Duration = Duration::from_millis(5);
-/// How long an order takes to be put where a stopped node finds it.
+/// The time needed to send a command to a paused node, without waiting for its execution.
 const NO_PATIENCE: Duration = Duration::from_millis(20);
 
-/// Nodes that lie.
+/// A Byzantine fault.
 pub(super) struct Betrayal {
     variant: TraitorVariant,
     named: Vec<Node>,
@@ -30,15 +31,15 @@ pub(super) struct Betrayal {
     liars: Vec<Liar>,
 }
 
-/// One of them.
+/// One Byzantine node.
 #[derive(Clone, Debug)]
 struct Liar {
     node: Node,
-    /// What it last said, once it was told to lie.
+    /// Its last report, once it has been switched.
     said: Option<Candor>,
-    /// How many messages it had forged before.
+    /// Its count of forged messages before the fault.
     before: u64,
-    /// How many its earlier processes have forged during this fault.
+    /// The messages that its earlier processes forged during this fault.
     earlier: u64,
 }
 
@@ -52,7 +53,7 @@ impl Liar {
         }
     }
 
-    /// Takes note of what it says.
+    /// Records a report.
     fn note(&mut self, said: Candor) {
         if self.said.is_none_or(|before| before.pid != said.pid) {
             self.earlier = self.forged();
@@ -69,14 +70,15 @@ impl Liar {
         self.earlier + now
     }
 
-    /// Tells it to lie, if it runs and is another process than was told before; else asks it how it goes.
+    /// Switches a running node to Byzantine mode if its current process is not yet in it, and otherwise reads its
+    /// report.
     fn look_after(&mut self, arena: Arena<'_>) -> Result<(), FaultError> {
         let NodeState::Running { pid } = arena.nodes.state(self.node)? else {
             return Ok(());
         };
         let is_told = self.said.is_some_and(|said| said.pid == pid && said.lies);
         let order = (!is_told).then_some(true);
-        // One that has just been started, or stands still, is told the next time.
+        // A node that has just started, or is paused, is retried on the next call.
         if let Ok(said) = ask(arena, self.node, order, PATIENCE)? {
             self.note(said);
         }
@@ -94,7 +96,7 @@ impl Betrayal {
         }
     }
 
-    /// The same nodes for the same seed, whoever runs just now.
+    /// The seed alone determines the nodes, whether or not they are running.
     fn choose(&self, arena: Arena<'_>) -> Vec<Node> {
         if !self.named.is_empty() {
             return self.named.clone();
@@ -152,11 +154,11 @@ impl Fault for Betrayal {
         for liar in &self.liars {
             let patience = match arena.nodes.state(liar.node)? {
                 NodeState::Running { .. } => PATIENCE,
-                // It carries the order out when it goes on: no other fault is to wait for that.
+                // It executes the command when it resumes, and other faults must not wait for that.
                 NodeState::Paused { .. } => NO_PATIENCE,
                 NodeState::Down | NodeState::Died(_) => continue,
             };
-            // Whether it did shows afterwards.
+            // A later report shows whether it was executed.
             let _ = ask(arena, liar.node, Some(false), patience)?;
         }
         Ok(())
@@ -189,7 +191,7 @@ impl Fault for Betrayal {
     }
 }
 
-/// Gives a node the order, or asks it how it goes. A process that has just been started is waited for a little.
+/// Sets or queries a node's mode. Waits briefly for a process that has just started.
 fn ask(
     arena: Arena<'_>,
     node: Node,
@@ -210,7 +212,7 @@ fn ask(
     }
 }
 
-/// Checks that all nodes that run are honest. Returns what speaks against it.
+/// Checks that all running nodes are honest. Returns the problems found.
 pub(crate) fn check_nobody_lies(arena: Arena<'_>) -> Result<Vec<String>, FaultError> {
     let mut objections = Vec::new();
     for node in arena.nodes.nodes() {

@@ -1,4 +1,4 @@
-//! One treatment of packets in the namespaces of several nodes at once.
+//! Applying one firewall treatment in the namespaces of several nodes.
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
@@ -9,21 +9,21 @@ use crate::grudge::Grudge;
 use crate::network::Network;
 use crate::node::Node;
 
-/// Which nodes treat what comes from, or goes to, which addresses.
+/// A treatment, and for each node the peer addresses that it applies to.
 #[derive(Clone, Debug)]
 pub(super) struct Treated {
     firewall: Firewall,
     treatment: Treatment,
     plan: Vec<(Node, Vec<Ipv4Addr>)>,
-    /// The nodes where it is in force.
+    /// The nodes where it is active.
     in_force: Vec<Node>,
-    /// The links that it blocks silently, as receiver and sender, and whether the network has been told so.
+    /// The links that it blocks silently, as receiver and sender, and whether they have been published.
     blocks: Vec<(Node, Node)>,
     is_published: bool,
 }
 
 impl Treated {
-    /// Nothing is treated yet.
+    /// Plans a treatment without applying it.
     pub(super) fn new(firewall: Firewall, treatment: Treatment, plan: Vec<(Node, Vec<Ipv4Addr>)>) -> Self {
         Self {
             firewall,
@@ -35,7 +35,7 @@ impl Treated {
         }
     }
 
-    /// Nothing is treated yet: what a grudge says is to be.
+    /// Plans the treatment of a grudge's links without applying it.
     pub(super) fn by_grudge(
         treatment: Treatment,
         grudge: &Grudge,
@@ -60,7 +60,7 @@ impl Treated {
         published.map_err(FaultError::Publish)
     }
 
-    /// Puts it in force at all nodes, at once.
+    /// Applies it at all nodes in parallel.
     pub(super) fn apply(&mut self, network: &Network) -> Result<(), FaultError> {
         self.publish(network, true)?;
         let results = parallel::for_each(&self.plan, |(node, peers)| {
@@ -77,7 +77,7 @@ impl Treated {
         first_error
     }
 
-    /// Lifts it where it is in force.
+    /// Removes it wherever it is active.
     pub(super) fn lift(&mut self, network: &Network) -> Result<(), FaultError> {
         let in_force = std::mem::take(&mut self.in_force);
         let results = parallel::for_each(&in_force, |node| {

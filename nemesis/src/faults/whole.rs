@@ -1,4 +1,4 @@
-//! Whether anything is left of the faults of the network.
+//! Checking that no network fault remains.
 
 use super::partition::probe;
 use super::{Arena, FaultError, parallel};
@@ -6,11 +6,11 @@ use crate::firewall::Firewall;
 use crate::network::{Channel, NODE_LINK};
 use crate::shaper::Shaper;
 
-/// Checks that no node treats packets in any way, and that datagrams pass between all. Returns what speaks against it.
+/// Checks that no node has a packet treatment, and that probes pass on all links. Returns the problems found.
 pub(crate) fn check_network_is_whole(arena: Arena<'_>) -> Result<Vec<String>, FaultError> {
     let mut objections = Vec::new();
     let firewall = Firewall::find()?;
-    // Where it is not installed, no link was limited.
+    // If `tc` is not installed, no link was limited.
     let shaper = Shaper::find().ok();
     let hosts = arena.network.hosts();
     let results = parallel::for_each(&hosts, |node| {

@@ -1,4 +1,4 @@
-//! The shapes of the second kind of partitions, `cut`: those that are no clean break of the network for all the time.
+//! The variants of the `cut` fault: partitions that are irregular, intermittent or affect clients.
 
 use std::fmt;
 
@@ -9,22 +9,22 @@ use super::{Grudge, halves};
 use crate::node::Node;
 use crate::rng;
 
-/// The least and the greatest chance, in percent, that a link of a random grudge is cut.
+/// The range of the probability, in percent, that a link of a random grudge is blocked.
 const RANDOM_PERCENT: (u64, u64) = (20, 80);
 
 /// The shapes of a cut.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum CutShape {
-    /// A random third of the nodes, rounded down but at least one, from the rest.
+    /// Separates a random third of the nodes, rounded down but at least one, from the rest.
     MinorityThird,
-    /// Each way between two nodes is cut or not, by a draw of its own.
+    /// Blocks each direction of each link independently at random.
     Random,
-    /// The clients from some nodes, a random minority; nodes reach each other.
+    /// Separates the clients from a random minority. The nodes still reach each other.
     Clients,
-    /// Random links, which go down and up again and again.
+    /// Takes random links down and up repeatedly.
     Flapping,
-    /// Two random halves, whose connections are not silent but reset.
+    /// Separates two random halves, and resets their connections instead of dropping packets silently.
     Reset,
 }
 
@@ -59,15 +59,15 @@ impl CutShape {
         }
     }
 
-    /// Whether a schedule may name whom it cuts off.
+    /// Whether a schedule can name the nodes to separate.
     #[must_use]
     pub fn takes_names(self) -> bool {
         matches!(self, Self::MinorityThird | Self::Clients | Self::Reset)
     }
 
-    /// Who drops packets from whom all the while, where it strikes the nodes `named`, or those of the draw if it names
-    /// none. Empty for [`CutShape::Clients`], which leaves nodes among themselves alone, and for
-    /// [`CutShape::Flapping`], which cuts nothing for all of its time.
+    /// The links that are blocked for the whole fault. It targets the `named` nodes, or random ones if there are none.
+    /// The result is empty for [`CutShape::Clients`], which blocks no link between nodes, and for
+    /// [`CutShape::Flapping`], which blocks none permanently.
     #[must_use]
     pub fn grudge(self, named: &[Node], nodes: &[Node], rng: &mut ChaCha8Rng) -> Grudge {
         if !self.exists(nodes.len()) {
@@ -109,7 +109,7 @@ pub(crate) fn without_clients(named: &[Node], nodes: &[Node], rng: &mut ChaCha8R
     some_of(nodes, nodes.len().saturating_sub(1) / 2, named, rng)
 }
 
-/// The links that flap: each with a chance of one half, at least one.
+/// The links that flap. Each is chosen with a probability of one half, and there is at least one.
 pub(crate) fn flapping_links(nodes: &[Node], rng: &mut ChaCha8Rng) -> Grudge {
     let mut links: Vec<(Node, Node)> = Vec::new();
     for (index, a) in nodes.iter().enumerate() {

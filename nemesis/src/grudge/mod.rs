@@ -1,4 +1,5 @@
-//! Grudges: who drops packets from whom. Pure data and pure generators; the firewall comes elsewhere.
+//! The shapes of network partitions. As in Jepsen, a *grudge* says which nodes drop packets from which others. This
+//! module only computes grudges; the firewall applies them.
 
 mod cut;
 
@@ -14,14 +15,14 @@ pub(crate) use cut::{flapping_links, without_clients};
 use crate::node::{Node, majority};
 use crate::rng;
 
-/// For each node the nodes whose packets it drops. A link is cut where either end drops the other's packets.
+/// For each node, the nodes whose packets it drops. A link is cut if either end drops the other's packets.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Grudge {
     drops: BTreeMap<Node, BTreeSet<Node>>,
 }
 
 impl Grudge {
-    /// Lets `by` drop the packets that come from `from`. A node holds no grudge against itself.
+    /// Makes `by` drop packets from `from`. It has no effect if they are the same node.
     pub fn drop_packets(&mut self, by: Node, from: Node) {
         if by != from {
             self.drops.entry(by).or_default().insert(from);
@@ -46,7 +47,7 @@ impl Grudge {
         !self.drops(a, b) && !self.drops(b, a)
     }
 
-    /// The nodes that drop something, each with the nodes whose packets it drops, in order.
+    /// The nodes that drop packets, each with the senders that it blocks, in order.
     pub fn by_node(&self) -> impl Iterator<Item = (Node, &BTreeSet<Node>)> {
         self.drops.iter().map(|(by, sources)| (*by, sources))
     }
@@ -58,13 +59,13 @@ impl Grudge {
             .flat_map(|(by, sources)| sources.iter().map(move |from| (*by, *from)))
     }
 
-    /// Whether nobody drops anything.
+    /// Whether no link is blocked.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.drops.is_empty()
     }
 
-    /// The nodes that `node` exchanges packets with, itself among them.
+    /// The nodes that `node` can reach in both directions, including itself.
     #[must_use]
     pub fn visible(&self, node: Node, all: &[Node]) -> BTreeSet<Node> {
         all.iter()
@@ -73,8 +74,8 @@ impl Grudge {
             .collect()
     }
 
-    /// The nodes to name of `all`: those whose packets are dropped by most others, since these are the ones cut off. Where
-    /// all are treated alike, all of them.
+    /// The nodes to report as affected: those of `all` with the most blocked links. If the partition is symmetric, that
+    /// is all of them.
     #[must_use]
     pub fn struck(&self, all: &[Node]) -> Vec<Node> {
         let cut_off = |node: &Node| {
@@ -86,7 +87,7 @@ impl Grudge {
         named.copied().collect()
     }
 
-    /// Each of `alone` by itself, the other nodes together.
+    /// Isolates each node of `alone`, and leaves the others connected.
     #[must_use]
     pub fn isolating(alone: &[Node], nodes: &[Node]) -> Self {
         let mut components: Vec<Vec<Node>> = alone.iter().map(|node| vec![*node]).collect();
@@ -116,17 +117,17 @@ impl Grudge {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum PartitionShape {
-    /// One random node is alone.
+    /// Isolates one random node.
     One,
-    /// Two random halves; of an odd number one has a majority.
+    /// Separates two random halves. With an odd number of nodes, one has a majority.
     Halves,
-    /// Every node that leads is alone, the rest are together.
+    /// Isolates every leader, and leaves the others connected.
     IsolatedLeader,
-    /// Every node sees a majority, and no two see the same.
+    /// Every node reaches a majority, and no two reach the same one.
     MajoritiesRing,
-    /// Two halves that both see one node between them, but not each other.
+    /// Two halves reach one common node, but not each other.
     Bridge,
-    /// Packets from one random half to the other are dropped, those back are not.
+    /// Drops the packets from one random half to the other, but not in the opposite direction.
     OneWay,
 }
 
@@ -163,7 +164,7 @@ impl PartitionShape {
         }
     }
 
-    /// Whether a schedule may name whom it cuts off.
+    /// Whether a schedule can name the nodes to separate.
     #[must_use]
     pub fn takes_names(self) -> bool {
         matches!(
@@ -172,8 +173,9 @@ impl PartitionShape {
         )
     }
 
-    /// A grudge of this shape against the nodes `named`: each of them alone, or all together against the rest, as the
-    /// two halves of a cluster are. Under `OneWay`, they receive nothing from the rest. Empty for shapes that take no names.
+    /// A grudge of this shape against the `named` nodes. It isolates each of them or, for `Halves`, separates them as a
+    /// group from the rest. Under `OneWay`, they receive nothing from the rest. The result is empty for shapes that
+    /// take no names.
     #[must_use]
     pub fn grudge_against(self, named: &[Node], nodes: &[Node]) -> Grudge {
         match self {
@@ -194,8 +196,8 @@ impl PartitionShape {
         }
     }
 
-    /// A grudge of this shape. `primaries` are the nodes that lead, or believe that they do. Where the shape does
-    /// not exist for so few nodes, the grudge is empty.
+    /// A random grudge of this shape. `primaries` are the nodes that claim to be the leader. The result is empty if
+    /// there are too few nodes for the shape.
     #[must_use]
     pub fn grudge(self, nodes: &[Node], primaries: &[Node], rng: &mut ChaCha8Rng) -> Grudge {
         if !self.exists(nodes.len()) {
@@ -260,12 +262,12 @@ fn blocking(senders: &[Node], receivers: &[Node]) -> Grudge {
     grudge
 }
 
-/// Links between the places `0..count` of a ring such that each has at least `majority(count) - 1` of them, and
-/// no two places have the same closed neighbourhood, for any `count >= 3`.
+/// Links between the positions `0..count` of a ring, such that each has at least `majority(count) - 1` links and no two
+/// have the same closed neighborhood, for any `count >= 3`.
 ///
-/// The links are those of the Harary graph of that degree (F. Harary, "The maximum connectivity of a graph",
-/// PNAS 48, 1962), which has the fewest possible: each place is linked to its nearest neighbours on both sides;
-/// an odd degree adds the links across the ring, where for an odd `count` one place gets a link more.
+/// The links form the Harary graph of that degree (F. Harary, "The maximum connectivity of a graph", PNAS 48, 1962),
+/// which has the fewest possible. Each position is linked to its nearest neighbors on both sides. An odd degree adds
+/// links across the ring, and if `count` is also odd, one position gets an extra link.
 fn majorities_ring_links(count: usize) -> BTreeSet<(usize, usize)> {
     let degree = majority(count) - 1;
     let mut links = BTreeSet::new();

@@ -1,4 +1,4 @@
-//! What is done to packets, and what is decided for each of them. Pure: the queue comes elsewhere.
+//! Packet impairments, and the decision for each packet. This module performs no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
@@ -11,31 +11,31 @@ use super::packet::Kind;
 use crate::network::Channel;
 use crate::rng;
 
-/// What is done to packets.
+/// An impairment of packets.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Effect {
-    /// Each comes later, by a draw of its own, but none overtakes another from the same peer.
+    /// Delays each packet by a random time, but preserves the order of each peer's packets.
     Delay(Spread),
-    /// So many percent of them are held back for so long, so that later ones overtake them.
+    /// Holds this percentage of the packets for this long, so that later ones overtake them.
     Reorder(u8, Duration),
-    /// So many percent of them come twice.
+    /// Duplicates this percentage of the packets.
     Duplicate(u8),
-    /// A bit is flipped in so many percent of them.
+    /// Flips a bit in this percentage of the packets.
     Corrupt(u8),
 }
 
 /// How delays are distributed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Spread {
-    /// All values from one to another alike.
+    /// Uniformly between a minimum and a maximum.
     Uniform(Duration, Duration),
-    /// By Pareto's distribution of shape 2, from the least value on, cut off at the greatest. Half are below 1.4 times
-    /// the least, one in a hundred is above ten times.
+    /// By a Pareto distribution of shape 2, from a minimum and capped at a maximum. Half of the delays are below 1.4
+    /// times the minimum, and one in a hundred is above ten times.
     Pareto(Duration, Duration),
 }
 
 impl Spread {
-    /// The least delay.
+    /// The minimum delay.
     #[must_use]
     pub fn least(self) -> Duration {
         match self {
@@ -43,7 +43,7 @@ impl Spread {
         }
     }
 
-    /// The greatest delay.
+    /// The maximum delay.
     #[must_use]
     pub fn most(self) -> Duration {
         match self {
@@ -58,7 +58,7 @@ impl Spread {
                 Duration::from_micros(rng::between(micros(least), micros(most), rng))
             }
             Self::Pareto(least, most) => {
-                // From 0 up to but not 1, in the 53 bits that a float holds.
+                // Uniform from 0 up to but excluding 1, with the 53 bits of a float's mantissa.
                 let uniform = (rng.next_u64() >> 11) as f64 / (1_u64 << 53) as f64;
                 least.mul_f64((1.0 - uniform).sqrt().recip().min(1e6)).min(most)
             }
@@ -67,7 +67,7 @@ impl Spread {
 }
 
 impl Effect {
-    /// The probes that see it; those of other channels pass untouched.
+    /// The probe channel that observes it. Probes of other channels are unaffected.
     #[must_use]
     pub fn channel(self) -> Channel {
         match self {
@@ -79,34 +79,34 @@ impl Effect {
     }
 }
 
-/// Packets from one peer.
+/// The packet counters for one peer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Tally {
-    /// Those that came.
+    /// The packets received.
     pub seen: u64,
-    /// Those of them that the effect was had on.
+    /// The packets that were impaired.
     pub struck: u64,
 }
 
-/// What is to be done with one packet.
+/// The impairments of one packet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Decision {
-    /// When it goes on.
+    /// When it is released.
     pub(super) release: Instant,
-    /// Whether a copy of it goes on too.
+    /// Whether it is duplicated.
     pub(super) copy: bool,
     /// Which bit of it is flipped, if any.
     pub(super) flip: Option<u64>,
 }
 
-/// An effect that is in force on the packets from some peers.
+/// An active effect on the packets from some peers.
 #[derive(Debug)]
 pub(super) struct Applied {
     pub(super) effect: Effect,
     sources: BTreeSet<Ipv4Addr>,
     rng: ChaCha8Rng,
     pub(super) tallies: BTreeMap<Ipv4Addr, Tally>,
-    /// When the last packet from a peer goes on, which none may overtake.
+    /// The release time of each peer's last packet, which no later one may overtake.
     last: BTreeMap<Ipv4Addr, Instant>,
 }
 
@@ -160,7 +160,7 @@ impl Applied {
     }
 }
 
-/// Decides for a packet that came at `now`. Where several effects are in force, it has all of them.
+/// Decides on a packet that arrived at `now`. All active effects apply.
 pub(super) fn decide(effects: &mut [Applied], kind: Kind, now: Instant) -> Decision {
     let mut decision = Decision {
         release: now,

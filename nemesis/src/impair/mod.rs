@@ -1,16 +1,15 @@
-//! Impaired links: packets that come to a node late, out of order, twice, or damaged.
+//! Impaired links: delaying, reordering, duplicating and corrupting the packets that a node receives.
 //!
-//! The firewall hands what comes to a node from other nodes to a queue, and a thread of the harness, in the node's
-//! namespace, says when each packet goes on and how. So it works on every kernel that has `nfnetlink_queue`, and what
-//! a fault means does not depend on whether the kernel has `netem`; and each way between two nodes can be
-//! told apart, which a queueing discipline of a link cannot.
+//! The firewall sends packets from other nodes to a queue, and a thread of the harness decides when and how each is
+//! delivered. This works on any kernel with `nfnetlink_queue`, so the meaning of a fault does not depend on `netem`. It
+//! can also treat each direction between two nodes separately, which a link's queueing discipline cannot.
 //!
-//! Effects of different kinds are had together; there is one queue a node, since a packet that comes back
-//! from a queue goes on after the table that queued it. The thread exists while an effect does. Should it, or the whole
-//! harness, die, packets pass (`--queue-bypass`).
+//! Effects of different types combine. Each node has a single queue, because a packet that returns from a queue skips
+//! the rest of its table. The thread runs while an effect is active. If it or the harness dies, packets pass
+//! (`--queue-bypass`).
 //!
-//! A copy of a packet is sent over the loopback interface of the node's namespace, from a raw socket, as if it had come
-//! again: rules do not queue what comes from there.
+//! A duplicate is sent from a raw socket over the loopback interface of the node's namespace, whose packets are not
+//! queued.
 
 mod effect;
 mod messages;
@@ -36,22 +35,22 @@ use worker::Worker;
 /// The queue's number: each namespace has queues of its own.
 const QUEUE: u16 = 77;
 
-/// Why packets could not be impaired, or let pass again.
+/// Why an impairment could not be added or removed.
 #[derive(Debug, thiserror::Error)]
 pub enum ImpairError {
-    /// The firewall did not do its part.
+    /// A firewall operation failed.
     #[error(transparent)]
     Firewall(#[from] FirewallError),
-    /// The queue could not be opened, or failed while packets went through it.
+    /// The queue could not be opened, or failed while in use.
     #[error("the packet queue (nfnetlink_queue) failed")]
     Queue(#[source] io::Error),
 }
 
-/// What impairs the packets that come to one node.
+/// Impairs the packets that one node receives.
 #[derive(Debug)]
 pub(crate) struct Impairer {
     namespace: Namespace,
-    /// Those that may be impaired: all other nodes.
+    /// The senders whose packets can be impaired: all other nodes.
     peers: Vec<Ipv4Addr>,
     effects: Effects,
     events: Events,
@@ -68,7 +67,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Impairer {
-    /// Nothing is impaired yet.
+    /// Starts with no effects.
     pub(crate) fn new(namespace: Namespace, peers: Vec<Ipv4Addr>, events: Events) -> Self {
         Self {
             namespace,
@@ -80,7 +79,7 @@ impl Impairer {
         }
     }
 
-    /// Puts `effect` in force on packets from `sources`. There must be no other of its kind.
+    /// Applies `effect` to packets from `sources`. No other effect of its type may be active.
     pub(crate) fn add(
         &self,
         effect: Effect,
@@ -116,15 +115,15 @@ impl Impairer {
             Ok(firewall.add(Some(&self.namespace), Treatment::Queue(QUEUE), &self.peers)?)
         });
         if queued.is_err() {
-            // The queue is read by nobody then, and no rule fills it.
+            // The queue then has no reader, and no rule fills it.
             *worker = None;
             lock(&self.effects).clear();
         }
         queued
     }
 
-    /// Lifts the effect that `channel` sees, if there is one. With the last one the queue goes, too: what it
-    /// held back goes on at once.
+    /// Removes the effect that `channel` observes, if there is one. Removing the last effect closes the queue, and
+    /// releases its packets immediately.
     pub(crate) fn remove(&self, channel: Channel) -> Result<(), ImpairError> {
         let mut worker = lock(&self.worker);
         {
@@ -149,7 +148,7 @@ impl Impairer {
         }
     }
 
-    /// What the effect that `channel` sees was had on, so far, of the packets from `source`.
+    /// The counters for packets from `source`, of the effect that `channel` observes.
     pub(crate) fn tally(&self, channel: Channel, source: Ipv4Addr) -> Tally {
         let effects = lock(&self.effects);
         let mut applied = effects
@@ -165,7 +164,7 @@ impl Impairer {
     }
 }
 
-/// Binds a queue and has it filled by a rule, in the network namespace of the caller.
+/// Checks that a queue and its rule can be created in the caller's network namespace.
 pub(crate) fn try_out() -> Result<(), ImpairError> {
     let queue = Queue::bind(QUEUE).map_err(ImpairError::Queue)?;
     let firewall = Firewall::find()?;

@@ -1,4 +1,4 @@
-//! What must be known of a packet, read from its IPv4 header on (RFC 791), and how a bit of it is flipped.
+//! Parsing the headers of an IPv4 packet (RFC 791), and corrupting a packet.
 
 use std::net::Ipv4Addr;
 use std::ops::Range;
@@ -7,11 +7,11 @@ use crate::network::Channel;
 
 pub(super) const TCP: u8 = 6;
 pub(super) const UDP: u8 = 17;
-/// Where the length is within a UDP header, between the ports and the checksum, and where the data begin (RFC 768).
+/// The offsets of the length field and of the data in a UDP datagram (RFC 768).
 const UDP_LENGTH: Range<usize> = 4..6;
 pub(super) const UDP_DATA: usize = 8;
 
-/// What a packet is.
+/// The addresses and protocol of a packet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Kind {
     pub(super) source: Ipv4Addr,
@@ -24,7 +24,7 @@ pub(super) struct Kind {
 }
 
 impl Kind {
-    /// `None` for what is no whole IPv4 packet.
+    /// Returns `None` unless the packet has a complete IPv4 header.
     pub(super) fn of(packet: &[u8]) -> Option<Self> {
         let first = *packet.first()?;
         let header = usize::from(first & 0xf) * 4;
@@ -56,9 +56,9 @@ impl Kind {
         })
     }
 
-    /// Flips a bit of what the checksum of TCP or UDP covers, which is sure to find it: the one that `draw` says. Of
-    /// UDP the checksum is left alone, for one of zeroes would say that there is none, and so are the ports: the kernel
-    /// looks at the checksum when the datagram is read, and at a wrong port nobody may. Returns whether there was a bit.
+    /// Flips the bit that `draw` selects among those covered by the TCP or UDP checksum, which always detects it. UDP's
+    /// checksum field is excluded, because zero means that there is no checksum. So are its ports, because the kernel
+    /// verifies the checksum on read, and a wrong port may have no reader. Returns whether a bit was flipped.
     pub(super) fn flip_bit(self, packet: &mut [u8], draw: u64) -> bool {
         if !matches!(self.protocol, TCP | UDP) {
             return false;

@@ -1,10 +1,10 @@
-//! A queue of packets that the kernel hands over and waits for a word on: `nfnetlink_queue`.
+//! A client of `nfnetlink_queue`, through which the kernel passes packets and waits for a verdict on each.
 //!
-//! The few messages that are needed are written out here (linux/netfilter/nfnetlink_queue.h). Of the crates that
-//! speak this protocol, none lets its reader wait with a time limit, which is what holding packets takes.
+//! The few messages that are needed are encoded here (linux/netfilter/nfnetlink_queue.h). No crate for this protocol
+//! can read with a timeout, which holding packets requires.
 //!
-//! Packets that nobody reads pass: by the rule that queues them while no socket is bound, and by the queue's fail-open
-//! flag while it is full.
+//! Unread packets pass: by the rule's bypass option while no socket is bound, and by the fail-open flag while the
+//! queue is full.
 
 use std::io;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
@@ -17,7 +17,7 @@ use crate::netlink::{self, aligned, attribute, parse_error, parse_message};
 
 /// linux/netfilter/nfnetlink.h
 const SUBSYSTEM_QUEUE: u16 = 3;
-/// linux/netfilter/nfnetlink_queue.h: kinds of message.
+/// linux/netfilter/nfnetlink_queue.h: message types.
 const MSG_PACKET: u16 = 0;
 const MSG_VERDICT: u16 = 1;
 const MSG_CONFIG: u16 = 2;
@@ -40,17 +40,17 @@ const NF_DROP: u32 = 0;
 const NF_ACCEPT: u32 = 1;
 /// The size of `nfgenmsg`, which starts the body of every netfilter message.
 const FAMILY_BYTES: usize = 4;
-/// How many packets the kernel holds for us at most; more pass at once. Some seconds of a busy cluster.
+/// The capacity of the queue, which is a few seconds of a busy cluster's traffic. Further packets pass immediately.
 const PACKETS_MAX: u32 = 16_384;
-/// More than a packet has with its attributes: none is greater than an IP packet may be.
+/// Enough for the largest IP packet and its attributes.
 const BUFFER_BYTES: usize = 0x1_0000 + 4_096;
-/// What the socket holds of packets that were not read yet; the kernel may allow less.
+/// The size of the socket's receive buffer. The kernel may allow less.
 const SOCKET_BYTES: usize = 4 << 20;
 
 /// A packet of the queue.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Queued {
-    /// By which the kernel knows it.
+    /// The kernel's ID for it.
     pub(super) id: u32,
     /// From its IP header on.
     pub(super) payload: Vec<u8>,
@@ -68,10 +68,10 @@ impl Queue {
     /// Binds the queue `number` in the network namespace of the calling thread.
     ///
     /// # Errors
-    /// If the kernel has no such queues, or another socket holds it.
+    /// If the kernel has no such queues, or another socket has bound this one.
     pub(super) fn bind(number: u16) -> io::Result<Self> {
         let socket = netlink::open(SockProtocol::NetlinkNetFilter)?;
-        // As much as the system lets us have; a full buffer lets packets pass.
+        // The kernel may cap the size. If the buffer is full, packets pass.
         let _ = setsockopt(&socket, sockopt::RcvBuf, &SOCKET_BYTES);
         let mut queue = Self {
             socket,
@@ -101,17 +101,17 @@ impl Queue {
                     }
                 }
                 Err(Errno::EAGAIN) => return Ok(None),
-                // Some passed that we had no room for.
+                // The buffer overflowed, and some packets passed.
                 Err(Errno::EINTR | Errno::ENOBUFS) => {}
                 Err(errno) => return Err(errno.into()),
             }
         }
     }
 
-    /// Lets a packet go on as it is.
+    /// Releases a packet unchanged.
     ///
     /// # Errors
-    /// If the kernel does not take the verdict.
+    /// If the kernel rejects the verdict.
     pub(super) fn accept(&self, id: u32) -> io::Result<()> {
         self.decide(id, NF_ACCEPT)
     }
@@ -119,7 +119,7 @@ impl Queue {
     /// Drops a packet.
     ///
     /// # Errors
-    /// If the kernel does not take the verdict.
+    /// If the kernel rejects the verdict.
     pub(super) fn discard(&self, id: u32) -> io::Result<()> {
         self.decide(id, NF_DROP)
     }
@@ -133,7 +133,7 @@ impl Queue {
         self.ask(&attribute(kind, value))
     }
 
-    /// Sends a configuration, and waits for the kernel's word on it.
+    /// Sends a configuration message, and waits for its acknowledgement.
     fn ask(&mut self, attributes: &[u8]) -> io::Result<()> {
         self.send(MSG_CONFIG, libc::NLM_F_ACK as u16, attributes)?;
         loop {
@@ -141,7 +141,7 @@ impl Queue {
                 Err(Errno::EINTR) => continue,
                 length => length?,
             };
-            // A packet may come before; nobody has been told of it, so it is let go.
+            // A packet may arrive first. No caller has seen it, so release it.
             if let Some(queued) = parse_packet(&self.buffer[..length]) {
                 self.accept(queued.id)?;
             } else if let Some(errno) = parse_error(&self.buffer[..length]) {

@@ -1,4 +1,4 @@
-//! The thread that reads a node's queue, and lets packets go on when it is time.
+//! The thread that reads a node's queue, and releases each packet when it is due.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -26,7 +26,7 @@ use super::{Effects, QUEUE, lock};
 use crate::events::{Events, Flow, Packet};
 use crate::network::Namespace;
 
-/// How many packets are read before those are let go that are due.
+/// The number of packets that are read before the due ones are released.
 const BATCH: usize = 64;
 
 /// The thread.
@@ -67,7 +67,8 @@ impl Worker {
         })
     }
 
-    /// Lets go what is held, and ends the thread. No rule must fill the queue any more. Tells if it had failed.
+    /// Releases all held packets, ends the thread, and returns its error, if any. The queue's rule must have been
+    /// removed.
     pub(super) fn stop(mut self) -> io::Result<()> {
         self.join()
     }
@@ -94,25 +95,25 @@ impl Drop for Worker {
     }
 }
 
-/// A packet that waits for its time. Of two with one time the one that came first goes first.
+/// A packet that waits for its release time. Ties are broken by arrival order.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Held {
     release: Instant,
     count: u64,
     id: u32,
-    /// What is sent in its place, if anything.
+    /// The corrupted packet to send instead, if any.
     damaged: Option<Vec<u8>>,
-    /// What comes after it.
+    /// The duplicate to send after it, if any.
     copy: Option<Vec<u8>>,
 }
 
 struct Line {
     queue: Queue,
-    /// From which copies are sent.
+    /// The socket that sends duplicates.
     raw: OwnedFd,
     effects: Effects,
     held: BinaryHeap<Reverse<Held>>,
-    /// How many packets came.
+    /// The number of packets received.
     count: u64,
     events: Events,
     messages: Messages,
@@ -135,7 +136,7 @@ impl Line {
             }
             self.release(Some(Instant::now()))?;
         }
-        // No rule fills the queue any more: what is left are those that we hold, and those not read yet.
+        // The rule has been removed, so only held and unread packets remain.
         self.held
             .extend(self.parked.drain(..).map(|(_, _, held)| Reverse(held)));
         self.release(None)?;
@@ -167,7 +168,7 @@ impl Line {
             damaged: None,
             copy: None,
         };
-        // What is no IPv4 packet is none of ours.
+        // Packets other than IPv4 pass unchanged.
         if let Some(kind) = Kind::of(&payload) {
             let classified = self.messages.classify(kind, &payload, now);
             let decision = decide(&mut lock(&self.effects), kind, now);
@@ -198,7 +199,7 @@ impl Line {
         self.held.extend(free.map(|(_, _, held)| Reverse(held)));
     }
 
-    /// Lets go what is due at `now`, or all.
+    /// Releases the packets that are due at `now`, or all if it is `None`.
     fn release(&mut self, now: Option<Instant>) -> io::Result<()> {
         while let Some(Reverse(held)) = self.held.peek()
             && now.is_none_or(|now| held.release <= now)
@@ -207,8 +208,8 @@ impl Line {
                 break;
             };
             match &held.damaged {
-                // The kernel lets nobody but the host's own root change a packet in the queue, and drops it instead
-                // (nfnetlink_queue.c, nfqnl_mangle). So it is sent anew, as copies are.
+                // Only the host's root may modify a queued packet; for other users the kernel drops it
+                // (nfnetlink_queue.c, nfqnl_mangle). So it is resent, like a duplicate.
                 Some(damaged) => {
                     self.queue.discard(held.id)?;
                     self.send_copy(damaged);
@@ -225,7 +226,7 @@ impl Line {
     fn send_copy(&self, packet: &[u8]) {
         if let Some(kind) = Kind::of(packet) {
             let to = SockaddrIn::from(SocketAddrV4::new(kind.destination, 0));
-            // A copy that does not get through is one that nobody counts on; the probes tell how many do.
+            // Nothing depends on any one duplicate. The probes measure how many arrive.
             let _ = sendto(self.raw.as_raw_fd(), packet, &to, MsgFlags::MSG_DONTWAIT);
         }
     }

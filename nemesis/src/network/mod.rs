@@ -7,10 +7,10 @@
 //!                 └── ...
 //! ```
 //!
-//! All of it lives in the world's network namespace and in namespaces that only this process holds, and is gone
-//! with them. The bridge runs no spanning tree, so that a port forwards soon after it is up: the kernel takes note of
-//! a new carrier in its own time, and drops what comes before. So the network counts as built once probes have passed
-//! every way.
+//! The network exists only in the sandbox's network namespace and in namespaces that this process holds, and disappears
+//! with them. The bridge runs no spanning tree protocol, so a port forwards soon after it is up. The kernel detects the
+//! carrier asynchronously and drops packets until then, so the network is ready only once probes have passed in all
+//! directions.
 
 mod blocked;
 mod client_links;
@@ -37,16 +37,15 @@ use blocked::BlockedLinks;
 use client_links::ClientLinks;
 use probe::Probes;
 
-/// The greatest number of nodes. Every node knows every other's hardware address, so the work of building the
-/// network grows with the square of this.
+/// The maximum number of nodes. Every node has the hardware address of every other, so set-up time grows quadratically.
 pub const NODES_MAX: u16 = 100;
 /// The harness's own address.
 pub const HARNESS_ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 254);
 const PREFIX_LENGTH: u8 = 24;
-/// How long a new network may take until probes pass every way. It takes milliseconds, on a busy machine some tenths
-/// of a second.
+/// The timeout for probes to pass on a new network. That takes milliseconds, or a few tenths of a second on a busy
+/// machine.
 const READY_LIMIT: Duration = Duration::from_secs(5);
-/// How long each round of those probes is waited for.
+/// The timeout of each round of those probes.
 const READY_ROUND: Duration = Duration::from_millis(20);
 
 /// Why the network could not be built.
@@ -58,32 +57,32 @@ pub enum NetworkError {
     /// The kernel refused a link, an address or a namespace.
     #[error("{step} failed")]
     Netlink {
-        /// What was tried.
+        /// The step that failed.
         step: &'static str,
-        /// How it failed.
+        /// The cause.
         #[source]
         source: io::Error,
     },
     /// Probes did not pass, though every link is up.
     #[error("{from} cannot reach {to} {} s after the network was created", READY_LIMIT.as_secs())]
     Unready {
-        /// Where a probe was sent.
+        /// The sender of a lost probe.
         from: Endpoint,
-        /// Where it did not arrive.
+        /// Its receiver.
         to: Endpoint,
     },
-    /// A namespace or a socket could not be made.
+    /// A namespace or a socket could not be created.
     #[error("{step} failed")]
     Io {
-        /// What was tried.
+        /// The step that failed.
         step: &'static str,
-        /// How it failed.
+        /// The cause.
         #[source]
         source: io::Error,
     },
 }
 
-/// The network of one run. There can be one in a world; clones are the same.
+/// The network of one run. A sandbox can have only one. Clones refer to the same network.
 #[derive(Clone, Debug)]
 pub struct Network {
     nodes: Vec<Node>,
@@ -106,8 +105,9 @@ impl Network {
         Self::with_exempt(count, 0)
     }
 
-    /// The same with `exempt` more nodes. They have a [namespace](Self::namespace) and an address, but are not among the
-    /// [nodes](Self::nodes), so no fault affects their traffic unless they are [workloads](Self::with_workloads).
+    /// Like [`new`](Self::new), with `exempt` more nodes. They have a [namespace](Self::namespace) and an address, but
+    /// are not among the [nodes](Self::nodes), so no fault affects their traffic unless they are
+    /// [workloads](Self::with_workloads).
     ///
     /// # Errors
     /// As [`new`](Self::new).
@@ -259,16 +259,16 @@ impl Network {
     /// The namespace of `node`.
     ///
     /// # Panics
-    /// If the node is not of this network.
+    /// If the node is not part of this network.
     #[must_use]
     pub fn namespace(&self, node: Node) -> &Namespace {
         &self.namespaces[node.index()]
     }
 
-    /// What impairs the packets that come to `node`.
+    /// The impairer of the packets that `node` receives.
     ///
     /// # Panics
-    /// If the node is not of this network.
+    /// If the node is not part of this network.
     pub(crate) fn impairer(&self, node: Node) -> &Impairer {
         &self.impairers[node.index()]
     }
@@ -276,12 +276,12 @@ impl Network {
     /// Sends a datagram from each node and from the harness to each of the others, on `channel`.
     ///
     /// # Errors
-    /// If a socket fails; a datagram that does not arrive is a finding, not an error.
+    /// If a socket fails. A lost datagram is an observation, not an error.
     pub fn probe(&self, channel: Channel) -> io::Result<ProbeRound<'_>> {
         self.probe_often(channel, 1)
     }
 
-    /// The same, so many datagrams each way.
+    /// Like `probe`, with `times` datagrams in each direction.
     ///
     /// # Errors
     /// If a socket fails.
@@ -289,7 +289,7 @@ impl Network {
         self.probe_with(channel, times, DATAGRAM_BYTES_MIN)
     }
 
-    /// The same, of so many bytes each, but at least [`DATAGRAM_BYTES_MIN`].
+    /// Like `probe_often`, with datagrams of `bytes` bytes, but at least [`DATAGRAM_BYTES_MIN`].
     ///
     /// # Errors
     /// If a socket fails.
@@ -301,6 +301,6 @@ impl Network {
 /// The address of `node` in every network.
 #[must_use]
 pub fn address(node: Node) -> Ipv4Addr {
-    // NODES_MAX bounds the number: the cast loses nothing.
+    // NODES_MAX bounds the number, so the cast is lossless.
     Ipv4Addr::new(10, 77, 0, node.0 as u8)
 }

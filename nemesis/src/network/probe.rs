@@ -1,10 +1,10 @@
-//! Probes: datagrams between all nodes, to see which ways are open.
+//! Probes: datagrams between all nodes that measure the state of each link.
 //!
-//! Each node's namespace holds a socket that is used from the harness's process. So a probe needs no process in
-//! the namespace, and no system under test: it asks the network alone, and works while nodes are dead or paused.
+//! The harness holds a socket in each node's namespace. A probe therefore tests only the network, needs no process
+//! in the namespace, and works while nodes are down or paused.
 //!
-//! There are several channels, told apart by their port. A fault leaves the channels of other faults alone, so that
-//! each can be proven, and be seen to be gone, whatever else is in force.
+//! Each channel has its own port. A fault does not affect the channels of other faults, so each can be confirmed to
+//! be active or healed regardless of the others.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -21,7 +21,7 @@ use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use super::{HARNESS_ADDRESS, Namespace, address};
 use crate::node::Node;
 
-/// Where a probe starts or ends.
+/// The sender or receiver of a probe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Endpoint {
     /// The harness, outside of all nodes' namespaces.
@@ -39,24 +39,24 @@ impl fmt::Display for Endpoint {
     }
 }
 
-/// What is probed for.
+/// The property that a probe measures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Channel {
-    /// Which ways are open.
+    /// Reachability, under partitions.
     Ways,
-    /// How much is lost on the way.
+    /// Packet loss.
     Losses,
-    /// Which ways are open, as far as cuts go.
+    /// Reachability, under cuts.
     Cuts,
-    /// How long it takes.
+    /// Latency.
     Delays,
-    /// In which order datagrams come.
+    /// Reordering.
     Orders,
-    /// How often one comes.
+    /// Duplication.
     Copies,
-    /// Whether what comes is what was sent.
+    /// Corruption.
     Corruptions,
-    /// How much comes in a time.
+    /// Bandwidth.
     Rates,
     /// Which links hold their packets.
     Holds,
@@ -76,7 +76,7 @@ impl Channel {
         Self::Holds,
     ];
 
-    /// The UDP port from and to which its datagrams go, in every namespace.
+    /// The source and destination UDP port of its datagrams, in every namespace.
     #[must_use]
     pub fn port(self) -> u16 {
         7701 + self as u16
@@ -86,13 +86,13 @@ impl Channel {
 /// A datagram that arrived.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Arrival {
-    /// Its number: those of a round follow each other in the order in which they were sent.
+    /// Its sequence number. Those of a round are consecutive, in the order of sending.
     pub number: u64,
-    /// How long after it was sent it was read.
+    /// The time from sending to reading it.
     pub took: Duration,
 }
 
-/// How many bytes a datagram of the least size carries: its number, and when it was sent.
+/// The size of the smallest probe, in bytes. It holds the sequence number and the send time.
 pub const DATAGRAM_BYTES_MIN: usize = 16;
 
 #[derive(Debug)]
@@ -107,7 +107,7 @@ struct Probe {
 pub(super) struct Probes {
     probes: Vec<Probe>,
     rounds: AtomicU64,
-    /// From when on the times in datagrams count.
+    /// The origin of the timestamps in datagrams.
     epoch: Instant,
 }
 
@@ -125,7 +125,7 @@ impl Probes {
         })
     }
 
-    /// Sends so many datagrams of so many bytes each way.
+    /// Sends `times` datagrams of `bytes` bytes in each direction.
     pub(super) fn send_round(&self, times: u64, bytes: usize) -> io::Result<ProbeRound<'_>> {
         let mut datagram = vec![0; bytes.max(DATAGRAM_BYTES_MIN)];
         let first = self.rounds.fetch_add(times, Ordering::Relaxed) + 1;
@@ -143,7 +143,7 @@ impl Probes {
                     datagram[8..16].copy_from_slice(&sent.to_le_bytes());
                     from.send(&datagram, to.address)?;
                 }
-                // Receive as it goes: no socket's buffer needs to hold more than a few.
+                // Receive while sending, so that no socket buffer needs to hold more than a few.
                 round.receive()?;
             }
         }
@@ -166,7 +166,7 @@ impl Probe {
     fn send(&self, datagram: &[u8], to: SocketAddr) -> io::Result<()> {
         match self.socket.send_to(datagram, to) {
             Ok(_) => Ok(()),
-            // What the network says to a datagram is a finding, and shows by its not arriving.
+            // These errors come from the faults, and show up as a missing datagram.
             Err(error)
                 if matches!(
                     raw(&error),
@@ -187,7 +187,7 @@ fn raw(error: &io::Error) -> Errno {
     error.raw_os_error().map_or(Errno::UnknownErrno, Errno::from_raw)
 }
 
-/// One datagram or several each way between any two endpoints, and how many of them have arrived so far.
+/// A round of probes in both directions between all endpoints, with their arrivals so far.
 #[derive(Debug)]
 pub struct ProbeRound<'a> {
     probes: &'a [Probe],
@@ -196,18 +196,18 @@ pub struct ProbeRound<'a> {
     ways: BTreeMap<(Endpoint, Endpoint), Arrived>,
 }
 
-/// What has arrived of one way.
+/// The arrivals in one direction.
 #[derive(Debug, Default)]
 struct Arrived {
-    /// Each number once.
+    /// The distinct sequence numbers.
     numbers: BTreeSet<u64>,
     /// Every datagram, in the order of arrival.
     log: Vec<Arrival>,
 }
 
 impl ProbeRound<'_> {
-    /// Waits until every datagram from `a` to `b` with `expected(a, b)` has arrived, but no longer than
-    /// `patience`. Returns the ways that lack some.
+    /// Waits until every datagram from `a` to `b` with `expected(a, b)` has arrived, for at most `patience`.
+    /// Returns the directions in which some are missing.
     ///
     /// # Errors
     /// If a socket fails.
@@ -231,7 +231,7 @@ impl ProbeRound<'_> {
         }
     }
 
-    /// Takes in what has arrived meanwhile, without waiting.
+    /// Receives the pending datagrams, without waiting.
     ///
     /// # Errors
     /// If a socket fails.
@@ -256,7 +256,7 @@ impl ProbeRound<'_> {
         self.arrivals(from, to) > 0
     }
 
-    /// How many datagrams from `from` to `to` have arrived, copies not counted.
+    /// The number of datagrams from `from` to `to` that have arrived, excluding duplicates.
     #[must_use]
     pub fn arrivals(&self, from: Endpoint, to: Endpoint) -> u64 {
         self.ways
@@ -264,19 +264,19 @@ impl ProbeRound<'_> {
             .map_or(0, |way| way.numbers.len() as u64)
     }
 
-    /// Every arrival from `from` at `to`, copies among them, in their order.
+    /// The arrivals from `from` at `to` in order, including duplicates.
     #[must_use]
     pub fn log(&self, from: Endpoint, to: Endpoint) -> &[Arrival] {
         self.ways.get(&(from, to)).map_or(&[], |way| &way.log)
     }
 
-    /// How many datagrams were sent each way.
+    /// The number of datagrams that were sent in each direction.
     #[must_use]
     pub fn sent(&self) -> u64 {
         self.numbers.end - self.numbers.start
     }
 
-    /// How many datagrams have arrived, copies among them.
+    /// The total number of arrivals, including duplicates.
     #[must_use]
     pub fn total(&self) -> usize {
         self.ways.values().map(|way| way.log.len()).sum()
@@ -289,7 +289,7 @@ impl ProbeRound<'_> {
             .all(|(from, to)| self.arrivals(from, to) == self.sent())
     }
 
-    /// Waits so long and takes in what arrives.
+    /// Receives datagrams for this long.
     ///
     /// # Errors
     /// If a socket fails.

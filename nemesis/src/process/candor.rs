@@ -1,6 +1,5 @@
-//! Whether a node tells the truth. A node of the bundled systems can be told to lie, at the socket that takes orders to its clock:
-//! `lie on`, `lie off`, `lie show`. It answers by what it does now, and by how many messages it has forged in its life:
-//! `lying 120`, or `honest 120`.
+//! Byzantine mode. A bundled node accepts the commands `lie on`, `lie off` and `lie show` on its clock control socket.
+//! It responds with its mode and the number of messages that the process has forged: `lying 120` or `honest 120`.
 
 use std::io;
 use std::time::Duration;
@@ -8,22 +7,23 @@ use std::time::Duration;
 use super::ClockControl;
 use super::clock::{makes_no_sense, say};
 
-/// What a node says of its own candor.
+/// A node's report of its Byzantine mode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Candor {
     /// The process.
     pub pid: u32,
-    /// Whether it lies now.
+    /// Whether it is in Byzantine mode.
     pub lies: bool,
     /// How many messages it has forged since it started.
     pub forged: u64,
 }
 
 impl ClockControl {
-    /// Tells the node to lie from now on, or to tell the truth; or only asks. `None` if it takes no such orders.
+    /// Turns Byzantine mode on or off, or only queries it if `lies` is `None`. Returns `None` if the node has no
+    /// control socket.
     ///
     /// # Errors
-    /// If the node cannot be reached, does not answer within `patience`, or refuses.
+    /// If the node cannot be reached, does not respond within `patience`, or rejects the command.
     pub fn candor(&self, lies: Option<bool>, patience: Duration) -> Option<io::Result<Candor>> {
         let order = match lies {
             Some(true) => "lie on",

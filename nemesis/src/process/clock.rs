@@ -1,13 +1,13 @@
-//! The clock of a node's process: orders that bend it, and readings from the outside.
+//! Skewing and reading the clock of a node's process.
 //!
-//! A node that has a clock to bend listens on a socket in the file system, which no partition reaches. A line is an
-//! order (`show`, `jump MICROS`, `rate FACTOR`), and is answered by the microseconds that the clock then shows.
-//! Whatever a process shows, it showed it between the order and the answer, both read on the
-//! harness's own clock: so what is said of a node's clock here are bounds, not estimates.
+//! A node with clock control listens on a Unix socket, which partitions do not affect. Each line is a command (`show`,
+//! `jump MICROS`, `rate FACTOR`), and the response is the clock's time in microseconds. The node read that time
+//! between the request and the response, both of which are timed on the harness's clock. Results are therefore bounds,
+//! not estimates.
 //!
-//! The same socket takes orders to lie ([`Candor`](super::Candor)).
+//! The same socket controls Byzantine mode ([`Candor`](super::Candor)).
 //!
-//! The wall clocks of programs that take no orders are bent by a library that they load ([`ClockControl::preloaded`]).
+//! For other programs, a preloaded library skews the wall clock ([`ClockControl::preloaded`]).
 
 use std::fmt;
 use std::io::{self, BufRead as _, BufReader, Write as _};
@@ -22,7 +22,7 @@ use nix::sys::socket::{getsockopt, sockopt::PeerCredentials};
 
 use super::preload::PreloadedClock;
 
-/// How a node's clock is bent. Clones are of the same clock.
+/// Controls the clock of a node. Clones refer to the same clock.
 #[derive(Clone, Debug)]
 pub struct ClockControl {
     means: Means,
@@ -31,13 +31,13 @@ pub struct ClockControl {
 
 #[derive(Clone, Debug)]
 enum Means {
-    /// The node takes orders at this socket.
+    /// The node accepts commands on this socket.
     Socket(PathBuf),
-    /// The program has loaded a library that answers for the kernel.
+    /// A preloaded library intercepts the program's clock calls.
     Preload(Arc<PreloadedClock>),
 }
 
-/// The sole right to bend a clock, for as long as this value lives.
+/// The exclusive right to skew a clock, until this value is dropped.
 #[derive(Debug)]
 pub struct ClockClaim(Arc<AtomicBool>);
 
@@ -47,15 +47,15 @@ impl Drop for ClockClaim {
     }
 }
 
-/// What can be ordered.
+/// A command for a clock.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum ClockOrder {
-    /// Only to tell what it shows.
+    /// Only reads the clock.
     Show,
-    /// To be set ahead by so many microseconds, or back: it then stands still until it has caught up, unless it is a
-    /// wall clock.
+    /// Steps the clock forward or back by this many microseconds. A monotonic clock freezes for that long instead of
+    /// going back.
     Jump(i64),
-    /// To run at this rate; 1 is right.
+    /// Sets the clock's rate, where 1 is correct.
     Rate(f64),
 }
 
@@ -69,37 +69,37 @@ impl fmt::Display for ClockOrder {
     }
 }
 
-/// What a node's clock showed at some moment between two.
+/// A reading of a node's clock, taken between two instants of the harness's clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ClockReading {
     /// The process whose clock it is.
     pub pid: u32,
-    /// Before the order.
+    /// When the command was sent.
     pub asked: Instant,
-    /// After the answer.
+    /// When the response arrived.
     pub answered: Instant,
-    /// What it showed.
+    /// The clock's time, in microseconds.
     pub shown_us: u64,
 }
 
-/// Between what and what something lies, in microseconds.
+/// An interval that contains the true value, in microseconds.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Bounds {
-    /// The least that it can be.
+    /// The lower bound.
     pub least_us: f64,
-    /// The most that it can be.
+    /// The upper bound.
     pub most_us: f64,
 }
 
 impl ClockReading {
-    /// By how much the clock has gained since `earlier`, a reading of the same clock.
+    /// How much the clock has gained on the harness's since `earlier`, a reading of the same clock.
     #[must_use]
     pub fn gained_since(&self, earlier: &Self) -> Bounds {
         let shown = self.shown_us as f64 - earlier.shown_us as f64;
         let micros = |span: Duration| span.as_secs_f64() * 1e6;
         let longest = self.answered.saturating_duration_since(earlier.asked);
         let shortest = self.asked.saturating_duration_since(earlier.answered);
-        // What is shown is cut off to whole microseconds, at both ends.
+        // Both readings are truncated to whole microseconds.
         Bounds {
             least_us: shown - micros(longest) - 1.0,
             most_us: shown - micros(shortest) + 1.0,
@@ -108,13 +108,13 @@ impl ClockReading {
 }
 
 impl ClockControl {
-    /// Orders are taken at this socket.
+    /// The clock of a node that accepts commands on this socket.
     #[must_use]
     pub fn at(socket: PathBuf) -> Self {
         Self::by(Means::Socket(socket))
     }
 
-    /// The wall clock of a program that loads libfaketime, which is at `library`. `file` is made for it.
+    /// The wall clock of a program that preloads libfaketime from `library`. `file` is created to control it.
     ///
     /// # Errors
     /// If the file cannot be written.
@@ -127,47 +127,47 @@ impl ClockControl {
         Self { means, claimed }
     }
 
-    /// Whether it goes back when it is set back, and does not stand still instead.
+    /// Whether the clock can go backward. Otherwise a backward step freezes it.
     #[must_use]
     pub fn goes_back(&self) -> bool {
         matches!(self.means, Means::Preload(_))
     }
 
-    /// Sees to it that the program which `command` starts has this clock.
+    /// Makes the program that `command` starts use this clock.
     pub(super) fn prepare(&self, command: &mut Command) {
         if let Means::Preload(clock) = &self.means {
             clock.load_into(command);
         }
     }
 
-    /// Sees to it that the next process has a clock that is right.
+    /// Resets the clock for the next process.
     pub(super) fn renew(&self) -> io::Result<()> {
         match &self.means {
-            // The node brings its own.
+            // Each process of the node has its own clock.
             Means::Socket(_) => Ok(()),
             Means::Preload(clock) => clock.renew(),
         }
     }
 
-    /// Says which process has this clock now.
+    /// Records the process that now uses this clock.
     pub(super) fn started(&self, pid: u32) {
         if let Means::Preload(clock) = &self.means {
             clock.started(pid);
         }
     }
 
-    /// Claims the clock, unless somebody has: what two bend at once, neither could prove.
+    /// Claims the clock, unless it is already claimed. Two faults on one clock could not be confirmed.
     #[must_use]
     pub fn claim(&self) -> Option<ClockClaim> {
         let was_claimed = self.claimed.swap(true, Ordering::Acquire);
         (!was_claimed).then(|| ClockClaim(Arc::clone(&self.claimed)))
     }
 
-    /// Gives an order, and reads the clock right after it was carried out. Where there is no answer in time the order
-    /// may be carried out later all the same: a stopped process finds it when it goes on.
+    /// Sends a command, and reads the clock right after its execution. A command that times out may still be executed
+    /// later, for example when a paused process resumes.
     ///
     /// # Errors
-    /// If the node cannot be reached, does not answer within `patience`, or refuses.
+    /// If the node cannot be reached, does not respond within `patience`, or rejects the command.
     pub fn order(&self, order: ClockOrder, patience: Duration) -> io::Result<ClockReading> {
         let socket = match &self.means {
             Means::Socket(socket) => socket,
@@ -190,7 +190,7 @@ impl ClockControl {
         })
     }
 
-    /// Where the node takes orders, if it does.
+    /// The node's control socket, if it has one.
     pub(super) fn socket(&self) -> Option<&Path> {
         match &self.means {
             Means::Socket(socket) => Some(socket),
@@ -199,7 +199,7 @@ impl ClockControl {
     }
 }
 
-/// What a node answered to an order.
+/// A node's response to a command.
 pub(super) struct Answered {
     pub(super) pid: u32,
     asked: Instant,
@@ -207,7 +207,7 @@ pub(super) struct Answered {
     pub(super) text: String,
 }
 
-/// Gives a node an order at its socket.
+/// Sends a command to a node's control socket.
 pub(super) fn say(socket: &Path, order: &str, patience: Duration) -> io::Result<Answered> {
     let mut stream = UnixStream::connect(socket)?;
     stream.set_read_timeout(Some(patience))?;

@@ -1,4 +1,4 @@
-//! How processes end by themselves.
+//! Unexpected exits of node processes.
 
 use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
@@ -7,7 +7,7 @@ use nix::sys::signal::Signal;
 
 use crate::node::Node;
 
-/// What a process may say of its end that got no more memory.
+/// Phrases in the output of a process that failed to allocate memory.
 const WANT_OF_MEMORY: [&str; 8] = [
     "memory allocation",
     "allocate memory",
@@ -19,7 +19,7 @@ const WANT_OF_MEMORY: [&str; 8] = [
     "create native thread",
 ];
 
-/// A node's process that ended without being asked to.
+/// A node's process that exited unexpectedly.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Death {
     /// The node.
@@ -28,17 +28,17 @@ pub struct Death {
     pub pid: u32,
     /// The name of its program, if the node may consist of several.
     pub program: Option<String>,
-    /// How it ended.
+    /// Its exit status.
     pub status: ExitStatus,
-    /// The last lines that it wrote to stderr, or to stdout where stderr is empty.
+    /// The last lines that it wrote to stderr, or to stdout if stderr is empty.
     pub last_lines: Vec<String>,
     /// Whether it had been denied memory by a fault.
     pub had_no_memory: bool,
 }
 
 impl Death {
-    /// How it ended, and only the line that names the want of memory or, if there is none, the last one: where the cause is
-    /// known.
+    /// A short description for an exit with a known cause: the status, and the out-of-memory message or else the last
+    /// log line.
     #[must_use]
     pub fn in_short(&self) -> String {
         let telling = self
@@ -51,14 +51,15 @@ impl Death {
         }
     }
 
-    /// Whether it is the doing of a fault that had denied it memory: it names the want of memory in its last words, or of
-    /// a thread, whose stack is memory. The words are those of Rust, of the C library's errors, of Go, Java and Python.
+    /// Whether a memory fault explains the exit: the fault was active, and the last log lines report a failure to
+    /// allocate memory or a thread, whose stack needs memory. The messages of Rust, the C library, Go, Java and Python
+    /// are recognized.
     #[must_use]
     pub fn is_for_want_of_memory(&self) -> bool {
         self.had_no_memory && self.last_lines.iter().any(|line| names_want_of_memory(line))
     }
 
-    /// How it ended, in a sentence without its full stop.
+    /// The node and its exit status, as a sentence without a full stop.
     #[must_use]
     pub fn ending(&self) -> String {
         let how = how_it_ended(self.status);

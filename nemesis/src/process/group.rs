@@ -1,8 +1,9 @@
-//! The processes of a node, of which the harness knows the first: whatever strikes a node strikes them all. They are those of its process
-//! group, all that descend from these, and whatever else is in the node's network namespace and is not ours: PostgreSQL puts each process
-//! that serves a client into a group of its own, and who goes on in the background loses its parent as well.
+//! All processes of a node. The harness starts only the first, but faults affect them all: its process group, their
+//! descendants, and anything else in the node's network namespace that is not the harness's. PostgreSQL puts each
+//! backend into its own group, and a daemon also loses its parent.
 //!
-//! The id of a group is that of its first process. It is nobody else's until that one has been waited for, so that comes last.
+//! A group's ID is that of its first process. The ID cannot be reused until that process is reaped, so reaping comes
+//! last.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -20,7 +21,7 @@ use super::{ThreadStates, threads};
 
 const POLL: Duration = Duration::from_millis(1);
 
-/// All processes of a node, from one start to its end.
+/// All processes of one incarnation of a node.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Group {
     /// The process that was started.
@@ -29,7 +30,7 @@ pub(super) struct Group {
     pub(super) namespace: u64,
 }
 
-/// What a process says of itself in its `stat` (proc_pid_stat(5)).
+/// The fields of proc_pid_stat(5) that relate a process to others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Relations {
     parent: u32,
@@ -38,14 +39,14 @@ struct Relations {
 }
 
 impl Group {
-    /// Whether the first process has ended. It is not waited for: its id stays its own.
+    /// Whether the first process has exited. It is not reaped, so its ID stays reserved.
     pub(super) fn first_has_ended(self) -> io::Result<bool> {
         let flags = WaitPidFlag::WEXITED | WaitPidFlag::WNOHANG | WaitPidFlag::WNOWAIT;
         let status = waitid(Id::Pid(pid_of(self.first)), flags)?;
         Ok(status != WaitStatus::StillAlive)
     }
 
-    /// The processes beside the first one that have not ended; none once the first has been waited for.
+    /// The live processes other than the first. There are none once the first has been reaped.
     pub(super) fn others(self) -> io::Result<Vec<u32>> {
         let all = all_processes()?;
         // The tools that the harness starts in the namespace of a node stay in its own group.
@@ -54,17 +55,18 @@ impl Group {
             !of.has_ended && of.group != ours && network_of(pid) == Some(self.namespace)
         };
         let found = belonging(self.first, &all, is_inside);
-        // The node may have been started anew since then: whoever is in its namespace now belongs to its next life.
+        // The node may have restarted meanwhile, and its namespace would then hold the next incarnation.
         match kill(pid_of(self.first), None) {
             Err(Errno::ESRCH) => Ok(Vec::new()),
             _ => Ok(found),
         }
     }
 
-    /// Signals all its processes. Those in groups of their own are found first: nobody finds them by a parent that was killed.
+    /// Signals all its processes. Those in other groups are found first, because they cannot be traced through a killed
+    /// parent.
     pub(super) fn signal(self, signal: Signal) -> io::Result<()> {
         let group = pid_of(self.first);
-        // One that has ended meanwhile needs no signal.
+        // A process that has already exited needs no signal.
         let sent = |sent: nix::Result<()>| match sent {
             Ok(()) | Err(Errno::ESRCH) => Ok(()),
             Err(errno) => Err(io::Error::from(errno)),
@@ -80,7 +82,7 @@ impl Group {
                 told.insert(pid);
             }
             found = match signal {
-                // One may have begun before its parent stood still.
+                // A child may have started before its parent stopped.
                 Signal::SIGSTOP => self.others()?,
                 _ => return Ok(()),
             };
@@ -96,8 +98,8 @@ impl Group {
         self.with_others(threads::read(self.first)?)
     }
 
-    /// The same without those that wait ([`threads::read_without_waiting`]). One that starts processes again and again is often stopped
-    /// while it waits for one to begin.
+    /// The same without waiting threads ([`threads::read_without_waiting`]). A process that forks frequently is often
+    /// stopped while it waits for a child to start.
     pub(super) fn threads_without_waiting(self) -> io::Result<ThreadStates> {
         self.with_others(threads::read_without_waiting(self.first)?)
     }
@@ -117,7 +119,7 @@ impl Group {
         Ok(all)
     }
 
-    /// The processor's time that each of its processes has used.
+    /// The CPU time of each of its processes.
     pub(super) fn cpu_times(self) -> io::Result<Vec<(u32, Duration)>> {
         let all = [self.first].into_iter().chain(self.others()?);
         // One that cannot be read has ended meanwhile.
@@ -168,7 +170,7 @@ fn all_processes() -> io::Result<BTreeMap<u32, Relations>> {
     Ok(all)
 }
 
-/// Those of `all` that are inside of the node's namespace or of the group of the first, or descend from one that is, and have not ended.
+/// The live processes of `all` that are in the node's namespace or the first process's group, and their descendants.
 fn belonging(
     first: u32,
     all: &BTreeMap<u32, Relations>,

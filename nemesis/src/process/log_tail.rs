@@ -6,13 +6,13 @@ use std::path::Path;
 
 use super::LogFiles;
 
-/// No more than this is read, however long the lines. A backtrace takes some ten thousand bytes.
+/// The read limit, regardless of line length. A backtrace takes tens of kilobytes.
 const TAIL_BYTES: u64 = 64 * 1024;
 
 /// How many of a dead node's last lines are kept.
 const TAIL_LINES: usize = 20;
 
-/// How long the logs of a node are, in bytes: what comes after is of its next life.
+/// The sizes of a node's logs, in bytes. Later output belongs to its next incarnation.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Lengths {
     stdout: u64,
@@ -28,7 +28,7 @@ impl Lengths {
         }
     }
 
-    /// The last lines that were written to stderr since then, or to stdout where there are none.
+    /// The last lines that were written to stderr since then, or to stdout if there are none.
     pub(super) fn last_lines(&self, logs: &LogFiles) -> Vec<String> {
         let lines = last_lines(&logs.stderr, self.stderr, TAIL_LINES);
         match lines.is_empty() {
@@ -38,8 +38,8 @@ impl Lengths {
     }
 }
 
-/// Whether it is a frame of a backtrace, as Rust and Java print them. There may be more of them than lines are kept, and the cause
-/// stands before them.
+/// Whether a line is a frame of a Rust or Java backtrace. The frames can exceed the line limit, and would displace the
+/// cause that precedes them.
 fn is_frame(line: &str) -> bool {
     let text = line.trim_start();
     let is_numbered = text
@@ -48,7 +48,8 @@ fn is_frame(line: &str) -> bool {
     text.len() < line.len() && (is_numbered || text.starts_with("at "))
 }
 
-/// The last `count` lines of the file after its first `skipped` bytes, or fewer; none if it cannot be read.
+/// Up to `count` last lines of the file after its first `skipped` bytes, without blank lines and backtrace frames. The
+/// result is empty if the file cannot be read.
 #[must_use]
 pub fn last_lines(path: &Path, skipped: u64, count: usize) -> Vec<String> {
     let bytes = last_bytes(path, skipped).unwrap_or_default();

@@ -1,7 +1,8 @@
-//! Denying a node more memory than it has: each process of its group, and those that they start meanwhile, which inherit the limit.
+//! Preventing a node from allocating more memory. The limit applies to each of its processes, and their new children
+//! inherit it.
 //!
-//! Limits are set by the ids of processes. The kernel gives these out in turn, so that the id of one that ended a moment ago is nobody
-//! else's yet.
+//! Limits are set by process ID. The kernel assigns IDs sequentially, so that of a process that has just exited is not
+//! reused yet.
 
 use std::collections::BTreeSet;
 use std::thread;
@@ -14,36 +15,37 @@ use rustix::process::{Pid, Resource, Rlimit, prlimit};
 
 use super::{BEGINNING_MAX, NodeProcess, ProcessError, SIGNAL_PATIENCE, SIGNAL_POLL, State, threads};
 
-/// What a process may have mapped while it is denied memory, in bytes: less than any process has.
+/// The limit during the fault, in bytes, which is less than any process has mapped.
 const NOTHING: u64 = 4096;
 
-/// What the kernel says of the private writable memory of a node's processes.
+/// The private writable memory of a node's processes, as the kernel reports it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Memory {
     /// The first process.
     pub pid: u32,
-    /// How many processes the node is.
+    /// The number of the node's processes.
     pub processes: usize,
-    /// Those of them that get no more.
+    /// The number of those that cannot allocate more.
     pub denied: usize,
-    /// How much they have mapped together, in bytes.
+    /// Their total mapped memory, in bytes.
     pub mapped: u64,
 }
 
-/// What one process has, and what it may have, in bytes.
+/// The memory usage and limits of one process, in bytes.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Limit {
     pid: u32,
     mapped: u64,
-    /// How much it may have mapped; `None` where there is no limit.
+    /// The soft limit, or `None` if it is unlimited.
     limit: Option<u64>,
-    /// How far it may raise that limit itself; `None` where there is no limit.
+    /// The hard limit, or `None` if it is unlimited.
     limit_max: Option<u64>,
 }
 
 impl Limit {
-    /// Whether the kernel refuses it every request for more than a page: it does where more is mapped than may be (setrlimit(2),
-    /// `RLIMIT_DATA`, which since Linux 4.7 counts all private writable mappings). One that has just begun has mapped nothing.
+    /// Whether the kernel rejects every request for more than a page. It does so if the mapped memory exceeds the limit
+    /// (setrlimit(2), `RLIMIT_DATA`, which has counted all private writable mappings since Linux 4.7). A process that
+    /// has just started may have mapped nothing.
     fn is_denied(&self) -> bool {
         self.limit
             .is_some_and(|limit| limit <= NOTHING || limit < self.mapped)
@@ -70,8 +72,8 @@ impl Limit {
         })
     }
 
-    /// Lets it have at most `limit` bytes. How far it could raise that itself stays as it is, so that nobody needs a
-    /// privilege to undo this. One that has ended meanwhile needs no limit.
+    /// Sets the soft limit to `limit` bytes. The hard limit is unchanged, so reverting this needs no privileges. A
+    /// process that has exited is ignored.
     fn set(&self, limit: Option<u64>) -> io::Result<()> {
         let pid = i32::try_from(self.pid).ok().and_then(Pid::from_raw);
         let limit = Rlimit {
@@ -87,10 +89,10 @@ impl Limit {
 }
 
 impl NodeProcess {
-    /// What the kernel says of the memory of all its processes.
+    /// The memory usage of all its processes.
     ///
     /// # Errors
-    /// If it does not run, or has died by itself.
+    /// If it is not running, or has crashed.
     pub fn memory(&mut self) -> Result<Memory, ProcessError> {
         let deadline = Instant::now() + SIGNAL_PATIENCE;
         loop {
@@ -103,7 +105,7 @@ impl NodeProcess {
                     mapped: limits.iter().map(|limit| limit.mapped).sum(),
                 });
             }
-            // A process that is about to end has no memory any more, some time before it can be waited for.
+            // An exiting process releases its memory some time before it can be reaped.
             if Instant::now() >= deadline {
                 return Err(self.io("reading memory usage", io::ErrorKind::UnexpectedEof.into()));
             }
@@ -111,10 +113,10 @@ impl NodeProcess {
         }
     }
 
-    /// Denies it more memory than it has, and returns its process id.
+    /// Prevents it from allocating more memory, and returns its process ID.
     ///
     /// # Errors
-    /// If it does not run, has died by itself, or the operating system refuses.
+    /// If it is not running, has crashed, or a system call fails.
     pub fn deny_memory(&mut self) -> Result<u32, ProcessError> {
         self.wait_until_begun()?;
         let pid = self.memory()?.pid;
@@ -128,7 +130,7 @@ impl NodeProcess {
             if Instant::now() >= deadline {
                 return Err(self.late("denied memory"));
             }
-            // Each of them may have started another before it was denied memory: so they are looked at again.
+            // Each may have started a child before it was limited, so the loop scans again.
             for limit in free {
                 if let State::Up { denied, .. } = &mut self.state
                     && denied.iter().all(|known| known.pid != limit.pid)
@@ -142,10 +144,10 @@ impl NodeProcess {
         }
     }
 
-    /// Lets it have more memory again, where it was denied that.
+    /// Restores its previous memory limits, if they were lowered.
     ///
     /// # Errors
-    /// If it does not run, has died by itself, or the operating system refuses.
+    /// If it is not running, has crashed, or a system call fails.
     pub fn give_back_memory(&mut self) -> Result<(), ProcessError> {
         let deadline = Instant::now() + SIGNAL_PATIENCE;
         loop {
@@ -156,7 +158,7 @@ impl NodeProcess {
             let Some(first) = denied.first() else {
                 return Ok(());
             };
-            // One that was started meanwhile is given what the first had.
+            // A process that started during the fault gets the first one's original limit.
             let before = |now: &Limit| {
                 denied
                     .iter()
@@ -182,7 +184,7 @@ impl NodeProcess {
         }
     }
 
-    /// What the kernel says of each of its processes that has memory.
+    /// The usage and limits of each of its processes that has memory.
     fn limits(&mut self) -> Result<Vec<Limit>, ProcessError> {
         let first = self.pid()?;
         let group = self.group(first);
@@ -201,8 +203,8 @@ impl NodeProcess {
         read().map_err(|source| self.io("reading memory usage", source))
     }
 
-    /// Waits until the programs of all its processes have begun. glibc's dynamic linker, which runs before a program, crashes without
-    /// a word where it gets no memory; it never waits for anything, as programs do.
+    /// Waits until all its processes have finished loading. glibc's dynamic linker crashes silently if it cannot
+    /// allocate memory. Unlike a program, it never sleeps, so a sleeping process has finished loading.
     fn wait_until_begun(&mut self) -> Result<(), ProcessError> {
         let looked = Instant::now();
         let mut begun = BTreeSet::new();
@@ -210,7 +212,7 @@ impl NodeProcess {
             let first = self.pid()?;
             let others = self.group(first).others();
             let mut all = others.map_err(|source| self.io("listing the processes", source))?;
-            // Only of the first is it known when it was started.
+            // Only the first process has a known start time.
             if matches!(&self.state, State::Up { since, .. } if since.elapsed() < BEGINNING_MAX) {
                 all.push(first);
             }

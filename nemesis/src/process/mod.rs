@@ -1,8 +1,8 @@
-//! The processes of the nodes: spawned into their namespaces, killed, started again, paused and resumed. A node is all that is in
-//! the process group of the one that was spawned or in its network namespace, and all that descends from it.
+//! The processes of the nodes: starting them in their namespaces, and killing, restarting, pausing and resuming them. A
+//! node consists of the spawned process's group, the processes in its network namespace, and their descendants.
 //!
-//! A process is never signalled after it was reaped, and it is reaped only here, under the same lock: so its id
-//! cannot have passed to another process.
+//! A process is never signalled after it has been reaped, and it is reaped only here, under the same lock. Its ID
+//! therefore cannot have been reused.
 
 mod candor;
 mod clock;
@@ -47,90 +47,90 @@ use group::Group;
 use memory::Limit;
 use throttle::Gate;
 
-/// How long a process may take to be stopped, or continued, by a signal. A thread that waits for a disk is late.
+/// The timeout for a signal to stop or resume a process. A thread that is waiting for a disk reacts late.
 const SIGNAL_PATIENCE: Duration = Duration::from_secs(5);
 const SIGNAL_POLL: Duration = Duration::from_micros(200);
-/// By then a program has certainly begun.
+/// The time after which a program has certainly finished loading.
 const BEGINNING_MAX: Duration = Duration::from_millis(500);
 
-/// Why something could not be done to a node's process.
+/// Why an operation on a node's process failed.
 #[derive(Debug, thiserror::Error)]
 pub enum ProcessError {
     /// There is no such node.
     #[error("there is no node {0}")]
     Unknown(Node),
-    /// It runs already.
+    /// The node is already running.
     #[error("{0} is already running")]
     Running(Node),
-    /// It does not run.
+    /// The node is not running.
     #[error("{0} is not running")]
     NotRunning(Node),
-    /// It had ended by itself.
+    /// The node had already exited unexpectedly.
     #[error("{0}")]
     Died(Box<Death>),
-    /// It did not follow a signal in time.
+    /// The node did not react to a signal in time.
     #[error("{node} was not {state} within {} s of the signal", SIGNAL_PATIENCE.as_secs())]
     Late {
         /// The node.
         node: Node,
-        /// What it should have become.
+        /// The expected state.
         state: &'static str,
     },
-    /// The operating system refused.
+    /// A system call failed.
     #[error("{step} of {node} failed")]
     Io {
         /// The node.
         node: Node,
-        /// What was tried.
+        /// The step that failed.
         step: &'static str,
-        /// How it failed.
+        /// The cause.
         #[source]
         source: io::Error,
     },
 }
 
-/// What became of a process that was killed.
+/// The result of killing a process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Killed {
     /// The process.
     pub pid: u32,
-    /// How it ended, as wait(2) told: by signal 9.
+    /// Its exit status from wait(2), which is signal 9.
     pub status: ExitStatus,
 }
 
-/// A process that was paused or resumed, with all of its process group.
+/// The thread counts of all of a node's processes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ThreadStates {
-    /// The process.
+    /// The first process.
     pub pid: u32,
-    /// The threads of the group.
+    /// The total number of threads.
     pub threads: usize,
-    /// Those of them that are stopped.
+    /// The number of stopped threads.
     pub stopped: usize,
-    /// Those of them that run, or would if a processor or a disk were free.
+    /// The number of threads that are running, or waiting for a CPU or a disk.
     pub busy: usize,
 }
 
-/// What a node's process is doing.
+/// The state of a node's process.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum NodeState {
     /// Not started yet, or killed.
     Down,
-    /// It runs.
+    /// Running.
     Running {
         /// The process.
         pid: u32,
     },
-    /// It is stopped by SIGSTOP.
+    /// Stopped by SIGSTOP.
     Paused {
         /// The process.
         pid: u32,
     },
-    /// It ended by itself.
+    /// Exited unexpectedly.
     Died(Death),
 }
 
-/// Where a node's output goes. Files are appended to, so they hold all of the node's lives.
+/// The log files of a node. Output is appended, so they cover all of its incarnations.
 #[derive(Clone, Debug)]
 pub struct LogFiles {
     /// Its standard output.
@@ -146,10 +146,10 @@ enum State {
         child: Child,
         since: Instant,
         paused: bool,
-        /// Whether it was asked to end.
+        /// Whether it was sent SIGTERM.
         leaving: bool,
-        /// What its processes had when they were denied memory, if they ever were: what they were refused may end them a little
-        /// later.
+        /// The original limits of its processes, if a memory fault ever lowered them. A failed allocation can cause an
+        /// exit after the fault.
         denied: Vec<Limit>,
     },
     Died(Death),
@@ -160,10 +160,10 @@ enum State {
 pub struct NodeProcess {
     node: Node,
     command: Command,
-    /// The command of the version that it does not run now, if there are two, and whether `command` is the new one.
+    /// The command of the inactive version, if there are two, and whether `command` is the new one.
     other_version: Option<(Command, bool)>,
     logs: LogFiles,
-    /// How long they were when it was started last.
+    /// The sizes of the logs at the last start.
     logs_before: log_tail::Lengths,
     clock: Option<ClockControl>,
     disk: Option<Disk>,
@@ -174,17 +174,17 @@ pub struct NodeProcess {
     descendants: Option<Descendants>,
     /// Whether a death is attributed to the name that the first process has when it exits.
     names_program: bool,
-    /// Whether only the first process is asked to end, and stops the others.
+    /// Whether only the first process receives SIGTERM, and stops the others.
     forwards_termination: bool,
     state: State,
 }
 
 impl NodeProcess {
-    /// A process that is not started yet. `command` is spawned, as it is, at each start: in `namespace`, in a
-    /// process group of its own, without standard input, and with its output appended to `logs`.
+    /// Prepares a process without starting it. Each start spawns `command` in `namespace` and a new process group,
+    /// without standard input, and with its output appended to `logs`.
     ///
     /// # Errors
-    /// If a log file cannot be opened, or the namespace cannot be told from others.
+    /// If a log file cannot be opened, or the namespace cannot be identified.
     pub fn new(
         node: Node,
         mut command: Command,
@@ -214,7 +214,7 @@ impl NodeProcess {
         })
     }
 
-    /// The same, and its clock can be bent.
+    /// Gives the node a clock that faults can skew.
     #[must_use]
     pub fn with_clock(mut self, clock: ClockControl) -> Self {
         clock.prepare(&mut self.command);
@@ -222,26 +222,26 @@ impl NodeProcess {
         self
     }
 
-    /// How to bend its clock, if that is possible.
+    /// The control of its clock, if it has one.
     #[must_use]
     pub fn clock(&self) -> Option<&ClockControl> {
         self.clock.as_ref()
     }
 
-    /// The same, and its data folder is on this disk.
+    /// Sets the FUSE disk that holds its data directory.
     #[must_use]
     pub fn with_disk(mut self, disk: Option<Disk>) -> Self {
         self.disk = disk;
         self
     }
 
-    /// The disk that its data folder is on, if it is one that can fail.
+    /// The FUSE disk that holds its data directory, if it has one.
     #[must_use]
     pub fn disk(&self) -> Option<&Disk> {
         self.disk.as_ref()
     }
 
-    /// The same. With `watch`, the node also counts as dead when a server crashes that its first process started.
+    /// With `watch`, the crash of a server that the first process started also counts as a crash of the node.
     #[must_use]
     pub fn watching_descendants(mut self, watch: bool) -> Self {
         self.descendants = watch.then(Descendants::default);
@@ -249,14 +249,14 @@ impl NodeProcess {
         self
     }
 
-    /// The same, for a first process that supervises the others, and takes the name of one that exits.
+    /// Declares whether the first process supervises the others, and takes the name of one that exits.
     #[must_use]
     pub fn supervising(mut self, is_supervisor: bool) -> Self {
         self.names_program |= is_supervisor;
         self
     }
 
-    /// The same. With `forwards`, SIGTERM goes only to the first process, as it does in a container.
+    /// With `forwards`, SIGTERM goes only to the first process, as it does in a container.
     #[must_use]
     pub fn forwarding_termination(mut self, forwards: bool) -> Self {
         self.forwards_termination = forwards;
@@ -283,10 +283,10 @@ impl NodeProcess {
         self.node
     }
 
-    /// Starts it and returns its process id. It may be down, or have died by itself.
+    /// Starts a node that is down or has crashed, and returns its process ID.
     ///
     /// # Errors
-    /// If it runs already, or cannot be spawned.
+    /// If it is already running, or cannot be spawned.
     pub fn start(&mut self) -> Result<u32, ProcessError> {
         self.reap_if_dead()?;
         if let State::Up { .. } = self.state {
@@ -308,7 +308,7 @@ impl NodeProcess {
         if let Some(clock) = &self.clock {
             clock.started(pid);
         }
-        // One that throttled the last process never touches the next.
+        // A throttle of the previous process must not affect this one.
         self.gate = Gate::default();
         self.state = State::Up {
             child,
@@ -320,18 +320,18 @@ impl NodeProcess {
         Ok(pid)
     }
 
-    /// Kills it by SIGKILL with all of its processes, paused or not, and waits until none of them lives.
+    /// Kills all of its processes with SIGKILL, even if they are paused, and waits until they have exited.
     ///
     /// # Errors
-    /// If it does not run, had died by itself before, or cannot be waited for.
+    /// If it is not running, had already crashed, or cannot be waited for.
     pub fn kill(&mut self) -> Result<Killed, ProcessError> {
         self.signal(Signal::SIGKILL)?;
         self.release_file_operation(false);
         self.wait_for_kill()
     }
 
-    /// The same, and its disk, if it has one that can fail, has no power from that moment on: a sync that is under way,
-    /// for which even a killed process waits, is in vain.
+    /// Like `kill`, but also cuts the power of its FUSE disk, if it has one. A sync in progress, which even a killed
+    /// process waits for, then has no effect.
     ///
     /// # Errors
     /// As [`kill`](Self::kill).
@@ -371,7 +371,7 @@ impl NodeProcess {
             self.state = State::Down;
             return Ok(Killed { pid, status });
         }
-        // It was faster than the signal.
+        // It exited before the signal arrived.
         if leaving && left_as_asked(status) {
             self.state = State::Down;
             return Err(ProcessError::NotRunning(self.node));
@@ -379,11 +379,11 @@ impl NodeProcess {
         Err(self.record_death(pid, None, status))
     }
 
-    /// Asks it to end, by SIGTERM to all of its processes, and returns its process id. Once all of them have ended, and it did so by
-    /// that signal or with status 0, it is down; any other end is a death all the same.
+    /// Sends SIGTERM to its processes, and returns its process ID. The node is down once all of them have exited, if
+    /// the first did so by that signal or with status 0 or 143. Any other exit is a crash.
     ///
     /// # Errors
-    /// If it does not run, or has died by itself.
+    /// If it is not running, or has crashed.
     pub fn ask_to_end(&mut self) -> Result<u32, ProcessError> {
         let pid = self.pid()?;
         match self.forwards_termination {
@@ -398,22 +398,22 @@ impl NodeProcess {
         Ok(pid)
     }
 
-    /// Stops and continues all of its processes in turns from now on, so that it gets a fifth of the time.
+    /// Starts alternately stopping and resuming all of its processes, so that they run for a fifth of the time.
     ///
     /// # Errors
-    /// If it does not run, has died by itself, or there can be no thread that does it.
+    /// If it is not running, has crashed, or the throttling thread cannot be started.
     pub fn throttle(&mut self) -> Result<Throttle, ProcessError> {
         let pid = self.pid()?;
         Throttle::start(self.group(pid), self.gate.clone()).map_err(|source| self.io("throttling", source))
     }
 
-    /// Stops it by SIGSTOP, and waits until all of its threads are stopped. Pausing a paused process is legal.
+    /// Pauses it with SIGSTOP, and waits until all of its threads are stopped. It may already be paused.
     ///
     /// # Errors
-    /// If it does not run, has died by itself, or does not stop in time; in the last case it counts as paused.
+    /// If it is not running, has crashed, or does not stop in time. In the last case, it counts as paused.
     pub fn pause(&mut self) -> Result<ThreadStates, ProcessError> {
         self.pid()?;
-        // Nobody else may continue it.
+        // Prevent a throttle from resuming it.
         *self.gate.lock().unwrap_or_else(PoisonError::into_inner) = true;
         self.signal(Signal::SIGSTOP)?;
         self.release_file_operation(true);
@@ -422,13 +422,13 @@ impl NodeProcess {
         self.wait_for_threads("paused", |states| states.stopped == states.threads)
     }
 
-    /// Continues it by SIGCONT, and waits until none of its threads is stopped.
+    /// Resumes it with SIGCONT, and waits until none of its threads is stopped.
     ///
     /// # Errors
-    /// If it does not run, has died by itself, or does not continue in time.
+    /// If it is not running, has crashed, or does not resume in time.
     pub fn resume(&mut self) -> Result<ThreadStates, ProcessError> {
         let gate = self.gate.clone();
-        // Nobody else may stop it again until it was seen to run.
+        // Prevent a throttle from stopping it until it has been observed running.
         let mut held = gate.lock().unwrap_or_else(PoisonError::into_inner);
         self.signal(Signal::SIGCONT)?;
         let states = self.wait_for_threads("resumed", |states| states.stopped == 0)?;
@@ -437,10 +437,10 @@ impl NodeProcess {
         Ok(states)
     }
 
-    /// How many of its threads are stopped, just now; where it is throttled, in its part of the time.
+    /// Its current thread counts. A throttled node is observed while it is allowed to run.
     ///
     /// # Errors
-    /// If it does not run, or has died by itself.
+    /// If it is not running, or has crashed.
     pub fn thread_states(&mut self) -> Result<ThreadStates, ProcessError> {
         let gate = self.gate.clone();
         let _held = gate.lock().unwrap_or_else(PoisonError::into_inner);
@@ -454,10 +454,10 @@ impl NodeProcess {
             .map_err(|source| self.io("reading the threads", source))
     }
 
-    /// What it is doing. An end that nobody asked for is noticed here.
+    /// Its current state. This call detects unexpected exits.
     ///
     /// # Errors
-    /// If the operating system does not say.
+    /// If a system call fails.
     pub fn state(&mut self) -> Result<NodeState, ProcessError> {
         self.reap_if_dead()?;
         Ok(match &self.state {
@@ -472,10 +472,10 @@ impl NodeProcess {
         })
     }
 
-    /// The process id.
+    /// The process ID.
     ///
     /// # Errors
-    /// If it does not run, or has died by itself.
+    /// If it is not running, or has crashed.
     pub fn pid(&mut self) -> Result<u32, ProcessError> {
         self.reap_if_dead()?;
         match &self.state {
@@ -485,7 +485,7 @@ impl NodeProcess {
         }
     }
 
-    /// All its processes, of which this is the first.
+    /// All its processes, given the first.
     fn group(&self, first: u32) -> Group {
         Group {
             first,
@@ -493,7 +493,7 @@ impl NodeProcess {
         }
     }
 
-    /// Signals all of its processes. The id of their group cannot be another's: its leader is not reaped.
+    /// Signals all of its processes. The group ID cannot have been reused, because its leader has not been reaped.
     fn signal(&mut self, signal: Signal) -> Result<(), ProcessError> {
         let pid = self.pid()?;
         self.group(pid)
@@ -525,8 +525,8 @@ impl NodeProcess {
         }
     }
 
-    /// Takes note of an end. What is left of the group of a process that ended by itself is killed: it would be in the way of the
-    /// next. One that was asked to end has not ended before all of its group have.
+    /// Records an exit. After a crash, the remaining processes are killed, because they would interfere with a restart.
+    /// After SIGTERM, the node is down only when all of its processes have exited.
     fn reap_if_dead(&mut self) -> Result<(), ProcessError> {
         let State::Up { child, leaving, .. } = &self.state else {
             return Ok(());
@@ -615,7 +615,7 @@ impl NodeProcess {
 
 impl Drop for NodeProcess {
     fn drop(&mut self) {
-        // Not running is the usual case, and nobody is left to be told of another.
+        // It is usually not running, and there is no caller to report another error to.
         let _ = self.kill();
     }
 }
@@ -643,9 +643,9 @@ fn prepare(
     Ok(())
 }
 
-/// Whether this is how a process ends that was asked to.
+/// Whether this is an expected exit status after SIGTERM.
 fn left_as_asked(status: ExitStatus) -> bool {
-    /// What programs end with that catch the signal and say so, the Java machine among them: 128 and its number.
+    /// Programs that catch the signal, such as the JVM, exit with 128 plus its number.
     const TOLD: i32 = 128 + Signal::SIGTERM as i32;
     status.success() || status.code() == Some(TOLD) || status.signal() == Some(Signal::SIGTERM as i32)
 }

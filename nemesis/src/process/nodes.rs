@@ -1,4 +1,4 @@
-//! All nodes' processes together, shared between the conductor and the harness.
+//! The processes of all nodes, shared between the conductor and the harness.
 
 use std::sync::{Mutex, PoisonError};
 
@@ -9,73 +9,74 @@ use super::{
 use crate::disk::Disk;
 use crate::node::Node;
 
-/// What a fault needs of the nodes' processes. Calls block for as long as the effect takes, a few milliseconds.
+/// The operations that faults perform on node processes. Each call blocks until it has taken effect, usually for a few
+/// milliseconds.
 pub trait Nodes: Sync {
     /// All nodes, in order.
     fn nodes(&self) -> Vec<Node>;
-    /// What the node's process is doing.
+    /// The state of a node's process.
     ///
     /// # Errors
-    /// If the operating system does not say.
+    /// If a system call fails.
     fn state(&self, node: Node) -> Result<NodeState, ProcessError>;
-    /// Starts it.
+    /// Starts a node, and returns its process ID.
     ///
     /// # Errors
     /// See [`NodeProcess::start`].
     fn start(&self, node: Node) -> Result<u32, ProcessError>;
-    /// Kills it and waits until it is dead.
+    /// Kills a node, and waits until it has exited.
     ///
     /// # Errors
     /// See [`NodeProcess::kill`].
     fn kill(&self, node: Node) -> Result<Killed, ProcessError>;
-    /// Kills it and cuts the power of its disk, and waits until it is dead.
+    /// Kills a node and cuts the power of its disk, and waits until it has exited.
     ///
     /// # Errors
     /// See [`NodeProcess::cut_power`].
     fn cut_power(&self, node: Node) -> Result<Killed, ProcessError>;
-    /// Asks it to end.
+    /// Sends SIGTERM to a node.
     ///
     /// # Errors
     /// See [`NodeProcess::ask_to_end`].
     fn ask_to_end(&self, node: Node) -> Result<u32, ProcessError>;
-    /// Gives it a fifth of the time.
+    /// Limits a node to a fifth of the CPU time.
     ///
     /// # Errors
     /// See [`NodeProcess::throttle`].
     fn throttle(&self, node: Node) -> Result<Throttle, ProcessError>;
-    /// What the kernel says of its memory.
+    /// The memory usage of a node.
     ///
     /// # Errors
     /// See [`NodeProcess::memory`].
     fn memory(&self, node: Node) -> Result<Memory, ProcessError>;
-    /// Denies it more memory than it has, and returns its process id.
+    /// Prevents a node from allocating more memory, and returns its process ID.
     ///
     /// # Errors
     /// See [`NodeProcess::deny_memory`].
     fn deny_memory(&self, node: Node) -> Result<u32, ProcessError>;
-    /// Lets it have more memory again.
+    /// Restores a node's memory limits.
     ///
     /// # Errors
     /// See [`NodeProcess::give_back_memory`].
     fn give_back_memory(&self, node: Node) -> Result<(), ProcessError>;
-    /// Stops all its threads.
+    /// Stops all threads of a node.
     ///
     /// # Errors
     /// See [`NodeProcess::pause`].
     fn pause(&self, node: Node) -> Result<ThreadStates, ProcessError>;
-    /// Continues them.
+    /// Resumes a paused node.
     ///
     /// # Errors
     /// See [`NodeProcess::resume`].
     fn resume(&self, node: Node) -> Result<ThreadStates, ProcessError>;
-    /// The states of its threads, just now.
+    /// The current thread counts of a node.
     ///
     /// # Errors
     /// See [`NodeProcess::thread_states`].
     fn thread_states(&self, node: Node) -> Result<ThreadStates, ProcessError>;
-    /// How to bend its clock, if that is possible.
+    /// The control of a node's clock, if it has one.
     fn clock(&self, node: Node) -> Option<ClockControl>;
-    /// The disk that its data folder is on, if it is one that can fail.
+    /// The FUSE disk that holds a node's data directory, if it has one.
     fn disk(&self, node: Node) -> Option<Disk>;
 
     /// Whether its programs have finished their work and exited, so that a fault would have no effect on it.
@@ -116,7 +117,7 @@ impl NodeProcesses {
         }
     }
 
-    /// The same, with the function that implements [`Nodes::has_completed`].
+    /// Sets the function that implements [`Nodes::has_completed`].
     #[must_use]
     pub fn with_completion(self, has_completed: fn(Node) -> bool) -> Self {
         Self {
@@ -128,15 +129,15 @@ impl NodeProcesses {
     /// Starts every node.
     ///
     /// # Errors
-    /// If one cannot be started; those before it then run.
+    /// If one cannot be started. The earlier ones keep running.
     pub fn start_all(&self) -> Result<(), ProcessError> {
         self.nodes()
             .into_iter()
             .try_for_each(|node| self.start(node).map(|_| ()))
     }
 
-    /// Kills every node that runs. Returns the deaths that nobody had asked for, before this; and, apart from them,
-    /// the first failure to kill one. The others are tried all the same.
+    /// Kills every running node. Returns the earlier unexpected exits, and the first failure to kill a node. It
+    /// continues after a failure.
     pub fn kill_all(&self) -> (Vec<Death>, Result<(), ProcessError>) {
         let mut deaths = Vec::new();
         let mut killed = Ok(());
@@ -150,10 +151,10 @@ impl NodeProcesses {
         (deaths, killed)
     }
 
-    /// The nodes that have ended by themselves, and were not started again.
+    /// The nodes that exited unexpectedly and have not been restarted.
     ///
     /// # Errors
-    /// If the operating system does not say.
+    /// If a system call fails.
     pub fn deaths(&self) -> Result<Vec<Death>, ProcessError> {
         let mut deaths = Vec::new();
         for node in self.nodes() {
@@ -164,8 +165,9 @@ impl NodeProcesses {
         Ok(deaths)
     }
 
-    /// Counts the programs that listen on a TCP port now as servers, whose failure is a crash of their node. To be called while the
-    /// cluster is ready and free of faults. It affects only nodes that [watch](NodeProcess::watching_descendants) them.
+    /// Marks the programs that currently listen on a TCP port as servers, whose failure is a crash of their node. Call
+    /// it while the cluster is ready and has no faults. It affects only nodes that
+    /// [watch](NodeProcess::watching_descendants) them.
     pub fn note_servers(&self) {
         let processes = || {
             self.processes
@@ -197,7 +199,7 @@ impl NodeProcesses {
     ) -> Result<T, ProcessError> {
         let found = self.processes.iter().find(|(of, _)| *of == node);
         let (_, process) = found.ok_or(ProcessError::Unknown(node))?;
-        // A panic elsewhere leaves a process in one of its states: going on is right, above all for healing.
+        // The state remains valid after a panic in another thread, and healing must continue.
         work(&mut process.lock().unwrap_or_else(PoisonError::into_inner))
     }
 }

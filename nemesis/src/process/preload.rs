@@ -1,9 +1,9 @@
-//! The wall clock of a program that is not ours: libfaketime, loaded before all other libraries, answers for the kernel what
-//! time it is, by a file that says how wrong it is to be.
+//! Skewing the wall clock of a third-party program. A preloaded libfaketime intercepts its clock calls, and reads the
+//! offset from a file.
 //!
-//! Only the wall clock is bent, as by `date --set`: the clock by which programs measure how long something takes
-//! (`CLOCK_MONOTONIC`) goes right, and never back, on real machines too. Programs that ask the kernel themselves, as those
-//! written in Go do, or that are linked statically, do not load it.
+//! Only the wall clock is skewed, as by `date --set`. `CLOCK_MONOTONIC`, which programs use for durations, is not
+//! stepped on real machines either. Programs that make system calls directly, such as those written in Go, or that are
+//! statically linked, are unaffected.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -16,9 +16,9 @@ use std::{fs, str};
 
 use super::clock::{ClockOrder, ClockReading};
 
-/// The library's name, in its variant for programs with threads.
+/// The file name of the library's thread-safe variant.
 const LIBRARY: &str = "libfaketimeMT.so.1";
-/// Where distributions keep it.
+/// The directories where distributions install it.
 const FOLDERS: [&str; 5] = [
     "/usr/lib/x86_64-linux-gnu/faketime",
     "/usr/lib/aarch64-linux-gnu/faketime",
@@ -26,14 +26,14 @@ const FOLDERS: [&str; 5] = [
     "/usr/lib/faketime",
     "/usr/local/lib/faketime",
 ];
-/// A clock that drifts is set anew so often: by less than a millisecond each time.
+/// The update interval of a drifting clock. Each step is less than a millisecond.
 const DRIFT_STEP: Duration = Duration::from_millis(10);
-/// A reading that took no longer is good enough: on an idle machine it takes two milliseconds.
+/// A reading with at most this round-trip time is precise enough. It takes two milliseconds on an idle machine.
 const SHARP: Duration = Duration::from_millis(5);
-/// How often the clock is read at most for one reading.
+/// The maximum number of attempts to get such a reading.
 const READINGS_MAX: usize = 4;
 
-/// Where libfaketime is, if it is installed.
+/// The path of libfaketime, if it is installed.
 #[must_use]
 pub fn find_faketime() -> Option<PathBuf> {
     let candidates = FOLDERS.iter().map(|folder| Path::new(folder).join(LIBRARY));
@@ -44,20 +44,20 @@ pub fn find_faketime() -> Option<PathBuf> {
 #[derive(Debug)]
 pub(super) struct PreloadedClock {
     library: PathBuf,
-    /// What libfaketime reads whenever the program asks for the time.
+    /// The offset file, which libfaketime reads on every clock call.
     file: PathBuf,
-    /// The present process.
+    /// The current process.
     pid: AtomicU32,
     bend: Mutex<Bend>,
 }
 
-/// By how much a clock is wrong.
+/// The skew of a clock.
 #[derive(Clone, Copy, Debug)]
 struct Bend {
     since: Instant,
-    /// What it had gained then.
+    /// Its offset at `since`.
     gained_us: f64,
-    /// At what rate it has run since then.
+    /// Its rate since then.
     rate: f64,
 }
 
@@ -69,7 +69,7 @@ impl Bend {
 }
 
 impl PreloadedClock {
-    /// A clock that is right. `file` is the node's own, and is written now.
+    /// Creates a correct clock, and writes its offset to `file`, which must be specific to the node.
     pub(super) fn new(library: PathBuf, file: PathBuf) -> io::Result<Arc<Self>> {
         let clock = Self {
             library,
@@ -85,27 +85,27 @@ impl PreloadedClock {
         Ok(Arc::new(clock))
     }
 
-    /// Lets a program take its time from here.
+    /// Makes a command use this clock.
     pub(super) fn load_into(&self, command: &mut Command) {
         command
             .env("LD_PRELOAD", &self.library)
             .env("FAKETIME_TIMESTAMP_FILE", &self.file)
             .env("FAKETIME_NO_CACHE", "1")
-            // Two names of one setting: versions of the library differ.
+            // Versions of the library use different names for this setting.
             .env("DONT_FAKE_MONOTONIC", "1")
             .env("FAKETIME_DONT_FAKE_MONOTONIC", "1")
-            // Else it takes the deadlines of waits by that clock for those of a wrong one, and Java's end at once.
+            // Otherwise it adjusts monotonic deadlines too, and Java's timed waits return immediately.
             .env("FAKETIME_FORCE_MONOTONIC_FIX", "0");
     }
 
-    /// Sets the clock right for the next process: as with other nodes, it has a clock of its own, which nobody has bent.
+    /// Resets the clock, so that the next process starts without skew, like a bundled node.
     pub(super) fn renew(&self) -> io::Result<()> {
-        // Until the next process runs there is none whose clock could be read.
+        // No clock can be read until the next process runs.
         self.pid.store(0, Ordering::Relaxed);
         self.bend(|bend| (bend.gained_us, bend.rate) = (0.0, 1.0))
     }
 
-    /// The program runs as this process from now on.
+    /// Records the program's current process.
     pub(super) fn started(&self, pid: u32) {
         self.pid.store(pid, Ordering::Relaxed);
     }
@@ -124,14 +124,14 @@ impl PreloadedClock {
                 }
             }
         }
-        // The order was carried out before the reading began.
+        // The command was executed before the reading began.
         Ok(ClockReading {
             asked,
             ..self.read()?
         })
     }
 
-    /// Changes how wrong the clock is, from now on.
+    /// Changes the skew from now on.
     fn bend<T>(&self, change: impl FnOnce(&mut Bend) -> T) -> io::Result<T> {
         let mut bend = self.bend.lock().unwrap_or_else(PoisonError::into_inner);
         let now = Instant::now();
@@ -141,15 +141,15 @@ impl PreloadedClock {
         Ok(changed)
     }
 
-    /// Says how wrong the clock is, in one step: the program may read at any moment.
+    /// Replaces the offset file atomically, because the program can read it at any time.
     fn write(&self, gained_us: f64) -> io::Result<()> {
         let next = self.file.with_extension("next");
         fs::write(&next, format!("{:+.6}", gained_us / 1e6))?;
         fs::rename(next, &self.file)
     }
 
-    /// What a program shows that was started just now and takes its time from here; and that the node's does so too. On a
-    /// busy machine that takes its time, which blurs the reading: the sharpest of some is taken.
+    /// Checks that the node has loaded the library, and reads the clock through a new process that uses the same file.
+    /// Starting it is slow on a busy machine, so the most precise of several readings is used.
     fn read(&self) -> io::Result<ClockReading> {
         let pid = self.pid.load(Ordering::Relaxed);
         let libraries = fs::read_to_string(format!("/proc/{pid}/maps"))?;
@@ -166,7 +166,7 @@ impl PreloadedClock {
                 sharpest = reading;
             }
         }
-        // Each process has a clock of its own: what was read may be that of the next one.
+        // If the node has restarted, the reading may be of the next process's clock.
         match self.pid.load(Ordering::Relaxed) == pid {
             true => Ok(sharpest),
             false => Err(io::Error::other(
@@ -195,15 +195,15 @@ impl PreloadedClock {
     }
 }
 
-/// Within what time the clock was read at some moment.
+/// The uncertainty of a reading's time.
 fn blur(reading: &ClockReading) -> Duration {
     reading.answered.saturating_duration_since(reading.asked)
 }
 
-/// Sets a clock a little more wrong again and again, until it runs at its right rate or is gone.
+/// Updates the offset of a drifting clock periodically, until its rate is correct or it is dropped.
 fn keep_drifting(clock: &Weak<PreloadedClock>) {
     while let Some(clock) = clock.upgrade() {
-        // A step that cannot be written is made up for by the next; that there was none shows in the readings.
+        // The next step makes up for a failed write. The readings show if all failed.
         if let Ok(true) = clock.bend(|bend| bend.rate == 1.0) {
             return;
         }

@@ -15,8 +15,8 @@ pub(super) fn read(pid: u32) -> io::Result<ThreadStates> {
     count(pid, |_| true)
 }
 
-/// The same without threads in the state `D`. A thread that called vfork(2) stays in it for as long as its child is stopped, and
-/// executes no instruction of its program once it has received SIGSTOP.
+/// The same without threads in the state `D`. A thread that calls vfork(2) stays in that state until its child executes
+/// a program, which never happens if the child is stopped. Such a thread runs no user code after it receives SIGSTOP.
 pub(super) fn read_without_waiting(pid: u32) -> io::Result<ThreadStates> {
     count(pid, |state| state != 'D')
 }

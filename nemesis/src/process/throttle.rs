@@ -1,11 +1,11 @@
-//! Giving a node less time: its process group is stopped and continued in turns, by SIGSTOP and SIGCONT.
+//! Throttling a node by alternately sending SIGSTOP and SIGCONT to its process group.
 //!
-//! A control group would do it more finely, but only for root, by a hierarchy that differs between hosts, and it would
-//! outlive a run that is killed. The signals need no privilege, and leave nothing.
+//! A cgroup would be more precise, but it needs root, its hierarchy differs between hosts, and it would outlive a
+//! killed run. Signals need no privileges and leave nothing behind.
 //!
-//! A pidfd tells whether the first process was reaped, until when the id of the group is nobody else's. The kernel gives out ids in
-//! turn, so it is not yet another's in the moment from that look to the signal. Whoever pauses the node, resumes it or looks at its
-//! threads holds the gate meanwhile, and so finds it in its part of the time.
+//! A pidfd shows whether the first process has been reaped, before which the group's ID cannot be reused. The kernel
+//! assigns IDs sequentially, so it is not reused between that check and the signal either. Code that pauses, resumes or
+//! inspects the node holds the gate, and so always finds it in the running phase.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -21,41 +21,42 @@ use nix::sys::signal::Signal;
 
 use super::group::Group;
 
-/// Held by whoever stops or continues a process; true while it is paused by someone else.
+/// Locked while a process is being stopped or resumed. The value is true while another fault has it paused.
 pub(super) type Gate = Arc<Mutex<bool>>;
 
-/// How long the process may run at a time: shorter than any sensible time-out of a protocol.
+/// The length of the running phase, which is shorter than any reasonable protocol timeout.
 const RUN: Duration = Duration::from_millis(20);
-/// How many times as long it is stopped thereafter.
+/// The length of the stopped phase, as a multiple of the running phase.
 const STOPPED_PER_RUN: u32 = 4;
-/// The longest stop, where a starved machine made the run before it long.
+/// The limit on the stopped phase, in case an overloaded machine prolonged the running phase.
 const STOP_MAX: Duration = Duration::from_millis(200);
-/// How long its threads may take to stop. One that waits for a disk is late; it is continued then, and told of.
+/// The timeout for the threads to stop. One that waits for a disk may miss it; the process is then resumed, and the
+/// stop is not confirmed.
 const PATIENCE: Duration = Duration::from_secs(1);
 const POLL: Duration = Duration::from_micros(200);
 
-/// What a throttled node got.
+/// The statistics of a throttled node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Throttled {
     /// The first process.
     pub pid: u32,
-    /// How often it was stopped.
+    /// The number of stops.
     pub stops: u32,
-    /// How often all threads of its processes were seen stopped then.
+    /// The number of stops in which all its threads were observed to be stopped.
     pub seen_stopped: u32,
-    /// For how long they were, together.
+    /// The total time for which they were stopped.
     pub stopped: Duration,
-    /// For how long it was throttled.
+    /// The time for which it was throttled.
     pub elapsed: Duration,
-    /// For how long it was found paused by somebody else, beside that.
+    /// The additional time for which another fault had it paused.
     pub held: Duration,
-    /// The processor's time that its processes used meanwhile.
+    /// The CPU time that its processes used meanwhile.
     pub used: Duration,
-    /// Whether it ended meanwhile, by somebody else's doing.
+    /// Whether the process has exited.
     pub ended: bool,
 }
 
-/// A node that is being throttled. Dropping it leaves the processes running.
+/// An active throttle. Dropping it ends the throttling and leaves the processes running.
 #[derive(Debug)]
 pub struct Throttle {
     stop: Arc<AtomicBool>,
@@ -78,13 +79,14 @@ impl Throttle {
         })
     }
 
-    /// What the process got until now.
+    /// The statistics so far.
     #[must_use]
     pub fn tally(&self) -> Throttled {
         *self.tally.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Ends it. Returns what the process got, which runs again, unless it is paused or dead.
+    /// Ends the throttling, and returns the statistics. The process runs normally again, unless it is paused or has
+    /// exited.
     pub fn end(mut self) -> Throttled {
         self.join();
         self.tally()
@@ -93,7 +95,7 @@ impl Throttle {
     fn join(&mut self) {
         self.stop.store(true, Ordering::Release);
         if let Some(thread) = self.thread.take() {
-            // A panic of the thread was printed by itself; what it told until then stands.
+            // A panic of the thread has already been printed, and its statistics remain valid.
             let _ = thread.join();
         }
     }
@@ -105,7 +107,7 @@ impl Drop for Throttle {
     }
 }
 
-/// The processes of a node, and the first of them, which stays the same however long it is held on to.
+/// The processes of a node, with a pidfd that keeps identifying the first.
 struct Target {
     group: Group,
     pidfd: OwnedFd,
@@ -127,7 +129,7 @@ impl Target {
         self.is_there() && self.group.signal(signal).is_ok()
     }
 
-    /// Whether the first process has not been waited for.
+    /// Whether the first process has not been reaped.
     fn is_there(&self) -> bool {
         // SAFETY: pidfd_send_signal(2) with no siginfo reads nothing of ours; 0 is no signal, and only asks.
         let sent = unsafe {
@@ -155,10 +157,10 @@ impl Target {
     }
 }
 
-/// The processor's time that the processes of a group use. One that has ended counts by what it had used when it was seen last.
+/// The CPU time of a group's processes. One that has exited counts with its last observed time.
 struct Account {
     group: Group,
-    /// What each had used in the beginning, and in the end.
+    /// The initial and the latest CPU time of each process.
     seen: BTreeMap<u32, [Duration; 2]>,
 }
 
@@ -204,7 +206,7 @@ fn alternate(target: &Target, gate: &Gate, stop: &AtomicBool, told: &Mutex<Throt
                     tally.stopped += since.elapsed();
                 }
                 tally.ended = !target.signal(Signal::SIGCONT);
-                // Cycles in which another had it paused do not count.
+                // Cycles in which another fault had it paused do not count.
                 tally.elapsed += cycle.elapsed();
             } else {
                 tally.ended = !target.is_there();
@@ -212,7 +214,7 @@ fn alternate(target: &Target, gate: &Gate, stop: &AtomicBool, told: &Mutex<Throt
             }
         }
         run_since = Instant::now();
-        // The id of a group that is gone may be another's some day: its last times stand.
+        // The ID of a group that has exited can be reused, so keep its last times.
         if !tally.ended {
             tally.used = account.used();
         }

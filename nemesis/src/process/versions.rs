@@ -6,7 +6,8 @@ use super::{NodeProcess, ProcessError, prepare};
 use crate::network::Namespace;
 
 impl NodeProcess {
-    /// The same, and it can be upgraded to `command`. Call this after [`with_clock`](Self::with_clock).
+    /// Adds a second version, `command`, to which the node can be upgraded. Call this after
+    /// [`with_clock`](Self::with_clock).
     ///
     /// # Errors
     /// If a log file cannot be opened.

@@ -1,4 +1,4 @@
-//! What a host can forbid, how to tell the reasons apart, and what mends each.
+//! Diagnosing why a host forbids the sandbox, and how to fix each cause.
 
 use std::fs::{self, File};
 use std::io::Read;
@@ -6,21 +6,21 @@ use std::os::fd::{AsFd, OwnedFd};
 
 use nix::errno::Errno;
 
-/// Why there is no sandbox.
+/// Why the sandbox could not be created.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SandboxError {
-    /// The program has already started threads: only one of them would get into the world.
+    /// The program has already started threads, and only one of them would enter the sandbox.
     #[error("the sandbox must be entered before threads are started, but there are {0}")]
     Threads(usize),
     /// Ubuntu's restriction of unprivileged user namespaces.
     #[error("AppArmor does not allow unprivileged user namespaces ({step}: {errno})")]
     AppArmor {
-        /// What was tried.
+        /// The step that failed.
         step: &'static str,
-        /// How it failed.
+        /// The error number.
         errno: Errno,
     },
-    /// Debian's old switch.
+    /// User namespaces are disabled by the sysctl of older Debian kernels.
     #[error("unprivileged user namespaces are disabled (kernel.unprivileged_userns_clone is 0)")]
     UserNamespacesOff,
     /// The limit on user namespaces is 0, or reached.
@@ -32,31 +32,31 @@ pub enum SandboxError {
     /// A container's runtime forbids it, by seccomp, missing capabilities or masked parts of `/proc`.
     #[error("this container forbids {step} ({errno})")]
     Container {
-        /// What was tried.
+        /// The step that failed.
         step: &'static str,
-        /// How it failed.
+        /// The error number.
         errno: Errno,
     },
     /// The kernel lacks a kind of namespace or file system.
     #[error("this kernel does not support {step} ({errno})")]
     Kernel {
-        /// What was tried.
+        /// The step that failed.
         step: &'static str,
-        /// How it failed.
+        /// The error number.
         errno: Errno,
     },
-    /// Anything else.
+    /// Any other failure.
     #[error("{step} failed: {errno}")]
     System {
-        /// What was tried.
+        /// The step that failed.
         step: &'static str,
-        /// How it failed.
+        /// The error number.
         errno: Errno,
     },
 }
 
 impl SandboxError {
-    /// The one line that mends it, where there is one.
+    /// A one-line fix, if there is one.
     #[must_use]
     pub fn mend(&self) -> Option<&'static str> {
         match self {
@@ -75,7 +75,7 @@ impl SandboxError {
     }
 }
 
-/// The steps of creating a world, in their order.
+/// The steps of creating a sandbox, in order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Step {
     Namespaces,
@@ -120,7 +120,8 @@ impl Step {
     }
 }
 
-/// A failed step, as the world tells it to the supervisor: one byte for the step, four for the error number.
+/// A failed step, as the sandbox reports it to the supervisor: one byte for the step, and four for the error
+/// number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Report {
     pub(super) step: Step,
@@ -131,11 +132,11 @@ impl Report {
     pub(super) fn send(self, to: &OwnedFd) {
         let mut bytes = vec![self.step as u8];
         bytes.extend((self.errno as i32).to_ne_bytes());
-        // Where the supervisor is gone there is nobody to tell.
+        // If the supervisor has exited, there is no recipient.
         let _ = nix::unistd::write(to.as_fd(), &bytes);
     }
 
-    /// Waits for the world to be set up (`None`) or to fail.
+    /// Waits until the sandbox is set up (`None`) or has failed.
     pub(super) fn receive(from: OwnedFd) -> Option<Self> {
         let mut bytes = Vec::new();
         File::from(from).read_to_end(&mut bytes).ok()?;
@@ -174,7 +175,7 @@ impl Report {
     }
 }
 
-/// What the host says about user namespaces; `None` where it knows no such switch.
+/// The host's settings for user namespaces. Each is `None` if the kernel does not have it.
 #[derive(Clone, Debug)]
 struct Host {
     is_ordinary_user: bool,

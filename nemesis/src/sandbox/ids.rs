@@ -21,7 +21,7 @@ impl SubordinateIds {
     /// Looks them up.
     ///
     /// # Errors
-    /// Which file has no range for this user.
+    /// A message that names the file without a range for this user.
     pub fn find() -> Result<Self, String> {
         let uid = Uid::effective();
         let name = User::from_uid(uid).ok().flatten().map(|user| user.name);
@@ -38,7 +38,7 @@ impl SubordinateIds {
         })
     }
 
-    /// A range that the host has delegated to nobody, as `FIRST-LAST`.
+    /// A range that the host has not delegated to any user, as `FIRST-LAST`.
     #[must_use]
     pub fn free_range() -> String {
         let files = ["/etc/subuid", "/etc/subgid"].map(|file| fs::read_to_string(file).unwrap_or_default());
@@ -63,7 +63,7 @@ impl SubordinateIds {
     /// Maps them for a process that does nothing, to find out whether the host allows that.
     ///
     /// # Errors
-    /// What went wrong.
+    /// A description of the failure.
     pub fn try_out(&self) -> Result<(), String> {
         use std::os::unix::process::CommandExt as _;
         let mut command = Command::new("cat");

@@ -1,7 +1,7 @@
-//! The sandbox's own `/dev/shm`, where POSIX keeps shared memory and semaphores.
+//! The sandbox's private `/dev/shm`, which holds POSIX shared memory and semaphores.
 //!
-//! People keep other things there as well, since it is fast: a store, a program. What the run uses of them stays visible, by
-//! its first folder below `/dev/shm`; all else is hidden.
+//! Users also keep stores and programs there, because it is fast. The top-level entries of `/dev/shm` that the run uses
+//! stay visible, and all others are hidden.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -17,15 +17,15 @@ use nix::mount::{MsFlags, mount};
 
 use super::world::errno_of;
 
-/// Where shared memory is.
+/// The mount point of shared memory.
 const SHARED: &str = "/dev/shm";
 
-/// Mounts an empty folder over the host's, and in it what the run uses: `used`, and what its environment names.
+/// Mounts an empty tmpfs over the host's, and binds into it the paths in `used` and in the environment.
 pub(super) fn cover(used: &[PathBuf]) -> Result<(), Errno> {
     let shared = match fs::canonicalize(SHARED) {
         Ok(shared) => shared,
-        // Old systems have a link to `/run/shm`, which the sandbox's own `/run` lacks. Others have nothing: programs can't use
-        // what is missing on the host either.
+        // Old systems have a link to `/run/shm`, which the sandbox's `/run` lacks. If the host has neither, programs
+        // cannot depend on it.
         Err(_) => match fs::read_link(SHARED) {
             Ok(target) => {
                 let target = Path::new("/dev").join(target);
@@ -53,7 +53,7 @@ pub(super) fn cover(used: &[PathBuf]) -> Result<(), Errno> {
     Ok(())
 }
 
-/// The names in `shared` below which something lies that the run uses.
+/// The top-level entries of `shared` that contain something the run uses.
 fn names_in(shared: &Path, used: &[PathBuf]) -> BTreeSet<OsString> {
     let named: Vec<OsString> = std::env::vars_os().map(|(_, value)| value).collect();
     let named = named.iter().flat_map(std::env::split_paths);
@@ -67,7 +67,7 @@ fn names_in(shared: &Path, used: &[PathBuf]) -> BTreeSet<OsString> {
     .collect()
 }
 
-/// Opens a file or a folder only to say where it is.
+/// Opens a file or directory only as a path (`O_PATH`).
 fn open_as_place(path: &Path) -> io::Result<File> {
     OpenOptions::new()
         .read(true)
@@ -75,7 +75,7 @@ fn open_as_place(path: &Path) -> io::Result<File> {
         .open(path)
 }
 
-/// Shows at `path` what was there before it was covered.
+/// Binds a hidden entry back to `path`.
 fn keep(path: &Path, place: &File) -> Result<(), Errno> {
     let about = place.metadata().map_err(|error| errno_of(&error))?;
     let made = match about.is_dir() {

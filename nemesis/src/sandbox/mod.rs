@@ -1,28 +1,28 @@
-//! The sandbox: a process tree with a network, mounts and process ids of its own.
+//! The sandbox: a process tree with its own network, mounts and process IDs. Its first process is called the *world*.
 //!
 //! ```text
-//! supervisor            the program as it was started; stays outside, passes on signals and the exit code
-//! └─ world (PID 1)      new user (where needed), mount, network, IPC and PID namespaces; reaps, passes on signals
+//! supervisor            the program as it was started; stays outside, forwards signals and the exit code
+//! └─ world (PID 1)      new user (where needed), mount, network, IPC and PID namespaces; reaps, forwards signals
 //!    └─ inside          returns from `enter` and is the rest of the program
 //!       └─ ...          nodes, tools
 //! ```
 //!
-//! **Nothing outlives the supervisor.** The world asks the kernel for SIGKILL at its parent's death
-//! (`PR_SET_PDEATHSIG`, prctl(2)); when the first process of a PID namespace dies, the kernel kills all others in
-//! it, `setsid` or not (pid_namespaces(7)); and when the last process of a namespace is gone, so are its
-//! interfaces, firewall rules and mounts. None of this needs code of ours to run at the end.
+//! **Nothing outlives the supervisor.** The world requests SIGKILL when its parent dies (`PR_SET_PDEATHSIG`, prctl(2)).
+//! When the first process of a PID namespace dies, the kernel kills all others in it, even after `setsid`
+//! (pid_namespaces(7)). When the last process of a namespace exits, its interfaces, firewall rules and mounts
+//! disappear. No cleanup code needs to run.
 //!
-//! **Signals.** The world and all in it are in a process group of their own. A terminal sends Ctrl-C to the
-//! foreground group, which is the supervisor's alone, and the supervisor passes it on: so each signal arrives
-//! inside exactly once, whether it came from a terminal or from kill(1). The price is that programs inside are in
-//! the background for the terminal: they may write to it but not read from it.
+//! **Signals.** The sandbox has its own process group. A terminal sends Ctrl-C to the foreground group, which contains
+//! only the supervisor, and the supervisor forwards it. Each signal therefore arrives exactly once, whether it came
+//! from a terminal or from kill(1). As a consequence, programs in the sandbox are background jobs: they can write to
+//! the terminal, but not read from it.
 //!
-//! **Mounts.** Inside, `/proc` shows the new PID namespace, and `/run` is an empty tmpfs (for the lock of
-//! iptables); all else is the host's. What is written below `/run` is therefore lost.
+//! **Mounts.** `/proc` shows the new PID namespace, and `/run` is an empty tmpfs (for the lock of iptables), so files
+//! written there are lost. The other mounts are the host's.
 //!
-//! **Shared memory.** System V's, POSIX's and the message queues of both are the sandbox's own, empty at first and gone with
-//! it: a tested system must not meet the memory of one in production. POSIX's are files in `/dev/shm`, which people also keep
-//! other things in; what the program was told of by its path stays there (see `memory`).
+//! **Shared memory.** System V and POSIX shared memory and message queues are private to the sandbox, so that a tested
+//! system cannot attach to those of a production one. POSIX shared memory is stored in `/dev/shm`, where users also
+//! keep other files. Those that the program was given by path stay visible (see `memory`).
 
 mod diagnosis;
 mod ids;
@@ -41,25 +41,25 @@ pub use diagnosis::SandboxError;
 pub use ids::SubordinateIds;
 pub use probe::{Probe, probe, probe_only};
 
-/// Who returns from [`enter`].
+/// The process in which [`enter`] has returned.
 #[derive(Debug)]
 pub enum Entered {
-    /// The process inside, which carries on.
+    /// The process in the sandbox, which continues the program.
     Inside,
-    /// The supervisor, after the world has ended. It should leave `main` with this code.
+    /// The supervisor, after the sandbox has exited. It should return this code from `main`.
     Finished(ExitCode),
 }
 
-/// Creates the world and carries on inside it. Returns twice: at once as [`Entered::Inside`] in a new process, and
-/// as [`Entered::Finished`] in the calling one, when that process has ended and everything in the world with it.
+/// Creates the sandbox, and continues the program inside it. It returns twice: immediately as [`Entered::Inside`] in a
+/// new process, and as [`Entered::Finished`] in the calling process, once all processes of the sandbox have exited.
 ///
-/// `used` is what the program uses on the host, as far as neither its environment nor its own place tells: what of it lies
-/// in `/dev/shm` stays visible.
+/// `used` lists host paths that the program needs, in addition to its executable, its working directory and the paths
+/// in its environment. Those in `/dev/shm` stay visible.
 ///
 /// Must be called before the program starts a thread, buffers output or changes its signal mask.
 ///
 /// # Errors
-/// If the program already has threads, or the host forbids a step; [`SandboxError::mend`] then says what helps.
+/// If the program already has threads, or the host forbids a step. [`SandboxError::mend`] suggests a fix.
 pub fn enter(used: &[PathBuf]) -> Result<Entered, SandboxError> {
     enter_with_ids(used, None)
 }
@@ -74,7 +74,7 @@ pub fn enter_with_ids(used: &[PathBuf], ids: Option<&SubordinateIds>) -> Result<
     let mask = signals::block()?;
     let code = match world::create(used, ids) {
         Ok(world::Created::Init(init)) => {
-            // The mask is the caller's again in the process inside, which alone returns from here.
+            // Only the process inside returns from here, with the caller's signal mask restored.
             init.start_inside(&mask);
             return Ok(Entered::Inside);
         }

@@ -1,4 +1,4 @@
-//! Trying what this host allows, before anything depends on it.
+//! Probing what the host allows, before a run depends on it.
 
 use std::fs::File;
 use std::io::Read;
@@ -13,14 +13,14 @@ use super::world::{self, Created};
 use super::{SandboxError, failure, signals};
 use crate::facility::{Facility, Lack};
 
-/// What this host allows to this user.
+/// What this host allows the current user to do.
 #[derive(Debug)]
 pub struct Probe {
-    /// Whether the world needs a user namespace: true for ordinary users.
+    /// Whether the sandbox needs a user namespace, as it does for unprivileged users.
     pub user_namespace: bool,
-    /// Whether there can be a world.
+    /// Whether a sandbox can be created.
     pub world: Result<(), SandboxError>,
-    /// What else does not work in it, and why. Nothing is tried where there is no world.
+    /// The facilities that do not work in it, with the reasons. None is tried if there is no sandbox.
     pub lacking: Vec<(Facility, Lack)>,
 }
 
@@ -33,10 +33,11 @@ impl Probe {
     }
 }
 
-/// Creates a world, tries every [`Facility`] in it, and lets it end. Takes some tens of milliseconds.
+/// Creates a temporary sandbox, and tries every [`Facility`] in it. This takes tens of milliseconds.
 ///
 /// # Errors
-/// If the program already has threads, or a pipe cannot be made: what the host forbids is in the [`Probe`].
+/// If the program already has threads, or a pipe cannot be created. Restrictions of the host are reported in
+/// the [`Probe`].
 pub fn probe() -> Result<Probe, SandboxError> {
     probe_only(&Facility::ALL)
 }
@@ -87,7 +88,7 @@ pub fn probe_only(facilities: &[Facility]) -> Result<Probe, SandboxError> {
     })
 }
 
-/// Reads back a line of the world's: the facility's number and what went wrong.
+/// Parses a line from the sandbox: the facility's number and its error.
 fn lacking(line: &str) -> Option<(Facility, Lack)> {
     let (index, complaint) = line.split_once(' ')?;
     let facility = *Facility::ALL.get(index.parse::<usize>().ok()?)?;

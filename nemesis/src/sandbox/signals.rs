@@ -1,10 +1,10 @@
-//! The signals that pass through supervisor and world.
+//! The signals that the supervisor and the sandbox's first process forward.
 
 use nix::sys::signal::{SigSet, SigmaskHow, Signal};
 
 use super::{SandboxError, failure};
 
-/// Passed on to the process inside. SIGTSTP stops it like any other job; see the supervisor.
+/// Forwarded to the process inside. SIGTSTP stops it like any other job; see the supervisor.
 const FORWARDED: [Signal; 9] = [
     Signal::SIGINT,
     Signal::SIGTERM,
@@ -17,14 +17,14 @@ const FORWARDED: [Signal; 9] = [
     Signal::SIGCONT,
 ];
 
-/// All signals that supervisor and world wait for: those to be passed on, and the end of a child.
+/// The signals that both wait for: those to forward, and SIGCHLD.
 pub(super) fn awaited() -> SigSet {
     let mut set: SigSet = FORWARDED.into_iter().collect();
     set.add(Signal::SIGCHLD);
     set
 }
 
-/// Blocks them, so that none is lost before somebody waits for it. Returns the mask as it was.
+/// Blocks them, so that none is lost before it is awaited. Returns the previous mask.
 pub(super) fn block() -> Result<SigSet, SandboxError> {
     awaited()
         .thread_swap_mask(SigmaskHow::SIG_BLOCK)

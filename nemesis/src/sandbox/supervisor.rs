@@ -1,4 +1,4 @@
-//! The supervisor: waits outside for the world to end, and passes signals on.
+//! The supervisor, which stays outside the sandbox, forwards signals and waits for it to exit.
 
 use nix::errno::Errno;
 use nix::sys::signal::{Signal, kill, raise};
@@ -9,8 +9,8 @@ use super::diagnosis::Report;
 use super::world::World;
 use super::{SandboxError, failure, signals};
 
-/// Waits until the world has ended; its last process is then gone, since the kernel lets go of a PID namespace's
-/// first process only after all others. Returns the exit code of the process inside.
+/// Waits until the sandbox has exited, and returns the exit code of the process inside. No process remains then,
+/// because the kernel releases the first process of a PID namespace only after all others.
 pub(super) fn supervise(world: World) -> Result<u8, SandboxError> {
     let World {
         pid,
@@ -48,12 +48,12 @@ fn wait_and_forward(pid: Pid) -> Result<u8, SandboxError> {
 
 fn forward(signal: Signal, pid: Pid) -> Result<(), SandboxError> {
     match kill(pid, signal) {
-        // The world has just ended: its SIGCHLD is on the way.
+        // The sandbox has just exited, and its SIGCHLD is pending.
         Ok(()) | Err(Errno::ESRCH) => {}
         Err(errno) => return Err(failure("forwarding a signal", errno)),
     }
     if signal == Signal::SIGTSTP {
-        // Ctrl-Z. The world's group was told; stop too, so that the shell sees a stopped job.
+        // Ctrl-Z has been forwarded. Stop too, so that the shell sees a stopped job.
         raise(Signal::SIGSTOP).map_err(|errno| failure("stopping", errno))?;
     }
     Ok(())

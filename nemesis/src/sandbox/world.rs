@@ -1,4 +1,4 @@
-//! The world: its creation, and its first process, which sets it up, reaps, and passes signals on.
+//! Creating the namespaces, and the sandbox's first process, which sets them up, reaps children and forwards signals.
 
 use std::convert::Infallible;
 use std::fs;
@@ -21,31 +21,31 @@ use super::diagnosis::{Report, Step};
 use super::{SandboxError, SubordinateIds, diagnosis, failure, memory, signals};
 use crate::network::loopback;
 
-/// What the supervisor holds of the world.
+/// The supervisor's handles to the sandbox.
 pub(super) struct World {
-    /// The world's first process.
+    /// The sandbox's first process.
     pub(super) pid: Pid,
-    /// Closed without a word when the world is set up; otherwise tells which step failed.
+    /// Reports the step that failed, or is closed without data if set-up succeeds.
     pub(super) report: OwnedFd,
-    /// Never written to: its other end hangs up when the supervisor is dead.
+    /// Never written to. Its other end hangs up when the supervisor dies.
     pub(super) liveline: OwnedFd,
 }
 
-/// Who returns from [`create`].
+/// The process in which [`create`] has returned.
 pub(super) enum Created {
     /// The caller.
     Supervisor(World),
-    /// The world's first process, all set up.
+    /// The sandbox's first process, after set-up.
     Init(Init),
 }
 
-/// The world's first process.
+/// The sandbox's first process.
 pub(super) struct Init {
     report: OwnedFd,
 }
 
-/// Creates the world, in which `used` is visible although it lies in `/dev/shm`. In its first process this returns only if
-/// everything is set up.
+/// Creates the sandbox, in which `used` stays visible even under `/dev/shm`. In the first process, this returns only if
+/// set-up succeeds.
 pub(super) fn create(used: &[PathBuf], ids: Option<&SubordinateIds>) -> Result<Created, SandboxError> {
     let pipe = || pipe2(OFlag::O_CLOEXEC).map_err(|errno| failure("creating a pipe", errno));
     let (report_read, report_write) = pipe()?;
@@ -59,7 +59,7 @@ pub(super) fn create(used: &[PathBuf], ids: Option<&SubordinateIds>) -> Result<C
     if identity.is_some() {
         flags |= CloneFlags::CLONE_NEWUSER;
     }
-    // What is still buffered would be written by each copy of this process.
+    // Both processes would otherwise write the buffered output.
     io::stdout()
         .flush()
         .map_err(|error| failure("flushing stdout", errno_of(&error)))?;
@@ -70,7 +70,7 @@ pub(super) fn create(used: &[PathBuf], ids: Option<&SubordinateIds>) -> Result<C
         }
         .diagnose()),
         Ok(Some(pid)) => {
-            // The child does the same; whoever comes first, no signal reaches a group that is not there yet.
+            // The child does the same, so the group exists before any signal, whichever runs first.
             let _ = setpgid(pid, pid);
             drop(report_write);
             if let Some(ids) = ids.filter(|_| identity.is_some()) {
@@ -120,8 +120,9 @@ fn set_up(identity: Option<(Uid, Gid)>, liveline: &OwnedFd, used: &[PathBuf]) ->
     setpgid(Pid::this(), Pid::this()).map_err(at(Step::ProcessGroup))?;
     die_with_the_supervisor(liveline).map_err(at(Step::DeathSignal))?;
     if let Some((uid, gid)) = identity {
-        // A process without privilege may map its own ids only, and its group only once setgroups(2) is denied
-        // (user_namespaces(7)). It is root inside, since tools such as iptables lose their capabilities otherwise.
+        // An unprivileged process can map only its own IDs, and its group only after setgroups(2) is denied
+        // (user_namespaces(7)). It maps them to root, because tools such as iptables would otherwise lose their
+        // capabilities.
         let is_unmapped = |map: &str| fs::read(map).unwrap_or_default().is_empty();
         if is_unmapped("/proc/self/uid_map") {
             fs::write("/proc/self/uid_map", format!("0 {uid} 1")).map_err(io_at(Step::IdMaps))?;
@@ -131,7 +132,7 @@ fn set_up(identity: Option<(Uid, Gid)>, liveline: &OwnedFd, used: &[PathBuf]) ->
             fs::write("/proc/self/gid_map", format!("0 {gid} 1")).map_err(io_at(Step::IdMaps))?;
         }
     }
-    // Private first: no mount from here may spread to the host.
+    // Make the mounts private first, so that none propagates to the host.
     let nothing = None::<&str>;
     mount(
         nothing,
@@ -158,8 +159,8 @@ fn set_up(identity: Option<(Uid, Gid)>, liveline: &OwnedFd, used: &[PathBuf]) ->
     Ok(())
 }
 
-/// The death signal is sent when the parent dies from now on. A parent that is already dead is seen by its end of
-/// the liveline, for getppid(2) says 0 in either case: the parent is outside the PID namespace.
+/// The death signal covers only a later death of the parent. An earlier one is detected through the liveline, because
+/// getppid(2) always returns 0 for a parent outside the PID namespace.
 fn die_with_the_supervisor(liveline: &OwnedFd) -> Result<(), Errno> {
     set_pdeathsig(Signal::SIGKILL)?;
     let mut fds = [PollFd::new(liveline.as_fd(), PollFlags::empty())];
@@ -174,8 +175,8 @@ fn die_with_the_supervisor(liveline: &OwnedFd) -> Result<(), Errno> {
 }
 
 impl Init {
-    /// Starts the process inside, and returns in it, with the signal mask `mask`. The first process itself stays
-    /// here until that process has ended, and then ends with its exit code.
+    /// Starts the process inside, and returns in it with the signal mask `mask`. The first process waits for it, and
+    /// then exits with its exit code.
     pub(super) fn start_inside(self, mask: &SigSet) {
         let inside = self.fork_inside();
         match inside {
@@ -192,7 +193,7 @@ impl Init {
         }
     }
 
-    /// Runs `work` in the first process itself, and ends with its exit code.
+    /// Runs `work` in the first process itself, and exits with its result.
     pub(super) fn run(self, work: impl FnOnce() -> u8) -> ! {
         drop(self.report);
         exit_now(work())
@@ -214,7 +215,7 @@ impl Init {
     }
 }
 
-/// Waits for signals and children until `inside` has ended, and then ends with its exit code.
+/// Forwards signals and reaps children until `inside` exits, and then exits with its exit code.
 fn reap_and_forward(inside: Pid) -> Result<Infallible, Errno> {
     loop {
         let signal = match signals::awaited().wait() {
@@ -241,7 +242,7 @@ fn reap_and_forward(inside: Pid) -> Result<Infallible, Errno> {
     }
 }
 
-/// Ends this process without running what belongs to the program that it was forked from.
+/// Exits without running the exit handlers of the program that this process was forked from.
 fn exit_now(code: u8) -> ! {
     // SAFETY: _exit(2) is always safe to call.
     unsafe { libc::_exit(i32::from(code)) }

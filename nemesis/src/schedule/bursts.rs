@@ -1,8 +1,8 @@
-//! Schedules for a search: many short faults, in bursts.
+//! Schedules for a bug search: bursts of short faults.
 //!
-//! Most bugs of consensus need two or three faults within the few hundred milliseconds of an election, a restart or a node that
-//! catches up, and a run with a fault every two seconds hardly meets them. A burst is such a group of faults. Between two of
-//! them it is quiet for long enough that a leader is elected, and clients write what the next burst may lose.
+//! Most consensus bugs need two or three faults within the few hundred milliseconds of an election, a restart or a
+//! catch-up, which a run with one fault every two seconds rarely produces. A burst is such a group of faults. The gap
+//! between bursts is long enough to elect a leader, and for clients to write data that the next burst may lose.
 
 use std::collections::BTreeMap;
 
@@ -13,45 +13,47 @@ use super::generate::finish;
 use super::{FaultKind, FaultVariant, Moment, Schedule, ScheduledFault};
 use crate::rng;
 
-/// Which stream of a seed decides: none that a kind of fault, a timeline or the rounds have.
+/// The random stream for bursts, distinct from those of fault types, timelines and rounds.
 const STREAM: u64 = 1 << 25;
 
-/// How long it is quiet before the first burst, and after the last, in milliseconds.
+/// The fault-free time before the first burst and after the last, in milliseconds.
 const HEAD_MS: u64 = 500;
 const TAIL_MS: u64 = 700;
-/// A fault that other faults leave less time than this is left out, in milliseconds.
+/// A fault that has less time than this is omitted, in milliseconds.
 const SHORTEST_MS: u64 = 10;
-/// How long faults last, at least, and less than twice as long, in milliseconds. The weights favor the length of an election.
+/// The classes of fault duration, in milliseconds, with their weights. Each ranges from its value to twice that. The
+/// weights favor the duration of an election.
 const LENGTHS_MS: [(u64, u64); 7] = [(20, 1), (40, 2), (80, 3), (160, 3), (320, 3), (640, 2), (1280, 1)];
-/// How long it is quiet between two bursts, likewise.
+/// The same for the gaps between bursts.
 const LULLS_MS: [(u64, u64); 5] = [(50, 1), (100, 3), (200, 3), (400, 2), (800, 1)];
-/// How many faults a burst has at most.
+/// The maximum number of faults in a burst.
 const FAULTS_MAX: u64 = 5;
 
-/// Draws bursts.
+/// A generator of schedules with bursts of short, overlapping faults.
 pub struct Bursts<'a> {
-    /// The kinds of fault. Those that a cluster is too small for are left out.
+    /// The fault types. Those that the cluster is too small for are omitted.
     pub kinds: &'a [FaultKind],
-    /// How much longer it is quiet after a burst that ended processes, in milliseconds: a node that is killed before it has started
-    /// shows nothing.
+    /// The additional gap after a burst that terminated processes, in milliseconds. Killing a node before it has
+    /// started tests nothing.
     pub restart_ms: u64,
 }
 
-/// What the faults of a burst have to do with each other.
+/// How the faults of a burst are timed relative to each other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Motif {
     /// Each begins shortly before or after the one before it ends.
     Chain,
-    /// The first ends while those after it are in force: what heals, heals into trouble.
+    /// The first is healed while the later ones are active.
     OverHealing,
-    /// The first strikes again and again.
+    /// The first is repeated.
     Again,
     /// All begin at about the same time.
     AtOnce,
 }
 
 impl Bursts<'_> {
-    /// The bursts that a seed draws for a load of `time_limit_ms` on `count` nodes. None if there is no time for any, or no fault.
+    /// Generates the bursts for a load of `time_limit_ms` on `count` nodes. The schedule is empty if the time is too
+    /// short, or no fault is possible.
     #[must_use]
     pub fn draw(&self, seed: u64, time_limit_ms: u64, count: usize) -> Schedule {
         let mut rng = rng::from_seed_and_stream(seed, STREAM);
@@ -101,7 +103,7 @@ impl Bursts<'_> {
         faults
     }
 
-    /// Any variant of any kind. `None` if there is none for so few nodes.
+    /// A random variant of a random type. `None` if the cluster is too small for all of them.
     fn variant(&self, count: usize, rng: &mut ChaCha8Rng) -> Option<FaultVariant> {
         let exist = |kind: FaultKind| {
             let mut variants = kind.variants(count);
@@ -119,7 +121,7 @@ impl Bursts<'_> {
     }
 
     fn fault(variant: FaultVariant, start_ms: u64, rng: &mut ChaCha8Rng) -> ScheduledFault {
-        // Two in three do not wait for a moment: it may hurt most when nobody would think so.
+        // Two in three do not wait for a moment, because a bug may need an unforeseen one.
         let waits = rng::below(3, rng) == 0;
         let when = waits.then(|| rng::pick(&Moment::ALL, |_| 1, rng));
         ScheduledFault {
@@ -158,9 +160,9 @@ fn next_ms(motif: Motif, first: &ScheduledFault, last: &ScheduledFault, rng: &mu
 }
 
 impl Schedule {
-    /// A schedule of faults that were put together from here and there. They are brought into order; where two of one kind would
-    /// overlap, the later one waits for the end of the earlier; and what no longer fits into a load of `time_limit_ms`, or leaves
-    /// nobody of `count` nodes for another fault, gives way.
+    /// Builds a valid schedule from arbitrary faults. It sorts them, and delays a fault that would overlap an earlier
+    /// one of its type. Faults are shortened, reduced or dropped if they do not fit into a load of `time_limit_ms`, or
+    /// would leave none of `count` nodes for another fault.
     #[must_use]
     pub fn fitted(mut events: Vec<ScheduledFault>, time_limit_ms: u64, count: usize) -> Self {
         events.sort_by_key(|fault| (fault.start_ms, fault.variant.kind()));

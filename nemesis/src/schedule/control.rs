@@ -8,7 +8,7 @@ pub type ActionName = &'static str;
 /// The variant of `action` that stands for any action of the system.
 pub const ANY_ACTION: &str = "any";
 
-/// The name of an action, for as long as the program runs. Variants are `Copy`, and a system has few actions.
+/// Interns the name of an action for the life of the program. Variants are `Copy`, and a system has few actions.
 #[must_use]
 pub fn action_name(name: &str) -> &'static str {
     static NAMES: Mutex<Vec<&'static str>> = Mutex::new(Vec::new());
@@ -35,13 +35,13 @@ pub enum HoldVariant {
     FromOne,
     /// Those to a node.
     ToOne,
-    /// Both.
+    /// Those from and to a node.
     One,
     /// Those from the leader.
     FromLeader,
     /// Those to the leader.
     ToLeader,
-    /// Both.
+    /// Those from and to the leader.
     Leader,
 }
 
@@ -95,7 +95,8 @@ impl HoldVariant {
 pub enum UpgradeVariant {
     /// The next node is upgraded.
     Forward,
-    /// The same until all are; then they are downgraded in turn. A named node changes to the version that it does not run.
+    /// Nodes are upgraded in turn, and then downgraded in turn. A named node changes to the version that it does not
+    /// run.
     RoundTrip,
 }
 

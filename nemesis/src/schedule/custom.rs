@@ -16,14 +16,15 @@ pub struct CustomFault {
     pub name: &'static str,
     /// What it does, in a line.
     pub summary: &'static str,
-    /// The sets of nodes that schedules draw from. With [`NodeSet::One`], a schedule file may also name nodes.
+    /// The sets of nodes that generated schedules can target. With [`NodeSet::One`], a schedule file may also name
+    /// nodes.
     pub targets: &'static [NodeSet],
     /// Whether its targets serve nothing while it is active. Schedules then leave a quorum to other faults, and a fault at the leader
     /// must cause a failover.
     pub stops_nodes: bool,
     /// Whether it skews clocks. Claims that rely on clocks are then not checked.
     pub skews_clocks: bool,
-    /// What it needs of the host.
+    /// The host features that it needs.
     pub needs: &'static [Facility],
     /// Creates one fault. The [`Aim`] selects its nodes when it starts.
     pub build: fn(Aim) -> Box<dyn Fault>,
@@ -33,7 +34,8 @@ pub struct CustomFault {
 static INSTALLED: OnceLock<Vec<&'static CustomFault>> = OnceLock::new();
 
 impl CustomFault {
-    /// Makes these faults known by their names, which must be unique. Returns `false` if that has been done before.
+    /// Registers these faults under their names, which must be unique. Returns `false` if faults were already
+    /// registered.
     #[must_use]
     pub fn install(faults: Vec<&'static Self>) -> bool {
         INSTALLED.set(faults).is_ok()
@@ -43,7 +45,7 @@ impl CustomFault {
         INSTALLED.get().map_or(&[], Vec::as_slice)
     }
 
-    /// The stream of a seed that it is drawn from: FNV-1a of its name, above the streams of the built-in faults.
+    /// Its random stream: the FNV-1a hash of its name, above the streams of the built-in faults.
     pub(super) fn stream(&self) -> u64 {
         let step = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3);
         self.name.bytes().fold(0xcbf2_9ce4_8422_2325, step) | 1 << 63

@@ -1,4 +1,4 @@
-//! Drawing a schedule from a seed.
+//! Generating a schedule from a seed.
 
 use std::collections::BTreeSet;
 
@@ -11,22 +11,22 @@ use super::rounds::{self, rounds};
 use super::{FaultKind, FaultVariant, Schedule, ScheduleError, ScheduledFault};
 use crate::rng;
 
-/// How long things take, in milliseconds.
+/// The timing of a generated schedule, in milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Intervals {
-    /// No fault before this.
+    /// The fault-free time at the start of the load.
     pub head_ms: u64,
-    /// No fault in the last so many.
+    /// The fault-free time at the end of the load.
     pub tail_ms: u64,
     /// The shortest and the longest fault.
     pub fault_ms: (u64, u64),
-    /// The shortest and the longest gap between two faults of a kind.
+    /// The shortest and the longest gap between two faults of one type.
     pub gap_ms: (u64, u64),
 }
 
 impl Intervals {
-    /// Faults of 0.3 to 3 s, half of them shorter than a second, with 0.7 to 1.5 s between them; quiet for a fifteenth of the
-    /// load before (0.5 to 1.5 s), and for a seventh of it after (1 to 4 s).
+    /// The default timing: faults of 0.3 to 3 s, half of them shorter than a second, with gaps of 0.7 to 1.5 s. The
+    /// first fifteenth of the load (0.5 to 1.5 s) and the last seventh (1 to 4 s) are free of faults.
     #[must_use]
     pub fn for_time_limit(time_limit_ms: u64) -> Self {
         Self {
@@ -62,37 +62,38 @@ impl Intervals {
         Ok(())
     }
 
-    /// When the last fault may start, of a run that lasts so long.
+    /// The latest start of a fault in a run of this length.
     pub(super) fn latest_ms(&self, time_limit_ms: u64) -> u64 {
         time_limit_ms - self.tail_ms - self.fault_ms.0
     }
 
-    /// When the first fault of a timeline starts: after the quiet head, and a random part of a gap.
+    /// The start of a timeline's first fault: after the head, plus a random part of a gap.
     pub(super) fn first_ms(&self, time_limit_ms: u64, rng: &mut ChaCha8Rng) -> u64 {
         let first_gap_ms = rng::between(0, self.gap_ms.1, rng);
         (self.head_ms + first_gap_ms).min(self.latest_ms(time_limit_ms))
     }
 
-    /// How long a fault lasts that may last until `longest_ms`, milliseconds. Short ones come more often: a connection outlives
-    /// them with all that was under way.
+    /// A random fault duration of at most `longest_ms`. Short ones are more likely, because connections and their
+    /// in-flight data survive them.
     pub(super) fn length(&self, longest_ms: u64, rng: &mut ChaCha8Rng) -> u64 {
         let (shortest_ms, most_ms) = self.fault_ms;
         let longest_ms = rng::between(shortest_ms, longest_ms.min(most_ms), rng);
         rng::between(shortest_ms, longest_ms, rng)
     }
 
-    /// How long it is quiet after a fault, milliseconds.
+    /// A random gap after a fault, in milliseconds.
     pub(super) fn gap(&self, rng: &mut ChaCha8Rng) -> u64 {
         rng::between(self.gap_ms.0, self.gap_ms.1, rng)
     }
 }
 
 impl Schedule {
-    /// Draws the faults of a run of `time_limit_ms` against a cluster of `count` nodes. The same arguments give
-    /// the same schedule in one version; the order and repetition of `kinds` do not matter.
+    /// Generates the faults for a run of `time_limit_ms` on `count` nodes. Within one version of this crate, the same
+    /// arguments give the same schedule. The order and repetition of `kinds` do not matter.
     ///
     /// # Errors
-    /// If the time limit is too short for one fault, an interval is wrong, or the cluster is too small for a kind.
+    /// If the time limit is too short for one fault, an interval is invalid, or the cluster is too small for a fault
+    /// type.
     pub fn generate(
         seed: u64,
         kinds: &[FaultKind],
@@ -103,7 +104,7 @@ impl Schedule {
         Self::apart(seed, kinds, time_limit_ms, intervals, count, &BTreeSet::new())
     }
 
-    /// The same, of these variants `only` where any are named of a kind.
+    /// Like `generate`, but a type that has variants in `only` uses only those.
     pub(super) fn apart(
         seed: u64,
         kinds: &[FaultKind],
@@ -118,7 +119,7 @@ impl Schedule {
         }
         intervals.validate(time_limit_ms)?;
         let (mut events, mut intervals) = (Vec::new(), *intervals);
-        // The rounds say themselves what strikes.
+        // The rounds choose their own variants.
         let take_rounds = !only.iter().any(|variant| rounds::KINDS.contains(&variant.kind()));
         if take_rounds && let Some(rounds) = rounds(seed, &kinds, time_limit_ms, &intervals, count) {
             events = rounds.faults;
@@ -126,7 +127,7 @@ impl Schedule {
             kinds.retain(|kind| !rounds::KINDS.contains(kind));
         }
         for kind in kinds {
-            // A stream for each kind: adding one of these to a run leaves the others' faults as they were.
+            // Each type has its own stream, so adding a type does not change the faults of the others.
             let rng = rng::from_seed_and_stream(seed, kind.stream());
             events.extend(timeline(
                 Bag::of(kind, count, only)?,
@@ -139,7 +140,7 @@ impl Schedule {
     }
 }
 
-/// The schedule of these faults, each of which leaves what others need.
+/// Builds a schedule from these faults, adjusting them so that each has a target.
 pub(super) fn finish(mut events: Vec<ScheduledFault>, count: usize) -> Schedule {
     events.sort_by_key(|fault| (fault.start_ms, fault.variant.kind()));
     // Triggers wait for an unknown time, so faults that are close in such a schedule need not overlap.
@@ -151,7 +152,7 @@ pub(super) fn finish(mut events: Vec<ScheduledFault>, count: usize) -> Schedule 
     let is_traitor = |event: &&mut ScheduledFault| event.variant.kind() == FaultKind::Traitor;
     let mut betrayals = events.iter_mut().filter(is_traitor);
     if let Some(seed) = betrayals.next().map(|first| first.seed) {
-        // Their seed says who lies, and that is the same nodes each time.
+        // The seed selects the Byzantine nodes, which must be the same each time.
         betrayals.for_each(|event| event.seed = seed);
     }
     let mut schedule = Schedule {
@@ -163,7 +164,7 @@ pub(super) fn finish(mut events: Vec<ScheduledFault>, count: usize) -> Schedule 
     schedule
 }
 
-/// The faults of one kind: a random part of a gap, then faults and gaps in turn.
+/// The faults of one type: a random part of a gap, then alternating faults and gaps.
 fn timeline(
     mut bag: Bag,
     time_limit_ms: u64,
@@ -181,7 +182,7 @@ fn timeline(
     faults
 }
 
-/// A fault that starts then, which is no later than the last may.
+/// Generates a fault that starts at `start_ms`, which must not be after the latest start.
 pub(super) fn draw_fault(
     bag: &mut Bag,
     start_ms: u64,
@@ -205,8 +206,8 @@ pub(super) fn draw_fault(
     }
 }
 
-/// A bag of variants, filled and shuffled again when it is empty, so that each is drawn once before any is drawn
-/// twice. Variants that aim at the leader are drawn first from the first bag, so that even a short run has one.
+/// A shuffled bag of variants that is refilled when empty, so that each is used once before any is repeated. In the
+/// first bag, variants that target the leader come first, so that even a short run has one.
 pub(super) struct Bag {
     variants: Vec<FaultVariant>,
     left: Vec<FaultVariant>,
@@ -214,7 +215,7 @@ pub(super) struct Bag {
 }
 
 impl Bag {
-    /// Of all variants of a kind that there are for so many nodes, or of those `only` that are named of it.
+    /// The bag of a type's variants that exist for `count` nodes, or of those in `only` if it has any of this type.
     pub(super) fn of(
         kind: FaultKind,
         count: usize,

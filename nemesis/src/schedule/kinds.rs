@@ -1,4 +1,4 @@
-//! The kinds of fault: names, needs, and which variants of them exist for how many nodes.
+//! The fault types, with their names, host requirements and variants.
 
 use std::fmt;
 use std::str::FromStr;
@@ -15,56 +15,56 @@ use crate::facility::Facility;
 use crate::grudge::{CutShape, PartitionShape};
 use crate::node::NodeSet;
 
-/// The kinds of fault.
+/// A fault type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum FaultKind {
     /// Nodes drop packets from other nodes.
     Partition,
-    /// Processes are killed by SIGKILL, and started again.
+    /// Processes are killed with SIGKILL, and restarted.
     Kill,
-    /// Processes are stopped by SIGSTOP, and continued.
+    /// Processes are paused with SIGSTOP, and resumed.
     Pause,
-    /// A share of the packets between nodes is lost.
+    /// A fraction of the packets between nodes is dropped.
     Loss,
-    /// Clocks run too fast or too slow, by less than protocols that trust clocks must bear.
+    /// Clocks run too fast or too slow, within the drift that lease-based protocols must tolerate.
     Drift,
     /// Clocks jump.
     Clock,
-    /// Nodes, or their clients, are cut off by other means than those of a partition.
+    /// Irregular, flapping or resetting partitions, and partitions between clients and nodes.
     Cut,
-    /// Packets between nodes come later.
+    /// Packets between nodes are delayed.
     Delay,
-    /// Packets between nodes overtake each other.
+    /// Packets between nodes are reordered.
     Reorder,
-    /// Packets between nodes come twice.
+    /// Packets between nodes are duplicated.
     Duplicate,
-    /// Packets between nodes come with a flipped bit.
+    /// Packets between nodes have a bit flipped.
     Corrupt,
-    /// Links between nodes carry little in a time.
+    /// The bandwidth between nodes is limited.
     Slow,
-    /// Processes are asked to end by SIGTERM, and started again.
+    /// Processes are terminated with SIGTERM, and restarted.
     Terminate,
-    /// Processes are killed again and again, soon after each start.
+    /// Processes are killed repeatedly, soon after each start.
     CrashLoop,
-    /// Processes get a fifth of the processor's time.
+    /// Processes get a fifth of the CPU time.
     SlowCpu,
-    /// Processes get no more memory.
+    /// Processes cannot allocate more memory.
     Memory,
-    /// Power fails: processes are killed, and what was not synced is lost.
+    /// A power failure: processes are killed, and unsynced data is lost.
     Power,
-    /// The same, and a part of what was not synced is kept.
+    /// A power failure in which part of the unsynced data survives.
     TornWrite,
-    /// Disks are full.
+    /// Disks reject writes that need more space.
     DiskFull,
-    /// Disks fail.
+    /// Disks fail with I/O errors.
     DiskError,
-    /// Disks take long to sync.
+    /// Disks are slow to sync.
     SlowDisk,
-    /// Processes are killed, and find a file corrupted.
+    /// Processes are killed, and restarted with a corrupted file.
     CorruptFile,
-    /// Members come and go.
+    /// Nodes join and leave the cluster.
     Membership,
-    /// Nodes tell each other node something else.
+    /// Byzantine nodes send conflicting messages to their peers.
     Traitor,
     /// Messages between nodes are held, and delivered later.
     Hold,
@@ -90,7 +90,7 @@ impl<'de> Deserialize<'de> for FaultKind {
     }
 }
 
-/// A name that is no kind of fault.
+/// The error for an unknown fault name.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("unknown fault `{0}`; known: {known}", known = known())]
 pub struct FaultKindError(String);
@@ -101,7 +101,7 @@ fn known() -> String {
 }
 
 impl FaultKind {
-    /// The built-in kinds.
+    /// The built-in fault types.
     pub const ALL: [Self; 27] = [
         Self::Partition,
         Self::Kill,
@@ -132,7 +132,7 @@ impl FaultKind {
         Self::Upgrade,
     ];
 
-    /// The built-in kinds, and those that have been [installed](CustomFault::install).
+    /// The built-in fault types, and those that have been [installed](CustomFault::install).
     #[must_use]
     pub fn all() -> Vec<Self> {
         let custom = CustomFault::installed().iter().copied().map(Self::Custom);
@@ -174,7 +174,8 @@ impl FaultKind {
         }
     }
 
-    /// Which stream of a schedule's seed its faults are drawn from. Never renumber: it is part of what seeds mean.
+    /// The random stream that generates its faults. Do not renumber these, because that changes the meaning of every
+    /// seed.
     pub(super) fn stream(self) -> u64 {
         match self {
             Self::Partition => 0,
@@ -253,7 +254,7 @@ impl FaultKind {
         }
     }
 
-    /// Whether it is between nodes rather than in them.
+    /// Whether it is a network fault.
     #[must_use]
     pub fn strikes_the_network(self) -> bool {
         matches!(
@@ -270,19 +271,19 @@ impl FaultKind {
         )
     }
 
-    /// Whether some of its variants cut nodes off from each other: see
+    /// Whether some of its variants partition nodes from each other: see
     /// [`ScheduledFault::grudge`](super::ScheduledFault::grudge).
     #[must_use]
     pub fn parts_nodes(self) -> bool {
         matches!(self, Self::Partition | Self::Cut)
     }
 
-    /// Whether it is one of the first kinds: their faults are never dropped or made smaller for a later kind's sake.
+    /// Whether it is one of the first six types, whose faults are never dropped or reduced in favor of a later type.
     pub(super) fn is_of_old(self) -> bool {
         self.stream() < 6
     }
 
-    /// Whether it needs a process that runs when it starts.
+    /// Whether it needs a running process when it starts.
     pub(super) fn needs_a_process(self) -> bool {
         !self.strikes_the_network()
             && !matches!(
@@ -291,25 +292,26 @@ impl FaultKind {
             )
     }
 
-    /// Whether a fault of this kind can begin while another one is active. Only a trigger can aim a second drift at other clocks.
+    /// Whether a fault of this type can begin while another of the same type is active. Only a trigger can aim a second
+    /// drift at other clocks.
     #[must_use]
     pub fn may_overlap(self, has_trigger: bool) -> bool {
         self == Self::Hold || self == Self::Drift && has_trigger
     }
 
-    /// Whether it bends the clocks of nodes.
+    /// Whether it skews the clocks of nodes.
     #[must_use]
     pub fn strikes_clocks(self) -> bool {
         matches!(self, Self::Drift | Self::Clock) || matches!(self, Self::Custom(fault) if fault.skews_clocks)
     }
 
-    /// How many nodes it needs that do not belong to the cluster at first.
+    /// The number of spare nodes that it needs, which are not initial members.
     #[must_use]
     pub fn spares(self) -> usize {
         usize::from(self == Self::Membership)
     }
 
-    /// What it needs of the host beyond a sandbox.
+    /// The host features that it needs in addition to a sandbox.
     #[must_use]
     pub fn needs(self) -> &'static [Facility] {
         match self {
@@ -421,13 +423,13 @@ impl FromStr for FaultKind {
     }
 }
 
-/// The sets of nodes for what stops a process, and leaves a majority.
+/// The node sets for faults that stop processes and must leave a majority.
 fn some(count: usize) -> impl Iterator<Item = NodeSet> {
     let sets = [NodeSet::One, NodeSet::Minority, NodeSet::Primaries];
     sets.into_iter().filter(move |set| set.exists(count))
 }
 
-/// The sets of nodes for what hardly happens to many at once, or would leave nobody to serve.
+/// The node sets for faults that rarely affect many nodes at once, or would leave none to serve.
 fn few(count: usize) -> impl Iterator<Item = NodeSet> {
     let sets = [NodeSet::One, NodeSet::Primaries];
     sets.into_iter().filter(move |set| set.exists(count))

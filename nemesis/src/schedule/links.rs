@@ -1,14 +1,14 @@
-//! Which links between nodes a fault of packets strikes.
+//! The variants of faults that impair links.
 
 use serde::{Deserialize, Serialize};
 
-/// Which links are struck.
+/// The links that a fault affects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum LinksVariant {
-    /// Those between any two nodes.
+    /// All links between nodes.
     AllLinks,
-    /// Those of whoever leads just then.
+    /// The links of the current leader.
     LeaderLinks,
 }
 
@@ -26,15 +26,15 @@ impl LinksVariant {
     }
 }
 
-/// By how much packets are delayed, and which. A delay is one way: a round trip takes twice as much longer.
+/// The size and scope of a delay. Delays are one-way, so a round trip grows by twice as much.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum DelayVariant {
-    /// All between any two nodes, by 40 to 60 ms.
+    /// All packets between nodes, by 40 to 60 ms.
     AllLinks,
-    /// All between any two nodes, by 5 ms or more: the delay has the Pareto distribution of shape 2, cut off at 500 ms.
+    /// All packets between nodes, by a Pareto distribution of shape 2 from 5 ms, capped at 500 ms.
     HeavyTail,
-    /// All from and to whoever leads just then, by 80 to 120 ms.
+    /// The packets from and to the current leader, by 80 to 120 ms.
     LeaderLinks,
 }
 

@@ -1,8 +1,7 @@
-//! Schedules in which kinds of fault share the time: so many in force at once at most, some kinds more often than others, or
-//! only some variants of a kind.
+//! Schedules with a limit on overlapping faults, weights for the fault types, or only some variants of a type.
 //!
-//! Where nobody says how they share it, each kind has a timeline of its own, and all may be in force at once. Else there are as many
-//! timelines as faults may overlap; on each, faults of all kinds take turns, each drawn by the weights.
+//! By default, each type has its own timeline, and all can be active at once. With weights or a limit, there is one
+//! timeline for each fault that may overlap, and the type of each fault is chosen by weight.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,28 +11,28 @@ use super::generate::{Bag, draw_fault, finish};
 use super::{FaultKind, FaultVariant, Intervals, Schedule, ScheduleError};
 use crate::rng;
 
-/// The first of the streams of the timelines, beyond those of kinds.
+/// The first random stream of the timelines, above those of the fault types.
 const STREAM: u64 = 1 << 16;
 
-/// How kinds of fault share the time.
+/// How the fault types of a generated schedule are mixed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Mixture {
-    /// How many faults may be in force at once; `None` for as many as there are kinds.
+    /// The maximum number of simultaneous faults. `None` allows one of each type.
     pub overlap: Option<usize>,
-    /// How often a kind is drawn, relative to others; 1 where nothing is said.
+    /// The relative frequency of each type. The default is 1.
     pub weights: BTreeMap<FaultKind, u32>,
-    /// The variants that are drawn, of those kinds that any are named of; all of the others.
+    /// The variants to use. A type with none in this set uses all of its variants.
     pub variants: BTreeSet<FaultVariant>,
 }
 
 impl Mixture {
-    /// Whether it says nothing.
+    /// Whether it is the default mixture.
     #[must_use]
     pub fn is_none(&self) -> bool {
         *self == Self::default()
     }
 
-    /// Whether each kind has a timeline of its own.
+    /// Whether each type has its own timeline.
     fn keeps_kinds_apart(&self) -> bool {
         self.overlap.is_none() && self.weights.is_empty()
     }
@@ -57,25 +56,24 @@ impl Mixture {
         self.weights.get(&kind).map_or(1, |weight| u64::from(*weight))
     }
 
-    /// One of these kinds, of which there is at least one.
+    /// Picks one of `kinds`, which must not be empty, by weight.
     fn draw(&self, kinds: &[FaultKind], rng: &mut ChaCha8Rng) -> FaultKind {
         rng::pick(kinds, |kind| self.weight(kind), rng)
             .expect("there is a kind, and every kind weighs something")
     }
 }
 
-/// A timeline: when its next fault starts, and what decides about it.
+/// A timeline: the start of its next fault, and its random stream.
 struct Lane {
     next_ms: u64,
     rng: ChaCha8Rng,
 }
 
 impl Schedule {
-    /// Draws the faults of a run as [`Schedule::generate`] does, but mixed. The same arguments give the same schedule, for
-    /// ever.
+    /// Like [`Schedule::generate`], with a mixture.
     ///
     /// # Errors
-    /// As [`Schedule::generate`]; if no fault may be in force, a weight is 0, or one is of a kind that is not asked for.
+    /// As [`Schedule::generate`], or if the overlap or a weight is 0, or a weight is for a type that is not in `kinds`.
     pub fn generate_mixed(
         seed: u64,
         kinds: &[FaultKind],
@@ -114,7 +112,7 @@ impl Schedule {
             let is_free = |kind: &&FaultKind| free_ms[*kind] <= lane.next_ms;
             let free: Vec<FaultKind> = kinds.iter().filter(is_free).copied().collect();
             if free.is_empty() {
-                // All are in force, or were just now: the lane waits for the first that may strike again.
+                // Every type is active or has just been healed, so the lane waits for the first that is available.
                 lane.next_ms = free_ms.values().copied().min().unwrap_or(u64::MAX);
                 continue;
             }

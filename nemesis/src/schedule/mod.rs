@@ -1,10 +1,9 @@
-//! Schedules: which fault strikes when. Pure data, drawn from a seed.
+//! Fault schedules: which fault is injected when. A schedule is plain data, and can be generated from a seed.
 //!
-//! A schedule opens with a quiet head and closes with a quiet tail, so that ops before and after all faults exist.
-//! Between them partitions, kills and pauses take their rounds together (`rounds.rs`), so that they do not hide each other.
-//! Each other kind of fault has a timeline of its own, on which faults and gaps alternate: two faults of
-//! one kind never overlap, faults of different kinds may, as many as a [`Mixture`] allows. Every fault stops before the
-//! tail begins.
+//! A generated schedule has a fault-free head and tail, so that there are operations before and after all faults. In
+//! between, partitions, kills and pauses are sequenced in rounds (`rounds.rs`), so that they do not mask each other.
+//! Every other type has its own timeline of alternating faults and gaps. Two faults of one type never overlap, and
+//! faults of different types can, as far as a [`Mixture`] allows.
 
 mod bursts;
 mod control;
@@ -48,17 +47,17 @@ use crate::rng;
 /// One fault of a schedule. Times are milliseconds since the start of the load.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ScheduledFault {
-    /// Its number, from 0, in the order of the starts.
+    /// Its number, from 0, in order of start time.
     pub id: u32,
-    /// What strikes.
+    /// Its type and variant.
     #[serde(flatten)]
     pub variant: FaultVariant,
     /// When it starts.
     pub start_ms: u64,
     /// When it stops.
     pub stop_ms: u64,
-    /// The moment that it waits for from its start on, if any. Where that does not come before half of its time is over,
-    /// it strikes all the same.
+    /// The moment that it waits for after `start_ms`, if any. If that does not come within half of its duration, it is
+    /// injected anyway.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub when: Option<Moment>,
     /// The event at which it is injected. The schedule is paused from `start_ms` until then.
@@ -67,19 +66,18 @@ pub struct ScheduledFault {
     /// The event at which it is healed. The schedule is paused from `stop_ms` until then.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until: Option<Box<Trigger>>,
-    /// Whether no other fault strikes the nodes that it cuts off, for as long as it does: what they say then is what a client
-    /// that is cut off with them hears.
+    /// Whether other faults avoid the nodes that it isolates, so that clients can observe what those nodes respond.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub alone: bool,
-    /// Whom it strikes, where a schedule names them. Else its variant and its seed choose at the moment of the strike.
+    /// Its targets. If this is empty, the variant and the seed choose them at injection.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub nodes: Vec<Node>,
-    /// Decides what is left to chance at the moment of the strike: which nodes.
+    /// The seed for its random choices at injection, such as its targets.
     pub seed: u64,
 }
 
 impl ScheduledFault {
-    /// A fault that chooses its nodes by its variant, and waits for nothing.
+    /// A fault that chooses its nodes by its variant, and has no moment or trigger.
     #[must_use]
     pub fn new(variant: FaultVariant, start_ms: u64, stop_ms: u64, seed: u64) -> Self {
         Self {
@@ -101,7 +99,7 @@ impl ScheduledFault {
         self.at.iter().chain(&self.until).map(AsRef::as_ref)
     }
 
-    /// How long it is to be in force; 0 where it stops before it starts.
+    /// Its scheduled duration, or 0 if it stops before it starts.
     #[must_use]
     pub fn duration(&self) -> Duration {
         Duration::from_millis(self.stop_ms.saturating_sub(self.start_ms))
@@ -120,7 +118,7 @@ impl ScheduledFault {
         self.removes_leader() && matches!(self.variant.kind(), FaultKind::Partition | FaultKind::Pause)
     }
 
-    /// When it starts at the latest: where it waits for a moment, when half of its time is over.
+    /// Its latest start. If it waits for a moment, that is after half of its duration.
     fn latest_start_ms(&self) -> u64 {
         match self.when {
             None => self.start_ms,
@@ -128,10 +126,10 @@ impl ScheduledFault {
         }
     }
 
-    /// Who dropped packets from whom all the while, for a partition or a cut of `nodes` that struck `struck`; empty for
-    /// other kinds, and for cuts that part no nodes, or not all the while. What is left to chance follows from
-    /// the seed, except who led, and who was isolated because the draw would have parted no two members of the moment: these
-    /// are the ones struck.
+    /// The links that a partition or cut of `nodes` blocked throughout, given the nodes that it affected (`struck`).
+    /// The result is empty for other types, and for cuts that block no link between nodes permanently. The seed
+    /// determines the random choices. `struck` supplies the rest: who the leader was, and which member was isolated if
+    /// the generated partition would have separated no two members.
     #[must_use]
     pub fn grudge(&self, nodes: &[Node], struck: &[Node]) -> Grudge {
         let drawn = self.drawn_grudge(nodes, struck);
@@ -142,7 +140,7 @@ impl ScheduledFault {
         }
     }
 
-    /// Who is to drop packets from whom, by variant, names and seed, and by who leads.
+    /// The links to block, given the variant, the named nodes, the seed and the leaders.
     pub(crate) fn drawn_grudge(&self, nodes: &[Node], primaries: &[Node]) -> Grudge {
         match self.variant {
             FaultVariant::Partition(shape) if self.nodes.is_empty() => {
@@ -156,7 +154,7 @@ impl ScheduledFault {
 }
 
 impl ScheduledFault {
-    /// Checks it alone, for a cluster of so many `members`, and spares beside them.
+    /// Validates one fault, for a cluster of `members` nodes and `spares` spare nodes.
     fn validate(&self, members: usize, spares: usize) -> Result<(), ScheduleError> {
         let Self {
             id,
@@ -202,12 +200,12 @@ impl ScheduledFault {
     }
 }
 
-/// The faults of a run, by start.
+/// The faults of a run, in order of start time.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Schedule {
     /// The faults.
     pub events: Vec<ScheduledFault>,
-    /// Whether all of them come later if the first is due before clients have been served.
+    /// Whether the whole schedule is postponed if its first fault is due before clients have been served.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub waits_for_load: bool,
     /// How long a fault that [removes the leader](ScheduledFault::removes_leader) may be held for the run's first failover, in
@@ -219,54 +217,54 @@ pub struct Schedule {
     pub repeat: Option<NonZeroU32>,
 }
 
-/// Why there is no such schedule.
+/// Why a schedule is invalid or cannot be generated.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ScheduleError {
-    /// The load ends too early for a fault with quiet before and after it.
+    /// The load is too short for one fault with a fault-free head and tail.
     #[error(
         "a time limit of {time_limit_ms} ms is too short for one fault: at least {needed_ms} ms are needed \
          ({head_ms} quiet, {fault_ms} of fault, {tail_ms} quiet)"
     )]
     TooShort {
-        /// What was asked for.
+        /// The requested time limit.
         time_limit_ms: u64,
-        /// What would do.
+        /// The minimum time limit.
         needed_ms: u64,
-        /// The quiet head.
+        /// The fault-free head.
         head_ms: u64,
         /// The shortest fault.
         fault_ms: u64,
-        /// The quiet tail.
+        /// The fault-free tail.
         tail_ms: u64,
     },
-    /// An interval is empty or of no length.
+    /// An interval is empty, or allows faults without duration.
     #[error("the interval of {what} is invalid: {low} to {high} ms")]
     Interval {
-        /// Which one.
+        /// The name of the interval.
         what: &'static str,
-        /// Its least value.
+        /// Its lower bound.
         low: u64,
-        /// Its greatest value.
+        /// Its upper bound.
         high: u64,
     },
-    /// So many faults may be in force at once: none.
+    /// The overlap is 0, which allows no faults.
     #[error("an overlap of 0 allows no fault at all; at least 1 is needed")]
     NoOverlap,
-    /// A kind that would never be drawn.
+    /// A fault type has the weight 0.
     #[error("the weight of {0} is 0; omit the fault type instead")]
     NoWeight(FaultKind),
-    /// A weight of a kind that is not asked for.
+    /// A weight is given for a fault type that was not requested.
     #[error("a weight is given for {0}, which is not among the requested faults")]
     WeightOfNoFault(FaultKind),
-    /// No variant of the kind exists for so few nodes.
+    /// The cluster is too small for every variant of a fault type.
     #[error("{kind} is impossible in a cluster of {nodes} nodes")]
     TooFewNodes {
-        /// The kind.
+        /// The fault type.
         kind: FaultKind,
         /// The size of the cluster.
         nodes: usize,
     },
-    /// A variant that was asked for does not exist for so few nodes.
+    /// The cluster is too small for a requested variant.
     #[error("{variant} is impossible in a cluster of {nodes} nodes; use more nodes, or omit it")]
     NoVariant {
         /// The variant.
@@ -284,65 +282,65 @@ pub enum ScheduleError {
         /// Its stop.
         stop_ms: u64,
     },
-    /// Two faults of one kind overlap.
+    /// Two faults of one type overlap.
     #[error("faults {first} and {second} overlap, and both are of type {kind}")]
     Overlap {
-        /// The kind.
+        /// The fault type.
         kind: FaultKind,
         /// The one that starts first.
         first: u32,
         /// The one that starts before it has stopped.
         second: u32,
     },
-    /// Two faults have one number.
+    /// Two faults have the same number.
     #[error("there are two faults with the number {0}")]
     DuplicateId(u32),
-    /// A fault strikes a node that is not there.
+    /// A fault names a node that does not exist.
     #[error("fault {id} names {node}, but the nodes are n1 to n{nodes}")]
     UnknownNode {
         /// The fault.
         id: u32,
-        /// Whom it names.
+        /// The node.
         node: Node,
-        /// How many nodes there are.
+        /// The number of nodes.
         nodes: usize,
     },
-    /// A fault names nodes, but whom it strikes follows from its variant.
+    /// A fault names nodes, but its variant determines its targets.
     #[error("fault {id} ({variant}) names nodes, but its targets are determined by its variant and seed")]
     TakesNoNames {
         /// The fault.
         id: u32,
-        /// What it is.
+        /// Its variant.
         variant: FaultVariant,
     },
-    /// All members are to leave.
+    /// A membership change would remove every member.
     #[error("fault {id} ({variant}) names every member of the cluster, so that none would be left")]
     NobodyStays {
         /// The fault.
         id: u32,
-        /// What it is.
+        /// Its variant.
         variant: FaultVariant,
     },
-    /// A fault is to leave those alone whom it cuts off, and cuts off nobody.
+    /// A fault sets `alone`, but isolates no node.
     #[error("fault {id} ({variant}) does not partition off any node that could be isolated; omit `alone`")]
     CutsNobodyOff {
         /// The fault.
         id: u32,
-        /// What it is.
+        /// Its variant.
         variant: FaultVariant,
     },
-    /// A fault strikes named nodes, and names none.
+    /// A fault of a `named` variant names no nodes.
     #[error("fault {id} ({variant}) names no nodes")]
     NamesNobody {
         /// The fault.
         id: u32,
-        /// What it is.
+        /// Its variant.
         variant: FaultVariant,
     },
 }
 
 impl Schedule {
-    /// Puts the faults in the order of their starts, and numbers them.
+    /// Sorts the faults by start time, and numbers them.
     fn number(&mut self) {
         self.events
             .sort_by_key(|fault| (fault.start_ms, fault.variant.kind()));
@@ -351,7 +349,7 @@ impl Schedule {
         }
     }
 
-    /// The kinds of its faults, each once, in order.
+    /// The distinct types of its faults, in order.
     #[must_use]
     pub fn kinds(&self) -> Vec<FaultKind> {
         let kinds: BTreeSet<FaultKind> = self.events.iter().map(|fault| fault.variant.kind()).collect();
@@ -363,7 +361,7 @@ impl Schedule {
         self.events.iter().flat_map(ScheduledFault::triggers)
     }
 
-    /// What its triggers need of the host, each once, with an event that needs it.
+    /// The host features that its triggers need, each with one event that needs it.
     #[must_use]
     pub fn trigger_needs(&self) -> Vec<(EventKind, Facility)> {
         let first = |is: fn(EventKind) -> bool, facility| {
@@ -376,25 +374,25 @@ impl Schedule {
         needs.into_iter().flatten().collect()
     }
 
-    /// Whether its faults or triggers need this of the host.
+    /// Whether its faults or triggers need this host feature.
     #[must_use]
     pub fn needs(&self, facility: Facility) -> bool {
         self.kinds().iter().any(|kind| kind.needs().contains(&facility))
             || self.trigger_needs().iter().any(|(_, needed)| *needed == facility)
     }
 
-    /// How many nodes its faults need that do not belong to the cluster at first.
+    /// The number of spare nodes that its faults need.
     #[must_use]
     pub fn spares(&self) -> usize {
         self.kinds().into_iter().map(FaultKind::spares).max().unwrap_or(0)
     }
 
-    /// Checks a schedule that may have been written by hand, for a cluster of `count` nodes. It may name its
-    /// [`Schedule::spares`], which come after these.
+    /// Validates a schedule, such as a handwritten one, for a cluster of `count` nodes. It may also name its
+    /// [`Schedule::spares`], which are numbered after those.
     ///
     /// # Errors
-    /// If a fault stops before it starts, two of a kind overlap, two share a number, a variant does not exist
-    /// for so few nodes, or a fault names nodes that it cannot strike.
+    /// If a fault stops before it starts, two of one type overlap, two share a number, the cluster is too small for a
+    /// variant, or a fault names nodes that it cannot target.
     pub fn validate(&self, count: usize) -> Result<(), ScheduleError> {
         let mut last_of_kind: BTreeMap<FaultKind, &ScheduledFault> = BTreeMap::new();
         let mut by_start: Vec<&ScheduledFault> = self.events.iter().collect();

@@ -1,4 +1,4 @@
-//! Moments of a cluster's life at which a fault hurts more than at others.
+//! Cluster states in which a fault is especially likely to expose a bug.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -11,25 +11,25 @@ use super::room::{Neighbors, leave_someone_alive};
 use super::{FaultKind, Schedule};
 use crate::rng;
 
-/// Which stream of a schedule's seed moments are drawn from: none that a kind of fault has.
+/// The random stream for moments, distinct from those of the fault types.
 const STREAM: u64 = 1 << 32;
 
-/// How long it takes at least until a new leader is elected, in milliseconds.
+/// The minimum duration of an election, in milliseconds.
 const ELECTION_MS: u64 = 200;
 
-/// A moment that a fault may wait for. Most bugs of consensus need a fault within the few milliseconds of one.
+/// A cluster state that a fault can wait for. Most consensus bugs need a fault within a few milliseconds of one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Moment {
-    /// Another node has just come to lead, or the same in a later term.
+    /// A new leader has just been elected, or the same one in a later term.
     AfterElection,
-    /// A leader has logged what it does not know to be committed.
+    /// A leader has log entries that it does not know to be committed.
     BeforeCommit,
-    /// A node is being brought a snapshot.
+    /// A node is receiving a snapshot.
     DuringSnapshot,
-    /// A node is being brought what it lacks, in whatever way.
+    /// A node is catching up, by any method.
     DuringSynchronization,
-    /// A node has just been brought what it lacked.
+    /// A node has just caught up.
     AfterSynchronization,
 }
 
@@ -55,7 +55,7 @@ impl Moment {
         }
     }
 
-    /// What did not happen where it did not come.
+    /// A clause that reports that the moment did not occur.
     pub(crate) fn missed(self) -> &'static str {
         match self {
             Self::AfterElection => "no leader was elected",
@@ -73,17 +73,17 @@ impl fmt::Display for Moment {
     }
 }
 
-/// Tells when moments come. It is for somebody else to know the cluster: this crate knows no protocol.
+/// Reports when moments occur. The caller implements it, because this crate knows no protocol.
 pub trait Moments: Sync {
-    /// What was seen, in a few words (`n3 had just come to lead in term 7`), if `moment` has come since then and is not
-    /// over as far as anybody knows.
+    /// A short description, such as `n3 had just come to lead in term 7`, if `moment` began after `since` and is not
+    /// known to be over.
     fn seen(&self, moment: Moment, since: Instant) -> Option<String>;
 
-    /// Whether somebody waits for a moment: as long as somebody does, the nodes should be looked at often.
+    /// Sets whether a fault is waiting for a moment. While one is, the nodes should be polled frequently.
     fn look_closely(&self, closely: bool);
 }
 
-/// Knows nothing: no moment ever comes.
+/// An implementation that never reports a moment.
 #[derive(Clone, Copy, Debug)]
 pub struct NoMoments;
 
@@ -96,15 +96,15 @@ impl Moments for NoMoments {
 }
 
 impl Schedule {
-    /// Lets each fault wait for a moment that is likely to come while it does:
+    /// Makes each fault wait for a moment that is likely to occur:
     ///
-    /// - every other fault that has one of its kind before it follows that at once, and waits for a node to be brought
-    ///   what it missed meanwhile, or a snapshot, or to have caught up;
-    /// - where a fault of another kind starts just before or while it waits, it waits for an election;
-    /// - else for a leader with something uncommitted.
+    /// - Half of the faults that follow one of their own type start right after it, and wait for a node to be catching
+    ///   up, receiving a snapshot, or to have caught up.
+    /// - A fault waits for an election if one of another type starts just before or during its wait.
+    /// - Any other fault waits for a leader with uncommitted entries.
     ///
-    /// For how long faults last stays as it was. As they come at other times, some may have to take fewer nodes, as in
-    /// [`Schedule::generate`]. Draws from a stream of the seed of its own. `count` is the number of nodes.
+    /// Durations are unchanged. Because start times change, some faults may have to target fewer nodes, as in
+    /// [`Schedule::generate`]. This uses a separate stream of `seed`. `count` is the number of nodes.
     pub fn target(&mut self, seed: u64, count: usize) {
         let mut rng = rng::from_seed_and_stream(seed, STREAM);
         let mut free_from_ms: BTreeMap<FaultKind, u64> = BTreeMap::new();

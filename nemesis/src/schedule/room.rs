@@ -1,12 +1,12 @@
-//! Room for each other: faults that were drawn by themselves give way where another would have nobody left to strike.
+//! Adjusting independently generated faults, so that none is left without a target.
 
 use std::collections::BTreeSet;
 
 use super::{ClockVariant, DriftVariant, FaultKind, FaultVariant, ScheduledFault};
 use crate::node::NodeSet;
 
-/// A pause that starts while every node is dead strikes nobody, and could never be proven. Where a kill would
-/// leave none alive for it, the kill takes fewer; in a cluster of one node the pause is dropped.
+/// A pause that starts while every node is down has no target, and cannot be confirmed. Such a kill is reduced to fewer
+/// nodes. In a cluster of one node, the pause is dropped instead.
 pub(super) fn leave_someone_to_pause(events: &mut Vec<ScheduledFault>, count: usize) {
     let pauses: BTreeSet<u64> = events
         .iter()
@@ -33,16 +33,16 @@ pub(super) fn leave_someone_to_pause(events: &mut Vec<ScheduledFault>, count: us
     events.retain(|fault| fault.variant.kind() != FaultKind::Pause || !dropped.contains(&fault.start_ms));
 }
 
-/// How much later than scheduled a fault may come, in milliseconds: one that is observed meanwhile takes that long.
+/// How late a fault can start, in milliseconds. Collecting the evidence of another fault can take that long.
 const LATE_MS: u64 = 250;
 
-/// A clock can be bent, and be seen to be, only in a process that runs; and only such a process can be slowed down or
-/// asked to end. Where other faults would leave none when such a fault starts, whenever it may while it waits for a moment, the greatest of them takes fewer nodes,
-/// or, in a cluster too small for that, is dropped; those of later kinds before those of the first ones.
+/// Faults such as clock skew, throttling and termination need a running process. If other faults would leave none at
+/// any possible start of such a fault, the largest of them is reduced to fewer nodes, or dropped if the cluster is too
+/// small. Later fault types yield before the first six.
 pub(super) fn leave_someone_alive(events: &mut Vec<ScheduledFault>, count: usize) {
     let stops_anew =
         |fault: &ScheduledFault| fault.variant.stops().is_some() && !fault.variant.kind().is_of_old();
-    // Kills and pauses by themselves are seen to above, where they do not wait.
+    // The function above handles kills and pauses that do not wait for a moment.
     let all = events
         .iter()
         .any(|fault| stops_anew(fault) || fault.when.is_some());
@@ -89,7 +89,7 @@ pub(super) fn leave_someone_alive(events: &mut Vec<ScheduledFault>, count: usize
     events.retain(|_| is_dropped.next() == Some(false));
 }
 
-/// A clock is bent by one fault at a time. Where two would bend that of the leader, one takes another node's.
+/// Only one fault can skew a clock at a time. If two would target the leader's, one targets another node instead.
 pub(super) fn leave_the_leaders_clock(events: &mut [ScheduledFault]) {
     let back = FaultVariant::Clock(ClockVariant::LeaderBack);
     let neighbors = Neighbors::of(events);

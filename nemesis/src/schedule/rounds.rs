@@ -1,15 +1,15 @@
-//! Partitions, kills and pauses take turns, so that they do not hide each other.
+//! Sequencing partitions, kills and pauses, so that they do not mask each other.
 //!
-//! Each on a timeline of its own, all begin with whoever leads: the leader that was just isolated is killed at once, and
-//! nobody hears what it would have said. So they share one timeline:
+//! On separate timelines, all three would start with the leader. The isolated leader would be killed immediately, and
+//! no client would observe its responses. They therefore share one timeline:
 //!
-//! 1. **The leader alone.** A run opens with the leader isolated, and nothing else in force, until the others have elected
-//!    another and clients of both have had their say. When it has caught up again, its successor is struck: then it may lead
-//!    with what it was brought.
-//! 2. **Rounds.** From then on each partition heals into trouble: shortly before its end the processes on the other side are
-//!    struck, everybody or whoever leads, and come back after it. So an election is held, or the cluster starts again, while
-//!    some lack what the others had committed. Whom the partition had cut off is left alone.
-//! 3. **Quiet** between two rounds, in which clients write what the next may lose.
+//! 1. **Opening.** The leader is isolated, with no other fault active, until the others have elected a new one and
+//!    clients have used both. Once it has caught up, its successor is killed or paused, so that it may lead with the
+//!    data that it received.
+//! 2. **Rounds.** Shortly before each partition heals, the processes on the other side (all, or the leader) are killed
+//!    or paused, and they return after it. An election or a full restart then happens while some nodes lack committed
+//!    entries. The isolated nodes are left running.
+//! 3. **Gaps** between rounds, in which clients write data that the next round may lose.
 
 use std::collections::BTreeSet;
 
@@ -21,36 +21,36 @@ use crate::grudge::PartitionShape;
 use crate::node::NodeSet;
 use crate::rng;
 
-/// Which stream of a schedule's seed decides: none that a kind of fault or a timeline has.
+/// The random stream for rounds, distinct from those of fault types and timelines.
 const STREAM: u64 = 1 << 24;
 
-/// How long the leader is alone at first, in milliseconds: longer than any election, and as long as the bundled systems let a
-/// leader believe in itself that hears from nobody.
+/// The duration of the opening partition, in milliseconds. It exceeds any election, and covers the time for which an
+/// isolated leader of a bundled system keeps its role.
 const OPENING_MS: (u64, u64) = (1_700, 2_300);
 /// How long the partitions of the first rounds last, in milliseconds. Longer ones come later.
 const PARTED_MS: (u64, u64) = (700, 1_500);
-/// How long before the end of a partition processes are struck, in milliseconds.
+/// How long before the end of a partition processes are killed or paused, in milliseconds.
 const LEAD_MS: (u64, u64) = (100, 250);
-/// For how long everybody is struck, in milliseconds: some are back before who was cut off has given up to lead.
+/// The duration of a fault at all nodes, in milliseconds. Some end before the isolated leader has stepped down.
 const EVERYBODY_MS: (u64, u64) = (300, 1_100);
-/// For how long whoever leads is struck, in milliseconds: longer than an election.
+/// The duration of a fault at the leader, in milliseconds. It exceeds an election.
 const LEADER_MS: (u64, u64) = (900, 1_600);
 
-/// How many rounds go by a fixed order, of what shows most in the least time. Those of a longer run are drawn.
+/// The number of rounds with a fixed order, which puts the most effective first. Later rounds are random.
 const ORDERED: usize = 4;
 
-/// The kinds that take turns.
+/// The fault types that are sequenced.
 pub(super) const KINDS: [FaultKind; 3] = [FaultKind::Partition, FaultKind::Pause, FaultKind::Kill];
 
-/// Faults of a run that take turns.
+/// The sequenced faults of a run.
 pub(super) struct Rounds {
     pub(super) faults: Vec<ScheduledFault>,
-    /// Until when nothing else may be in force, in milliseconds.
+    /// The time before which no other fault may be active, in milliseconds.
     pub(super) alone_until_ms: u64,
 }
 
-/// Draws those faults of a run that take turns. `None` where there is no partition among them that leaves others together, or
-/// too little time for each kind to have its turn.
+/// Generates the sequenced faults. Returns `None` if no partition can leave a majority connected, or the time is too
+/// short for each type to occur.
 pub(super) fn rounds(
     seed: u64,
     kinds: &BTreeSet<FaultKind>,
@@ -80,7 +80,7 @@ pub(super) fn rounds(
     };
     let alone_until_ms = table.open(processes.first().copied())?;
     for number in 0.. {
-        // The kind that has just had its turn comes last.
+        // The type that was used in the opening comes last.
         let kind = (number + 1) % processes.len().max(1);
         if !table.round(number, processes.get(kind).copied()) {
             break;
@@ -96,19 +96,20 @@ pub(super) fn rounds(
 
 struct Table<'a> {
     intervals: &'a Intervals,
-    /// When all must be over.
+    /// The time by which all faults must end.
     end_ms: u64,
     /// When the next fault may start.
     now_ms: u64,
     shapes: Vec<PartitionShape>,
-    /// The shapes that are still to come before any comes again, the next at the end.
+    /// The shapes to use before any is repeated, with the next one last.
     left: Vec<PartitionShape>,
     rng: ChaCha8Rng,
     faults: Vec<ScheduledFault>,
 }
 
 impl Table<'_> {
-    /// Isolates the leader, and then strikes its successor. Returns when the former is over; `None` if there is no time.
+    /// Isolates the leader, and then targets its successor. Returns the end of the partition, or `None` if the time is
+    /// too short.
     fn open(&mut self, kind: Option<FaultKind>) -> Option<u64> {
         let healed_ms = self.now_ms + self.length(OPENING_MS);
         let struck_ms = kind.map_or(0, |_| self.length(LEADER_MS));
@@ -129,7 +130,7 @@ impl Table<'_> {
         Some(healed_ms)
     }
 
-    /// A partition that heals while processes of this kind of fault are struck. Returns whether there was time for it.
+    /// Adds a partition that heals during a fault of type `kind`. Returns whether there was time for it.
     fn round(&mut self, number: usize, kind: Option<FaultKind>) -> bool {
         let is_ordered = number < ORDERED && kind.is_some();
         let parted_ms = match is_ordered {
@@ -163,7 +164,7 @@ impl Table<'_> {
         true
     }
 
-    /// The shapes in turn: at first those that leave somebody alone, then all in random order, again and again.
+    /// The next shape. Those that separate nodes completely come first, and then all repeat in random order.
     fn shape(&mut self) -> PartitionShape {
         if self.left.is_empty() {
             self.left.clone_from(&self.shapes);
@@ -181,7 +182,7 @@ impl Table<'_> {
         self.left.pop().expect("there are shapes for three nodes")
     }
 
-    /// A length of this range, as far as faults may last so long.
+    /// A random duration in this range, clamped to the allowed fault durations.
     fn length(&mut self, (least_ms, most_ms): (u64, u64)) -> u64 {
         let (shortest_ms, longest_ms) = self.intervals.fault_ms;
         let within = |ms: u64| ms.clamp(shortest_ms, longest_ms);

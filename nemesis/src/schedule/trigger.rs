@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::node::Node;
 
-/// How long the schedule waits for an event by default, and at most.
+/// The default and the maximum wait for an event.
 const WITHIN_MS_DEFAULT: u64 = 10_000;
 const WITHIN_MS_MAX: u64 = 3_600_000;
 /// Half of the time for which a file operation can be held; the fault needs the rest.
@@ -148,14 +148,14 @@ impl TryFrom<String> for EventKind {
     }
 }
 
-/// A set of nodes in a trigger. Roles count as they are when the trigger is armed.
+/// A set of nodes in a trigger. Roles are evaluated when the trigger is armed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Selector {
     /// Every node.
     Any,
     /// The leader of the latest term.
     Leader,
-    /// All nodes but that leader.
+    /// All members except that leader.
     Follower,
     /// The nodes of the fault that was injected last.
     Previous,
@@ -230,10 +230,10 @@ pub struct Trigger {
     /// The [`Selector`] of the other end of a message.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub peer: Option<String>,
-    /// The least size of a message's first packet.
+    /// The minimum size of a message's first packet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub min_bytes: Option<u64>,
-    /// Its greatest size.
+    /// Its maximum size.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_bytes: Option<u64>,
     /// For how long the sender must have sent the receiver nothing before a message.
@@ -275,7 +275,7 @@ impl Trigger {
         }
     }
 
-    /// How long the schedule waits for it at most.
+    /// The longest time for which the schedule waits for it.
     #[must_use]
     pub fn wait_ms(&self) -> u64 {
         self.within_ms.unwrap_or(WITHIN_MS_DEFAULT)
@@ -292,7 +292,7 @@ impl Trigger {
     /// Checks it for a cluster of `count` nodes whose names begin at `first`.
     ///
     /// # Errors
-    /// What is wrong, and how to correct it.
+    /// A message with the problem and its fix.
     pub fn check(&self, count: usize, first: u16) -> Result<(), String> {
         let event = self.event;
         let require =

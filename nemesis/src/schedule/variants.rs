@@ -1,4 +1,4 @@
-//! Kinds of fault with what they strike.
+//! Fault variants: a fault type together with its targets or shape.
 
 use std::fmt;
 
@@ -10,7 +10,7 @@ use super::{CustomFault, FaultKind};
 use crate::grudge::{CutShape, PartitionShape};
 use crate::node::NodeSet;
 
-/// A kind of fault with what it strikes.
+/// A fault type together with its targets or shape.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "Named", into = "Named")]
 pub enum FaultVariant {
@@ -20,47 +20,47 @@ pub enum FaultVariant {
     Kill(NodeSet),
     /// Pause these nodes.
     Pause(NodeSet),
-    /// Lose packets.
+    /// Drop a fraction of the packets.
     Loss(LossVariant),
-    /// Let clocks run at a wrong rate.
+    /// Make clocks run at a wrong rate.
     Drift(DriftVariant),
-    /// Let clocks jump.
+    /// Make clocks jump.
     Clock(ClockVariant),
-    /// Cut off nodes or clients in this shape.
+    /// Separate nodes or clients in this shape.
     Cut(CutShape),
     /// Delay packets.
     Delay(DelayVariant),
-    /// Let packets overtake each other.
+    /// Reorder packets.
     Reorder(LinksVariant),
-    /// Let packets come twice.
+    /// Duplicate packets.
     Duplicate(LinksVariant),
     /// Flip bits in packets.
     Corrupt(LinksVariant),
-    /// Let links carry little.
+    /// Limit bandwidth.
     Slow(LinksVariant),
-    /// Ask these nodes to end.
+    /// Send SIGTERM to these nodes.
     Terminate(NodeSet),
     /// Kill these nodes soon after each start.
     CrashLoop(NodeSet),
-    /// Give these nodes little time.
+    /// Throttle the CPU of these nodes.
     SlowCpu(NodeSet),
-    /// Deny these nodes more memory.
+    /// Prevent these nodes from allocating memory.
     Memory(NodeSet),
-    /// Let power fail at these nodes.
+    /// Cut the power of these nodes.
     Power(NodeSet),
-    /// The same, and tear what they wrote last.
+    /// Cut their power, and keep only part of their unsynced writes.
     TornWrite(NodeSet),
-    /// Let the disks of these nodes be full.
+    /// Fill the disks of these nodes.
     DiskFull(NodeSet),
-    /// Let the disks of these nodes fail.
+    /// Make the disks of these nodes fail.
     DiskError(NodeSet),
-    /// Let the disks of these nodes take long.
+    /// Delay the syncs of these nodes.
     SlowDisk(NodeSet),
     /// Corrupt a file.
     CorruptFile(FileCorruption),
-    /// Let members come and go.
+    /// Change the membership.
     Membership(MembershipVariant),
-    /// Let nodes lie.
+    /// Make nodes Byzantine.
     Traitor(TraitorVariant),
     /// [`Power`](Self::Power) under the [strict disk model](crate::disk::Model::Strict).
     StrictPower(NodeSet),
@@ -122,7 +122,7 @@ impl FaultVariant {
         }
     }
 
-    /// The kind.
+    /// Its fault type.
     #[must_use]
     pub fn kind(self) -> FaultKind {
         match self {
@@ -157,7 +157,7 @@ impl FaultVariant {
         }
     }
 
-    /// The variant's name within its kind.
+    /// The variant's name within its fault type.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -199,7 +199,7 @@ impl FaultVariant {
         matches!(self, Self::StrictPower(_) | Self::StrictTornWrite(_))
     }
 
-    /// Whether a schedule may name whom it strikes.
+    /// Whether a schedule can name its targets.
     #[must_use]
     pub fn takes_names(self) -> Naming {
         match self {
@@ -216,7 +216,7 @@ impl FaultVariant {
         }
     }
 
-    /// Whether whom it strikes is only known when it does: it does not follow from the schedule alone.
+    /// Whether its targets depend on the state of the cluster at injection, and not only on the schedule.
     #[must_use]
     pub fn chooses_when_it_strikes(self) -> bool {
         match self {
@@ -230,7 +230,7 @@ impl FaultVariant {
         }
     }
 
-    /// The set that the nodes which it strikes are chosen by, for kinds that are all about nodes.
+    /// The set that selects its targets, for the types that have one.
     fn node_set(self) -> Option<NodeSet> {
         match self {
             Self::Kill(set) | Self::Pause(set) | Self::Terminate(set) | Self::CrashLoop(set) => Some(set),
@@ -241,7 +241,7 @@ impl FaultVariant {
         }
     }
 
-    /// The same fault of other nodes, for one that has a [set](Self::node_set) of them.
+    /// The same fault with other targets, if it has a [set](Self::node_set) of them.
     pub(super) fn with_set(self, set: NodeSet) -> Self {
         match self {
             Self::Kill(_) => Self::Kill(set),
@@ -262,7 +262,7 @@ impl FaultVariant {
         }
     }
 
-    /// Whose processes it stops or ends, for all of its time or a part, if it does.
+    /// The nodes whose processes it pauses or terminates, for all or part of its duration.
     #[must_use]
     pub fn stops(self) -> Option<NodeSet> {
         match self {
@@ -273,7 +273,7 @@ impl FaultVariant {
         }
     }
 
-    /// Whether those processes are stopped or dead all the while that it is in force.
+    /// Whether those processes are paused or down for its whole duration.
     #[must_use]
     pub fn stops_all_the_while(self) -> bool {
         matches!(
@@ -283,10 +283,10 @@ impl FaultVariant {
             || matches!(self, Self::Custom(fault, _) if fault.stops_nodes)
     }
 
-    /// Every variant of a kind, whatever the cluster; also those that only a schedule can ask for.
+    /// Every variant of a type, for any cluster size, including those that only a schedule file can request.
     #[must_use]
     pub fn all(kind: FaultKind) -> Vec<Self> {
-        // Of a large cluster all of them exist.
+        // A large cluster has every variant.
         let mut variants = kind.variants(usize::MAX);
         let of_one = variants
             .iter()
@@ -296,13 +296,13 @@ impl FaultVariant {
         variants
     }
 
-    /// Whether it cuts off nodes that are to be left alone then, where the schedule is drawn: those of a shape that leaves the
-    /// others together.
+    /// Whether, in a generated schedule, other faults avoid the nodes that it isolates. This applies to shapes that
+    /// leave the other nodes connected.
     pub(super) fn leaves_alone(self) -> bool {
         matches!(self, Self::Partition(shape) if shape.takes_names() && shape != PartitionShape::OneWay)
     }
 
-    /// Whether it strikes only where somebody has asked for this very variant: a correct system need not tolerate it.
+    /// Whether it is injected only on explicit request, because a correct system need not tolerate it.
     #[must_use]
     pub fn must_be_asked_for(self) -> bool {
         matches!(
@@ -311,7 +311,7 @@ impl FaultVariant {
         ) || self.is_strict()
     }
 
-    /// Whether it strikes at whoever leads. Such variants come early: they are what most bugs wait for.
+    /// Whether it targets the leader. Such variants are scheduled early, because most bugs need them.
     #[must_use]
     pub fn aims_at_leader(self) -> bool {
         match self {
@@ -331,14 +331,14 @@ impl FaultVariant {
     }
 }
 
-/// Whether a fault of a schedule names the nodes that it strikes.
+/// Whether a scheduled fault names its targets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Naming {
-    /// It must: nothing else chooses them.
+    /// It must name them.
     Must,
-    /// It may, in place of a choice.
+    /// It may name them. Otherwise its variant chooses them.
     May,
-    /// It must not: they follow from its variant.
+    /// It must not name them, because its variant determines them.
     MustNot,
 }
 
@@ -348,16 +348,16 @@ impl fmt::Display for FaultVariant {
     }
 }
 
-/// How many packets are lost, and whose.
+/// The rate and scope of packet loss.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum LossVariant {
-    /// One in ten, between any two nodes: a bad cable, an overloaded switch.
+    /// One packet in ten between all nodes, as with a bad cable or an overloaded switch.
     #[serde(rename = "10-percent")]
     All10Percent,
-    /// Three in ten, between any two nodes: hardly a network any more.
+    /// Three packets in ten between all nodes, which makes the network barely usable.
     #[serde(rename = "30-percent")]
     All30Percent,
-    /// Three in ten of those from and to whoever leads just then.
+    /// Three packets in ten from and to the current leader.
     #[serde(rename = "leader-30-percent")]
     Leader30Percent,
 }
@@ -376,7 +376,7 @@ impl LossVariant {
         }
     }
 
-    /// The share of packets that is lost, in percent.
+    /// The loss rate, in percent.
     #[must_use]
     pub fn percent(self) -> u8 {
         match self {
@@ -386,19 +386,19 @@ impl LossVariant {
     }
 }
 
-/// How far a drifting clock is off its right rate, parts per million: less than the 10 % that bundled systems which
-/// trust clocks bear by default, so that every claim stands.
+/// The rate error of a drifting clock, in parts per million. It is below the 10% that the bundled lease-based systems
+/// tolerate by default, so every claim must still hold.
 pub const DRIFT_PPM: u64 = 80_000;
-/// The same as a share.
+/// The same as a fraction.
 pub const DRIFT: f64 = DRIFT_PPM as f64 / 1e6;
 
-/// Whose clock runs at a wrong rate.
+/// Which clock drifts, and in which direction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum DriftVariant {
-    /// That of a random node is too fast.
+    /// A random node's clock runs fast.
     OneFast,
-    /// That of whoever leads is too slow: its leases last longer than it thinks.
+    /// The leader's clock runs slow, so its leases last longer than it assumes.
     LeaderSlow,
 }
 
@@ -416,15 +416,15 @@ impl DriftVariant {
     }
 }
 
-/// Whose clock jumps, and how.
+/// Which clock jumps, and how.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ClockVariant {
-    /// That of a random node is set ahead by half a second.
+    /// A random node's clock jumps ahead by half a second.
     OneAhead,
-    /// That of whoever leads is set back by half a second, and so stands still for as long.
+    /// The leader's clock jumps back by half a second. A monotonic clock freezes for that long instead.
     LeaderBack,
-    /// That of a random node is set ahead and back by a fifth of a second, four times a second.
+    /// A random node's clock alternately jumps ahead and back by a fifth of a second, four times per second.
     OneStrobes,
 }
 
@@ -443,13 +443,13 @@ impl ClockVariant {
     }
 }
 
-/// Whose file is corrupted, and how.
+/// Which file is corrupted, and how.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum FileCorruption {
-    /// One bit of the log of whoever leads is flipped.
+    /// One bit of the leader's log is flipped.
     LeaderBitFlip,
-    /// The log of a random node is emptied.
+    /// The log of a random node is truncated to zero bytes.
     OneTruncated,
 }
 
@@ -467,17 +467,17 @@ impl FileCorruption {
     }
 }
 
-/// Who comes, and who goes.
+/// Which nodes join and leave.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum MembershipVariant {
-    /// A node that did not belong to the cluster joins it.
+    /// A spare node joins.
     Join,
     /// A random member leaves.
     Leave,
-    /// Whoever leads leaves.
+    /// The leader leaves.
     LeaderLeaves,
-    /// A node that did not belong to the cluster takes the place of a random member, in one change.
+    /// A spare node replaces a random member, in one change.
     Replace,
 }
 
@@ -496,21 +496,22 @@ impl MembershipVariant {
         }
     }
 
-    /// Whether it leaves somebody who serves, of a cluster of `count` nodes.
+    /// Whether it leaves at least one member in a cluster of `count` nodes.
     pub(super) fn exists(self, count: usize) -> bool {
         count >= if self == Self::Join { 1 } else { 2 }
     }
 }
 
-/// How many nodes lie. It is the same ones each time in a run, since no system bears so many at a time, but so many in all.
+/// The number of Byzantine nodes. They are the same throughout a run, because a system tolerates a number of them in
+/// total, not at a time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum TraitorVariant {
-    /// One.
+    /// One node.
     One,
-    /// As many as are fewer than a third of all: f of 3f + 1.
+    /// The most that are fewer than a third: f of 3f + 1.
     UnderThird,
-    /// One more than that, which nothing bears that tells no liar by a signature.
+    /// One more than that, which no protocol without signatures can tolerate.
     Third,
 }
 
@@ -528,7 +529,7 @@ impl TraitorVariant {
         }
     }
 
-    /// How many of `count` nodes lie.
+    /// The number of Byzantine nodes in a cluster of `count`.
     #[must_use]
     pub fn liars(self, count: usize) -> usize {
         let under_third = count.saturating_sub(1) / 3;
@@ -539,7 +540,7 @@ impl TraitorVariant {
         }
     }
 
-    /// Whether there is somebody to lie to, and it is another number than one.
+    /// Whether the cluster has at least two nodes, and the variant is `One` or differs from it.
     pub(super) fn exists(self, count: usize) -> bool {
         count >= 2 && (self == Self::One || self.liars(count) > 1)
     }

@@ -56,11 +56,11 @@ pub type Result<T> = std::result::Result<T, Error>;
 /// The role of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
-    /// It leads, or believes so.
+    /// The node is the leader, or believes that it is.
     Leader,
-    /// It follows a leader.
+    /// The node follows a leader.
     Follower,
-    /// It knows no leader.
+    /// The node knows of no leader.
     Candidate,
 }
 
@@ -97,7 +97,7 @@ pub trait Store {
 /// `connect` gets the host name of the client's node. It is called again after any error of unknown outcome.
 ///
 /// # Errors
-/// If a request is no JSON, or a stream fails.
+/// If a request is not valid JSON, or a stream fails.
 pub fn run_client<S: Store>(connect: impl FnMut(&str) -> Result<S>) -> io::Result<()> {
     serve_lines(connect, io::stdin().lock(), io::stdout())
 }

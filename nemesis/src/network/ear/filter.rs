@@ -1,7 +1,7 @@
-//! Which packets are of interest, as a program that the kernel runs on each (classic BPF), and what their heads say.
+//! The classic BPF program that selects the packets to capture, and the parser of their headers.
 //!
-//! Of interest are TCP segments from node to node that carry bytes or begin or end a connection. Bare acknowledgements, half of
-//! all packets, never leave the kernel.
+//! It selects TCP segments between nodes that carry data, or open or close a connection. Bare acknowledgements, which
+//! are half of all packets, stay in the kernel.
 
 use std::net::Ipv4Addr;
 
@@ -11,28 +11,28 @@ use super::{Segment, Sign};
 use crate::network::{Channel, HARNESS_ADDRESS, address};
 use crate::node::Node;
 
-/// The places of fields in a frame without tags, as IPv4 over Ethernet.
+/// The offsets of fields in an untagged Ethernet frame with IPv4.
 const KIND: usize = 12;
 const IP: usize = 14;
 const IP_LENGTH: usize = IP + 2;
 const IP_PROTOCOL: usize = IP + 9;
 const IP_FROM: usize = IP + 12;
 const IP_TO: usize = IP + 16;
-/// The places of fields in a TCP header.
+/// The offsets of fields in a TCP header.
 const TCP_LENGTH: usize = 12;
 const TCP_FLAGS: usize = 13;
 const FIN: u8 = 1;
 const SYN: u8 = 2;
 const RST: u8 = 4;
 const ACK: u8 = 16;
-/// How much of a frame is kept: the longest IP header, and TCP's up to its flags.
+/// The capture length: the longest IP header, and the TCP header up to its flags.
 const KEPT_BYTES: u32 = 14 + 60 + 14;
 const NETWORK: u32 = HARNESS_ADDRESS.to_bits() & !0xff;
 
-/// A step of a program before the distances of its jumps are known.
+/// An instruction whose jump offsets are not yet resolved.
 #[derive(Clone, Copy)]
 enum Step {
-    /// Does something with the accumulator or the index.
+    /// Operates on the accumulator or the index register.
     Do(u32, u32),
     /// Drops the packet unless the comparison holds.
     Require(u32, u32),
@@ -51,7 +51,7 @@ pub(super) fn program() -> Vec<sock_filter> {
     };
     const EQUAL: u32 = BPF_JMP | BPF_JEQ;
     let load = |size: u32, at: usize| Do(BPF_LD | BPF_ABS | size, at as u32);
-    // Behind the IP header, whose length is in the index.
+    // Loads from after the IP header, whose length is in the index register.
     let load_tcp = |size: u32, at: usize| Do(BPF_LD | BPF_IND | size, (IP + at) as u32);
     let probes = Channel::Cuts.port().into();
     let harness = HARNESS_ADDRESS.to_bits();
@@ -79,7 +79,7 @@ pub(super) fn program() -> Vec<sock_filter> {
         Reject(EQUAL, probes),
         load_tcp(BPF_B, TCP_FLAGS),
         Accept(BPF_JMP | BPF_JSET, (FIN | SYN | RST).into()),
-        // What has nothing behind its two headers is dropped. The upper half of this byte is the length of TCP's, in words.
+        // Drop a segment without payload. The upper half of this byte is the TCP header length, in words.
         load_tcp(BPF_B, TCP_LENGTH),
         Do(BPF_ALU | BPF_RSH, 2),
         Do(BPF_ALU | BPF_AND, 0x3c),
@@ -91,7 +91,7 @@ pub(super) fn program() -> Vec<sock_filter> {
     assemble(&steps)
 }
 
-/// Ends the program with the two ways out, and lets the jumps lead there.
+/// Appends the keep and drop exits, and resolves the jumps to them.
 fn assemble(steps: &[Step]) -> Vec<sock_filter> {
     let (keep, drop) = (steps.len(), steps.len() + 1);
     let step = |(at, step): (usize, &Step)| {
@@ -115,7 +115,7 @@ fn assemble(steps: &[Step]) -> Vec<sock_filter> {
     steps.chain([end(KEPT_BYTES), end(0)]).collect()
 }
 
-/// The segment of which this is the head, sent at `at_ns`; `None` if it is no TCP segment between nodes.
+/// Parses the headers of a frame that was sent at `at_ns`. Returns `None` unless it is a TCP segment between nodes.
 pub(super) fn parse(frame: &[u8], at_ns: u64) -> Option<Segment> {
     let short = |bytes: &[u8], at: usize| Some(u16::from_be_bytes(bytes.get(at..at + 2)?.try_into().ok()?));
     let is_tcp = *frame.get(IP_PROTOCOL)? == libc::IPPROTO_TCP as u8;
@@ -143,7 +143,7 @@ pub(super) fn parse(frame: &[u8], at_ns: u64) -> Option<Segment> {
     })
 }
 
-/// The node whose address stands there.
+/// The node whose address is at offset `at`.
 fn node(frame: &[u8], at: usize) -> Option<Node> {
     let octets: [u8; 4] = frame.get(at..at + 4)?.try_into().ok()?;
     let node = Node(octets[3].into());

@@ -1,7 +1,7 @@
-//! Listens to what the nodes say to each other: who sent how much to whom, and when. Nothing of what they say is kept.
+//! Packet capture: the time, sender, receiver and size of the TCP segments between nodes. Payloads are not recorded.
 //!
-//! Every packet between nodes comes in at a port of the bridge, in the namespace of the harness. So the nodes cannot tell that
-//! somebody listens, and a packet is heard even where a fault keeps it from arriving.
+//! Every packet between nodes enters a port of the bridge, in the harness's namespace. The capture is therefore
+//! invisible to the nodes, and includes packets that a fault later drops.
 
 mod filter;
 mod ring;
@@ -14,54 +14,54 @@ use crate::conductor::StopRequest;
 use crate::node::Node;
 use ring::{BLOCK_MS_MAX, Ring};
 
-/// How often the ring is emptied. It has room for ten times as long.
+/// The interval at which the ring buffer is drained. It has room for ten intervals.
 const INTERVAL: Duration = Duration::from_millis(50);
-/// How many segments are kept, of 24 bytes each: more than a run of minutes has.
+/// The maximum number of recorded segments, at 24 bytes each. A run of several minutes has fewer.
 const SEGMENTS_MAX: usize = 8_000_000;
 
-/// A TCP segment that a node sent to another, with bytes or with a [`Sign`]. What the kernel hands over at once counts as one,
-/// though it leaves a real machine in several.
+/// A TCP segment between two nodes that has a payload or a [`Sign`]. Data that the kernel passes as one buffer counts
+/// as one segment, even if a real network would split it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Segment {
     /// When it was sent, in nanoseconds of the clock that [`Ear::open`] was given.
     pub at_ns: u64,
-    /// Who sent it.
+    /// The sender.
     pub from: Node,
-    /// For whom it was.
+    /// The receiver.
     pub to: Node,
-    /// The sender's port and the receiver's, which are those of one connection.
+    /// The sender's port and the receiver's, which identify the connection.
     pub ports: (u16, u16),
-    /// How many bytes it carried.
+    /// The size of the payload, in bytes.
     pub bytes: u16,
-    /// What it does to its connection.
+    /// Its effect on the connection.
     pub sign: Sign,
 }
 
-/// What a segment does to its connection.
+/// The effect of a segment on its connection, according to its TCP flags.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Sign {
-    /// Nothing.
+    /// No effect.
     None,
-    /// Asks for it (SYN).
+    /// Requests the connection (SYN).
     Connect,
-    /// Agrees to it (SYN and ACK).
+    /// Accepts it (SYN and ACK).
     Accept,
-    /// Ends it, as far as the sender goes (FIN).
+    /// Closes the sender's side (FIN).
     Close,
-    /// Breaks it off, or refuses it (RST).
+    /// Aborts or refuses it (RST).
     Reset,
 }
 
-/// What was heard.
+/// The result of a capture.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Heard {
-    /// Every segment, in the order of time.
+    /// The segments, in chronological order.
     pub segments: Vec<Segment>,
-    /// How many packets were missed, since there was no room for them.
+    /// The number of packets that were missed because a buffer was full.
     pub missed: u64,
 }
 
-/// Listens on a thread of its own.
+/// A packet capture that runs on its own thread.
 #[derive(Debug)]
 pub struct Ear {
     stop: StopRequest,
@@ -69,11 +69,11 @@ pub struct Ear {
 }
 
 impl Ear {
-    /// Begins to listen in the network namespace of the calling thread, which must be the one that the [`Network`](super::Network)
-    /// was built in. `now_ns` is the clock by which segments are dated.
+    /// Starts capturing in the network namespace of the calling thread, which must be the one where the
+    /// [`Network`](super::Network) was built. `now_ns` is the clock for the timestamps.
     ///
     /// # Errors
-    /// If the host refuses packet sockets, or there can be no thread.
+    /// If the host forbids packet sockets, or the thread cannot be started.
     pub fn open(now_ns: impl Fn() -> u64 + Send + 'static) -> io::Result<Self> {
         let ring = Ring::open(&filter::program())?;
         let stop = StopRequest::new();
@@ -84,10 +84,10 @@ impl Ear {
         Ok(Self { stop, thread })
     }
 
-    /// Ends it, and returns all that was said until now.
+    /// Stops the capture, and returns everything that it recorded.
     ///
     /// # Errors
-    /// If the kernel does not say how much was missed.
+    /// If the kernel does not report the number of missed packets.
     pub fn close(self) -> io::Result<Heard> {
         self.stop.request();
         let heard = self.thread.join();
@@ -100,22 +100,22 @@ fn listen(mut ring: Ring, stop: &StopRequest, now_ns: &dyn Fn() -> u64) -> io::R
     while !stop.wait(INTERVAL) {
         take(&mut ring, &mut heard, now_ns);
     }
-    // What was said last is still the kernel's for a moment.
+    // The kernel holds the last packets until their block times out.
     thread::sleep(2 * Duration::from_millis(BLOCK_MS_MAX.into()));
     take(&mut ring, &mut heard, now_ns);
     heard.missed += ring.take_missed()?;
     Ok(heard)
 }
 
-/// Empties the ring. The kernel dates packets by the system's clock, which may be set anew at any time: what counts is how long
-/// ago each came.
+/// Drains the ring. The kernel's timestamps use the wall clock, which can be set at any time, so only each packet's age
+/// is used.
 fn take(ring: &mut Ring, heard: &mut Heard, now_ns: &dyn Fn() -> u64) {
     let now_ns = now_ns();
     let unix = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let unix_ns = unix.as_nanos() as u64;
     ring.read(|frame| {
         let at_ns = now_ns.saturating_sub(unix_ns.saturating_sub(frame.unix_ns));
-        // Never before the last one, whatever the system's clock did.
+        // Keep the timestamps monotonic, even if the wall clock was set.
         let last_ns = heard.segments.last().map_or(0, |last| last.at_ns);
         match filter::parse(frame.bytes, at_ns.max(last_ns)) {
             Some(_) if heard.segments.len() == SEGMENTS_MAX => heard.missed += 1,

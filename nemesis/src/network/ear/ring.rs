@@ -1,8 +1,8 @@
-//! A ring of memory into which the kernel copies the heads of packets (packet(7), `TPACKET_V3`).
+//! A ring buffer into which the kernel copies packet headers (packet(7), `TPACKET_V3`).
 //!
-//! Reading costs no system call a packet, and the ring holds half a second of a busy cluster, where a socket's own buffer holds some
-//! hundredths. The crates for such rings listen to one link each, and their functions still change from release to release; so the
-//! few calls are made here.
+//! Reading needs no system call per packet, and the ring holds half a second of a busy cluster's traffic, whereas a
+//! socket buffer holds a few hundredths. The crates for such rings capture only one interface each and have unstable
+//! APIs, so the few calls are made here.
 
 use std::io;
 use std::os::fd::{AsRawFd, OwnedFd};
@@ -17,15 +17,16 @@ use nix::sys::socket::{AddressFamily, SockFlag, SockProtocol, SockType, socket};
 /// The kernel hands over a block when it is full or [`BLOCK_MS_MAX`] old.
 const BLOCK_BYTES: usize = 1 << 16;
 const BLOCKS: usize = 64;
-/// For how long the kernel keeps a block with packets to itself, milliseconds.
+/// The longest time for which the kernel keeps a block that has packets, in milliseconds.
 pub(super) const BLOCK_MS_MAX: u32 = 10;
-/// Only a divisor of the block here: this version of the ring packs frames of any length.
+/// It only needs to divide the block size, because this version of the ring packs frames of any length.
 const FRAME_BYTES: usize = 1 << 11;
-/// Where a block says whose it is (`tpacket_block_desc`), how many packets it has, and where the first begins.
+/// The offsets in `tpacket_block_desc` of the status, the packet count and the first packet's offset.
 const BLOCK_STATUS: usize = 8;
 const BLOCK_PACKETS: usize = 12;
 const BLOCK_FIRST: usize = 16;
-/// Where a packet says (`tpacket3_hdr`) how far the next is, when it came, how much of it was kept, and where that begins.
+/// The offsets in `tpacket3_hdr` of the next packet's offset, the timestamp, the captured length and the frame's
+/// offset.
 const PACKET_NEXT: usize = 0;
 const PACKET_SECONDS: usize = 4;
 const PACKET_NANOSECONDS: usize = 8;
@@ -44,21 +45,21 @@ pub(super) struct Ring {
 // SAFETY: the memory belongs to this value alone, and the kernel does not care which thread reads it.
 unsafe impl Send for Ring {}
 
-/// The head of a packet.
+/// The captured part of a packet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Frame<'a> {
-    /// When it came, in nanoseconds of the system's clock.
+    /// Its arrival time, in nanoseconds of the wall clock.
     pub(super) unix_ns: u64,
     /// Its first bytes, from the Ethernet header on.
     pub(super) bytes: &'a [u8],
 }
 
 impl Ring {
-    /// Takes in what comes into any interface of the calling thread's network namespace and passes `filter`, which also says how
-    /// many bytes are kept.
+    /// Captures the incoming packets that pass `filter`, on all interfaces of the calling thread's network namespace.
+    /// The filter also sets the capture length.
     ///
     /// # Errors
-    /// If the kernel refuses the socket or the ring, as it does to a user without rights in the namespace.
+    /// If the kernel refuses the socket or the ring, for example to a user without privileges in the namespace.
     pub(super) fn open(filter: &[libc::sock_filter]) -> io::Result<Self> {
         let socket = socket(
             AddressFamily::Packet,
@@ -71,7 +72,7 @@ impl Ring {
             filter: filter.as_ptr().cast_mut(),
         };
         set(&socket, libc::SOL_SOCKET, libc::SO_ATTACH_FILTER, &program)?;
-        // A packet comes in at one port of the bridge and goes out at another: once is enough.
+        // A packet enters one port of the bridge and leaves by another, so capture it only on entry.
         let yes: c_int = 1;
         set(&socket, libc::SOL_PACKET, libc::PACKET_IGNORE_OUTGOING, &yes)?;
         let version = libc::tpacket_versions::TPACKET_V3 as c_int;
@@ -110,9 +111,9 @@ impl Ring {
         })
     }
 
-    /// Hands over the packets that came since the last time, but for those of the last [`BLOCK_MS_MAX`].
+    /// Passes on the packets that arrived since the last call, except those of the last [`BLOCK_MS_MAX`].
     pub(super) fn read(&mut self, mut take: impl FnMut(Frame<'_>)) {
-        // At most once around: the kernel may fill as fast as this reads.
+        // Read at most one lap, because the kernel may fill the ring as fast as it is read.
         for _ in 0..BLOCKS {
             // SAFETY: `next` is below BLOCKS, so the block lies within the memory. Its status is an aligned word that this process and
             // the kernel only ever access as a whole.
@@ -134,10 +135,10 @@ impl Ring {
         }
     }
 
-    /// How many packets found no room since this was last asked.
+    /// The number of packets that were dropped for lack of space since the last call.
     ///
     /// # Errors
-    /// If the kernel does not say.
+    /// If the kernel does not return the statistics.
     pub(super) fn take_missed(&self) -> io::Result<u64> {
         let mut told = libc::tpacket_stats_v3 {
             tp_packets: 0,
