@@ -1,7 +1,7 @@
-//! Reads of registers whose value several transactions may have left, as after a delete or a repeated write.
+//! Reads of registers whose value several transactions may have written, as after a delete or a repeated write.
 //!
-//! A level holds if it does for some choice of the write that each such read saw, and is violated if it is for every choice. The
-//! likeliest choice is tried first, and all others if they are few.
+//! A level holds if it holds for some assignment of writes to these reads, and is violated if it is violated for every
+//! assignment. The likeliest assignment is tried first, and all others if they are few.
 
 use rustc_hash::FxHashMap;
 use splitbrain_checker::call::Datum;
@@ -17,7 +17,7 @@ use crate::txns::Txns;
 /// All choices are tried if their number times that of the transactions is at most this.
 const WORK_MAX: usize = 1 << 16;
 
-/// Decides the levels that `report` left undecided, as far as it can. `check` decides levels where no read is ambiguous.
+/// Decides, where possible, the levels that `report` left undecided. `check` decides levels for one assignment.
 pub(crate) fn resolve(
     txns: &Txns<'_>,
     observed: &mut Observed,
@@ -108,7 +108,8 @@ fn decide(report: &mut Report, level: Level, standing: Standing) {
         .for_each(|(_, known)| *known = standing);
 }
 
-/// For each read the writes that it may have seen, the likeliest first, and whether these are all. `None` if one has none.
+/// For each read, the writes that it may have seen, likeliest first, and whether the lists are complete. `None` if a
+/// read has none.
 fn candidates(txns: &Txns<'_>, reads: &[u32]) -> Option<(Vec<Vec<u32>>, bool)> {
     let mut by_value: FxHashMap<(u32, &Datum), Vec<u32>> = FxHashMap::default();
     for (at, write) in (0..).zip(&txns.writes) {

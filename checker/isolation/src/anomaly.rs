@@ -1,50 +1,50 @@
-//! What may be wrong with transactions, by the names that Adya and Elle gave it.
+//! Transaction anomalies, with the names that Adya and Elle use.
 
 use std::fmt;
 
 use crate::level::{Isolation, Level, Order};
 
-/// A kind of anomaly.
+/// A type of anomaly.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum AnomalyKind {
-    /// A read of what nobody ever wrote.
+    /// A read of a value that was never written.
     GarbageRead,
-    /// A list that holds an element more often than it was appended.
+    /// A list that contains an element more often than it was appended.
     DuplicateElements,
-    /// A list whose elements are in another order than the versions that the system gave them.
+    /// A list whose order contradicts the versions that the system reported for its elements.
     CyclicVersions,
-    /// A cycle of writes that follow each other: they interleaved.
+    /// Write cycle: a cycle of write-write dependencies.
     G0,
-    /// A read of what a transaction wrote that failed.
+    /// Aborted read: a read of a value that a failed transaction wrote.
     G1a,
-    /// A read of what a transaction wrote and then overwrote itself.
+    /// Intermediate read: a read of a value that its writer later overwrote in the same transaction.
     G1b,
-    /// A cycle of writes and reads: each transaction depends on the other.
+    /// Circular information flow: a cycle of write-write and write-read dependencies.
     G1c,
-    /// A committed write on top of one that failed.
+    /// A committed write that builds on a write of a failed transaction.
     DirtyUpdate,
-    /// Two reads of a list of which neither is the beginning of the other.
+    /// Two reads of a list, neither of which is a prefix of the other.
     IncompatibleOrder,
-    /// A list that holds an append, but not before it what the same transaction had appended earlier.
+    /// A list that contains an append without an earlier append of the same transaction before it.
     LostElements,
-    /// A read of what the same transaction wrote only later.
+    /// A read of a value that the same transaction wrote only later.
     FutureRead,
     /// A transaction that does not see its own writes, or reads two versions of a key.
     Internal,
     /// A transaction that read and wrote a key, while another wrote it between that read and its commit.
     LostUpdate,
-    /// A transaction that saw one effect of another, and later missed a second.
+    /// A transaction that saw one effect of another, and later missed a second one.
     NonMonotonicRead,
-    /// A transaction that saw a part of what another did.
+    /// A transaction that saw only some of another's writes.
     FracturedRead,
-    /// A transaction that saw another, but not what this had seen.
+    /// A transaction that saw another, but missed something that the other had seen.
     CausalityViolation,
     /// A cycle with a single anti-dependency.
     GSingle,
-    /// A cycle with several anti-dependencies, none right after another.
+    /// A cycle with several anti-dependencies, no two of them adjacent.
     GNonadjacent,
-    /// A cycle with anti-dependencies, two of them in a row: write skew, where it has two transactions.
+    /// A cycle with two adjacent anti-dependencies. With two transactions, this is write skew.
     G2Item,
 }
 
@@ -73,7 +73,7 @@ impl AnomalyKind {
         }
     }
 
-    /// What it is called where nothing more is known than that it breaks this.
+    /// The anomaly to report if it is known only that `isolation` is violated.
     pub(crate) fn against(isolation: Isolation) -> Self {
         match isolation {
             Isolation::ReadUncommitted => Self::G0,
@@ -88,7 +88,7 @@ impl AnomalyKind {
         }
     }
 
-    /// Whether a system that keeps `level` never shows one that contradicts `order`.
+    /// Whether `level` forbids this anomaly when it depends on `order`.
     pub(crate) fn breaks(self, order: Order, level: Level) -> bool {
         let forbids = |isolation: &Isolation| {
             level.implies(Level {
@@ -123,26 +123,27 @@ impl AnomalyKind {
     }
 }
 
-/// An anomaly that a history has.
+/// An anomaly that was found in a history.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Anomaly {
-    /// What it is.
+    /// Its type.
     pub kind: AnomalyKind,
-    /// The order that it contradicts, if it takes more than what transactions saw.
+    /// The order that it depends on, in addition to the data dependencies. `Order::Free` if there is none.
     pub order: Order,
-    /// The transactions that show it, by the positions of their calls. The sentences call them T1, T2 and so on.
+    /// The transactions involved, as indices of their calls. The explanation names them T1, T2 and so on.
     pub calls: Vec<u32>,
-    /// Why it is one: of a cycle a sentence for each step.
+    /// The explanation. For a cycle, there is one sentence per dependency.
     pub steps: Vec<String>,
-    /// Of a cycle a drawing: `T1 -rw-> T2 -wr-> T1`.
+    /// For a cycle, its notation, such as `T1 -rw-> T2 -wr-> T1`.
     pub cycle: Option<String>,
-    /// How often it was found. There may be more: the search for cycles looks at each knot of transactions once.
+    /// The number of instances found. It is a lower bound, because the search finds one cycle per strongly connected
+    /// component.
     pub count: usize,
 }
 
 impl Anomaly {
-    /// One that is no cycle, and is told in a sentence.
+    /// An anomaly that is not a cycle, with a one-sentence explanation.
     pub(crate) fn told(kind: AnomalyKind, order: Order, calls: &[u32], sentence: String) -> Self {
         Self {
             kind,
@@ -154,13 +155,13 @@ impl Anomaly {
         }
     }
 
-    /// Of a cycle each transaction by its name, with why it comes before the next: `("T1", "rw")`.
+    /// For a cycle, each transaction's name with its dependency to the next, such as `("T1", "rw")`.
     pub fn dependencies(&self) -> impl Iterator<Item = (&str, &str)> {
         let steps = self.cycle.iter().flat_map(|cycle| cycle.split("-> "));
         steps.filter_map(|step| step.split_once(" -"))
     }
 
-    /// What a cycle of this shape is commonly called: `write skew` or `long fork`.
+    /// The common name of a cycle of this shape: `write skew` or `long fork`.
     #[must_use]
     pub fn known_as(&self) -> Option<&'static str> {
         let steps: Vec<&str> = self.dependencies().map(|(_, dependency)| dependency).collect();
@@ -173,7 +174,7 @@ impl Anomaly {
         }
     }
 
-    /// Whether a system that keeps this level never shows such an anomaly.
+    /// Whether `level` forbids this anomaly.
     #[must_use]
     pub fn breaks(&self, level: Level) -> bool {
         self.kind.breaks(self.order, level)
@@ -192,12 +193,12 @@ impl fmt::Display for Anomaly {
     }
 }
 
-/// Those found, one of each name.
+/// The anomalies found, one for each name.
 #[derive(Debug, Default)]
 pub(crate) struct Anomalies(pub(crate) Vec<Anomaly>);
 
 impl Anomalies {
-    /// Notes one. Its sentence is made for the first of its name alone.
+    /// Records an instance. The explanation is built only for the first of each name.
     pub(crate) fn note(&mut self, kind: AnomalyKind, calls: &[u32], tell: impl FnOnce() -> String) {
         if let Some(found) = self.0.iter_mut().find(|found| found.kind == kind) {
             found.count += 1;
@@ -206,7 +207,7 @@ impl Anomalies {
         self.0.push(Anomaly::told(kind, Order::Free, calls, tell()));
     }
 
-    /// Takes one more.
+    /// Records an instance, and increments the count of its name.
     pub(crate) fn count(&mut self, anomaly: Anomaly) {
         let count = self
             .0
@@ -216,7 +217,8 @@ impl Anomalies {
         self.merge(vec![Anomaly { count, ..anomaly }]);
     }
 
-    /// Takes those of another search, which may be the same: of each name the one with the fewest transactions is kept.
+    /// Merges the results of another search, which may overlap. For each name, the instance with the fewest
+    /// transactions is kept.
     pub(crate) fn merge(&mut self, others: Vec<Anomaly>) {
         for mut other in others {
             let known = self

@@ -8,25 +8,25 @@ use crate::level::Level;
 use crate::limits::{Limits, Options};
 use crate::report::{Report, check_traceable};
 
-/// Decides about all levels.
+/// Checks a history against every isolation level.
 ///
 /// # Errors
-/// If a call is no transaction.
+/// If a call is not a valid transaction.
 pub fn check_levels(calls: &Calls, options: &Options) -> Result<Report, BadCall> {
     check(calls, &Level::all().collect::<Vec<_>>(), options)
 }
 
-/// Decides about one level.
+/// Checks a history against one isolation level.
 ///
 /// # Errors
-/// If a call is no transaction.
+/// If a call is not a valid transaction.
 pub fn check_level(calls: &Calls, level: Level, options: &Options) -> Result<Report, BadCall> {
     check(calls, &[level], options)
 }
 
 fn check(calls: &Calls, wanted: &[Level], options: &Options) -> Result<Report, BadCall> {
     let limits = Limits::new(options);
-    // Only a history that is refused is searched for counters, so that all others are read once.
+    // Look for counters only if the history is rejected, so that all other histories are read once.
     check_traceable(calls, wanted, &limits).or_else(|bad| match counters::are_in(calls) {
         true => counters::check(calls, wanted, &limits),
         false => Err(bad),

@@ -1,8 +1,8 @@
-//! What follows from what each transaction came after: of two versions of a key the reader of one tells which is the earlier.
+//! Inferring the version order of a key from the predecessors of its readers.
 //!
-//! A transaction that came after a writer, and read what another one left, shows that the other wrote later (Møldrup and
-//! Pavlogiannis, "AWDIT", 2025). What came before
-//! what is kept as vector clocks over chains of transactions, such as sessions, some chains at a time.
+//! If a transaction follows one writer of a key and reads another's version, the other wrote later (Møldrup and
+//! Pavlogiannis, "AWDIT", 2025). The happens-before relation is kept as vector clocks over chains of transactions, such
+//! as sessions, a few chains at a time.
 
 use std::collections::BTreeSet;
 
@@ -13,28 +13,28 @@ use crate::graph::{Graph, Kind, Kinds};
 use crate::limits::{Limits, Spent};
 use crate::numbers::NONE;
 
-/// A transaction that read a version, though it came after the writer of a later one.
+/// A transaction that read a version although it follows the writer of a later one.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Missed {
     pub(crate) reader: u32,
     pub(crate) writer: u32,
 }
 
-/// What follows.
+/// The result of the inference.
 #[derive(Debug, Default)]
 pub(crate) struct Concluded {
     pub(crate) pairs: Vec<Pair>,
-    /// Some of those that contradict the order of versions as far as it is known.
+    /// Some of the reads that contradict the known version order.
     pub(crate) missed: Vec<Missed>,
-    /// So many edges were looked at.
+    /// The number of edges examined.
     pub(crate) work: usize,
 }
 
-/// So many contradictions are told.
+/// The maximum number of contradictions that are reported.
 const MISSED_MAX: usize = 64;
 
 impl Concluded {
-    /// A transaction saw one version, and came after the writer of another.
+    /// Records that `reader` saw the version `seen`, and follows the writer of `before`.
     pub(crate) fn add(&mut self, facts: &Facts, reader: u32, seen: Version, before: Version) {
         if before.version == seen.version || facts.is_after(seen, before) {
             return;
@@ -56,19 +56,19 @@ impl Concluded {
     }
 }
 
-/// Which reads tell something.
+/// The reads to infer from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Which {
     All,
-    /// Those of keys that their transaction writes as well.
+    /// Reads of keys that their transaction also writes.
     Updates,
 }
 
-/// So many chains at a time.
+/// The number of chains per pass.
 const LANES: usize = 32;
 type Clock = [u32; LANES];
 
-/// A write, by the place of its transaction in a chain.
+/// A write, with the position of its transaction in a chain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Write {
     chain: u32,
@@ -79,7 +79,7 @@ struct Write {
 /// The writes of all keys, in the order of their chains.
 struct Writes {
     by_key: Lists<Write>,
-    /// By key its chains, and which of all writes are of each.
+    /// For each key, its chains, each with its range of writes.
     runs: Lists<(u32, u32, u32)>,
 }
 
@@ -119,15 +119,15 @@ impl Writes {
 }
 
 struct Chains {
-    /// By node.
+    /// The chain of each node.
     of: Vec<u32>,
-    /// By node, from 1.
+    /// The position of each node in its chain, from 1.
     place: Vec<u32>,
     count: u32,
 }
 
 impl Chains {
-    /// Covers all transactions by paths: by sessions, where these are in order and few.
+    /// Covers all transactions with paths. It uses sessions if they are ordered and few.
     fn cover(facts: &Facts, graph: &Graph, kinds: Kinds, order: &[u32]) -> Self {
         let by_session = kinds.has(Kind::Session);
         let chains = Self::paths(facts, graph, kinds, order, by_session);
@@ -148,7 +148,7 @@ impl Chains {
             place: vec![0; graph.len()],
             count: 0,
         };
-        // Where a chain ends whose last transaction returned: whoever began later may follow.
+        // The chains whose last transaction has completed. Any transaction that began later can extend them.
         let mut ends: BTreeSet<(u64, u32)> = BTreeSet::new();
         let in_real_time = kinds.has(Kind::RealTime);
         for node in order {
@@ -166,7 +166,7 @@ impl Chains {
                     chains.count += 1;
                 }
             }
-            // A session ends with what did not return.
+            // An indeterminate transaction ends its session.
             let by_session = by_session && facts.is_ok[txn as usize];
             let is_next = |to: u32, kind: Kind| {
                 let may_be = !by_session || matches!(kind, Kind::Session | Kind::Way);
@@ -184,11 +184,11 @@ impl Chains {
     }
 }
 
-/// Concludes from what came before what by edges of these kinds, which form no cycle. With `forward` it also tells which
-/// versions that somebody read were overwritten by whom.
+/// Infers version orders from the edges of `kinds`, which must be acyclic. With `forward`, it also infers which writers
+/// overwrote the versions that were read.
 ///
 /// # Errors
-/// If there is no time left.
+/// If a limit is reached.
 pub(crate) fn conclude(
     facts: &Facts,
     graph: &Graph,
@@ -267,7 +267,7 @@ impl Part<'_> {
                 if which == Which::Updates && !updates {
                     continue;
                 }
-                // What the writer itself had come after is before it anyway.
+                // The writer's own predecessors already precede it.
                 let writer = self.facts.writer(*of);
                 let known = writer.map(|writer| &self.clocks[self.graph.writes_at(writer) as usize]);
                 for (chain, writes) in self.writes.from(of.key, self.first) {
@@ -287,7 +287,7 @@ impl Part<'_> {
         }
     }
 
-    /// Which versions came after each in these chains.
+    /// Finds the versions that follow each version in these chains.
     fn overwritten(&self, concluded: &mut Concluded) {
         for key in 0..self.facts.writers.len() as u32 {
             let (writers, fixed) = (

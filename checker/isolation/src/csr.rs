@@ -1,9 +1,9 @@
-//! Many lists in two flat arrays.
+//! Many lists in two flat arrays (compressed sparse rows).
 
-/// Lists by number.
+/// A sequence of lists, accessed by index.
 #[derive(Clone, Debug)]
 pub(crate) struct Lists<T> {
-    /// Where each list begins, and where the last one ends.
+    /// The start of each list, and the end of the last.
     starts: Vec<u32>,
     items: Vec<T>,
 }
@@ -27,18 +27,18 @@ impl<T> Lists<T> {
         }
     }
 
-    /// Adds an item to the list that is not yet closed.
+    /// Appends an item to the open list.
     pub(crate) fn push(&mut self, item: T) {
         self.items.push(item);
     }
 
-    /// What the list that is not yet closed has so far.
+    /// The items of the open list.
     pub(crate) fn open(&mut self) -> &mut [T] {
         let start = self.starts[self.starts.len() - 1] as usize;
         &mut self.items[start..]
     }
 
-    /// Ends a list; the next begins.
+    /// Closes the open list, and starts the next.
     pub(crate) fn close(&mut self) {
         self.starts.push(self.items.len() as u32);
     }
@@ -51,7 +51,7 @@ impl<T> Lists<T> {
         &self.items[self.starts[list] as usize..self.starts[list + 1] as usize]
     }
 
-    /// How many items stand in the lists before this one.
+    /// The number of items in the lists before this one.
     pub(crate) fn start(&self, list: usize) -> usize {
         self.starts[list] as usize
     }
@@ -67,7 +67,7 @@ impl<T> Lists<T> {
 }
 
 impl<T: Copy> Lists<T> {
-    /// Puts each item into the list of its number, in the order in which they come. `items` is asked twice.
+    /// Groups items by their list index, preserving their order. `items` is called twice.
     pub(crate) fn group<I: Iterator<Item = (u32, T)>>(lists: usize, items: impl Fn() -> I) -> Self {
         let mut starts = vec![0_u32; lists + 1];
         for (list, _) in items() {

@@ -1,8 +1,9 @@
-//! Whether transactions keep a level.
+//! Deciding whether transactions satisfy a level.
 //!
-//! A level holds if there is an order of the versions of each key with which no cycle is of the kind that the level forbids.
-//! What reads tell of that order is taken first; a cycle then breaks the level whatever the rest is. Else the rest is put into
-//! some order, and if that makes no cycle either, the level is proven. If it does, other orders are tried.
+//! A level holds if the versions of each key have an order under which the graph has no cycle that the level forbids.
+//! The part of that order that reads determine comes first: a cycle there violates the level regardless of the rest.
+//! Otherwise the order is completed by a guess. If that has no cycle either, the level holds; if it has one, other
+//! orders are tried.
 
 use std::cell::{Cell, RefCell};
 use std::cmp::Reverse;
@@ -19,7 +20,7 @@ use crate::limits::{Limits, Spent};
 use crate::numbers::NONE;
 use crate::weak::direct;
 
-/// For [`Pair::because`]: nothing, it was tried.
+/// The value of [`Pair::because`] for a pair that was guessed.
 pub(crate) const TRIED: u32 = NONE - 1;
 
 /// A cycle that a level forbids.
@@ -28,24 +29,24 @@ pub(crate) struct Cycle {
     pub(crate) kind: AnomalyKind,
     pub(crate) order: Order,
     pub(crate) steps: Steps,
-    /// Whether a step stands on what the level implies for the order of versions. Then no weaker level need be broken.
+    /// Whether a step depends on a version order that the level implies. Weaker levels may then still hold.
     pub(crate) is_inferred: bool,
-    /// What was concluded of that order, if so.
+    /// The inferred version order, if so.
     pub(crate) pairs: Vec<Pair>,
 }
 
-/// What became of a level.
+/// The result for a level.
 #[derive(Clone, Debug)]
 pub(crate) enum Found {
     Held,
-    /// With a cycle for each knot of transactions, as far as there are not too many.
+    /// With one cycle for each strongly connected component, up to a limit.
     Broken(Vec<Cycle>),
     Undecided,
 }
 
-/// So many cycles of one level are looked for.
+/// The maximum number of cycles for one level.
 const CYCLES_MAX: usize = 64;
-/// So many edges are looked at while orders are tried, and so many more for each transaction.
+/// The number of edges that the search may examine, and the additional number per transaction.
 const WORK_MAX: usize = 50_000_000;
 const WORK_PER_TXN: usize = 500;
 
@@ -62,7 +63,7 @@ fn kinds_of(order: Order) -> Kinds {
     }
 }
 
-/// The kinds of edges that may form no cycle.
+/// The edge types that must not form a cycle.
 fn forbidden(level: Level) -> Kinds {
     let kinds = match level.isolation {
         Isolation::ReadUncommitted => WRITES,
@@ -76,12 +77,12 @@ fn forbidden(level: Level) -> Kinds {
     kinds.and(kinds_of(level.order))
 }
 
-/// Decides about levels.
+/// The checker of levels for one set of facts.
 pub(crate) struct Judge<'f> {
     facts: &'f Facts,
     limits: &'f Limits,
     work: Cell<usize>,
-    /// Where it is asked for: the calls in an order of commits with which the last level held.
+    /// If requested, the calls in a commit order under which the last level held.
     commits: Option<RefCell<Vec<u32>>>,
 }
 
@@ -95,14 +96,14 @@ impl<'f> Judge<'f> {
         }
     }
 
-    /// The calls in an order of commits with which they keep `level`, if they do.
+    /// The calls in a commit order that satisfies `level`, if there is one.
     pub(crate) fn commits(mut self, level: Level) -> Option<Vec<u32>> {
         self.commits = Some(RefCell::default());
         let is_held = matches!(self.decide(level), Found::Held);
         self.commits.filter(|_| is_held).map(RefCell::into_inner)
     }
 
-    /// The transactions that are on a cycle of any kind.
+    /// The transactions that are on any cycle.
     pub(crate) fn knotted(&self) -> Vec<u32> {
         let kinds = forbidden(Level::STRICT);
         let graph = graph(self.facts, &[], kinds, Reads::Last);
@@ -121,7 +122,7 @@ impl<'f> Judge<'f> {
         }
         let found = match level.isolation {
             Isolation::ReadUncommitted => {
-                // Others may have been undone.
+                // The others may have been rolled back.
                 let returned = self.facts.only(|txn| self.facts.is_ok[txn as usize]);
                 let found = self.flow(&returned, level);
                 let kept: Vec<u32> = (0..self.facts.len() as u32)
@@ -139,7 +140,7 @@ impl<'f> Judge<'f> {
         found.unwrap_or(Found::Undecided)
     }
 
-    /// Levels that only forbid cycles of what is known anyway.
+    /// Checks a level that forbids only cycles of known dependencies.
     fn flow(&self, facts: &Facts, level: Level) -> Found {
         let graph = graph(facts, &[], forbidden(level), Reads::Last);
         match cycles(facts, &graph, level, &[]) {
@@ -148,7 +149,7 @@ impl<'f> Judge<'f> {
         }
     }
 
-    /// Levels that say which version a read must see at least. They hold if what follows for the order of versions makes no
+    /// Checks a level that sets the oldest version a read may see. It holds if the implied version order creates no
     /// cycle.
     fn views(&self, level: Level) -> Result<Found, Spent> {
         let kinds = forbidden(level);
@@ -176,7 +177,7 @@ impl<'f> Judge<'f> {
         if concluded.missed.is_empty() && is_kept(&concluded.pairs) {
             return Ok(self.held(self.facts, &concluded.pairs, level));
         }
-        // It is broken. What is known without any conclusion is told first.
+        // The level is violated. Prefer a cycle that needs no inference.
         let seen = seen();
         let known = cycles(self.facts, &seen, level, &[]);
         if !known.is_empty() {
@@ -192,8 +193,7 @@ impl<'f> Judge<'f> {
         Ok(Found::Broken(cycles(self.facts, &graph, level, &pairs)))
     }
 
-    /// Concludes what `pairs` and the level imply for the order of versions, until there is a contradiction or nothing more
-    /// follows.
+    /// Infers version orders from `pairs` and the level, until there is a contradiction or a fixed point.
     fn settle(&self, facts: &Facts, pairs: &mut Vec<Pair>, level: Level) -> Result<Vec<Cycle>, Spent> {
         let kinds = forbidden(level);
         let is_ordered = facts.is_ordered();
@@ -225,8 +225,8 @@ impl<'f> Judge<'f> {
         }
     }
 
-    /// The transactions with all keys written in the order in which they came, as far as what was read says no other, if that breaks
-    /// nothing. It is found out without any conclusion.
+    /// Orders the remaining versions of each key by invocation, and returns the result if it satisfies the level. This
+    /// needs no inference.
     fn as_they_came(&self, level: Level) -> Option<Facts> {
         if self.facts.is_ordered() || level.isolation == Isolation::ParallelSnapshotIsolation {
             return None;
@@ -236,7 +236,7 @@ impl<'f> Judge<'f> {
         graph.order(forbidden(level)).map(|_| whole)
     }
 
-    /// Looks for an order of the versions that breaks nothing, if these pairs are in order.
+    /// Searches for a version order that includes `pairs` and satisfies the level.
     fn search(&self, facts: &Facts, mut pairs: Vec<Pair>, level: Level) -> Result<Found, Spent> {
         let known = self.settle(facts, &mut pairs, level)?;
         if !known.is_empty() {
@@ -247,7 +247,7 @@ impl<'f> Judge<'f> {
             Isolation::RepeatableRead | Isolation::Serializable
         );
         if facts.is_total() || (is_serial && facts.is_ordered()) {
-            // Nobody read what is not in order, so that any order does that follows the others.
+            // The unordered versions were never read, so any order after the others works.
             return Ok(self.held(facts, &pairs, level));
         }
         let ranks = ranks(facts, &pairs, level).expect("the level has no cycle");
@@ -256,14 +256,14 @@ impl<'f> Judge<'f> {
         let Some(cycle) = against.first() else {
             return Ok(self.held(&whole, &[], level));
         };
-        // Wherever there is no such cycle, one of its steps goes the other way.
+        // Any order without this cycle reverses one of its guesses.
         let turn = |guess: &Pair| Pair {
             before: guess.after,
             after: guess.before,
             ..*guess
         };
         if against.len() > 1 {
-            // Cycles apart are mostly undone each by itself.
+            // Disjoint cycles can usually be broken independently.
             let mut turned = Vec::new();
             for cycle in &against {
                 let guesses = guesses(facts, &whole, &pairs, &cycle.steps)
@@ -295,7 +295,7 @@ impl<'f> Judge<'f> {
         }
     }
 
-    /// That a level holds with these pairs in order.
+    /// Records the commit order, if requested, for a level that holds with these pairs.
     fn held(&self, facts: &Facts, pairs: &[Pair], level: Level) -> Found {
         if let Some(commits) = &self.commits {
             let graph = of_level(graph(facts, pairs, forbidden(level), Reads::Last), level);
@@ -308,7 +308,7 @@ impl<'f> Judge<'f> {
     }
 }
 
-/// The cycles with other names for the transactions.
+/// Renumbers the transactions of the cycles.
 fn renamed(found: Found, names: &[u32]) -> Found {
     let Found::Broken(mut cycles) = found else {
         return found;
@@ -327,7 +327,7 @@ fn of_level(graph: Graph, level: Level) -> Graph {
     }
 }
 
-/// Adds to pairs, and says whether there was anything new.
+/// Adds `new` to `pairs`, and returns whether any was not there yet.
 fn merge(pairs: &mut Vec<Pair>, new: Vec<Pair>) -> bool {
     let count = pairs.len();
     pairs.extend(new);
@@ -336,7 +336,7 @@ fn merge(pairs: &mut Vec<Pair>, new: Vec<Pair>) -> bool {
     pairs.len() > count
 }
 
-/// A cycle for each knot.
+/// One cycle for each strongly connected component.
 fn cycles(facts: &Facts, graph: &Graph, level: Level, pairs: &[Pair]) -> Vec<Cycle> {
     let kinds = forbidden(level);
     let mut knots = graph.knots(kinds);
@@ -350,11 +350,11 @@ fn cycles(facts: &Facts, graph: &Graph, level: Level, pairs: &[Pair]) -> Vec<Cyc
     knots.iter().map(cycle).collect()
 }
 
-/// The cycle of a transaction that came after one whose write it did not see.
+/// The cycle of a transaction that missed the write of one of its predecessors.
 fn miss(facts: &Facts, graph: &Graph, kinds: Kinds, missed: Missed, level: Level, pairs: &[Pair]) -> Cycle {
     let (from, to) = (graph.writes_at(missed.writer), graph.reads_at(missed.reader));
     let mut steps = vec![(missed.reader, Kind::ReadWrite)];
-    // A list is seen with all that was appended before.
+    // A read of a list also sees all earlier appends.
     let path = Paths::new(graph, kinds).shortest(from, to);
     steps.extend(path.unwrap_or_else(|| vec![(missed.writer, Kind::WriteRead)]));
     named(facts, steps, level, pairs)
@@ -390,16 +390,16 @@ pub(crate) fn shape(steps: &Steps) -> (AnomalyKind, Order) {
     (kind, order)
 }
 
-/// Names a cycle by its steps, if these alone break the level; else by the level.
+/// Names a cycle after its steps if these alone violate the level, and otherwise after the level.
 fn named(facts: &Facts, steps: Steps, level: Level, pairs: &[Pair]) -> Cycle {
     let has = |kind: Kind| steps.iter().any(|(_, other)| *other == kind);
     let is_missed = |at: usize| matches!(steps[at].1, Kind::ReadWrite | Kind::Update);
     let (mut kind, order) = shape(&steps);
-    // What did not return may have been undone, unless nobody reads such.
+    // An indeterminate transaction may have been rolled back, unless the level forbids reading such writes.
     if kind == AnomalyKind::G0 && !steps.iter().all(|(txn, _)| facts.is_ok[*txn as usize]) {
         kind = AnomalyKind::G1c;
     }
-    // By the order of appends alone the one saw less than what the other left.
+    // The order of appends alone shows that the reader missed the other's write.
     let is_plain = |at: usize| {
         let next = steps[(at + 1) % steps.len()].0;
         let seen = facts.seen.of(steps[at].0 as usize).iter();
@@ -420,8 +420,8 @@ fn named(facts: &Facts, steps: Steps, level: Level, pairs: &[Pair]) -> Cycle {
     }
 }
 
-/// By transaction its place in an order that contradicts nothing known: in one without any cycle, if there is such. `None` where the
-/// level has one.
+/// The rank of each transaction in an order that is consistent with the known dependencies, and acyclic if possible.
+/// `None` if the level has a cycle.
 fn ranks(facts: &Facts, pairs: &[Pair], level: Level) -> Option<Vec<u32>> {
     let all = ALL.and(kinds_of(level.order));
     let plain = graph(facts, pairs, all, Reads::Last);
@@ -439,7 +439,7 @@ fn ranks(facts: &Facts, pairs: &[Pair], level: Level) -> Option<Vec<u32>> {
         .or_else(|| of(&plain, forbidden(level)))
 }
 
-/// The pairs of versions that the steps of a cycle stand on and that are not known; `None` if that cannot be told.
+/// The guessed version pairs that the steps of a cycle depend on. `None` if they cannot be determined.
 pub(crate) fn guesses(facts: &Facts, whole: &Facts, pairs: &[Pair], steps: &Steps) -> Option<Vec<Pair>> {
     let is_known = |(before, after): &(Version, Version)| {
         let place = |pair: &Pair| (pair.key, pair.before, pair.after);
@@ -449,7 +449,7 @@ pub(crate) fn guesses(facts: &Facts, whole: &Facts, pairs: &[Pair], steps: &Step
     let mut guesses = Vec::new();
     for (at, (txn, kind)) in steps.iter().enumerate() {
         let (txn, next) = (*txn as usize, steps[(at + 1) % steps.len()].0);
-        // The versions that the transaction left or saw, by both orders.
+        // The versions that the transaction wrote or read, numbered in both orders.
         let versions: Vec<(Version, Version)> = match kind {
             Kind::WriteWrite => {
                 let wrote = whole.wrote.of(txn).iter().zip(facts.wrote.of(txn));

@@ -1,6 +1,6 @@
-//! From facts to the graph of what must come before what.
+//! Building the dependency graph from the facts.
 //!
-//! Its size grows with that of the history: where many come before many, nodes that stand for no transaction are put between.
+//! Its size is linear in that of the history, because many-to-many dependencies go through auxiliary nodes.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -12,25 +12,26 @@ use crate::facts::{Facts, Seen};
 use crate::graph::{Edges, Graph, Kind, Kinds};
 use crate::numbers::NONE;
 
-/// Two versions of a key whose order is known, beside what the facts say.
+/// Two versions of a key whose order is known in addition to the facts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Pair {
     pub(crate) key: u32,
     pub(crate) before: u32,
     pub(crate) after: u32,
-    /// The transaction that read the later one though it came after the writer of the earlier one; [`NONE`] where the writer of
-    /// the earlier one came before that of the later one by itself.
+    /// The transaction that read the later version and follows the writer of the earlier one. [`NONE`] if the earlier
+    /// writer itself precedes the later one.
     pub(crate) because: u32,
 }
 
-/// Whether a read of a list depends on whoever appended to it before, and not only on the last one.
+/// Whether a read of a list depends on its last appender or on all of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Reads {
     Last,
     All,
 }
 
-/// The graph of all transactions, with `pairs` in order. Of the edges that cost most there are only those of `kinds`.
+/// The dependency graph, with the versions in `pairs` ordered. The most expensive edge types are included only if they
+/// are in `kinds`.
 pub(crate) fn graph(facts: &Facts, pairs: &[Pair], kinds: Kinds, reads: Reads) -> Graph {
     let mut edges = Edges::new(facts.len());
     writes(facts, pairs, &mut edges);
@@ -50,7 +51,7 @@ pub(crate) fn graph(facts: &Facts, pairs: &[Pair], kinds: Kinds, reads: Reads) -
     edges.finish()
 }
 
-/// Who wrote a key before whom.
+/// Adds the write-write dependencies.
 fn writes(facts: &Facts, pairs: &[Pair], edges: &mut Edges) {
     for key in 0..facts.writers.len() {
         let (fixed, free) = facts.writers.of(key).split_at(facts.fixed[key] as usize);
@@ -83,7 +84,8 @@ fn last_writes(facts: &Facts, edges: &mut Edges) {
     }
 }
 
-/// As [`last_writes`], with a node for each version of a list that is in order: whoever made it or one before leads to it.
+/// Like [`last_writes`], with a node for each ordered version of a list, which its writer and all earlier writers
+/// precede.
 fn all_writes(facts: &Facts, edges: &mut Edges) {
     let mut first = Vec::with_capacity(facts.writers.len());
     for key in 0..facts.writers.len() {
@@ -120,9 +122,9 @@ fn all_writes(facts: &Facts, edges: &mut Edges) {
     }
 }
 
-/// Who did not see whose writes.
+/// Adds the anti-dependencies.
 fn missed(facts: &Facts, pairs: &[Pair], edges: &mut Edges) {
-    // Versions of all keys have numbers in a row.
+    // The versions of all keys are numbered consecutively.
     let number = |key: u32, version: u32| (facts.writers.start(key as usize) as u32) + key + version;
     let numbers = facts.writers.all().len() + facts.writers.len();
     let mut others: Vec<(u32, (u32, Kind))> = Vec::new();
@@ -160,7 +162,7 @@ fn missed(facts: &Facts, pairs: &[Pair], edges: &mut Edges) {
     }
 }
 
-/// Puts each reader of a version before each of those that wrote later ones, but itself.
+/// Orders each reader of a version before each writer of a later one, except itself.
 fn all_before_all(readers: &[(u32, Kind)], writers: &[u32], edges: &mut Edges) {
     if readers.len() * writers.len() <= 4 * (readers.len() + writers.len()) {
         for (reader, kind) in readers {
@@ -170,7 +172,8 @@ fn all_before_all(readers: &[(u32, Kind)], writers: &[u32], edges: &mut Edges) {
         }
         return;
     }
-    // From `onward[i]` a way leads to all writers from `i` on, from `backward[i]` to all up to it. So all but one are reached.
+    // `onward[i]` reaches the writers from `i` on, and `backward[i]` those up to `i`, so a reader can reach all but
+    // one.
     let onward: Vec<u32> = writers.iter().map(|_| edges.node()).collect();
     let backward: Vec<u32> = writers.iter().map(|_| edges.node()).collect();
     for (at, writer) in writers.iter().enumerate() {
@@ -199,7 +202,7 @@ fn all_before_all(readers: &[(u32, Kind)], writers: &[u32], edges: &mut Edges) {
     }
 }
 
-/// Each transaction after the last one of its session that returned.
+/// Orders each transaction after the last successful one of its session.
 fn sessions(facts: &Facts, edges: &mut Edges) {
     let sessions = facts.session.iter().max().map_or(0, |last| *last as usize + 1);
     let mut last = vec![NONE; sessions];
@@ -214,8 +217,8 @@ fn sessions(facts: &Facts, edges: &mut Edges) {
     }
 }
 
-/// Each transaction after all that had returned before it began. What returned between two invocations leads to a node, from
-/// which a way leads to all that began later.
+/// Orders each transaction after all that completed before it began. The transactions that completed between two
+/// invocations precede an auxiliary node, which precedes all later invocations.
 fn real_time(facts: &Facts, edges: &mut Edges) {
     let mut txns: Vec<u32> = (0..facts.len() as u32).collect();
     if !facts.start.is_sorted() {

@@ -1,4 +1,4 @@
-//! Cycles in words.
+//! Explaining cycles in sentences.
 
 use std::borrow::Cow;
 
@@ -13,7 +13,7 @@ use crate::messages::{listed, shown};
 use crate::numbers::NONE;
 use crate::told::Told;
 
-/// Tells of a cycle: which transactions it has, and for each step why the one comes before the next.
+/// Describes a cycle: its transactions, and the reason for each dependency.
 pub(crate) fn explain(txns: &dyn Told, facts: &Facts, cycle: &Cycle) -> Anomaly {
     let mut teller = Teller {
         txns,
@@ -38,7 +38,7 @@ pub(crate) fn explain(txns: &dyn Told, facts: &Facts, cycle: &Cycle) -> Anomaly 
     }
 }
 
-/// What Adya calls such a step.
+/// Adya's name for a dependency.
 fn short(kind: Kind) -> &'static str {
     match kind {
         Kind::WriteWrite | Kind::Inferred => "ww",
@@ -53,7 +53,7 @@ struct Teller<'a> {
     txns: &'a dyn Told,
     facts: &'a Facts,
     cycle: &'a Cycle,
-    /// The transactions that have names, in their order.
+    /// The transactions that have been named, in order.
     named: Vec<u32>,
 }
 
@@ -67,7 +67,7 @@ impl Teller<'_> {
         format!("T{}", at + 1)
     }
 
-    /// Why a transaction of the cycle comes before the one after it.
+    /// Why a transaction of the cycle precedes the next.
     fn step(&mut self, at: usize, next: u32) -> String {
         let (txn, kind) = self.cycle.steps[at];
         let (one, other) = (self.name(txn), self.name(next));
@@ -86,7 +86,7 @@ impl Teller<'_> {
         }
     }
 
-    /// `appended 1 to x`, of the first or the last write of a key.
+    /// A phrase such as `appended 1 to x`, for the first or the last write of a key.
     fn wrote(&self, txn: u32, key: u32, is_first: bool) -> String {
         let written = self.txns.written(self.facts.call[txn as usize], key, is_first);
         let value = written.map_or_else(String::new, |value| shown(&*value));
@@ -102,7 +102,8 @@ impl Teller<'_> {
         self.txns.key(key)
     }
 
-    /// What a transaction read when it saw that version; of a long list what shows whether it saw the last element of `other`.
+    /// A phrase for a transaction's read of this version. A long list is shortened to the part that shows whether it
+    /// has the last element of `other`.
     fn saw(&self, txn: u32, of: Version, other: u32) -> String {
         let key = of.key;
         let seen = self.facts.seen.of(txn as usize).iter();
@@ -122,7 +123,7 @@ impl Teller<'_> {
     }
 
     fn in_order(&self, txn: u32, next: u32, one: &str, other: &str) -> String {
-        // A transaction may stand in a list at several places.
+        // A transaction can appear at several positions of a list.
         let is_before = |wrote: &&Version| {
             let writers = self.facts.writers.of(wrote.key as usize);
             let first = writers.iter().position(|writer| *writer == txn);
@@ -182,7 +183,7 @@ impl Teller<'_> {
         let seen = self.facts.seen.of(next as usize);
         let both = seen.iter().map(|seen| seen.of);
         let both = both.filter(|of| self.facts.left(txn, of.key).is_some());
-        // A read of that very write, or else of a list that holds it.
+        // Prefer a read of that write itself to a list that contains it.
         match both.min_by_key(|of| (self.facts.writer(*of) != Some(txn), self.lacks(*of, txn))) {
             Some(of) => {
                 let (saw, wrote) = (self.saw(next, of, txn), self.wrote(txn, of.key, false));

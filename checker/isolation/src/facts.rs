@@ -1,4 +1,4 @@
-//! What is known of the transactions that took effect: who wrote which versions of a key, and who saw which.
+//! What is known about the transactions that took effect: which versions each wrote and read.
 
 use splitbrain_checker::codec::Interval;
 use splitbrain_checker::history::Outcome;
@@ -10,45 +10,46 @@ use crate::observed::{INITIAL, NOTHING, Observed};
 use crate::steps::{Read, Write};
 use crate::txns::Txns;
 
-/// A version of a key: 0 is what was there at first, others are the places of their writers in [`Facts::writers`], from 1.
+/// A version of a key. 0 is the initial value, and the others are the positions of their writers in [`Facts::writers`],
+/// from 1.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Version {
     pub(crate) key: u32,
     pub(crate) version: u32,
 }
 
-/// A read of what another transaction left, or of what was there at first.
+/// A read of another transaction's write, or of the initial value.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Seen {
     pub(crate) of: Version,
-    /// Whether its transaction writes the key as well, and the read has all that it wrote so far.
+    /// Whether its transaction also writes the key, and the read includes all of its earlier writes.
     pub(crate) updates: bool,
 }
 
 /// The transactions that took effect, in the order of their invocations.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Facts {
-    /// The positions of their calls.
+    /// The indices of their calls.
     pub(crate) call: Vec<u32>,
-    /// Whether they returned. Else only others tell that they took effect.
+    /// Whether each completed successfully. Otherwise only reads show that it took effect.
     pub(crate) is_ok: Vec<bool>,
     pub(crate) start: Vec<u64>,
-    /// When they returned; never, where that is not known.
+    /// Their completion times, which are infinite if unknown.
     pub(crate) end: Vec<u64>,
     pub(crate) session: Vec<u32>,
-    /// By transaction what it read of others, in its own order.
+    /// Each transaction's external reads, in program order.
     pub(crate) seen: Lists<Seen>,
-    /// By transaction what it left, by key.
+    /// Each transaction's final writes, sorted by key.
     pub(crate) wrote: Lists<Version>,
-    /// By key who wrote it.
+    /// The writers of each key.
     pub(crate) writers: Lists<u32>,
-    /// By key how many of its writers, at the front, are in their true order and before all others.
+    /// For each key, the length of the prefix of its writers whose order is known.
     pub(crate) fixed: Vec<u32>,
-    /// By key whether who sees a version sees all before it as well.
+    /// For each key, whether a read of a version also sees all earlier ones.
     pub(crate) is_list: Vec<bool>,
 }
 
-/// What an edge takes in a graph, and while that is made.
+/// The memory per edge, including the construction of the graph.
 const BYTES_PER_EDGE: usize = 12;
 
 impl Facts {
@@ -63,7 +64,7 @@ impl Facts {
         Self::known(intervals, &txns.is_list, &txns.writes, &txns.reads, observed)
     }
 
-    /// The same, whatever the values are: with the intervals of all transactions, and for each key whether it is a list.
+    /// Like `of`, for any value type. It takes the intervals of all transactions, and whether each key is a list.
     pub(crate) fn known<V>(
         intervals: impl Iterator<Item = Interval>,
         is_list: &[bool],
@@ -99,7 +100,7 @@ impl Facts {
         for call in &facts.call {
             while let Some(read) = all_reads.get(reads).filter(|read| read.txn <= *call) {
                 let seen = observed.seen[reads];
-                // Of the reads of a register after its own write, only those are kept that missed it.
+                // A register read after the transaction's own write is kept only if it missed that write.
                 let lacks_own = read.own != NONE
                     && (!is_list[read.key as usize] || observed.without_own.contains(&(reads as u32)));
                 reads += 1;
@@ -135,7 +136,7 @@ impl Facts {
         facts
     }
 
-    /// Finds the writers of each key, and gives by write the version that it belongs to.
+    /// Finds the writers of each key, and returns the version of each write.
     fn order<V>(&mut self, writes: &[Write<V>], observed: &Observed, nodes: &[u32]) -> Vec<u32> {
         let keys = self.is_list.len();
         let mut versions = vec![0; writes.len()];
@@ -158,7 +159,7 @@ impl Facts {
                     versions[*write as usize] = self.writers.open().len() as u32;
                 }
             }
-            // What a transaction overwrote itself belongs to what it left.
+            // An intermediate write belongs to the transaction's final version.
             for write in by_key.of(key).iter().rev() {
                 let earlier = writes[*write as usize].earlier;
                 if earlier != NONE && versions[earlier as usize] == 0 {
@@ -170,17 +171,17 @@ impl Facts {
         versions
     }
 
-    /// How many transactions there are.
+    /// The number of transactions.
     pub(crate) fn len(&self) -> usize {
         self.call.len()
     }
 
-    /// What a graph of them takes, in bytes.
+    /// The estimated size of their graph, in bytes.
     pub(crate) fn graph_bytes(&self) -> usize {
         BYTES_PER_EDGE * (6 * self.len() + 2 * self.seen.all().len() + self.writers.all().len())
     }
 
-    /// Whether it is known in which order every key was written, but for what nobody read.
+    /// Whether the write order of every key is known, except for appends that were never read.
     pub(crate) fn is_ordered(&self) -> bool {
         (0..self.writers.len()).all(|key| self.is_in_order(key))
     }
@@ -189,18 +190,18 @@ impl Facts {
         self.is_list[key] || self.writers.of(key).len() as u32 <= self.fixed[key] + 1
     }
 
-    /// Whether it is known in which order every key was written.
+    /// Whether the write order of every key is fully known.
     pub(crate) fn is_total(&self) -> bool {
         (0..self.writers.len()).all(|key| self.writers.of(key).len() as u32 <= self.fixed[key] + 1)
     }
 
-    /// The writer of a version; `None` of what was there at first.
+    /// The writer of a version, or `None` for the initial value.
     pub(crate) fn writer(&self, of: Version) -> Option<u32> {
         let at = of.version.checked_sub(1)?;
         Some(self.writers.of(of.key as usize)[at as usize])
     }
 
-    /// The version of a key that a transaction left, if it wrote it.
+    /// The final version that a transaction wrote to a key, if any.
     pub(crate) fn left(&self, txn: u32, key: u32) -> Option<Version> {
         let wrote = self.wrote.of(txn as usize);
         let at = wrote.binary_search_by_key(&key, |left| left.key).ok()?;
@@ -212,7 +213,7 @@ impl Facts {
         of.version <= self.fixed[of.key as usize] && version.version > of.version
     }
 
-    /// By transaction whether it is one of these, or wrote a register that one of them read.
+    /// For each transaction, whether it is in `txns` or wrote a register that one of them read.
     pub(crate) fn with_writers(&self, txns: &[u32]) -> Vec<bool> {
         let seen = txns.iter().flat_map(|txn| self.seen.of(*txn as usize));
         let of_registers = seen.filter(|seen| !self.is_list[seen.of.key as usize]);
@@ -226,7 +227,7 @@ impl Facts {
         is_among
     }
 
-    /// The same of the transactions for which `stays`, as if there were no others. A read of a register goes with its writer.
+    /// The facts restricted to the transactions for which `stays` holds. A register read is removed with its writer.
     pub(crate) fn only(&self, stays: impl Fn(u32) -> bool) -> Self {
         let mut numbers = vec![NONE; self.len()];
         let kept: Vec<u32> = (0..self.len() as u32).filter(|txn| stays(*txn)).collect();
@@ -237,7 +238,7 @@ impl Facts {
             is_list: self.is_list.clone(),
             ..Self::default()
         };
-        // By key, for each version how many of those up to it are left.
+        // For each version of each key, the number of retained versions up to it.
         let mut left: Lists<u32> = Lists::default();
         for key in 0..self.writers.len() {
             let (mut count, mut fixed) = (0, 0);
@@ -281,7 +282,7 @@ impl Facts {
         part
     }
 
-    /// The same, if every key was written in the order of these ranks of transactions, as far as another is not known.
+    /// The facts with each key's unordered writers sorted by `ranks`.
     pub(crate) fn ranked(&self, ranks: &[u32]) -> Self {
         let mut facts = Self {
             writers: Lists::with_capacity(self.writers.len(), self.writers.all().len()),

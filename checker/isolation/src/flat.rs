@@ -1,5 +1,6 @@
-//! Transactions that were read into flat arrays: what their reads saw. Where one is wrong by itself, the calls have to be looked at; only
-//! that a register changed under a transaction is told here as well, since weak levels allow it.
+//! Resolving the reads of transactions in the flat representation. If a read is anomalous in itself, the caller must
+//! fall back to the calls. The exception is a non-repeatable register read, which weak levels allow and which is
+//! reported here.
 
 use std::borrow::Cow;
 
@@ -19,18 +20,18 @@ use crate::told::Told;
 
 type Read = steps::Read<i64>;
 
-/// For what was read: nil. No value is this one.
+/// The encoding of nil, which no value uses.
 const NIL: i64 = i64::MIN;
 
 pub(crate) struct Flat<'t> {
     txns: &'t Transactions,
     outcomes: Vec<Outcome>,
-    /// What a register was read as or written to, or how long a list was read.
+    /// The value of a register read or write, or the length of a list read.
     steps: Steps<i64>,
     is_list: Vec<bool>,
 }
 
-/// How many groups of keys there are that no transaction ties to others.
+/// The number of groups of keys that no transaction connects.
 pub(crate) fn groups(txns: &Transactions) -> usize {
     let mut groups = Groups::of(txns.keys().len());
     for (txn, interval) in (0..).zip(txns.intervals()) {
@@ -52,7 +53,7 @@ pub(crate) fn groups(txns: &Transactions) -> usize {
 }
 
 impl<'t> Flat<'t> {
-    /// `None` if a key is a list here and a register there.
+    /// Returns `None` if a key is used both as a list and as a register.
     pub(crate) fn of(txns: &'t Transactions) -> Option<Self> {
         let keys = txns.keys().len();
         let mut flat = Self {
@@ -88,7 +89,7 @@ impl<'t> Flat<'t> {
         Some(flat)
     }
 
-    /// What is known of them, if each read tells whose write it saw; and what is wrong with reads by themselves.
+    /// The facts and the anomalies of single reads, if every read identifies its writer.
     pub(crate) fn facts(&self) -> Option<(Facts, Anomalies)> {
         let observed = self.observe()?;
         let Steps { writes, reads, .. } = &self.steps;
@@ -139,22 +140,22 @@ impl<'t> Flat<'t> {
     }
 }
 
-/// Finds out what reads saw, by the rules of [`Observed`]; `None` where these note more than a change.
+/// Resolves reads by the rules of [`Observed`]. Its methods return `None` for any anomaly except a non-repeatable read.
 struct Seeing<'f, 't> {
     flat: &'f Flat<'t>,
     written: Table,
-    /// By key who appended what was read, in order.
+    /// For each key, the appends that were read, in order.
     lists: Lists<u32>,
-    /// By write its place there, from 1, if anybody read it.
+    /// The position of each write in that list, from 1, if it was read.
     places: Vec<u32>,
-    /// By read of a list how much it saw of others, and by key the most.
+    /// The number of other transactions' elements in each list read, and the maximum for each key.
     lengths: Vec<u32>,
     longest: Vec<u32>,
     observed: Observed,
 }
 
 impl Seeing<'_, '_> {
-    /// The write of a value, if it may have taken effect; then it did.
+    /// The write of a value that was read, unless its transaction failed. The read proves that it took effect.
     fn writer(&mut self, key: u32, value: i64) -> Option<u32> {
         let write = self.written.find(key, value);
         let by = self.flat.steps.writes.get(write as usize)?.txn as usize;
@@ -180,7 +181,7 @@ impl Seeing<'_, '_> {
         Some(())
     }
 
-    /// Notes in which order appends came, as far as others than who made them have seen it.
+    /// Records the order of the appends that other transactions have read.
     fn order(&mut self) {
         for (key, longest) in self.longest.iter().enumerate() {
             for write in &self.lists.of(key)[..*longest as usize] {
@@ -194,7 +195,7 @@ impl Seeing<'_, '_> {
         let writes = &self.flat.steps.writes;
         let list = self.lists.of(read.key as usize);
         let mut length = read.value.max(0) as usize;
-        // It ends with what its own transaction had appended by then.
+        // The list must end with the transaction's own earlier appends.
         let mut own = read.own;
         while own != NONE {
             length = length.checked_sub(1).filter(|last| list[*last] == own)?;
@@ -234,7 +235,7 @@ impl Seeing<'_, '_> {
             self.observed.changed(read.txn, &Datum::Int(key), &before, &now);
         }
         if read.value == self.flat.txns.initial().unwrap_or(NIL) {
-            // Else somebody wrote that as well.
+            // The read is ambiguous if that value was also written.
             return (self.written.find(read.key, read.value) == NONE).then_some(INITIAL);
         }
         let seen = self.writer(read.key, read.value)?;

@@ -1,4 +1,4 @@
-//! A graph of what must come before what, and its cycles.
+//! The dependency graph, and its cycles.
 
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
@@ -14,28 +14,28 @@ pub(crate) enum Kind {
     WriteWrite,
     /// The other read what it wrote.
     WriteRead,
-    /// It did not see what the other wrote.
+    /// It did not see what the other wrote (an anti-dependency).
     ReadWrite,
-    /// The same, and it wrote the key as well.
+    /// The same, and it also wrote the key.
     Update,
-    /// As [`Kind::WriteWrite`], by what was concluded of the order of versions.
+    /// Like [`Kind::WriteWrite`], by an inferred version order.
     Inferred,
     /// Its session ran it before.
     Session,
-    /// It had returned before the other began.
+    /// It completed before the other began.
     RealTime,
-    /// A step on the way of one of the above, over a node that stands for no transaction.
+    /// The continuation of one of these through an auxiliary node.
     Way,
-    /// The same of a [`Kind::ReadWrite`] or [`Kind::Update`].
+    /// The same for a [`Kind::ReadWrite`] or [`Kind::Update`].
     WayOfRead,
 }
 
-/// A set of kinds.
+/// A set of edge types.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Kinds(u16);
 
 impl Kinds {
-    /// These, and the ways of all.
+    /// These types, and the continuation edges.
     pub(crate) const fn of(kinds: &[Kind]) -> Self {
         let mut bits = 1 << Kind::Way as u16 | 1 << Kind::WayOfRead as u16;
         let mut at = 0;
@@ -55,14 +55,14 @@ impl Kinds {
     }
 }
 
-/// Where an edge leads, and its kind in the upper bits.
+/// The target of an edge, with its type in the upper bits.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Edge(u32);
 
 const KIND_SHIFT: u32 = 28;
 /// A graph has fewer nodes than this.
 const NODES_MAX: usize = 1 << KIND_SHIFT;
-/// Of so many transactions there is a graph: most of them have few nodes beside their own.
+/// The maximum number of transactions. Most need only a few auxiliary nodes.
 pub(crate) const TXNS_MAX: usize = NODES_MAX / 8;
 
 impl Edge {
@@ -111,13 +111,13 @@ impl Edges {
         }
     }
 
-    /// A node that stands for no transaction.
+    /// Adds an auxiliary node, which represents no transaction.
     pub(crate) fn node(&mut self) -> u32 {
         self.nodes += 1;
         self.nodes - 1
     }
 
-    /// Adds an edge, but for one from a node to itself.
+    /// Adds an edge, unless it is a self-loop.
     pub(crate) fn link(&mut self, from: u32, to: u32, kind: Kind) {
         if from != to {
             self.edges.push((from, Edge::new(to, kind)));
@@ -133,15 +133,15 @@ impl Edges {
     }
 }
 
-/// Steps from transaction to transaction, each with the reason for coming before the next. The last leads to the end of a
-/// path, or back to the first.
+/// A path as transactions, each with its dependency to the next. The last leads to the end of the path, or back to the
+/// first.
 pub(crate) type Steps = Vec<(u32, Kind)>;
 
 /// A directed graph. The first nodes are the transactions.
 pub(crate) struct Graph {
     out: Lists<Edge>,
     txns: u32,
-    /// Whether there are two nodes for each, see [`Graph::split`].
+    /// Whether each transaction has two nodes; see [`Graph::split`].
     is_split: bool,
 }
 
@@ -158,7 +158,7 @@ impl Graph {
         self.out.of(node as usize)
     }
 
-    /// The transaction that a node stands for.
+    /// The transaction that a node represents.
     pub(crate) fn txn(&self, node: u32) -> Option<u32> {
         let txn = if self.is_split { node / 2 } else { node };
         (txn < self.txns).then_some(txn)
@@ -174,9 +174,9 @@ impl Graph {
         if self.is_split { 2 * txn + 1 } else { txn }
     }
 
-    /// The graph of snapshots and commits: each transaction takes its snapshot, and commits later. Whoever depends on it takes
-    /// the snapshot after its commit, and what it did not see was committed after its snapshot. This has a cycle if and only if
-    /// the graph has one in which no anti-dependency follows right after another (Cerone and Gotsman 2016, theorem 10).
+    /// The graph with separate snapshot and commit nodes. A dependency orders a commit before a snapshot, and an
+    /// anti-dependency a snapshot before a commit. It has a cycle if and only if the original has one without two
+    /// adjacent anti-dependencies (Cerone and Gotsman 2016, theorem 10).
     pub(crate) fn split(&self) -> Self {
         let commit = |node: u32| if node < self.txns { 2 * node + 1 } else { 2 * node };
         let mut edges = Edges {
@@ -203,16 +203,16 @@ impl Graph {
         }
     }
 
-    /// All nodes in an order that no edge of these kinds contradicts, if there is one.
+    /// A topological order under the edges of `kinds`, if there is one.
     pub(crate) fn order(&self, kinds: Kinds) -> Option<Vec<u32>> {
         let (order, _) = self.peel(kinds);
         (order.len() == self.len()).then_some(order)
     }
 
-    /// As [`Self::order`], with transactions in the order of their numbers as far as nothing else is asked for.
+    /// Like [`Self::order`], with ties broken by transaction number.
     pub(crate) fn order_by_number(&self, kinds: Kinds) -> Option<Vec<u32>> {
         let mut before = self.before(kinds);
-        // What stands for no transaction holds nobody up.
+        // Auxiliary nodes come first, so that they delay no transaction.
         let rank = |node: u32| Reverse((self.txn(node).map_or(0, |txn| txn + 1), node));
         let free = (0..self.len() as u32).filter(|node| before[*node as usize] == 0);
         let mut free: BinaryHeap<_> = free.map(rank).collect();
@@ -230,7 +230,7 @@ impl Graph {
         (order.len() == self.len()).then_some(order)
     }
 
-    /// By node how many edges lead to it.
+    /// The in-degree of each node.
     fn before(&self, kinds: Kinds) -> Vec<u32> {
         let mut before = vec![0_u32; self.len()];
         for edge in self.out.all().iter().filter(|edge| edge.is_of(kinds)) {
@@ -239,8 +239,7 @@ impl Graph {
         before
     }
 
-    /// Takes nodes away before which there is nothing any more, as long as there are such. Gives them, and for each other one
-    /// how many edges lead to it still.
+    /// Repeatedly removes nodes without predecessors. Returns them, and the remaining in-degree of each node.
     fn peel(&self, kinds: Kinds) -> (Vec<u32>, Vec<u32>) {
         let mut before = self.before(kinds);
         let mut order: Vec<u32> = Vec::with_capacity(self.len());
@@ -259,14 +258,14 @@ impl Graph {
         (order, before)
     }
 
-    /// The knots: sets of nodes of which each leads to each by edges of these kinds, as far as they have several (Tarjan 1972).
+    /// The strongly connected components with more than one node, under the edges of `kinds` (Tarjan 1972).
     pub(crate) fn knots(&self, kinds: Kinds) -> Vec<Vec<u32>> {
         let (order, left) = self.peel(kinds);
         if order.len() == self.len() {
             return Vec::new();
         }
         let mut knots = Vec::new();
-        // By node when it was found, from 1, and the first found that it leads back to; 0 where it is done with.
+        // Each node's discovery index, from 1, and its low link, which is 0 once it is finished.
         let (mut found, mut back) = (vec![0_u32; self.len()], vec![0_u32; self.len()]);
         let (mut count, mut open, mut path) = (0, Vec::new(), Vec::new());
         for root in (0..self.len() as u32).filter(|node| left[*node as usize] > 0) {
@@ -319,19 +318,19 @@ impl Graph {
     }
 }
 
-/// Finds shortest paths, over and over.
+/// Reusable state for shortest-path searches.
 pub(crate) struct Paths<'g> {
     graph: &'g Graph,
     kinds: Kinds,
-    /// By node the search that came by last, and from where.
+    /// For each node, the last search that visited it, and its predecessor.
     visited: Vec<u32>,
     from: Vec<(u32, Kind)>,
     search: u32,
-    /// Edges looked at.
+    /// The number of edges examined.
     pub(crate) work: usize,
 }
 
-/// So many edges are looked at to find a shorter cycle, where there is one.
+/// The maximum number of edges to examine for a shorter cycle.
 const WORK_MAX: usize = 1 << 21;
 
 impl<'g> Paths<'g> {
@@ -346,7 +345,7 @@ impl<'g> Paths<'g> {
         }
     }
 
-    /// The path with the fewest transactions, of at least one edge: from a node to itself it is a cycle.
+    /// The nonempty path with the fewest transactions. From a node to itself, it is a cycle.
     pub(crate) fn shortest(&mut self, start: u32, end: u32) -> Option<Steps> {
         self.search += 1;
         let mut open = VecDeque::from([(start, NONE, Kind::Way)]);
@@ -376,7 +375,7 @@ impl<'g> Paths<'g> {
         None
     }
 
-    /// The steps to `last`, and over an edge of this kind to the end.
+    /// The path to `last`, followed by an edge of `kind` to the end.
     fn steps(&self, start: u32, last: u32, kind: Kind) -> Steps {
         let mut edges = vec![(last, kind)];
         let mut node = last;
@@ -395,14 +394,14 @@ impl<'g> Paths<'g> {
                 _ => steps.push((txn, kind)),
             }
         }
-        // A cycle that began at a commit ends on the way there.
+        // A cycle that began at a commit ends with the edge from its snapshot.
         if steps.len() > 1 && steps.last() == Some(&(steps[0].0, Kind::Way)) {
             steps.pop();
         }
         steps
     }
 
-    /// A cycle of few transactions in a knot: the shortest, unless it is a large one.
+    /// A short cycle in a strongly connected component. It is the shortest unless the component is large.
     pub(crate) fn cycle(&mut self, knot: &[u32]) -> Steps {
         let end = self.work + WORK_MAX;
         let mut best: Option<Steps> = None;

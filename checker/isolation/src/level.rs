@@ -1,41 +1,42 @@
-//! The levels by name, and which of them imply which.
+//! Isolation levels, their names, and the implications between them.
 
 use std::fmt;
 use std::str::FromStr;
 
-/// What transactions may see of each other.
+/// An isolation guarantee, without a constraint on the order of sessions or real time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum Isolation {
     /// Writes do not interleave: no G0 (Adya's PL-1).
     ReadUncommitted,
-    /// What is read was committed, and information flows one way: no G1 (Adya's PL-2).
+    /// Reads see only committed data, and information flow is acyclic: no G1 (Adya's PL-2).
     ReadCommitted,
-    /// Read committed, and nothing is overwritten between a transaction's read of a key and its write of the same key: no lost
-    /// update (Adya's PL-CS, with every such read taken for one by a cursor).
+    /// Read committed, and no key is overwritten between a transaction's read and its write of that key: no lost update
+    /// (Adya's PL-CS, with every such read treated as a cursor read).
     CursorStability,
-    /// Read committed, and whoever has seen one effect of a transaction sees its others from then on (Bailis et al., "Highly
-    /// available transactions", 2013).
+    /// Read committed, and once a transaction has seen one effect of another, its later reads see all of them (Bailis
+    /// et al., "Highly available transactions", 2013).
     MonotonicAtomicView,
-    /// Whoever sees one effect of a transaction sees all of them, in whatever order it reads.
+    /// A transaction that sees one effect of another sees all of them, regardless of the order of its reads.
     ReadAtomic,
-    /// No cycle of dependencies between items: no G2-item (Adya's PL-2.99). It differs from serializable by predicates, which
-    /// no history shows.
+    /// No cycle of item dependencies: no G2-item (Adya's PL-2.99). It differs from serializable only for predicates,
+    /// which histories do not record.
     RepeatableRead,
-    /// Read atomic, and whoever sees a transaction sees all that this had seen, its session's earlier transactions included
-    /// (transactional causal consistency).
+    /// Read atomic, and a transaction that sees another also sees everything that the other saw, including the earlier
+    /// transactions of its session (transactional causal consistency).
     Causal,
-    /// Causal, and of two transactions that write the same key one sees the other: no G-single (Adya's PL-2+, for items).
+    /// Causal, and of two transactions that write the same key, one sees the other: no G-single (Adya's PL-2+, for
+    /// items).
     ParallelSnapshotIsolation,
-    /// Each transaction reads from one snapshot, and the first to commit wins: every cycle has two anti-dependencies in a row
-    /// (Cerone and Gotsman, "Analysing snapshot isolation", 2016).
+    /// Each transaction reads from one snapshot, and the first committer wins: every cycle has two adjacent
+    /// anti-dependencies (Cerone and Gotsman, "Analysing snapshot isolation", 2016).
     SnapshotIsolation,
-    /// As if transactions had run one after the other: no cycle at all (Adya's PL-3).
+    /// Equivalent to a serial execution: no cycle at all (Adya's PL-3).
     Serializable,
 }
 
 impl Isolation {
-    /// All of them; none comes before one that it implies.
+    /// All guarantees. Each comes after those that it implies.
     pub const ALL: [Self; 10] = [
         Self::ReadUncommitted,
         Self::ReadCommitted,
@@ -75,7 +76,7 @@ impl Isolation {
         }
     }
 
-    /// Whether it is decided without trying orders of versions.
+    /// Whether it can be decided without searching version orders.
     pub(crate) fn is_quick(self) -> bool {
         self <= Self::ReadCommitted
             || matches!(self, Self::MonotonicAtomicView | Self::ReadAtomic | Self::Causal)
@@ -95,10 +96,10 @@ impl Isolation {
         }
     }
 
-    /// Whether every system that keeps this keeps `weaker` too; each implies itself.
+    /// Whether every history that satisfies this guarantee also satisfies `weaker`. Each implies itself.
     #[must_use]
     pub fn implies(self, weaker: Self) -> bool {
-        /// By level those that it implies, a bit for each.
+        /// For each guarantee, a bit set of those that it implies.
         const IMPLIED: [u16; Isolation::ALL.len()] = {
             let mut implied = [0; Isolation::ALL.len()];
             let mut at = 0;
@@ -117,28 +118,28 @@ impl Isolation {
     }
 }
 
-/// Which order of transactions, beside what they saw of each other, no dependency may contradict.
+/// An order of transactions that dependencies must respect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Order {
-    /// None.
+    /// No constraint.
     Free,
-    /// That of each session: a process sees its own earlier transactions.
+    /// Session order: a process's transactions take effect in the order in which it ran them.
     Session,
-    /// Real time: what had returned is seen by whatever begins later.
+    /// Real time: a transaction takes effect after all that completed before it began.
     RealTime,
 }
 
 impl Order {
-    /// All of them, the weakest first.
+    /// All orders, weakest first.
     pub const ALL: [Self; 3] = [Self::Free, Self::Session, Self::RealTime];
 }
 
-/// An isolation level.
+/// An isolation level: a guarantee together with an order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Level {
-    /// What transactions may see of each other.
+    /// The isolation guarantee.
     pub isolation: Isolation,
-    /// The order that this keeps to as well.
+    /// The order that it must also respect.
     pub order: Order,
 }
 
@@ -149,22 +150,22 @@ impl Level {
         order: Order::RealTime,
     };
 
-    /// All of them; none comes before one that it implies.
+    /// All levels. Each comes after those that it implies.
     ///
-    /// Causal consistency speaks of sessions, so there is none that is free of them.
+    /// Causal consistency is defined by sessions, so it has no variant without an order.
     pub fn all() -> impl Iterator<Item = Self> {
         let of = |order| Isolation::ALL.map(|isolation| Self { isolation, order });
         let all = Order::ALL.into_iter().flat_map(of);
         all.filter(|level| (level.isolation, level.order) != (Isolation::Causal, Order::Free))
     }
 
-    /// Whether every system that keeps this level keeps `weaker` too; each implies itself.
+    /// Whether every history that satisfies this level also satisfies `weaker`. Each implies itself.
     #[must_use]
     pub fn implies(self, weaker: Self) -> bool {
         self.isolation.implies(weaker.isolation) && self.order >= weaker.order
     }
 
-    /// The levels that imply no other of `levels`.
+    /// Those of `levels` that imply none of the others.
     #[must_use]
     pub fn weakest(levels: &[Self]) -> Vec<Self> {
         let implies_other = |level: &&Self| {
@@ -179,7 +180,7 @@ impl Level {
             .collect()
     }
 
-    /// The levels that no other of `levels` implies.
+    /// Those of `levels` that none of the others implies.
     #[must_use]
     pub fn strongest(levels: &[Self]) -> Vec<Self> {
         let is_implied = |level: &&Self| {
@@ -195,7 +196,7 @@ impl Level {
     }
 }
 
-/// The names of a level by its order.
+/// The name of a level, with the prefix of its order.
 macro_rules! names {
     ($order:expr, $name:literal) => {
         match $order {
@@ -228,13 +229,13 @@ impl Level {
 }
 
 impl Level {
-    /// What it asks for, in one line.
+    /// A one-line description of its requirements.
     #[must_use]
     pub fn summary(self) -> String {
         let of = self.isolation.summary();
         match (self.isolation, self.order) {
             (_, Order::Free) | (Isolation::Causal, Order::Session) => of.to_owned(),
-            // These let a read be old.
+            // These levels allow stale reads.
             (weak, Order::Session) if weak < Isolation::ReadAtomic => {
                 format!("{of}, and writes respect the order of each process")
             }
@@ -255,7 +256,7 @@ impl fmt::Display for Level {
     }
 }
 
-/// A name that is no [`Level`].
+/// The error for a name that is not a [`Level`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("unknown isolation level `{0}`; known: {known}", known = names())]
 pub struct UnknownLevel(String);

@@ -1,4 +1,5 @@
-//! Isolation levels of transactions: which ones a history kept, which it broke, and by what.
+//! Checks a history of transactions against isolation levels, from read uncommitted to strict serializability, and
+//! explains each violation with an anomaly.
 //!
 //! ```
 //! use splitbrain_checker::codec::{Content, Format, read_bytes};
@@ -21,9 +22,9 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! Transactions are lists of micro-ops, whatever the function is called that runs them: reads and writes of registers, lists,
-//! sets and counters, also all in one history. `docs/reference/isolation.md` has the levels, the anomalies, and what cannot be
-//! seen in a history.
+//! A transaction is a list of micro-ops, regardless of its function name. These read and write registers, lists, sets
+//! and counters, which one history can mix. `docs/reference/isolation.md` describes the levels, the anomalies, and what
+//! a history cannot reveal.
 
 mod ambiguous;
 mod anomaly;

@@ -1,20 +1,20 @@
-//! What a check may cost.
+//! Resource limits of a check.
 
 use std::cell::Cell;
 use std::time::{Duration, Instant};
 
 use splitbrain_checker::linearizable;
 
-/// What a check may cost.
+/// The resource limits of a check.
 #[derive(Clone, Debug, Default)]
 pub struct Options {
-    /// After which time what is not decided stays so.
+    /// The time after which the remaining levels are undecided.
     pub time_limit: Option<Duration>,
-    /// How much memory the check may take beside the calls, in bytes, as far as it is known beforehand.
+    /// The memory limit in bytes, excluding the calls. It is compared with estimates, before allocating.
     pub memory_limit_bytes: Option<usize>,
 }
 
-/// The limit that was reached before there was an answer.
+/// The limit that prevented a verdict.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Spent {
     #[error("the time limit expired before there was a verdict")]
@@ -23,7 +23,7 @@ pub(crate) enum Spent {
     Memory,
     #[error("too many write orders remained to be tried")]
     Work,
-    /// None: whatever was spent, it would not be found out.
+    /// No limit was reached, but the search is inconclusive.
     #[error("found neither a write order that satisfies the level nor a proof that none exists")]
     Untold,
 }
@@ -45,7 +45,7 @@ impl Limits {
         }
     }
 
-    /// Looks at the clock, and whether so much memory may be held.
+    /// Fails if the time limit has expired, or `bytes` exceeds the memory limit.
     pub(crate) fn look(&self, bytes: usize) -> Result<(), Spent> {
         if bytes > self.memory_bytes {
             return Err(self.stop(Spent::Memory));
@@ -56,7 +56,7 @@ impl Limits {
         }
     }
 
-    /// What is left of them for a search of the checker, which is to explain nothing.
+    /// The remaining limits, as options for a linearizability search without counterexample minimization.
     pub(crate) fn for_search(&self) -> linearizable::Options {
         let usual = linearizable::Options::default();
         linearizable::Options {
@@ -69,7 +69,7 @@ impl Limits {
         }
     }
 
-    /// Notes that a limit was reached.
+    /// Records that a limit was reached.
     pub(crate) fn stop(&self, spent: Spent) -> Spent {
         self.reached.set(Some(spent));
         spent

@@ -13,7 +13,7 @@ use crate::observed::{INITIAL, NOTHING, Observed, same};
 use crate::txns::{Read, Txns};
 use crate::written::Written;
 
-/// Finds out what all reads of lists saw.
+/// Resolves all reads of lists.
 pub(crate) fn observe(txns: &Txns<'_>, written: &Written<'_>, observed: &mut Observed) {
     let reads = Lists::group(txns.keys.len(), || {
         let reads = (0..).zip(&txns.reads);
@@ -38,7 +38,7 @@ pub(crate) fn observe(txns: &Txns<'_>, written: &Written<'_>, observed: &mut Obs
     }
 }
 
-/// What a read saw of other transactions.
+/// The part of a read that other transactions appended.
 struct View<'a> {
     read: u32,
     list: &'a [Datum],
@@ -50,16 +50,16 @@ struct List<'t, 'a> {
     observed: &'t mut Observed,
     /// The reads of this list, the longest first.
     views: Vec<View<'a>>,
-    /// By read how much it saw of others.
+    /// The length of each read, excluding its transaction's own appends.
     lengths: Vec<u32>,
-    /// By write its place in the longest read, from 1.
+    /// The position of each write in the longest read, from 1.
     places: Vec<u32>,
-    /// By length the last write that a read of so many elements saw.
+    /// For each length, the last write that a read of that length saw.
     upto: Vec<u32>,
 }
 
 impl<'a> List<'_, 'a> {
-    /// Compares the reads of a list, and says how many elements all of them that are so long have in common.
+    /// Compares the reads of a list, and returns the length of the prefix on which they agree.
     fn compare(&mut self, reads: &[u32]) -> usize {
         self.views.clear();
         let mut longest = 0;
@@ -100,7 +100,7 @@ impl<'a> List<'_, 'a> {
         shared
     }
 
-    /// What a read shows without what its own transaction had appended by then.
+    /// A read without its transaction's own earlier appends.
     fn of_others(&mut self, at: u32, read: &Read<'a>) -> &'a [Datum] {
         let whole = sequence(read.value).unwrap_or(&[]);
         let (mut list, mut own) = (whole, read.own);
@@ -136,8 +136,8 @@ impl<'a> List<'_, 'a> {
         });
     }
 
-    /// Finds out who appended the first `shared` elements of the longest read. Gives how many of them are in order, and the
-    /// first that was appended by a transaction which failed, with its place.
+    /// Finds the writers of the first `shared` elements of the longest read. Returns how many of them are ordered, and
+    /// the first append of a failed transaction with its position.
     fn order(&mut self, key: u32, shared: usize) -> (usize, Option<(u32, usize)>) {
         self.upto.clear();
         self.upto.push(INITIAL);
@@ -179,10 +179,10 @@ impl<'a> List<'_, 'a> {
         (shared, failed)
     }
 
-    /// Notes a list that has come to `write` without the append that the same transaction made before.
+    /// Reports a list that contains `write` without the previous append of the same transaction.
     fn look_for_earlier(&mut self, read: &Read<'a>, write: u32) {
         let write = &self.txns.writes[write as usize];
-        // Of a transaction that failed any append is one too many.
+        // Any append of a failed transaction is already an anomaly.
         let has_failed = self.txns.outcome(write.txn) == Outcome::Fail;
         if has_failed || write.earlier == NONE || self.places[write.earlier as usize] != 0 {
             return;
@@ -227,7 +227,7 @@ impl<'a> List<'_, 'a> {
             });
     }
 
-    /// Says what each read saw, where the first `shared` elements are in order.
+    /// Resolves each read, given that the first `shared` elements are ordered.
     fn conclude(&mut self, shared: usize, failed: Option<(u32, usize)>) {
         for at in 0..self.views.len() {
             let View { read: number, list } = self.views[at];
@@ -257,7 +257,7 @@ impl<'a> List<'_, 'a> {
         }
     }
 
-    /// Notes a read of what a transaction had not yet appended all of, unless that is the reader itself.
+    /// Reports a read that saw only some of another transaction's appends.
     fn partly(&mut self, read: &Read<'a>, seen: u32) {
         let write = self.txns.writes[seen as usize];
         if write.txn != read.txn {

@@ -2,12 +2,12 @@
 
 use splitbrain_checker::call::{Datum, excerpt};
 
-/// What was read, for messages: of a long list what is `telling`, and its end.
+/// Formats a read for a message. A long list is shortened to the `telling` elements and its end.
 pub(crate) fn listed(value: &Datum, telling: &[&Datum]) -> String {
     shown(&excerpt(value, telling))
 }
 
-/// A value for messages: what a file holds may be of any length.
+/// Formats a value for a message, truncated because input values can have any length.
 pub(crate) fn shown(value: &(impl ToString + ?Sized)) -> String {
     const MAX: usize = 60;
     let text = value.to_string();

@@ -1,6 +1,6 @@
 //! The micro-ops of a call.
 //!
-//! What a function is called does not matter: a transaction is told by its value, a list of micro-ops.
+//! A transaction is recognized by its value, which is a list of micro-ops. The function name is ignored.
 
 use splitbrain_checker::call::{Call, Datum};
 use splitbrain_checker::history::Outcome;
@@ -40,11 +40,12 @@ pub(crate) struct MicroOp<'a> {
     pub(crate) deed: Deed,
     pub(crate) key: &'a Datum,
     pub(crate) value: &'a Datum,
-    /// What the system numbered the write with, such as a revision. Of a read, that of the write which it saw.
+    /// The system's version of the write, such as a revision. For a read, the version of the write that it saw.
     pub(crate) version: Option<i64>,
 }
 
-/// Calls `each` for every micro-op of a transaction, in order: as it completed, where it did, else as it was invoked.
+/// Calls `each` for every micro-op of a transaction, in order. It uses the completion if the call succeeded, and
+/// otherwise the invocation.
 pub(crate) fn micro_ops<'a>(
     call: &'a Call,
     mut each: impl FnMut(MicroOp<'a>) -> Result<(), String>,
@@ -93,7 +94,7 @@ pub(crate) fn micro_ops<'a>(
         let deed = name.as_name().and_then(Deed::named);
         let deed =
             deed.ok_or_else(|| format!("a transaction cannot contain {}, only {KNOWN}", shown(name)))?;
-        // Without a completion nobody knows what was read.
+        // Without a completion, the result of a read is unknown.
         if told.is_some() || deed != Deed::Read || !matches!(value, Datum::Nil) {
             each(MicroOp {
                 deed,
@@ -106,7 +107,7 @@ pub(crate) fn micro_ops<'a>(
     Ok(())
 }
 
-/// Whether a read returned a list. A set that nobody has added to is as good as an empty one.
+/// Whether a read returned a list. An empty set counts as an empty list.
 pub(crate) fn may_be_list(value: &Datum) -> bool {
     sequence(value).is_some() || matches!(value, Datum::Set(elements) if elements.is_empty())
 }
@@ -120,7 +121,7 @@ pub(crate) fn sequence(value: &Datum) -> Option<&[Datum]> {
 }
 
 impl<'a> MicroOp<'a> {
-    /// One without a version.
+    /// A micro-op without a version.
     pub(crate) fn new(deed: Deed, key: &'a Datum, value: &'a Datum) -> Self {
         Self {
             deed,
@@ -130,7 +131,7 @@ impl<'a> MicroOp<'a> {
         }
     }
 
-    /// As a history has it.
+    /// Its representation in a history.
     pub(crate) fn datum(&self) -> Datum {
         let name = match self.deed {
             Deed::Read => "r",

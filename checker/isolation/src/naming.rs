@@ -150,8 +150,9 @@ fn lost_update(whole: &Facts) -> Option<Cycle> {
     })
 }
 
-/// Transactions that violate the level by themselves, and of which none can be left out. Mostly they are among the `calls` of a
-/// cycle, but what orders two writes of a register may take others: these are looked for among at most `whole_max`.
+/// A minimal set of transactions that violates the level by itself. It is usually among the `calls` of a cycle, but
+/// ordering two register writes may need others, which are searched only in a history of at most `whole_max`
+/// transactions.
 pub(crate) fn fewest(
     facts: &Facts,
     calls: &[u32],

@@ -1,12 +1,12 @@
-//! Small numbers for values.
+//! Interning values as small integers.
 
 use rustc_hash::FxHashMap;
 use splitbrain_checker::call::Datum;
 
-/// For numbers: none.
+/// The sentinel for no number.
 pub(crate) const NONE: u32 = u32::MAX;
 
-/// Values by number, in the order in which they come.
+/// Numbers values in order of first occurrence.
 #[derive(Default)]
 pub(crate) struct Numbers<'a> {
     /// The numbers of small integers, which most keys and processes are; [`NONE`] for others.
@@ -19,7 +19,7 @@ pub(crate) struct Numbers<'a> {
 const SMALL: usize = 1 << 20;
 
 impl<'a> Numbers<'a> {
-    /// The next number, which no value gets.
+    /// Reserves the next number without assigning it to a value.
     pub(crate) fn reserve(&mut self) -> u32 {
         self.next += 1;
         self.next - 1

@@ -1,4 +1,4 @@
-//! What each read tells: the write whose value it saw, and what is wrong with it by itself.
+//! Resolving each read to the write that it saw, and finding the anomalies of single reads.
 
 use rustc_hash::FxHashSet;
 use splitbrain_checker::call::Datum;
@@ -11,29 +11,29 @@ use crate::numbers::NONE;
 use crate::txns::{Read, Txns};
 use crate::written::Written;
 
-/// For what a read saw: what was there before all writes.
+/// The sentinel for a read of the initial value.
 pub(crate) const INITIAL: u32 = NONE;
-/// For what a read saw: nothing that tells of other transactions.
+/// The sentinel for a read that gives no information about other transactions.
 pub(crate) const NOTHING: u32 = NONE - 1;
 
-/// What the reads of a history tell.
+/// What the reads of a history show.
 pub(crate) struct Observed {
-    /// By read the last write of another transaction that it saw, or [`INITIAL`], or [`NOTHING`].
+    /// For each read, the last write of another transaction that it saw, or [`INITIAL`], or [`NOTHING`].
     pub(crate) seen: Vec<u32>,
     /// The reads of lists that lack what their own transaction had appended.
     pub(crate) without_own: FxHashSet<u32>,
-    /// By call, whether anybody saw what it wrote.
+    /// For each call, whether any read saw its writes.
     pub(crate) is_shown: Vec<bool>,
-    /// By key the writes whose order is known. They come before all others.
+    /// For each key, the writes whose order is known. They precede all others.
     pub(crate) order: Lists<u32>,
     pub(crate) anomalies: Anomalies,
-    /// Those that weak levels allow, but that no correct database shows.
+    /// The anomalies that weak levels allow, but that no correct database produces.
     pub(crate) suspicious: Anomalies,
-    /// The reads of registers whose value several transactions may have left.
+    /// The reads of registers whose value several transactions may have written.
     pub(crate) ambiguous: Vec<u32>,
-    /// Why some reads tell nothing, though they may.
+    /// Why some reads could not be resolved.
     pub(crate) unclear: Option<String>,
-    /// Why some versions that the system told were not used.
+    /// Why some versions that the system reported were not used.
     pub(crate) unused: Option<String>,
 }
 
@@ -87,7 +87,7 @@ impl Observed {
             && txns.writes[write as usize].txn == read.txn
             && write < read.own
         {
-            // It was told already that it saw an earlier write of its own.
+            // Its read of its own earlier write has already been reported.
             return NOTHING;
         }
         let initial = txns.calls.initial.as_ref();
@@ -110,7 +110,7 @@ impl Observed {
         self.writer(txns, read, write, read.value)
     }
 
-    /// Notes that a transaction read two values of a register that it had not written.
+    /// Reports that a transaction read two values of a register that it had not written.
     pub(crate) fn changed(&mut self, txn: u32, key: &Datum, before: &Datum, now: &Datum) {
         self.note(AnomalyKind::Internal, &[txn], || {
             let (before, now) = (shown(before), shown(now));
@@ -118,7 +118,8 @@ impl Observed {
         });
     }
 
-    /// Notes what is wrong with seeing `write`, or nobody's where that is [`NONE`]; and gives what was seen.
+    /// Reports the anomalies of reading `write`, which is [`NONE`] for a value that was never written.
+    /// Returns what the read saw.
     pub(crate) fn writer(&mut self, txns: &Txns<'_>, read: &Read<'_>, write: u32, value: &Datum) -> u32 {
         let key = txns.keys[read.key as usize];
         if write == NONE {
@@ -158,7 +159,7 @@ impl Observed {
         write
     }
 
-    /// Notes that a value does not tell who wrote it.
+    /// Records that a value does not identify its writer.
     pub(crate) fn unclear(&mut self, txns: &Txns<'_>, key: u32, value: &Datum) {
         self.unclear.get_or_insert_with(|| {
             let key = txns.keys[key as usize];
@@ -170,7 +171,7 @@ impl Observed {
         });
     }
 
-    /// Notes an anomaly that is reported even if the level that was asked for allows it.
+    /// Records an anomaly that is reported even if the requested level allows it.
     pub(crate) fn suspect(&mut self, kind: AnomalyKind, calls: &[u32], tell: &dyn Fn() -> String) {
         self.anomalies.note(kind, calls, tell);
         self.suspicious.note(kind, calls, tell);
@@ -181,7 +182,7 @@ impl Observed {
     }
 }
 
-/// As `==`, but quick for what most values are.
+/// Like `==`, with a fast path for integers.
 pub(crate) fn same(a: &Datum, b: &Datum) -> bool {
     match (a, b) {
         (Datum::Int(a), Datum::Int(b)) => a == b,

@@ -1,4 +1,4 @@
-//! The levels of a history, each with what became of it.
+//! The verdicts of a history for each level.
 
 use splitbrain_checker::call::Calls;
 use splitbrain_checker::codec::Transactions;
@@ -19,40 +19,40 @@ use crate::quick;
 use crate::told::Told;
 use crate::txns::Txns;
 
-/// What became of a level.
+/// The verdict for a level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Standing {
-    /// There is an order of all versions that explains every read and breaks nothing.
+    /// The level holds: some version order explains every read without a forbidden anomaly.
     Held,
-    /// There is none.
+    /// The level is violated: no such order exists.
     Broken,
-    /// Neither was shown.
+    /// Neither could be proved.
     Undecided,
 }
 
-/// What a history says of isolation levels.
+/// The result of checking a history against isolation levels.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Report {
-    /// The levels that were looked at, each with what became of it.
+    /// The requested levels, each with its verdict.
     pub levels: Vec<(Level, Standing)>,
-    /// What is wrong, one of each name, the worst first.
+    /// The anomalies found, one for each name, most severe first.
     pub anomalies: Vec<Anomaly>,
-    /// Anomalies that the levels which were looked at may allow, but that usually come from a bug: a transaction that missed its own
-    /// write, and reads of a list in incompatible orders.
+    /// Anomalies that the requested levels may allow, but that usually indicate a bug: a transaction that missed its
+    /// own write, and reads of a list in incompatible orders.
     pub suspicious: Vec<Anomaly>,
-    /// Why a level may be undecided that no limit kept from being decided.
+    /// Why a level may be undecided although no limit was reached.
     pub unclear: Option<String>,
-    /// The limit that kept a level from being decided, if one did.
+    /// The limit that prevented a verdict, if any.
     pub limit: Option<String>,
-    /// Why some versions that the system told were not used. With them more might be broken.
+    /// Why some versions that the system reported were not used. They might have revealed more violations.
     pub unused: Option<String>,
-    /// How many groups of keys there are that no transaction ties to others.
+    /// The number of groups of keys that no transaction connects.
     pub groups: usize,
 }
 
 impl Report {
-    /// What became of a level; `None` if that was not asked.
+    /// The verdict for a level, or `None` if it was not requested.
     #[must_use]
     pub fn standing(&self, level: Level) -> Option<Standing> {
         let found = self.levels.iter().find(|(of, _)| *of == level);
@@ -64,22 +64,21 @@ impl Report {
         levels.map(|(level, _)| *level).collect()
     }
 
-    /// The levels that held, without those that others of them imply.
+    /// The strongest levels that held.
     #[must_use]
     pub fn strongest_held(&self) -> Vec<Level> {
         Level::strongest(&self.those(Standing::Held))
     }
 
-    /// The levels that were broken, without those that imply others of them.
+    /// The weakest levels that were violated.
     #[must_use]
     pub fn weakest_broken(&self) -> Vec<Level> {
         Level::weakest(&self.those(Standing::Broken))
     }
 }
 
-/// Decides about one level of transactions that were read into flat arrays, as [`check_level`](crate::check_level) does of
-/// their calls. `None` where a read is wrong by itself, or does not tell whose write it saw: then the calls have to be
-/// looked at.
+/// Like [`check_level`](crate::check_level), for transactions in the flat representation. Returns `None` if a read is
+/// anomalous in itself or does not identify its writer; check the calls then.
 #[must_use]
 pub fn check_transactions(txns: &Transactions, level: Level, options: &Options) -> Option<Report> {
     let limits = Limits::new(options);
@@ -100,7 +99,7 @@ pub fn check_transactions(txns: &Transactions, level: Level, options: &Options) 
     Some(levels.report(&facts, &[level], &limits, flat::groups(txns)))
 }
 
-/// Decides about transactions whose reads tell whose writes they saw: those without counters.
+/// Checks transactions without counters, whose reads identify their writers.
 pub(crate) fn check_traceable(calls: &Calls, wanted: &[Level], limits: &Limits) -> Result<Report, BadCall> {
     let txns = match Txns::of(calls, limits)? {
         Ok(txns) => txns,
@@ -135,17 +134,18 @@ pub(crate) fn check_traceable(calls: &Calls, wanted: &[Level], limits: &Limits) 
     })
 }
 
-/// What is known of all levels so far.
+/// The verdicts for all levels so far.
 struct Levels<'t> {
     txns: &'t dyn Told,
     of: Vec<(Level, Option<Standing>)>,
     anomalies: Anomalies,
     unclear: Option<String>,
-    /// Whether reads tell the order of writes, by lists or versions, so that an unclear one may hide a G0.
+    /// Whether reads determine the order of writes, through lists or versions, so that an unresolved one may hide a G0.
     reads_tell_order: bool,
 }
 
-/// Of so many transactions that are on cycles all anomalies are looked for, also where the levels are broken anyway.
+/// With up to this many transactions on cycles, all anomalies are searched for, even for levels that are already
+/// violated.
 const THOROUGH_MAX: usize = 20_000;
 
 /// At most this many cycles of a level are minimized to find their names.
@@ -192,7 +192,7 @@ impl<'t> Levels<'t> {
         self.of.iter().find(|(of, _)| *of == level)?.1
     }
 
-    /// Marks a level, and those of which it is known then.
+    /// Records the verdict for a level, and for the levels that it implies a verdict for.
     fn mark(&mut self, level: Level, standing: Standing) {
         for (other, known) in &mut self.of {
             let follows = match standing {
@@ -214,7 +214,7 @@ impl<'t> Levels<'t> {
         }
     }
 
-    /// What was proven holds only if every read tells who wrote what it saw. Read uncommitted asks only for the order of writes.
+    /// A proof is valid only if every read identifies its writer. Read uncommitted depends only on the order of writes.
     fn hold(&mut self, level: Level) {
         if self.unclear.is_none() {
             return self.mark(level, Standing::Held);
@@ -238,7 +238,7 @@ impl<'t> Levels<'t> {
             self.decide_each(facts, wanted, limits);
             return;
         }
-        // Every anomaly is a cycle then.
+        // Every remaining anomaly is a cycle.
         let knotted = Judge::new(facts, limits).knotted();
         if knotted.is_empty() {
             self.hold(Level::STRICT);
@@ -248,8 +248,8 @@ impl<'t> Levels<'t> {
         }
     }
 
-    /// Looks whether strong levels hold. That is easier to show than that weaker ones do, as they tell more of the order of
-    /// versions; and most systems that keep a level keep it in real time too.
+    /// Tries to prove the strong levels first. That is easier, because they constrain the version order more, and most
+    /// systems that satisfy a level also do so in real time.
     fn prove(&mut self, judge: &Judge<'_>, wanted: &[Level]) {
         for order in Order::ALL.into_iter().rev() {
             for isolation in [Isolation::Serializable, Isolation::SnapshotIsolation] {
@@ -272,7 +272,7 @@ impl<'t> Levels<'t> {
         }
         for level in wanted {
             let known = self.standing(*level);
-            // It may be broken in yet another way, but not only for its order if it is without that.
+            // A violated level may have further anomalies, but skip it if a weaker order is already violated.
             let is_broken = |order: Order| {
                 order < level.order && self.standing(Level { order, ..*level }) == Some(Standing::Broken)
             };

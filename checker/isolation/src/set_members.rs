@@ -9,21 +9,21 @@ use crate::numbers::Numbers;
 /// A member: its set and its element.
 type Member<'a> = (&'a Datum, &'a Datum);
 
-/// The sets of a history with all that anybody adds to them.
+/// The sets of a history, with every element that is added to them.
 #[derive(Default)]
 pub(crate) struct Sets<'a> {
-    /// By set its elements, each with the number of its register.
+    /// The elements of each set, with the numbers of their registers.
     by_set: FxHashMap<&'a Datum, Vec<(&'a Datum, u32)>>,
     numbers: FxHashMap<Member<'a>, u32>,
 }
 
 impl<'a> Sets<'a> {
-    /// Finds all sets, gives a number to each member, and tells the members in the order of these numbers.
+    /// Finds all sets and numbers their members. Also returns the members in that order.
     pub(crate) fn of(calls: &'a Calls, numbers: &mut Numbers<'a>) -> (Self, Vec<Member<'a>>) {
         let mut sets = Self::default();
         let mut members = Vec::new();
         for call in &calls.calls {
-            // What is wrong with a call is told when it is read.
+            // An invalid call is reported later, when it is parsed.
             let _ = micro_ops(
                 call,
                 |MicroOp {

@@ -1,5 +1,5 @@
-//! Sets that transactions add to: each member is a register of its own, nil until its element is added. So whoever reads a set
-//! tells of every element whether it was there.
+//! Sets in transactions. Each member is a register that is nil until its element is added, so a read of a set reads
+//! every member.
 
 use rustc_hash::{FxHashMap, FxHashSet};
 use splitbrain_checker::call::Datum;
@@ -11,7 +11,7 @@ use crate::micro_ops::{Deed, MicroOp, micro_ops};
 use crate::observed::Observed;
 use crate::txns::{Txns, Write};
 
-/// Notes what is wrong with reads of sets that no single member shows.
+/// Reports the anomalies of set reads that no single member shows.
 pub(crate) fn observe(txns: &Txns<'_>, observed: &mut Observed) {
     if txns.members.is_empty() {
         return;
@@ -39,7 +39,7 @@ pub(crate) fn observe(txns: &Txns<'_>, observed: &mut Observed) {
     }
 }
 
-/// By element of a set the transactions that added it.
+/// The transactions that added each element of a set.
 type Adders<'a> = FxHashMap<&'a Datum, Vec<u32>>;
 
 fn observe_read(txns: &Txns<'_>, observed: &mut Observed, txn: u32, read: &MicroOp<'_>, adders: &Adders<'_>) {

@@ -1,37 +1,37 @@
-//! Reads and writes in flat arrays, each with those of its transaction that matter to it. What the values are does not matter.
+//! Reads and writes in flat arrays, each linked to the related ones of its transaction. The value type is generic.
 
 use splitbrain_checker::history::Outcome;
 
 use crate::numbers::NONE;
 
-/// A write or an append, whatever became of its transaction.
+/// A write or an append, regardless of its transaction's outcome.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Write<V> {
-    /// Its transaction, by the position of its call.
+    /// The index of its transaction's call.
     pub(crate) txn: u32,
     pub(crate) key: u32,
     pub(crate) value: V,
-    /// The write of the same transaction and key before it.
+    /// The previous write of the same key in its transaction.
     pub(crate) earlier: u32,
-    /// Whether its transaction writes the key no more.
+    /// Whether it is its transaction's last write of the key.
     pub(crate) is_last: bool,
 }
 
-/// A read that returned.
+/// A read of a successful transaction.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Read<V> {
     pub(crate) txn: u32,
     pub(crate) key: u32,
     pub(crate) value: V,
-    /// The last write of the key that its transaction made before it.
+    /// Its transaction's last write of the key before it.
     pub(crate) own: u32,
-    /// The last write of the key that its transaction made at all.
+    /// Its transaction's final write of the key.
     pub(crate) last_own: u32,
-    /// The read of the same transaction and key before it.
+    /// The previous read of the same key in its transaction.
     pub(crate) earlier: u32,
 }
 
-/// What a transaction did to a key so far.
+/// A transaction's latest write and read of a key.
 #[derive(Clone, Copy, Debug)]
 struct Touched {
     txn: u32,
@@ -45,13 +45,13 @@ const UNTOUCHED: Touched = Touched {
     read: NONE,
 };
 
-/// What transactions did, in the order of their calls and within each in its own.
+/// All reads and writes, ordered by call and then by program order.
 #[derive(Debug)]
 pub(crate) struct Steps<V> {
     pub(crate) writes: Vec<Write<V>>,
     pub(crate) reads: Vec<Read<V>>,
     touched: Vec<Touched>,
-    /// How many reads there were before the transaction at hand.
+    /// The number of reads before the current transaction.
     before: usize,
 }
 
@@ -72,7 +72,7 @@ impl<V> Steps<V> {
         }
     }
 
-    /// What a transaction did to a key so far.
+    /// A transaction's latest write and read of a key.
     fn touched(&mut self, txn: u32, key: u32) -> &mut Touched {
         let touched = &mut self.touched[key as usize];
         if touched.txn != txn {
@@ -111,7 +111,7 @@ impl<V> Steps<V> {
         });
     }
 
-    /// Ends a transaction: then it is known what each of its reads was followed by.
+    /// Ends a transaction, and links each of its reads to its final write of that key.
     pub(crate) fn end(&mut self) {
         for read in &mut self.reads[self.before..] {
             read.last_own = self.touched[read.key as usize].write;
@@ -120,9 +120,9 @@ impl<V> Steps<V> {
     }
 }
 
-/// Groups of keys that no transaction ties to others (Tarjan 1975).
+/// A union-find structure of the keys that transactions connect (Tarjan 1975).
 pub(crate) struct Groups {
-    /// By key another one of its group, or itself.
+    /// The parent of each key, which is itself for a root.
     above: Vec<u32>,
     is_used: Vec<bool>,
     used: usize,
@@ -139,7 +139,7 @@ impl Groups {
         }
     }
 
-    /// The key that stands for a group.
+    /// The root of a key's group.
     fn top(&mut self, mut key: u32) -> u32 {
         if !std::mem::replace(&mut self.is_used[key as usize], true) {
             self.used += 1;
@@ -153,7 +153,7 @@ impl Groups {
         key
     }
 
-    /// Notes that a transaction touched both keys, which may be the same.
+    /// Records that a transaction accessed both keys, which may be the same.
     pub(crate) fn tie(&mut self, one: u32, other: u32) {
         let (one, other) = (self.top(one), self.top(other));
         if one != other {
@@ -162,21 +162,21 @@ impl Groups {
         }
     }
 
-    /// Whether all keys are in one group, so that there is nothing more to find out.
+    /// Whether all keys are in one group, so that no further union can change the result.
     pub(crate) fn is_one(&self) -> bool {
         self.count == 1 && self.used == self.above.len()
     }
 
-    /// How many groups there are of keys that were touched.
+    /// The number of groups among the keys that were accessed.
     pub(crate) fn count(&self) -> usize {
         self.count
     }
 }
 
-/// How many groups of keys there are that no transaction ties to others.
+/// The number of groups of keys that no transaction connects.
 pub(crate) fn groups<V>(keys: usize, outcomes: &[Outcome], writes: &[Write<V>], reads: &[Read<V>]) -> usize {
     let mut groups = Groups::of(keys);
-    // By transaction the first key that it touched.
+    // The first key that each transaction accessed.
     let mut first = vec![NONE; outcomes.len()];
     let writes = writes.iter().map(|write| (write.txn, write.key));
     let done = writes.filter(|(txn, _)| outcomes[*txn as usize] != Outcome::Fail);

@@ -4,22 +4,22 @@ use rustc_hash::FxHashMap;
 
 use crate::numbers::NONE;
 
-/// A number for each pair of a key and an integer: in an array, where the integers of a key are close together.
+/// A map from a key and an integer to a number. It uses an array for keys whose integers are dense.
 #[derive(Debug)]
 pub(crate) struct Table {
-    /// By key, where its part of `places` begins, the least integer in that, and how many it covers.
+    /// For each key, the start of its part of `places`, its smallest integer, and the length.
     ranges: Vec<(u32, i64, u32)>,
     places: Vec<u32>,
-    /// Integers that are far apart.
+    /// The entries of keys with sparse integers.
     others: FxHashMap<(u32, i64), u32>,
 }
 
-/// There may be so many places for each value, and so many more.
+/// A key is dense if it needs at most this many slots per value, plus a constant.
 const PLACES_PER_VALUE: u64 = 4;
 const MORE_PLACES: u64 = 16;
 
 impl Table {
-    /// A table with room for these pairs of keys and integers, all without a number.
+    /// An empty table with slots for these pairs.
     pub(crate) fn of(keys: usize, pairs: impl Iterator<Item = (u32, i64)>) -> Self {
         let mut spans = vec![(i64::MAX, i64::MIN, 0_u64); keys];
         for (key, value) in pairs {
@@ -53,7 +53,7 @@ impl Table {
         (offset < u64::from(covered)).then(|| start as usize + offset as usize)
     }
 
-    /// The number of a pair, to be set.
+    /// The slot of a pair.
     pub(crate) fn slot(&mut self, key: u32, int: i64) -> &mut u32 {
         match self.place(key, int) {
             Some(place) => &mut self.places[place],

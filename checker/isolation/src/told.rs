@@ -1,4 +1,4 @@
-//! What explanations say of transactions, by the positions of their calls and the numbers of keys.
+//! The details of transactions that explanations need, by call index and key number.
 
 use std::borrow::Cow;
 
@@ -6,19 +6,19 @@ use splitbrain_checker::call::Datum;
 
 use crate::txns::Txns;
 
-/// Transactions that can be told of, wherever they are kept.
+/// Access to these details, for either representation of a history.
 pub(crate) trait Told {
-    /// Who ran it.
+    /// The process that ran a transaction.
     fn process(&self, call: u32) -> Cow<'_, Datum>;
     /// The name of a key.
     fn key(&self, key: u32) -> Cow<'_, Datum>;
     /// Whether a key holds a list.
     fn is_list(&self, key: u32) -> bool;
-    /// The element of which a key tells whether it is in a set.
+    /// The element, if the key represents a member of a set.
     fn member(&self, key: u32) -> Option<&Datum>;
-    /// What a transaction wrote to a key, first or last.
+    /// A transaction's first or last write of a key.
     fn written(&self, call: u32, key: u32, is_first: bool) -> Option<Cow<'_, Datum>>;
-    /// What it read of a key after so many `earlier` reads of it.
+    /// A transaction's read of a key after `earlier` other reads of it.
     fn read(&self, call: u32, key: u32, earlier: usize) -> Option<Cow<'_, Datum>>;
 }
 

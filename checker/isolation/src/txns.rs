@@ -15,24 +15,24 @@ use crate::steps::{self, Steps};
 pub(crate) type Write<'a> = steps::Write<&'a Datum>;
 pub(crate) type Read<'a> = steps::Read<&'a Datum>;
 
-/// The versions that micro-ops came with, by the numbers of writes and reads.
+/// The versions that micro-ops carry, by write and read index.
 #[derive(Debug, Default)]
 pub(crate) struct Versions {
     pub(crate) of_writes: FxHashMap<u32, i64>,
     pub(crate) of_reads: FxHashMap<u32, i64>,
 }
 
-/// What transactions did, in the order of their calls and within each in its own.
+/// All reads and writes, ordered by call and then by program order.
 #[derive(Debug)]
 pub(crate) struct Txns<'a> {
     pub(crate) calls: &'a Calls,
-    /// What became of each call.
+    /// The outcome of each call.
     pub(crate) outcomes: Vec<Outcome>,
     /// The keys by number. Each member of a set has a number of its own, and is a register that holds its element or nil.
     pub(crate) keys: Vec<&'a Datum>,
-    /// The elements of these.
+    /// The element of each key that is a set member.
     pub(crate) members: FxHashMap<u32, &'a Datum>,
-    /// Whether a key holds a list. Else it is a register.
+    /// Whether each key is a list rather than a register.
     pub(crate) is_list: Vec<bool>,
     pub(crate) writes: Vec<Write<'a>>,
     pub(crate) reads: Vec<Read<'a>>,
@@ -40,14 +40,14 @@ pub(crate) struct Txns<'a> {
 }
 
 impl<'a> Txns<'a> {
-    /// Within the limits, or else which of them was reached.
+    /// Parses the calls. The inner error is the limit that was reached.
     ///
     /// # Errors
-    /// If a call is no transaction, or one key is a list here and a register there.
+    /// If a call is not a valid transaction, or a key is used both as a list and as a register.
     pub(crate) fn of(calls: &'a Calls, limits: &Limits) -> Result<Result<Self, Spent>, BadCall> {
         let mut read = Reader::new(calls, limits).all();
         if let Err(Stopped::AtSet) = read {
-            // Whoever reads a set tells of each of its members, which must be known then.
+            // A read of a set reads each of its members, so these must be known first.
             read = Reader::with_sets(calls, limits).all();
         }
         match read {
@@ -58,7 +58,7 @@ impl<'a> Txns<'a> {
         }
     }
 
-    /// What they take with so many steps and all that is concluded from them, in bytes.
+    /// The estimated memory for this many steps and the data derived from them, in bytes.
     fn bytes_with(&self, steps: usize) -> usize {
         let keys = self.keys.len() + self.members.len();
         BYTES_PER_CALL * self.outcomes.len() + BYTES_PER_STEP * (steps + keys)
@@ -78,12 +78,12 @@ impl<'a> Txns<'a> {
         &self.reads[from..from + count]
     }
 
-    /// How many groups of keys there are that no transaction ties to others.
+    /// The number of groups of keys that no transaction connects.
     pub(crate) fn groups(&self) -> usize {
         steps::groups(self.keys.len(), &self.outcomes, &self.writes, &self.reads)
     }
 
-    /// What became of a transaction.
+    /// The outcome of a transaction.
     pub(crate) fn outcome(&self, txn: u32) -> Outcome {
         self.outcomes[txn as usize]
     }
@@ -92,15 +92,15 @@ impl<'a> Txns<'a> {
 const BYTES_PER_CALL: usize = 64;
 const BYTES_PER_STEP: usize = 80;
 
-/// Why calls were not read to the end.
+/// Why parsing stopped early.
 enum Stopped {
-    /// Somebody adds to a set, and its members are not known.
+    /// A transaction adds to a set whose members have not been collected.
     AtSet,
     Spent(Spent),
     Bad(BadCall),
 }
 
-/// That the call at this position cannot be judged.
+/// The error for an invalid call at this index.
 pub(crate) fn bad_call(calls: &Calls, at: u32, why: String) -> BadCall {
     let call = &calls.calls[at as usize];
     BadCall {
@@ -110,22 +110,22 @@ pub(crate) fn bad_call(calls: &Calls, at: u32, why: String) -> BadCall {
     }
 }
 
-/// So many reads are kept: each of a set counts as one of each member.
+/// The maximum number of reads. A read of a set counts once for each member.
 const READS_MAX: usize = 1 << 25;
-/// So many steps are read between two looks at the limits.
+/// The number of steps between two checks of the limits.
 const STEPS_PER_LOOK: usize = 1 << 12;
 
 struct Reader<'a, 'l> {
     txns: Txns<'a>,
     limits: &'l Limits,
-    /// How many calls, reads and writes there were at the last look.
+    /// The number of calls, reads and writes at the last check.
     looked: usize,
     sets: Sets<'a>,
-    /// Whether somebody adds to a set that is not known.
+    /// Whether an add to an unknown set was found.
     is_at_set: bool,
     numbers: Numbers<'a>,
     steps: Steps<&'a Datum>,
-    /// By key, whether it is a list, as far as is known.
+    /// Whether each key is a list, if that is known yet.
     kinds: Vec<Option<bool>>,
 }
 
@@ -246,7 +246,7 @@ impl<'a, 'l> Reader<'a, 'l> {
         Ok(())
     }
 
-    /// Reads a set: each of its members.
+    /// Records a read of a set as a read of each member.
     fn read_set(&mut self, txn: u32, name: &'a Datum, value: &'a Datum) -> Result<(), String> {
         let elements = value.elements().filter(|_| !matches!(value, Datum::Nil));
         let elements: FxHashSet<&Datum> = match elements {
@@ -283,7 +283,7 @@ impl<'a, 'l> Reader<'a, 'l> {
         number
     }
 
-    /// Makes room for a key that comes for the first time.
+    /// Registers a key on its first occurrence.
     fn meet(&mut self, number: u32, key: &'a Datum) {
         if number as usize == self.txns.keys.len() {
             self.txns.keys.push(key);
@@ -296,7 +296,7 @@ impl<'a, 'l> Reader<'a, 'l> {
         let mut txns = self.txns;
         (txns.writes, txns.reads) = (self.steps.writes, self.steps.reads);
         let is_sequence = |read: &Read<'_>| may_be_list(read.value);
-        // What nobody writes is what it is read as.
+        // The type of a key that is never written follows from its reads.
         let mut is_read_so = vec![false; txns.keys.len()];
         for read in txns
             .reads

@@ -1,4 +1,4 @@
-//! The order of writes by the versions that a system tells, such as revisions or log positions.
+//! Ordering writes by the versions that a system reports, such as revisions or log positions.
 
 use rustc_hash::FxHashMap;
 use splitbrain_checker::history::Outcome;
@@ -10,8 +10,8 @@ use crate::messages::shown;
 use crate::observed::{NOTHING, Observed};
 use crate::txns::Txns;
 
-/// Puts the writes that no read of a list has put in order behind the others, by their versions. That takes a version of its own for
-/// each of a key's writers.
+/// Orders by version the writes that no list read has ordered, after the others. This requires a distinct version for
+/// each writer of a key.
 pub(crate) fn order(txns: &Txns<'_>, observed: &mut Observed) {
     if txns.versions.of_writes.is_empty() && txns.versions.of_reads.is_empty() {
         return;
@@ -48,8 +48,8 @@ pub(crate) fn order(txns: &Txns<'_>, observed: &mut Observed) {
     }
 }
 
-/// The version of each write that has one: its own, or else that of the first read of a register that saw it. A read that tells another
-/// leaves it open which write it saw.
+/// The version of each write that has one: its own, or else that of the first register read that saw it. A read with a
+/// different version is ambiguous.
 fn of_writes(txns: &Txns<'_>, observed: &mut Observed) -> FxHashMap<u32, i64> {
     let mut versions = txns.versions.of_writes.clone();
     for ((at, read), seen) in (0..).zip(&txns.reads).zip(&observed.seen) {
@@ -72,7 +72,7 @@ fn of_writes(txns: &Txns<'_>, observed: &mut Observed) -> FxHashMap<u32, i64> {
     versions
 }
 
-/// By key the last write of each transaction that took effect, unless its place is known.
+/// For each key, the final writes of the transactions that took effect, except those already ordered.
 fn unordered(txns: &Txns<'_>, observed: &Observed) -> Lists<u32> {
     let took_effect = |txn: u32| txns.outcome(txn) == Outcome::Ok || observed.is_shown[txn as usize];
     let mut is_open: Vec<bool> = txns
@@ -89,7 +89,7 @@ fn unordered(txns: &Txns<'_>, observed: &Observed) -> Lists<u32> {
     })
 }
 
-/// Notes two appends of which the one that was read first has the higher version.
+/// Reports two appends of which the earlier in a read has the higher version.
 fn note_contradiction(
     txns: &Txns<'_>,
     observed: &mut Observed,

@@ -1,4 +1,4 @@
-//! Monotonic atomic view and read atomic, which ask of each transaction alone what it saw of others.
+//! Monotonic atomic view and read atomic, which constrain the reads of each transaction separately.
 
 use splitbrain_checker::sort::SortByInts;
 
@@ -10,14 +10,14 @@ use crate::level::{Isolation, Level, Order};
 use crate::limits::{Limits, Spent};
 use crate::numbers::NONE;
 
-/// So many transactions are gone through between two looks at the clock.
+/// The number of transactions between two checks of the time limit.
 const TXNS_PER_LOOK: u32 = 1 << 10;
 
-/// Concludes the order of versions from what each transaction saw directly, and from the order of sessions and real time, as far as
-/// the level asks for them.
+/// Infers the version order from each transaction's direct reads, and from session order and real time if the level
+/// requires them.
 ///
 /// # Errors
-/// If there is no time left.
+/// If a limit is reached.
 pub(crate) fn direct(facts: &Facts, level: Level, limits: &Limits) -> Result<Concluded, Spent> {
     let is_atomic = level.isolation == Isolation::ReadAtomic;
     let mut concluded = match level.order {
@@ -73,11 +73,11 @@ fn by_session(facts: &Facts, concluded: &mut Concluded) {
 struct Reader<'f> {
     facts: &'f Facts,
     is_atomic: bool,
-    /// By transaction whether it wrote a single key. Whoever saw that has seen all of it.
+    /// Whether each transaction wrote a single key, so that a read of it sees all of its effects.
     wrote_one: Vec<bool>,
-    /// By writer the last transaction that was looked at because it saw it.
+    /// For each writer, the last reader that was compared with it.
     noted: Vec<u32>,
-    /// What the transaction reads, by key, each with its place among its reads.
+    /// The current transaction's reads, sorted by key, each with its position.
     reads: Vec<(Version, usize)>,
 }
 
@@ -94,7 +94,7 @@ impl Reader<'_> {
         for (at, seen) in seen.iter().enumerate() {
             let writers = self.facts.writers.of(seen.of.key as usize);
             let is_in_order = seen.of.version <= self.facts.fixed[seen.of.key as usize];
-            // Whoever sees a list sees all who appended to it.
+            // A read of a list sees all of its appenders.
             let first = match self.facts.is_list[seen.of.key as usize] && is_in_order {
                 true => 0,
                 false => (seen.of.version as usize).saturating_sub(1),
@@ -111,7 +111,7 @@ impl Reader<'_> {
         }
     }
 
-    /// Compares what `txn` read with what `writer` left, of which it saw something by its read number `at`.
+    /// Compares the reads of `txn` with the writes of `writer`, which it saw in its read number `at`.
     fn compare(&self, txn: u32, writer: u32, at: usize, concluded: &mut Concluded) {
         let mut meet = |(read, place): (Version, usize), left: Version| {
             if self.is_atomic || place > at {

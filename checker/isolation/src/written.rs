@@ -1,4 +1,4 @@
-//! Who wrote a value.
+//! Finding the write of a value.
 
 use rustc_hash::FxHashMap;
 use splitbrain_checker::call::Datum;
@@ -11,11 +11,11 @@ use crate::txns::Txns;
 /// The writes of each key by their value.
 pub(crate) struct Written<'a> {
     ints: Table,
-    /// Values that are no integers.
+    /// The values that are not integers.
     others: FxHashMap<(u32, &'a Datum), u32>,
-    /// By write how many more of its value may have happened, by other transactions or the same.
+    /// For each write, the number of other writes of its value that may have taken effect.
     repeated: Vec<u32>,
-    /// Writes that did not fail, by key, value and the version that the system told; [`NONE`] where several share these.
+    /// The writes that did not fail, by key, value and reported version. [`NONE`] if several share these.
     numbered: FxHashMap<(u32, &'a Datum, i64), u32>,
 }
 
@@ -42,7 +42,7 @@ impl<'a> Written<'a> {
             let found = written.slot(write.key, write.value);
             let before = *found;
             let may_have = |at: u32| txns.outcome(txns.writes[at as usize].txn) != Outcome::Fail;
-            // A register that one transaction writes twice with one value holds that in the end.
+            // If a transaction writes the same value to a register twice, its last write counts.
             let is_same = before != NONE && txns.writes[before as usize].txn == write.txn;
             if before == NONE || !may_have(before) || (is_same && !txns.is_list[write.key as usize]) {
                 *found = at;
@@ -68,7 +68,7 @@ impl<'a> Written<'a> {
         }
     }
 
-    /// The only write that left this value with this version.
+    /// The only write of this value with this version.
     pub(crate) fn numbered(&self, key: u32, value: &'a Datum, version: i64) -> Option<u32> {
         self.numbered
             .get(&(key, value, version))
@@ -76,12 +76,12 @@ impl<'a> Written<'a> {
             .filter(|write| *write != NONE)
     }
 
-    /// Whether this value, found by [`Self::find`], may be of several writes.
+    /// Whether the value of a write from [`Self::find`] may have been written several times.
     pub(crate) fn is_repeated(&self, write: u32) -> bool {
         self.times(write) > 1
     }
 
-    /// How often this value, found by [`Self::find`], may have been written.
+    /// How often the value of a write from [`Self::find`] may have been written.
     pub(crate) fn times(&self, write: u32) -> u32 {
         1 + self.repeated[write as usize]
     }

@@ -1,4 +1,5 @@
-//! The ops of Jepsen's bank test as transactions: a transfer increments two counters, and a read reads all.
+//! The operations of Jepsen's bank test as transactions: a transfer increments two counters, and a read reads
+//! all.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +17,7 @@ type Balances = BTreeMap<Datum, i64>;
 /// A bank's history.
 pub(super) struct Bank {
     pub(super) calls: Calls,
-    /// What the accounts held at first, each or together, if the user says so.
+    /// The initial balance of each account, or their total, if the user gave it.
     initial: Option<Balances>,
     pub(super) total: Option<i64>,
 }
@@ -26,7 +27,7 @@ pub(super) fn is_transfer(call: &Call) -> bool {
 }
 
 impl Bank {
-    /// `None` if nobody transfers anything.
+    /// Returns `None` if the history has no transfers.
     pub(super) fn of(calls: &Calls) -> Result<Option<Self>, BadCall> {
         if !calls.calls.iter().any(is_transfer) {
             return Ok(None);
@@ -69,13 +70,13 @@ impl Bank {
         }))
     }
 
-    /// What an account held at first, if that is known.
+    /// The initial balance of an account, if it is known.
     pub(super) fn initial(&self, account: &Datum) -> Option<i64> {
         Some(self.initial.as_ref()?.get(account).copied().unwrap_or(0))
     }
 }
 
-/// What a transfer adds to each account, or what a read found in each, if it returned.
+/// The amount that a transfer adds to each account, or the balances that a successful read returned.
 fn amounts(call: &Call) -> Result<Option<Balances>, String> {
     let answer = call
         .answer
@@ -120,7 +121,7 @@ fn moved(transfer: &Datum) -> Option<Balances> {
     Some(moved)
 }
 
-/// Of a map, or of the balances alone, in the order of the accounts.
+/// Parses a map of balances, or a sequence of them in account order.
 pub(super) fn balances(all: &Datum) -> Option<Balances> {
     match all {
         Datum::Map(named) => named
@@ -134,7 +135,7 @@ pub(super) fn balances(all: &Datum) -> Option<Balances> {
     }
 }
 
-/// An account however it is written: JSON has only strings for the keys of a map.
+/// Normalizes an account name, because JSON has only strings as map keys.
 pub(super) fn account(name: &Datum) -> Datum {
     match name.as_name() {
         Some(text) => text.parse().map_or_else(|_| Datum::string(text), Datum::Int),

@@ -1,4 +1,4 @@
-//! Sums that are wrong whichever increments they are made up of.
+//! Finding sums that no combination of increments can explain.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use super::{Counted, Counter, Step};
 use crate::anomaly::{Anomaly, AnomalyKind};
 use crate::level::Order;
 
-/// The first anomaly of each kind and counter.
+/// The first anomaly of each type for each counter.
 pub(super) fn anomalies(counted: &Counted<'_>) -> Vec<Anomaly> {
     let mut found: Vec<Anomaly> = wrong_total(counted).into_iter().collect();
     for (key, counter) in &counted.counters {
@@ -91,7 +91,7 @@ fn end_ns(counted: &Counted<'_>, step: &Step) -> u64 {
     call.end_ns().map_or(u64::MAX, |end| end.max(call.invoked_ns))
 }
 
-/// By process its increments that returned.
+/// The successful increments of each process.
 fn sessions<'a>(counted: &Counted<'a>, counter: &Counter) -> BTreeMap<&'a Datum, Running<(u32, usize)>> {
     let mut sessions: BTreeMap<&Datum, Vec<_>> = BTreeMap::new();
     for step in &counter.increments {
@@ -109,12 +109,12 @@ fn sessions<'a>(counted: &Counted<'a>, counter: &Counter) -> BTreeMap<&'a Datum,
         .collect()
 }
 
-/// The least and the most that increments add up to.
+/// The minimum and maximum of a sum of increments.
 #[derive(Clone, Copy)]
 struct Range(i128, i128);
 
 impl Range {
-    /// Where each of these may count or not.
+    /// The range if each of these increments may or may not be included.
     fn of_any<'a>(increments: impl IntoIterator<Item = &'a Step>) -> Self {
         let each = increments
             .into_iter()
@@ -122,7 +122,7 @@ impl Range {
         each.fold(Self(0, 0), Self::plus)
     }
 
-    /// What is added to a range in which an increment may count, so that it must.
+    /// The adjustment that makes an optional increment of a range mandatory.
     fn making_certain(increment: &Step) -> Self {
         Self(increment.value.max(0), increment.value.min(0))
     }
@@ -132,7 +132,7 @@ impl Range {
     }
 }
 
-/// Ranges added up in the order of their moments.
+/// Prefix sums of ranges, in time order.
 struct Running<T>(Vec<(T, Range)>);
 
 impl<T: Copy + Ord> Running<T> {
@@ -150,11 +150,10 @@ impl<T: Copy + Ord> Running<T> {
     }
 }
 
-/// Where each transaction takes from some counters what it gives to others, whoever reads all and finds another total has seen a part
-/// of one.
+/// If every transaction preserves the total, a read of all counters with another total has seen part of a transaction.
 fn wrong_total(counted: &Counted<'_>) -> Option<Anomaly> {
     let mut added: BTreeMap<u32, i128> = BTreeMap::new();
-    // By transaction how many counters it read, and their total.
+    // For each transaction, the number of counters that it read, and their total.
     let mut read: BTreeMap<u32, (usize, i128)> = BTreeMap::new();
     for counter in counted.counters.values() {
         for step in &counter.increments {

@@ -1,4 +1,4 @@
-//! Every way to make up the sums that were read, where there are few.
+//! Enumerating the sets of increments that explain each sum, if there are few.
 
 use std::collections::BTreeMap;
 
@@ -12,15 +12,15 @@ use crate::limits::Limits;
 use crate::micro_ops::{Deed, MicroOp};
 use crate::report::{Report, Standing, check_traceable};
 
-/// So many increments a counter may have.
+/// The maximum number of increments of a counter.
 const INCREMENTS_MAX: usize = 12;
-/// So many micro-ops are judged, over all ways.
+/// The maximum number of micro-ops that are checked, over all combinations.
 const OPS_MAX: usize = 100_000;
 
-/// A read, by call and place, with each read of a set that it may stand for.
+/// A read, by call and position, with each set of increments that it may have seen.
 type Choice = ((u32, usize), Vec<Datum>);
 
-/// Judges the counters as sets, in every way; `None` if there are too many.
+/// Checks the counters as sets, for every combination. Returns `None` if there are too many.
 pub(super) fn check(
     counted: &Counted<'_>,
     wanted: &[Level],
@@ -54,7 +54,7 @@ pub(super) fn check(
     Ok(best_of(&reports))
 }
 
-/// An increment as an element of a set, in the way that explanations name it.
+/// An increment as a set element, named as it appears in explanations.
 fn element(increment: &Step) -> Datum {
     let Step { txn, at, value } = increment;
     Datum::Symbol(format!("{value:+} (op {txn}, step {})", at + 1).into())
@@ -75,7 +75,8 @@ fn choices(counted: &Counted<'_>, limits: &Limits) -> Option<Vec<Choice>> {
     Some(choices)
 }
 
-/// The sets of increments that bring a counter to `sum`. Where there is none, one with an element that nobody added.
+/// The sets of increments that bring a counter to `sum`. If there is none, a set with an element that was never
+/// added.
 fn sets(counter: &Counter, sum: i128) -> Option<Vec<Datum>> {
     let initial = counter
         .initial
@@ -97,7 +98,8 @@ fn sets(counter: &Counter, sum: i128) -> Option<Vec<Datum>> {
     Some(sets)
 }
 
-/// A level holds if it does in one way, and is broken if it is in all. The way that breaks least tells why.
+/// A level holds if it holds for one combination, and is violated if it is violated for all. The explanation comes
+/// from the combination with the fewest violations.
 fn best_of(reports: &[Report]) -> Option<Report> {
     let mut best = reports
         .iter()

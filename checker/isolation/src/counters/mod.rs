@@ -1,9 +1,9 @@
-//! Transactions on counters and bank accounts, also beside other objects.
+//! Transactions on counters and bank accounts, alone or together with other objects.
 //!
-//! Increments commute, so a counter is a set of them, of which a read tells only the sum. A level holds if each sum can be made up of
-//! increments in such a way that these sets keep it. In a short history all ways are tried (`choices.rs`). In a long one some sums
-//! are wrong in every way (`bounds.rs`), and an order of whole transactions that explains all reads proves every level (`serial.rs`).
-//! What lies between the two stays undecided.
+//! Increments commute, so a counter is a set of increments whose reads return only the sum. A level holds if each sum
+//! can be explained by a set such that these sets satisfy the level. A short history is checked for every combination
+//! (`choices.rs`). In a long one, sums outside their bounds prove a violation (`bounds.rs`), and a serial order that
+//! explains all reads proves every level (`serial.rs`). Otherwise the level is undecided.
 
 mod bank;
 mod bounds;
@@ -30,11 +30,11 @@ const UNCLEAR: &str = "a sum does not identify the increments that it includes; 
 const UNORDERED: &str = "a bank read does not record the order in which it read the accounts; check for read-committed or \
      read-atomic";
 
-/// Whether anybody increments a counter or transfers money.
+/// Whether the history has an increment or a transfer.
 pub(crate) fn are_in(calls: &Calls) -> bool {
     let increments = |call: &Call| {
         let mut found = false;
-        // What is wrong with a call is told when it is read.
+        // An invalid call is reported later, when it is parsed.
         let _ = micro_ops(call, |op| {
             found |= op.deed == Deed::Increment;
             Ok(())
@@ -47,10 +47,10 @@ pub(crate) fn are_in(calls: &Calls) -> bool {
         .any(|call| bank::is_transfer(call) || increments(call))
 }
 
-/// Decides about the `wanted` levels.
+/// Checks the `wanted` levels.
 ///
 /// # Errors
-/// If a call is no transaction, or a counter is used as something else.
+/// If a call is not a valid transaction, or a counter is used as another type.
 pub(crate) fn check(calls: &Calls, wanted: &[Level], limits: &Limits) -> Result<Report, BadCall> {
     let bank = Bank::of(calls)?;
     let counted = Counted::of(bank.as_ref().map_or(calls, |bank| &bank.calls), bank.as_ref())?;
@@ -58,8 +58,8 @@ pub(crate) fn check(calls: &Calls, wanted: &[Level], limits: &Limits) -> Result<
         Some(report) => Ok(report),
         None => counted.check_long(levels, limits),
     };
-    // A bank does not tell in which order it read its accounts, and monotonic atomic view asks for that. So this level is broken
-    // where the one below it is, and holds where the one above it does.
+    // A bank read does not record the order of its accounts, which monotonic atomic view needs. That level is therefore
+    // violated if the next weaker one is, and holds if the next stronger one does.
     let needs_order = |level: &Level| bank.is_some() && level.isolation == Isolation::MonotonicAtomicView;
     let judged_as = |isolation: Isolation| -> Vec<Level> {
         let replaced = |level: &Level| match needs_order(level) {
@@ -86,14 +86,14 @@ pub(crate) fn check(calls: &Calls, wanted: &[Level], limits: &Limits) -> Result<
 #[derive(Clone, Copy, Debug)]
 struct Step {
     txn: u32,
-    /// Its place among the micro-ops of its transaction.
+    /// Its position among the micro-ops of its transaction.
     at: usize,
     value: i128,
 }
 
 #[derive(Debug, Default)]
 struct Counter {
-    /// What it held at first, if that is known.
+    /// Its initial value, if it is known.
     initial: Option<i128>,
     increments: Vec<Step>,
     reads: Vec<Step>,
@@ -102,10 +102,10 @@ struct Counter {
 /// A history with counters.
 struct Counted<'a> {
     calls: &'a Calls,
-    /// By call its micro-ops, without reads that did not return.
+    /// The micro-ops of each call, without reads that did not complete.
     ops: Vec<Vec<MicroOp<'a>>>,
     counters: BTreeMap<&'a Datum, Counter>,
-    /// What all of them held together at first, if that is known.
+    /// The initial total of all counters, if it is known.
     total: Option<i128>,
 }
 
@@ -144,7 +144,7 @@ impl<'a> Counted<'a> {
             each.as_ref()
                 .is_some_and(|each| each.contains_key(&bank::account(key)))
         };
-        // What nobody writes is what it is read as.
+        // The type of a key that is never written follows from its reads.
         let counts = |op: &&MicroOp<'_>| {
             op.deed == Deed::Increment
                 || is_named(op.key)
@@ -197,7 +197,7 @@ impl<'a> Counted<'a> {
         })
     }
 
-    /// What registers held at first: a map is about the counters alone.
+    /// The initial value of registers. A map applies only to counters.
     fn initial_of_registers(&self) -> Option<&'a Datum> {
         self.calls
             .initial
@@ -209,7 +209,8 @@ impl<'a> Counted<'a> {
         &self.calls.calls[txn as usize]
     }
 
-    /// The same history with other micro-ops in the place of those on counters, or none. They are given by call and place.
+    /// The same history with the micro-ops on counters replaced by `others`, which is indexed by call and position.
+    /// Those without a replacement are removed.
     fn with(&self, others: &BTreeMap<(u32, usize), Datum>) -> Calls {
         let call = |(txn, ops): (u32, &Vec<MicroOp<'_>>)| {
             let op = |(at, op): (usize, &MicroOp<'_>)| match self.counters.contains_key(op.key) {
@@ -227,7 +228,8 @@ impl<'a> Counted<'a> {
 
     /// Decides what can be decided without knowing which increments a read saw.
     fn check_long(&self, wanted: &[Level], limits: &Limits) -> Result<Report, BadCall> {
-        // What the other objects break is broken; what they keep, the counters may break.
+        // A violation by the other objects is final, but a level that they satisfy may still be violated by the
+        // counters.
         let mut report = check_traceable(&self.with(&BTreeMap::new()), wanted, limits)?;
         let mut found = bounds::anomalies(self);
         let is_broken = |level: &Level, found: &[Anomaly]| found.iter().any(|anomaly| anomaly.breaks(*level));

@@ -1,4 +1,4 @@
-//! Strict serializability by the checker's search: the whole store is one object, and each transaction one op on it.
+//! Checking strict serializability as linearizability: the store is one object, and each transaction is one operation.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +13,7 @@ use crate::level::Level;
 use crate::limits::{Limits, Spent};
 use crate::micro_ops::{Deed, MicroOp, sequence};
 
-/// Why the transactions are not strictly serializable; `None` if they are. Versions are not looked at.
+/// The anomaly that violates strict serializability, or `None` if it holds. Versions are ignored.
 ///
 /// # Errors
 /// The limit that was reached first.
@@ -54,7 +54,8 @@ pub(super) fn search(counted: &Counted<'_>, limits: &Limits) -> Result<Option<An
     }
 }
 
-/// Whether no transaction comes before one that its process had finished. Real time does not say so where two events share a moment.
+/// Whether the order respects each process's order. Real time does not imply that if two events have the same
+/// timestamp.
 fn keeps_sessions(counted: &Counted<'_>, mut order: impl Iterator<Item = u32>) -> bool {
     let mut latest = BTreeMap::new();
     order.all(|txn| {
@@ -65,10 +66,10 @@ fn keeps_sessions(counted: &Counted<'_>, mut order: impl Iterator<Item = u32>) -
     })
 }
 
-/// What a key holds.
+/// The value of a key.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum Object<'a> {
-    /// Of an account whose first balance is unknown, nothing until it is read.
+    /// `None` for an account with an unknown initial balance, until it is read.
     Counter(Option<i128>),
     Register(&'a Datum),
     List(Vec<&'a Datum>),
@@ -76,7 +77,7 @@ enum Object<'a> {
 }
 
 impl<'a> Object<'a> {
-    /// Returns whether it answers so.
+    /// Applies a micro-op, and returns whether its result is legal.
     fn apply(&mut self, op: &MicroOp<'a>) -> bool {
         let number = i128::from(op.value.as_int().unwrap_or(0));
         if op.deed == Deed::Read {
@@ -97,15 +98,15 @@ impl<'a> Object<'a> {
     }
 }
 
-/// All objects as they are at first.
+/// The initial state of all objects.
 struct Store<'a>(Vec<Object<'a>>);
 
 impl<'a> Store<'a> {
-    /// With the place of each key.
+    /// Also returns the index of each key.
     fn of(counted: &Counted<'a>) -> (Self, BTreeMap<&'a Datum, usize>) {
         let register = Object::Register(counted.initial_of_registers().unwrap_or(&Datum::Nil));
         let mut objects = BTreeMap::new();
-        // A key is what it is written as; if nobody writes it, what it is read as.
+        // The type of a key follows from its writes, or from its reads if it is never written.
         let mut ops: Vec<&MicroOp<'a>> = counted.ops.iter().flatten().collect();
         ops.sort_by_ints(|op| (op.deed == Deed::Read, *op.value == Datum::Nil));
         for op in ops {

@@ -1,18 +1,18 @@
-//! Which transactions come before which, and whether all of that can be.
+//! The precedence relation between transactions, and the check that it is acyclic.
 
 use super::registers::{INITIAL, Registers};
 use crate::numbers::NONE;
 
-/// What reads and sessions tell.
+/// The precedences that reads and sessions give.
 pub(super) struct Known<'r> {
     pub(super) registers: &'r Registers,
-    /// By transaction the last one of its session that had returned before, where sessions matter; else [`NONE`].
+    /// For each transaction, the previous successful one of its session if sessions matter, or else [`NONE`].
     previous: Vec<u32>,
 }
 
-/// What follows from the level: by transaction a chain of others that come before it.
+/// The precedences that the level implies, as a linked list of predecessors for each transaction.
 pub(super) struct Concluded {
-    /// By transaction where its chain begins in `links`, or [`NONE`].
+    /// The head of each transaction's list in `links`, or [`NONE`].
     chains: Vec<u32>,
     links: Vec<Link>,
 }
@@ -20,7 +20,7 @@ pub(super) struct Concluded {
 #[derive(Clone, Copy)]
 struct Link {
     before: u32,
-    /// The next one of the chain, or [`NONE`].
+    /// The next link of the list, or [`NONE`].
     next: u32,
 }
 
@@ -32,13 +32,13 @@ impl Concluded {
         }
     }
 
-    /// Notes that a transaction wrote before another one, or before `INITIAL`: that cannot be, and gives `None`.
+    /// Records that `before` wrote before `after`. Returns `None` if `after` is `INITIAL`, which is a contradiction.
     pub(super) fn add(&mut self, before: u32, after: u32) -> Option<()> {
         if after == INITIAL {
             return None;
         }
         let chain = &mut self.chains[after as usize];
-        // Others often tell the same.
+        // The same edge is often inferred repeatedly.
         if *chain == NONE || self.links[*chain as usize].before != before {
             let link = u32::try_from(self.links.len())
                 .ok()
@@ -49,7 +49,7 @@ impl Concluded {
         Some(())
     }
 
-    /// What it takes, in bytes.
+    /// Its size in bytes.
     pub(super) fn bytes(&self) -> usize {
         size_of_val(&self.links[..])
     }
@@ -82,7 +82,7 @@ impl<'r> Known<'r> {
         Self { registers, previous }
     }
 
-    /// Those that come right before a transaction, some of them several times.
+    /// Calls `take` for each direct predecessor of a transaction, possibly more than once.
     pub(super) fn each(&self, txn: u32, mut take: impl FnMut(u32)) {
         for seen in self.registers.seen.of(txn as usize) {
             if seen.writer != INITIAL {
@@ -95,10 +95,10 @@ impl<'r> Known<'r> {
         }
     }
 
-    /// All transactions in an order that contradicts nothing, if there is one. It is found from its end (Kahn 1962).
+    /// A topological order of all transactions, if there is one. It is built from the end (Kahn 1962).
     pub(super) fn sorted(&self, concluded: &Concluded) -> Option<Vec<u32>> {
         let count = self.registers.len();
-        // By transaction how many that come after it are not yet in order.
+        // For each transaction, the number of successors that are not yet sorted.
         let mut left = vec![0_u32; count];
         for txn in 0..count as u32 {
             let mut take = |before: u32| left[before as usize] += 1;

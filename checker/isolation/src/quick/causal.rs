@@ -1,25 +1,26 @@
-//! Causal consistency: whoever saw a transaction saw all that comes before that as well.
+//! Causal consistency: a transaction that sees another also sees all of its predecessors.
 //!
-//! What comes before what is kept as vector clocks over the sessions, some sessions at a time.
+//! The happens-before relation is kept as vector clocks over the sessions, a few sessions at a time.
 
 use super::before::{Concluded, Known};
 use super::registers::{INITIAL, Registers, Seen};
 use crate::csr::Lists;
 use crate::limits::Limits;
 
-/// So many sessions at a time. Their clock fits into a line of the processor's cache, unless a session is very long.
+/// The number of sessions per pass. Their clock fits into a cache line, unless a session is very long.
 const LANES: usize = 32;
-/// Sessions are few if there are no more than [`LANES`], or than so many times the square root of the number of reads and writes. Of many
-/// short ones clocks are slow.
+/// The number of sessions may be up to [`LANES`], or this factor times the square root of the number of micro-ops.
+/// Clocks are slow for many short sessions.
 const FEW: usize = 2;
 
-/// Places of transactions in their sessions, from 1: the last one of each session that comes before something.
+/// An entry of a vector clock: the position, from 1, of the last preceding transaction of a session.
 trait Place: Copy + Ord + Default + Into<i32> + TryFrom<i32> {}
 
 impl Place for i16 {}
 impl Place for i32 {}
 
-/// Concludes which writes come before which, by what each transaction came after. `None` if that cannot be, or was not found out.
+/// Infers write orders from each transaction's predecessors. Returns `None` on a contradiction, or if the check was not
+/// completed.
 pub(super) fn conclude(known: &Known<'_>, concluded: &mut Concluded, limits: &Limits) -> Option<()> {
     let sorted = known.sorted(concluded)?;
     let places = places(known.registers)?;
@@ -30,8 +31,8 @@ pub(super) fn conclude(known: &Known<'_>, concluded: &mut Concluded, limits: &Li
     }
 }
 
-/// By transaction its place in its session, or 0 if it took no effect. `None` if the sessions are many, or one went on after what did not
-/// return: then they are no chains.
+/// The position of each transaction in its session, or 0 if it took no effect. `None` if there are too many sessions,
+/// or one continued after an indeterminate transaction and so is not a chain.
 fn places(registers: &Registers) -> Option<Vec<i32>> {
     let sessions = registers.sessions();
     let micro_ops = registers.seen.all().len() + registers.wrote.all().len();
@@ -58,16 +59,16 @@ struct Write {
     txn: u32,
     session: u32,
     place: i32,
-    /// Where the writes of the same key by the next session begin.
+    /// The index of the next session's first write of the same key.
     next: u32,
 }
 
-/// The writes of each key, by session and place.
+/// The writes of each key, sorted by session and position.
 struct Writes {
     by_key: Lists<Write>,
-    /// The first of the sessions at hand.
+    /// The first session of the current pass.
     first: u32,
-    /// By key where the writes of these begin, if anybody asked since they are at hand; else some place before that.
+    /// For each key, the index of the current pass's first write, or an earlier index if it has not been needed yet.
     starts: Vec<u32>,
 }
 
@@ -109,13 +110,14 @@ impl Writes {
         }
     }
 
-    /// The place of a session among those at hand.
+    /// The lane of a session in the current pass.
     fn lane(&self, session: u32) -> Option<usize> {
         let lane = session.wrapping_sub(self.first) as usize;
         (lane < LANES).then_some(lane)
     }
 
-    /// Tells of each session at hand the last write of a key that is before `clock`, unless it is before `known` as well.
+    /// Calls `tell` with each current session's last write of a key that precedes `clock`, unless it also precedes
+    /// `known`.
     fn between<P: Place>(
         &mut self,
         key: u32,
@@ -156,7 +158,7 @@ fn compare<P: Place>(
     let registers = known.registers;
     let mut writes = Writes::of(registers, places);
     let nobody = [P::default(); LANES];
-    // By transaction what comes before it, and itself.
+    // The clock of each transaction, including itself.
     let mut clocks = vec![nobody; registers.len()];
     for first in (0..registers.sessions() as u32).step_by(LANES) {
         limits.look(size_of_val(&clocks[..]) + concluded.bytes()).ok()?;
@@ -173,7 +175,7 @@ fn compare<P: Place>(
                 false => registers.seen.of(txn as usize),
             };
             for Seen { key, writer } in seen.iter().copied() {
-                // What comes before the writer comes before its write anyway.
+                // The writer's predecessors already precede its write.
                 let before_writer = match writer {
                     INITIAL => &nobody,
                     writer => &clocks[writer as usize],

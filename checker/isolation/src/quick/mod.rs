@@ -1,7 +1,8 @@
-//! Quick proofs that registers kept a weak level. Where there is none, [`crate::decide`] finds out whether the level is broken.
+//! Fast proofs that register transactions satisfy a weak level. If none is found, [`crate::decide`] determines whether
+//! the level is violated.
 //!
-//! What the level implies for the order of writes is concluded as by AWDIT (Møldrup and Pavlogiannis, 2025): if nothing contradicts
-//! it, the level holds. The reads of a transaction are at the same time the list of those before it, so that no graph is built.
+//! The write order that the level implies is inferred as in AWDIT (Møldrup and Pavlogiannis, 2025), and the level holds
+//! if it has no contradiction. A transaction's reads also serve as its list of predecessors, so no graph is built.
 
 mod before;
 mod causal;
@@ -16,11 +17,11 @@ use crate::limits::Limits;
 use before::{Concluded, Known};
 use registers::Registers;
 
-/// What a transaction and a micro-op take while a proof is looked for, in bytes.
+/// The memory per transaction and per micro-op, in bytes.
 const BYTES_PER_TXN: usize = 40;
 const BYTES_PER_MICRO_OP: usize = 16;
 
-/// Whether these transactions are known to keep `level`: `false` says nothing.
+/// Whether these transactions provably satisfy `level`. `false` is inconclusive.
 pub(crate) fn is_kept(txns: &Transactions, level: Level, limits: &Limits) -> bool {
     let is_for_us = level.isolation.is_quick() && level.order != Order::RealTime && txns.len() <= TXNS_MAX;
     is_for_us && prove(txns, level, limits).is_some()
@@ -41,7 +42,7 @@ fn prove(txns: &Transactions, level: Level, limits: &Limits) -> Option<()> {
             }
         }
         Isolation::Causal => causal::conclude(&known, &mut concluded, limits)?,
-        // They ask for no more than that information flows one way.
+        // These levels require only acyclic information flow.
         _ => {}
     }
     limits.look(bytes + concluded.bytes()).ok()?;

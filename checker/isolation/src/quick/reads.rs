@@ -1,10 +1,10 @@
-//! Monotonic atomic view and read atomic, which ask of each transaction what it saw of those that it read from.
+//! Monotonic atomic view and read atomic, which constrain what a transaction sees of the writers that it reads from.
 
 use super::before::Concluded;
 use super::registers::{INITIAL, Registers, Seen};
 use crate::numbers::NONE;
 
-/// Something that was noted while one transaction or session was looked at. For all others it says nothing.
+/// A value that is valid only for the transaction or session `of`.
 #[derive(Clone, Copy)]
 struct Noted {
     of: u32,
@@ -19,8 +19,8 @@ impl Noted {
     }
 }
 
-/// Concludes from each transaction that saw one effect of a writer, and of another key what somebody else left, that the writer wrote
-/// that key earlier. If `is_atomic`, the order of its reads does not matter. `None` if that cannot be.
+/// If a transaction saw one effect of a writer, and a different writer's version of another key, infers that the first
+/// wrote that key earlier. With `is_atomic`, the order of the reads does not matter. Returns `None` on a contradiction.
 pub(super) fn compare(registers: &Registers, is_atomic: bool, concluded: &mut Concluded) -> Option<()> {
     let mut reads = Reads {
         registers,
@@ -28,7 +28,7 @@ pub(super) fn compare(registers: &Registers, is_atomic: bool, concluded: &mut Co
         first: vec![NOTHING; registers.len()],
         writers: vec![NOTHING; registers.keys],
     };
-    // Less than two reads cannot be compared.
+    // A comparison needs at least two reads.
     let mut txns = (0..registers.len() as u32).filter(|txn| registers.seen.of(*txn as usize).len() > 1);
     txns.try_for_each(|txn| {
         reads.note(txn)?;
@@ -39,9 +39,9 @@ pub(super) fn compare(registers: &Registers, is_atomic: bool, concluded: &mut Co
 struct Reads<'r> {
     registers: &'r Registers,
     is_atomic: bool,
-    /// By writer by which of its reads the transaction at hand saw it first.
+    /// For each writer, the current transaction's first read that saw it.
     first: Vec<Noted>,
-    /// By key whose write the transaction at hand saw.
+    /// For each key, the writer that the current transaction saw.
     writers: Vec<Noted>,
 }
 
@@ -61,7 +61,8 @@ impl Reads<'_> {
         Some(())
     }
 
-    /// Goes from the last read to the first: what is noted of a key is then the next read of it, unless all are noted already.
+    /// Iterates from the last read to the first, so that the entry of a key is its next read, unless all reads are
+    /// already recorded.
     fn conclude(&mut self, txn: u32, concluded: &mut Concluded) -> Option<()> {
         let seen = self.registers.seen.of(txn as usize);
         for (at, Seen { key, writer }) in seen.iter().copied().enumerate().rev() {
@@ -73,7 +74,7 @@ impl Reads<'_> {
                 }
             };
             if writer == INITIAL {
-                // Nobody wrote before it.
+                // No write precedes the initial value.
             } else if self.first[writer as usize].what != at as u32 {
                 // Other keys are compared with the first read of this writer.
                 meet(key)?;
@@ -93,9 +94,10 @@ impl Reads<'_> {
     }
 }
 
-/// Concludes that what somebody read was written after whatever its session had written to the key before. `None` if that cannot be.
+/// Infers that each version that was read follows the session's earlier writes of that key. Returns `None` on a
+/// contradiction.
 pub(super) fn compare_with_session(registers: &Registers, concluded: &mut Concluded) -> Option<()> {
-    // By key the session that wrote it last, and by which transaction.
+    // For each key, the session and the transaction that wrote it last.
     let mut last = vec![NOTHING; registers.keys];
     let by_session = registers.by_session();
     for session in 0..by_session.len() as u32 {

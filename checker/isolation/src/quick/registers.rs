@@ -7,14 +7,14 @@ use crate::csr::Lists;
 use crate::numbers::NONE;
 use crate::table::Table;
 
-/// For the writer of what was there at first.
+/// The writer of the initial value.
 pub(super) const INITIAL: u32 = NONE;
-/// In the table of writes: a value that nobody else may see, as it was overwritten by its own transaction, or that failed.
+/// In the table of writes, marks a value that others must not see, because its transaction overwrote it or failed.
 const HIDDEN: u32 = NONE - 1;
-/// For what was read: nil. No value is this one.
+/// The encoding of nil, which no value uses.
 const NIL: i64 = i64::MIN;
 
-/// A read of what another transaction left.
+/// A read of another transaction's write.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Seen {
     pub(super) key: u32,
@@ -24,18 +24,18 @@ pub(super) struct Seen {
 
 /// Transactions on registers, by their numbers.
 pub(super) struct Registers {
-    /// What each saw of others, in its own order.
+    /// The external reads of each, in program order.
     pub(super) seen: Lists<Seen>,
     /// The keys that each wrote, in order.
     pub(super) wrote: Lists<u32>,
     pub(super) session: Vec<u32>,
     outcomes: Vec<Outcome>,
-    /// Whether somebody saw a transaction that did not return.
+    /// Whether a read saw an indeterminate transaction.
     is_shown: Vec<bool>,
     pub(super) keys: usize,
 }
 
-/// What a transaction wrote to a key last.
+/// A transaction's last write of a key.
 #[derive(Clone, Copy)]
 struct Own {
     txn: u32,
@@ -45,7 +45,7 @@ struct Own {
 const NOBODYS: Own = Own { txn: NONE, value: 0 };
 
 impl Registers {
-    /// `None` if there are lists, if a read is wrong by itself, or if it does not tell whose write it saw.
+    /// Returns `None` if there are lists, or if a read is anomalous in itself or does not identify its writer.
     pub(super) fn of(txns: &Transactions) -> Option<Self> {
         let is_other = |op: &MicroOp| {
             matches!(op.deed, Deed::Append | Deed::ReadList) || (op.deed != Deed::ReadNil && op.value == NIL)
@@ -66,7 +66,7 @@ impl Registers {
         Some(registers)
     }
 
-    /// Who wrote which value, if each was written to its key once.
+    /// The writer of each value, if each was written to its key only once.
     fn write(&mut self, txns: &Transactions) -> Option<Table> {
         let writes = txns.all_micro_ops().iter().filter(|op| op.deed == Deed::Write);
         let mut written = Table::of(self.keys, writes.map(|op| (op.key, op.value)));
@@ -98,7 +98,7 @@ impl Registers {
         let initial = txns.initial().unwrap_or(NIL);
         let mut own = vec![NOBODYS; self.keys];
         for txn in 0..self.len() as u32 {
-            // Nobody knows what the others read.
+            // The reads of the others are unknown.
             let micro_ops = match self.is_ok(txn) {
                 true => txns.micro_ops(txn),
                 false => &[],
@@ -121,7 +121,7 @@ impl Registers {
                 }
                 let writer = written.find(key, value);
                 if value == initial {
-                    // Else it may be that write as well.
+                    // The read is ambiguous if that value was also written.
                     if writer != NONE {
                         return None;
                     }
@@ -141,7 +141,7 @@ impl Registers {
         self.outcomes.len()
     }
 
-    /// Whether a transaction returned.
+    /// Whether a transaction completed successfully.
     pub(super) fn is_ok(&self, txn: u32) -> bool {
         self.outcomes[txn as usize] == Outcome::Ok
     }

@@ -10,7 +10,7 @@ use crate::level::Isolation::{self, ReadCommitted, ReadUncommitted};
 use crate::limits::Limits;
 use crate::micro_ops::{Deed, MicroOp, micro_ops};
 
-/// A micro-op, with its place in the history.
+/// A micro-op, with its position in the history.
 #[derive(Clone, Copy)]
 pub(super) struct Access<'a> {
     pub(super) txn: usize,
@@ -20,16 +20,16 @@ pub(super) struct Access<'a> {
 
 /// A read of what other transactions wrote.
 pub(super) struct Read {
-    /// Its place in its transaction.
+    /// Its position in its transaction.
     pub(super) step: usize,
     pub(super) object: usize,
-    /// Whose writes it shows, in their order.
+    /// The transactions whose writes it shows, in order.
     pub(super) shown: Vec<usize>,
-    /// Whether its transaction writes the object as well, and the read has all that it wrote so far.
+    /// Whether its transaction also writes the object, and the read includes all of its earlier writes.
     pub(super) updates: bool,
 }
 
-/// What no order can explain.
+/// An anomaly that no commit order can explain.
 pub(super) struct Flaw {
     pub(super) txn: usize,
     /// The weakest level that forbids it.
@@ -37,14 +37,14 @@ pub(super) struct Flaw {
     pub(super) what: &'static str,
 }
 
-/// All that was done to one object.
+/// All accesses to one object.
 #[derive(Default)]
 pub(super) struct Accesses<'a> {
     pub(super) writes: Vec<Access<'a>>,
     pub(super) reads: Vec<Access<'a>>,
-    /// The places in `writes` of each value.
+    /// The indices in `writes` of each value.
     pub(super) by_value: BTreeMap<&'a Datum, Vec<usize>>,
-    /// The same by value and version, of those that have one and did not fail.
+    /// The same by value and version, for the writes that have a version and did not fail.
     pub(super) by_version: BTreeMap<(&'a Datum, i64), Vec<usize>>,
 }
 
@@ -71,7 +71,7 @@ impl Accesses<'_> {
     }
 }
 
-/// How often each element is there.
+/// The number of occurrences of each element.
 pub(super) fn counts<'a>(elements: impl IntoIterator<Item = &'a Datum>) -> BTreeMap<&'a Datum, usize> {
     let mut counts = BTreeMap::new();
     for element in elements {
@@ -80,7 +80,7 @@ pub(super) fn counts<'a>(elements: impl IntoIterator<Item = &'a Datum>) -> BTree
     counts
 }
 
-/// By key and, in a set, by element. What is wrong with a read of a set as a whole goes to `flaws`.
+/// Groups the accesses by key, and by element for sets. Anomalies of a whole set read go to `flaws`.
 pub(super) fn by_object<'a>(
     calls: &'a Calls,
     flaws: &mut Vec<Flaw>,
@@ -144,7 +144,7 @@ pub(super) fn by_object<'a>(
     Ok(objects.into_values().collect())
 }
 
-/// That a micro-op does not suit its key.
+/// The error for a micro-op that does not match the type of its key.
 pub(super) fn misused(op: &MicroOp<'_>) -> Refusal {
     Refusal::Wrong(format!(
         "the key {} is not used consistently as a register, list or set",
@@ -152,7 +152,7 @@ pub(super) fn misused(op: &MicroOp<'_>) -> Refusal {
     ))
 }
 
-/// The worst that is wrong with a read of a set to which these transactions added each element.
+/// The most severe anomaly of a set read, given the transactions that added each element.
 fn flaw_of_set(
     txn: usize,
     read: &BTreeMap<&Datum, usize>,

@@ -1,4 +1,4 @@
-//! Finds proofs. Nothing here has to be trusted.
+//! Finding proofs. This code need not be trusted, because every proof is validated.
 
 use std::collections::BTreeSet;
 
@@ -16,10 +16,10 @@ use crate::observe::observe;
 use crate::report::{Report, Standing};
 use crate::txns::Txns;
 
-/// A proof of what `report` says of `level`, which [`Proof::validate`] has accepted.
+/// A proof of the verdict in `report` for `level`, which [`Proof::validate`] has accepted.
 ///
 /// # Errors
-/// Why there is none: there is no verdict, a limit was reached, or the history has counters.
+/// If there is no verdict, a limit was reached, or the history has counters.
 pub fn prove(calls: &Calls, report: &Report, level: Level, options: &Options) -> Result<Proof, String> {
     if counters::are_in(calls) {
         return Err(
@@ -58,7 +58,7 @@ pub fn prove(calls: &Calls, report: &Report, level: Level, options: &Options) ->
     }
 }
 
-/// An order of commits. That of a stronger level does as well, and is quicker both to find and to validate.
+/// A commit order for the level. That of a stronger level also works, and is faster to find and to validate.
 fn commits(facts: &Facts, level: Level, limits: &Limits) -> Result<Vec<u32>, Spent> {
     let strong = |order: Order| {
         [Isolation::Serializable, Isolation::SnapshotIsolation].map(|isolation| Level { isolation, order })

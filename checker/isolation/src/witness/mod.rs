@@ -1,9 +1,9 @@
-//! Proofs that a level held or was broken, and a validator that knows none of the algorithms that found them.
+//! Proofs that a level held or was violated, and a validator that is independent of the algorithms that found them.
 //!
-//! The validator is `accesses.rs` and `record.rs`, which read the history anew, and `replay.rs`, which commits one transaction after the other and asks
-//! of each read whether it missed a write that it had to see (Cerone, Bernardi and Gotsman, "A framework for transactional consistency
-//! models with atomic visibility", 2015). An order that works for all transactions works for any part of them. So a part for which no
-//! order works proves that the level is broken.
+//! The validator consists of `accesses.rs` and `record.rs`, which parse the history again, and `replay.rs`, which
+//! commits the transactions in order and checks that no read missed a write that it had to see (Cerone, Bernardi and
+//! Gotsman, "A framework for transactional consistency models with atomic visibility", 2015). An order that is valid
+//! for all transactions is valid for any subset, so a subset without a valid order proves a violation.
 
 mod accesses;
 mod find;
@@ -20,18 +20,18 @@ use self::replay::Replay;
 use crate::level::{Isolation, Level};
 use crate::limits::{Limits, Options, Spent};
 
-/// What shows a verdict. Transactions are given by the positions of their calls.
+/// A witness of a verdict. Transactions are identified by the indices of their calls.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "verdict", rename_all = "lowercase", deny_unknown_fields)]
 pub enum Proof {
     /// The level held.
     Valid {
-        /// All transactions that took effect, in an order of commits that explains every read.
+        /// All transactions that took effect, in a commit order that explains every read.
         commits: Vec<u32>,
     },
-    /// The level is broken.
+    /// The level is violated.
     Invalid {
-        /// Transactions that have no such order, whatever the others did.
+        /// Transactions that have no such order, regardless of the others.
         transactions: Vec<u32>,
     },
 }
@@ -39,7 +39,7 @@ pub enum Proof {
 /// Why a proof is not accepted.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
-    /// It does not show what it says.
+    /// It does not prove its verdict.
     #[error("{0}")]
     Wrong(String),
     /// A limit was reached first.
@@ -53,14 +53,14 @@ impl From<Spent> for Refusal {
     }
 }
 
-/// So many transactions may be searched for an order.
+/// The maximum number of transactions that the validator searches for an order.
 const SEARCHED_MAX: usize = 2_000;
 
 impl Proof {
-    /// Holds it against the history.
+    /// Validates the proof against the history.
     ///
     /// # Errors
-    /// Why it does not show that `level` held or was broken.
+    /// If it does not prove its verdict for `level`, or a limit is reached.
     pub fn validate(&self, calls: &Calls, level: Level, options: &Options) -> Result<(), Refusal> {
         self.validate_within(calls, level, &Limits::new(options))
     }
@@ -69,7 +69,7 @@ impl Proof {
         let wrong = |why: String| Err(Refusal::Wrong(why));
         let record = Record::of(calls, limits)?;
         let judges_reads = level.isolation != Isolation::ReadUncommitted;
-        // Where reads may be dirty, being seen does not show that a transaction committed.
+        // If dirty reads are allowed, being read does not prove that a transaction committed.
         let committed = |txn: &usize| {
             calls.calls[*txn].outcome == Outcome::Ok || (judges_reads && record.seen.contains(txn))
         };

@@ -1,4 +1,4 @@
-//! What a history says before any order is chosen: whose writes each read shows, and what is wrong with a read by itself.
+//! What a history shows independently of any commit order: the writers of each read, and the anomalies of single reads.
 
 use std::collections::BTreeSet;
 
@@ -16,14 +16,14 @@ use crate::micro_ops::{Deed, MicroOp, may_be_list, sequence};
 #[derive(Default)]
 pub(super) struct Record {
     pub(super) objects: Vec<Object>,
-    /// By transaction its reads of what others wrote.
+    /// Each transaction's reads of other transactions' writes.
     pub(super) reads: Vec<Vec<Read>>,
-    /// The transactions of which somebody saw a write.
+    /// The transactions with a write that was read.
     pub(super) seen: BTreeSet<usize>,
     pub(super) flaws: Vec<Flaw>,
-    /// A transaction with a read that does not tell whose write it saw. Such reads are left out.
+    /// A transaction with a read that does not identify its writer. Such reads are omitted.
     pub(super) unclear: Option<usize>,
-    /// Whether reads tell the order of writes, by lists or versions.
+    /// Whether reads determine the order of writes, through lists or versions.
     pub(super) reads_tell_order: bool,
 }
 
@@ -34,7 +34,7 @@ pub(super) struct Object {
     pub(super) rest: Vec<usize>,
 }
 
-/// A read of a list, what it shows of others, and the append of each of these elements, where that is known.
+/// A read of a list, the elements of other transactions in it, and the append of each, if known.
 type View<'a> = (&'a Access<'a>, &'a [Datum], Vec<Option<usize>>);
 
 impl Record {
@@ -85,7 +85,7 @@ impl Record {
         });
     }
 
-    /// The write of a value that was read, unless there is none that may have happened, or several.
+    /// The write of a value that was read, if exactly one is possible.
     fn source(
         &mut self,
         calls: &Calls,
@@ -127,7 +127,7 @@ impl Record {
         Some(write)
     }
 
-    /// Notes that a read shows these writes.
+    /// Records that a read shows these writes.
     fn show(
         &mut self,
         number: usize,

@@ -1,4 +1,4 @@
-//! Commits transactions one after the other, as far as a level allows it.
+//! Commits transactions one at a time, as far as a level allows.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,21 +10,21 @@ use super::record::Record;
 use crate::level::{Isolation, Level, Order};
 use crate::limits::{Limits, Spent};
 
-/// So many commits are tried in a search for an order.
+/// The maximum number of commits that a search tries.
 const TRIES_MAX: u32 = 20_000_000;
 
-/// Some transactions of a history, as if there were no others.
+/// The replay of a subset of a history's transactions.
 pub(super) struct Replay<'a> {
     calls: &'a Calls,
     record: &'a Record,
     level: Level,
     limits: &'a Limits,
-    /// By transaction those that must commit before it, and the objects that it writes.
+    /// For each transaction, those that must commit before it, and the objects that it writes.
     needs: Vec<Vec<usize>>,
     writes: Vec<Vec<usize>>,
-    /// Those that are yet to commit, by when they returned.
+    /// The uncommitted transactions, by completion time.
     open: BTreeSet<(u64, usize)>,
-    /// Those that have, in order: all, and by object its writers.
+    /// The committed transactions in order, and the same for the writers of each object.
     commits: Vec<usize>,
     writers: Vec<Vec<usize>>,
     is_committed: Vec<bool>,
@@ -32,7 +32,7 @@ pub(super) struct Replay<'a> {
 }
 
 impl<'a> Replay<'a> {
-    /// Before any of `txns`, which are sorted, has committed.
+    /// The state before any of `txns`, which must be sorted, has committed.
     pub(super) fn new(
         calls: &'a Calls,
         record: &'a Record,
@@ -86,7 +86,7 @@ impl<'a> Replay<'a> {
         }
     }
 
-    /// Whether those that are yet to commit can do so in some order.
+    /// Whether the remaining transactions can commit in some order.
     pub(super) fn has_order(&mut self) -> Result<bool, Spent> {
         for (_, txn) in self.open.clone() {
             self.tries += 1;
@@ -103,7 +103,7 @@ impl<'a> Replay<'a> {
         Ok(self.open.is_empty())
     }
 
-    /// Commits a transaction, if it may be the next.
+    /// Commits a transaction if it can be next, and returns whether it could.
     pub(super) fn commit(&mut self, txn: usize) -> Result<bool, Spent> {
         let is_early = self.needs[txn].iter().any(|needed| !self.is_committed[*needed])
             || self
@@ -116,7 +116,7 @@ impl<'a> Replay<'a> {
         let reads = self.record.reads[txn].iter();
         for read in reads.filter(|_| self.level.isolation > Isolation::ReadCommitted) {
             let last = read.shown.iter().rfind(|writer| self.is_committed[**writer]);
-            // Of a register whose writer is left out, nobody knows what came later.
+            // If the writer of a register is not in the subset, the later writes are unknown.
             if last.is_none() && !read.shown.is_empty() && !self.record.objects[read.object].is_list {
                 continue;
             }
@@ -148,7 +148,7 @@ impl<'a> Replay<'a> {
         }
     }
 
-    /// Whether a read of `txn` must see a `writer` that has committed. This is what the levels mean.
+    /// Whether a read of `txn` must see a committed `writer`. This is the definition of the levels.
     fn must_see(&self, txn: usize, read: &Read, writer: usize) -> Result<bool, Spent> {
         self.limits.look(0)?;
         let mut since = self
@@ -165,7 +165,7 @@ impl<'a> Replay<'a> {
                 reads.any(|earlier| earlier.step < read.step && earlier.shown.contains(&writer))
             }
             Isolation::ReadAtomic => self.sees(txn, writer),
-            // Whoever sees a transaction sees what that saw.
+            // Visibility is transitive.
             Isolation::Causal | Isolation::ParallelSnapshotIsolation => {
                 let mut past = vec![txn];
                 for other in since.chain([writer]) {
@@ -176,7 +176,7 @@ impl<'a> Replay<'a> {
                 }
                 past.last() == Some(&writer)
             }
-            // Whoever sees a transaction sees all that committed before it.
+            // A transaction that sees another also sees all that committed before it.
             Isolation::SnapshotIsolation => {
                 self.sees(txn, writer) || since.any(|later| self.sees(txn, later))
             }
@@ -184,7 +184,7 @@ impl<'a> Replay<'a> {
         })
     }
 
-    /// Whether a transaction sees one that committed `before` it without a third between them.
+    /// Whether a transaction directly sees one that committed `before` it.
     fn sees(&self, txn: usize, before: usize) -> bool {
         let are_rivals = || {
             self.writes[txn]
@@ -198,7 +198,7 @@ impl<'a> Replay<'a> {
             || (self.level.isolation.implies(Isolation::ParallelSnapshotIsolation) && are_rivals())
     }
 
-    /// Whether sessions or real time put the one before the other, as far as the level asks for them.
+    /// Whether session order or real time, as far as the level requires them, orders `one` before `other`.
     fn is_ordered(&self, one: usize, other: usize) -> bool {
         let (first, second) = (&self.calls.calls[one], &self.calls.calls[other]);
         let by_session = one < other && first.outcome == Outcome::Ok && first.process == second.process;
@@ -210,7 +210,7 @@ impl<'a> Replay<'a> {
     }
 }
 
-/// When a transaction returned; never, where its outcome is unknown.
+/// A transaction's completion time, which is infinite if its outcome is unknown.
 fn end(calls: &Calls, txn: usize) -> u64 {
     let call = &calls.calls[txn];
     call.end_ns().map_or(u64::MAX, |end| end.max(call.invoked_ns))
