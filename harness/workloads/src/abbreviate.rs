@@ -1,12 +1,13 @@
-//! Ops whose values are long or nested, in few words: reads of collections, messages of logs, changes that are watched.
+//! Short descriptions of operations with long or nested values: reads of collections, log messages and watch events.
 
 use splitbrain_checker::call::{Call, Datum};
 use splitbrain_checker::history::Outcome;
 
-/// So many elements are written out.
+/// The maximum number of elements that are shown in full.
 const ELEMENTS_SHOWN: usize = 12;
 
-/// An op in fewer words than its values have, and whether it shows what the ops `wanted` changed; `None` where its values say it well.
+/// A short description of an operation, which says whether it saw the effects of the `wanted` operations. Returns
+/// `None` if its values need no abbreviation.
 pub fn shortened(call: &Call, wanted: &[&Call]) -> Option<String> {
     match &*call.f {
         "read" => read(call, wanted),
@@ -18,7 +19,7 @@ pub fn shortened(call: &Call, wanted: &[&Call]) -> Option<String> {
     }
 }
 
-/// What an op brought that succeeded.
+/// The result of a successful operation.
 fn answer(call: &Call) -> Option<&Datum> {
     call.answer.as_ref().filter(|_| call.outcome == Outcome::Ok)
 }
@@ -41,7 +42,7 @@ fn with(is_there: bool) -> &'static str {
     if is_there { "with" } else { "without" }
 }
 
-/// What a step of an op on logs is about, `[f log message]`: the log, and the message, beside its offset where that is told.
+/// The log, the message and, if reported, the offset of a step `[f log message]`.
 fn sent(value: &Datum) -> Option<(&Datum, &Datum, Option<&Datum>)> {
     let [step] = value.elements()?[..] else {
         return None;
@@ -69,7 +70,8 @@ fn send(call: &Call) -> Option<String> {
     Some(format!("send {message} to log {}{end}", name(log)))
 }
 
-/// What a poll brought of each log, by its offsets; where it is known to which logs the messages `wanted` were sent, of these.
+/// The offsets that a poll returned for each log. If it includes the logs of the `wanted` messages, only those are
+/// shown.
 fn poll(call: &Call, wanted: &[&Call]) -> Option<String> {
     let [step] = answer(call)?.elements()?[..] else {
         return None;
@@ -110,12 +112,12 @@ fn poll(call: &Call, wanted: &[&Call]) -> Option<String> {
     })
 }
 
-/// The name of a log, which is a string as the key of a map.
+/// The name of a log, which is a string when it is a map key.
 fn name(log: &Datum) -> String {
     log.as_name().map_or_else(|| log.to_string(), str::to_owned)
 }
 
-/// A value that was put under a watched key: `[revision key value]`, of which the revision is known once it is told.
+/// A put of a watched key: `[revision key value]`. The revision is known only from the response.
 fn put(call: &Call) -> Option<String> {
     let [_, key, value] = call.argument.elements()?[..] else {
         return None;
@@ -129,7 +131,7 @@ fn put(call: &Call) -> Option<String> {
     Some(format!("put {value} under {key}{end}"))
 }
 
-/// The changes that a watcher was told.
+/// The events that a watcher received.
 fn watch(call: &Call) -> Option<String> {
     let changes = answer(call)?.elements()?;
     let revision = |change: Option<&&Datum>| change.and_then(|change| change.elements()?.first()?.as_int());

@@ -1,8 +1,8 @@
 //! The arrival times of an open loop.
 //!
-//! In a closed loop a slow system slows its clients down, which then ask less just when it matters: coordinated
-//! omission. In an open loop requests arrive by a schedule that the system cannot influence. One that finds no
-//! client free waits, and its waiting counts as latency.
+//! In a closed loop, a slow system slows its clients down, so they send fewer requests exactly when latency is
+//! high (coordinated omission). In an open loop, requests arrive on a schedule that the system cannot
+//! influence. A request that finds no free client waits, and the wait counts as latency.
 
 use std::fmt;
 use std::str::FromStr;
@@ -17,13 +17,13 @@ const NS_PER_SECOND: f64 = 1e9;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Spacing {
-    /// Exponential gaps: many independent users.
+    /// Exponentially distributed gaps, as from many independent users.
     Poisson,
     /// Equal gaps.
     Uniform,
 }
 
-/// The moments at which requests arrive, in nanoseconds since the start of load. Endless.
+/// An infinite iterator over the arrival times of requests, in nanoseconds since the start of the load.
 #[derive(Clone, Debug)]
 pub struct Arrivals {
     random: Random,
@@ -48,7 +48,7 @@ impl Arrivals {
         }
     }
 
-    /// When the next request arrives, without taking it.
+    /// The time of the next arrival, without advancing the iterator.
     #[must_use]
     pub fn peek_ns(&self) -> u64 {
         self.next_ns as u64

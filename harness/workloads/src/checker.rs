@@ -17,8 +17,8 @@ pub trait Checker: Sync {
     /// What it requires, as a clause for reports: "no id is issued twice".
     fn rule(&self) -> &'static str;
 
-    /// Checks the calls, which are in the order of their invocation. Only those that are ok have an answer. One whose outcome is
-    /// `Info` may take effect at any time after its invocation, or never.
+    /// Checks the calls, which are in order of invocation. Only those with the outcome `Ok` have a result. One whose
+    /// outcome is `Info` may take effect at any time after its invocation, or never.
     ///
     /// If a run has several read modes, the calls may lack the reads of some. Omitting reads must not turn a valid history into an
     /// invalid one: return [`Verdict::Unknown`] if a read that the rule needs is missing.
@@ -40,7 +40,7 @@ pub enum Verdict {
     Valid,
     /// The rule is violated.
     Invalid(Violation),
-    /// The checker cannot tell, for this reason.
+    /// The checker cannot decide, for this reason.
     Unknown(String),
 }
 

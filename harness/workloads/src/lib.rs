@@ -1,8 +1,20 @@
-//! What the clients of a run ask for, and when; and the words for times and rates that options have.
+//! Workloads: seeded generators of client operations, each with the model that checks its history. The crate
+//! also has the duration and concurrency types of Splitbrain's options.
 //!
-//! Everything here is pure: no clock, no sockets, no async. A generator is told the time and what became of its
-//! requests, and is a function of its seed and of what it was told. A run drives it from real clients, the
-//! simulator under virtual time.
+//! It uses no clock, sockets or async code. A generator depends only on its seed and on the responses that it
+//! is given, so real runs and the simulator can share it.
+//!
+//! # Example
+//!
+//! ```
+//! use splitbrain_workloads::{Thread, WORKLOADS};
+//!
+//! let workload = WORKLOADS.iter().find(|it| it.is_named("list-append")).unwrap();
+//! let mut generator = workload.generator(&(workload.mix)(), 1);
+//! let op = generator.next(Thread(0), false);
+//! assert_eq!(op.f, "txn");
+//! println!("{}", op.value);
+//! ```
 
 pub mod abbreviate;
 mod arrivals;
@@ -25,28 +37,28 @@ pub use register::Register;
 
 use splitbrain_checker::history::{Action, Key, Outcome, Value};
 
-/// A thread of load, from 0. It outlives its processes: one of unknown outcome retires the process, never the
-/// thread.
+/// A client thread, numbered from 0. After an operation with an unknown outcome, the same thread continues as a
+/// new process of the history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Thread(pub usize);
 
-/// What a client shall ask next.
+/// A register operation for a client to perform.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Request {
-    /// Which register.
+    /// The register.
     pub key: Key,
-    /// What to do with it.
+    /// The read, write or compare-and-set.
     pub action: Action,
 }
 
-/// What became of a request.
+/// The result of a register operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Completion {
     /// The request.
     pub request: Request,
-    /// How it ended.
+    /// Its outcome.
     pub outcome: Outcome,
-    /// What the op saw of its register, as in [`splitbrain_checker::history::Op::observed`].
+    /// The value that it observed, as in [`splitbrain_checker::history::Op::observed`].
     pub observed: Option<Option<Value>>,
 }
 
@@ -55,13 +67,13 @@ pub struct Completion {
 pub struct Workload {
     /// Its name on the command line.
     pub name: &'static str,
-    /// One line on what it does.
+    /// A one-line description.
     pub about: &'static str,
-    /// What Maelstrom calls it, where it knows it.
+    /// Its name in Maelstrom, if it has one.
     pub maelstrom: Option<&'static str>,
-    /// The mix where nothing else is asked for.
+    /// Its default mix.
     pub mix: fn() -> Mix,
-    /// Its ops, where they are others than those of registers.
+    /// Its operations, or `None` for the register workload.
     pub ops: Option<&'static Operations>,
     /// A built-in workload whose requests it sends. Every system that serves that workload serves this one too.
     pub requests_of: Option<&'static str>,
@@ -175,7 +187,7 @@ pub const WORKLOADS: &[Workload] = &[
     ),
 ];
 
-/// A workload that Maelstrom may know by another name.
+/// A workload with an optional Maelstrom name.
 const fn workload(
     name: &'static str,
     about: &'static str,

@@ -1,4 +1,4 @@
-//! The mix of a workload, as data.
+//! The parameters that shape a workload.
 
 use std::fmt;
 use std::str::FromStr;
@@ -9,33 +9,32 @@ use thiserror::Error;
 use super::{Layout, Placement};
 use crate::units::Span;
 
-/// The most keys that may be live at once: a bound on the generator's memory.
+/// The maximum number of live keys, which bounds the generator's memory.
 const KEYS_MAX: usize = 1_000_000;
-/// The greatest share of clients that only read.
+/// The maximum percentage of read-only clients.
 const READERS_PERCENT_MAX: u8 = 90;
 
-/// What a workload asks for, how often, and of which keys.
+/// The shape of a load: the frequency of each operation, the keys, and which clients write.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Mix {
-    /// How often each action is chosen.
+    /// The relative frequency of each operation.
     pub weights: Weights,
-    /// How many keys are live at once.
+    /// The number of keys in use at a time.
     pub keys: usize,
-    /// After how many requests a key is retired and a fresh one takes its place. Bounds what the checker must
-    /// hold together, and keeps fresh registers, whose value is nil, coming all through the run.
+    /// The number of requests after which a key is retired and replaced. This bounds the history of each key for the
+    /// checker, and provides unwritten registers throughout the run.
     pub ops_per_key: u64,
     /// How a key is chosen among the live ones.
     pub key_distribution: KeyDistribution,
-    /// How many of a hundred client threads only read, where there are enough for every node and read mode to have
-    /// some of both. They go on reading at a cut-off node, where others wait for their writes.
+    /// The percentage of client threads that only read, provided that every node and read mode can have both readers
+    /// and writers. Readers keep observing an isolated node while the other clients wait for their writes.
     pub readers_percent: u8,
-    /// How many client threads write, the first of them, where that is said instead: all others only read. With fewer
-    /// writers than nodes some node has none.
+    /// If set, only the first this many threads write, which overrides `readers_percent`. With fewer writers than
+    /// nodes, some node has none.
     #[serde(default)]
     pub writers: Option<usize>,
-    /// How long such a reader waits from one read to the next, at least: often enough to see how stale a node is,
-    /// seldom enough to leave the machine to the others.
+    /// The minimum interval between a reader's reads. It trades the resolution of staleness against CPU time.
     pub reader_interval: Span,
 }
 
@@ -43,13 +42,13 @@ pub struct Mix {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Weights {
-    /// Of reads.
+    /// The weight of reads.
     #[serde(default)]
     pub read: u32,
-    /// Of writes.
+    /// The weight of writes.
     #[serde(default)]
     pub write: u32,
-    /// Of compare-and-set.
+    /// The weight of compare-and-set operations.
     #[serde(default)]
     pub cas: u32,
 }
@@ -58,45 +57,45 @@ pub struct Weights {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum KeyDistribution {
-    /// A tenth of the keys, and ten at least, get nine of ten requests: clients meet on these. What is lost of the others is
-    /// not overwritten before somebody misses it.
+    /// A tenth of the keys, but at least ten, get nine in ten requests, which creates contention. A lost write of
+    /// another key is unlikely to be overwritten before it is noticed.
     HotAndCold,
-    /// All alike.
+    /// All keys are equally likely.
     Uniform,
     /// The k-th live key with weight 1/k: a few hot keys, many cold ones.
     Zipf,
 }
 
-/// Why a mix cannot be used.
+/// Why a mix is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum MixError {
     /// A part is not `action=weight`.
     #[error("`{0}` is not ACTION=WEIGHT with a whole number, such as read=50")]
     Syntax(String),
-    /// No such action.
+    /// An action is unknown.
     #[error("unknown action `{0}`; known: read, write, cas")]
     UnknownAction(String),
     /// An action is given twice.
     #[error("action `{0}` is specified twice")]
     Repeated(String),
-    /// Nothing would ever be asked.
+    /// All weights are 0.
     #[error("all weights are 0, so no requests would be sent")]
     NoWeight,
-    /// Nothing would ever be written, so every read would say nil.
+    /// There are no writes, so every read would return nil.
     #[error("the mix has no writes: every read would return nil and prove nothing")]
     NoWrites,
-    /// The weights cannot be added up.
+    /// The sum of the weights overflows.
     #[error("the weights add up to more than {}", u32::MAX)]
     TooHeavy,
-    /// No key at all, or too many.
+    /// The number of keys is 0 or too large.
     #[error("the number of keys must be between 1 and {KEYS_MAX}, not {0}")]
     Keys(usize),
-    /// Nobody would write.
+    /// The percentage of readers is too large.
     #[error(
         "at most {READERS_PERCENT_MAX} % of the clients can be readers, not {0} %: some clients must write"
     )]
     Readers(u8),
-    /// Nobody would write.
+    /// The number of writers is 0.
     #[error("no client would write: every read would return nil and prove nothing")]
     NoWriters,
     /// A key would be retired before its first request.
@@ -105,8 +104,8 @@ pub enum MixError {
 }
 
 impl Default for Mix {
-    /// Half reads, so that staleness shows; enough cas that write order is pinned down; some keys on which clients meet, and
-    /// many more of which a lost write is not overwritten before anybody can miss it.
+    /// Half of the operations are reads, to expose staleness, and enough are compare-and-sets to determine the order of
+    /// writes. A few keys are contended, and many more keep a lost write visible.
     fn default() -> Self {
         Self {
             weights: Weights {
@@ -125,7 +124,7 @@ impl Default for Mix {
 }
 
 impl Mix {
-    /// The places of so many client threads.
+    /// Assigns a node, a read mode and a role to each of `threads` client threads.
     #[must_use]
     pub fn place(&self, layout: &Layout, threads: usize) -> Vec<Placement> {
         let mut places = layout.place(threads, self.readers_percent);
@@ -137,7 +136,7 @@ impl Mix {
         places
     }
 
-    /// Which of the clients write, in prose.
+    /// A clause that describes which clients write.
     #[must_use]
     pub fn who_writes(&self) -> String {
         match self.writers {
@@ -147,10 +146,10 @@ impl Mix {
         }
     }
 
-    /// Whether the mix can be used.
+    /// Validates the mix.
     ///
     /// # Errors
-    /// The first reason why not.
+    /// The first problem found.
     pub fn validate(&self) -> Result<(), MixError> {
         let Weights { read, write, cas } = self.weights;
         let total = read
@@ -172,7 +171,7 @@ impl Mix {
 impl FromStr for Weights {
     type Err = MixError;
 
-    /// Reads `read=50,write=35,cas=15`. An action left out has weight 0.
+    /// Parses `read=50,write=35,cas=15`. An omitted action has the weight 0.
     fn from_str(text: &str) -> Result<Self, MixError> {
         let mut parts: [(&str, Option<u32>); 3] = [("read", None), ("write", None), ("cas", None)];
         for part in text.split(',') {

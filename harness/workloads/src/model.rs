@@ -10,7 +10,7 @@ use splitbrain_checker::model::BuiltIn;
 
 use crate::checker::Checker;
 
-/// What a history is checked with.
+/// The model that checks a history.
 #[derive(Clone, Copy)]
 pub enum Model {
     /// A model of the checker crate.
@@ -58,13 +58,13 @@ impl Model {
         self.built_in().is_some_and(|model| models.contains(&model))
     }
 
-    /// Whether it checks a rule of its own instead of a consistency model.
+    /// Whether it checks an invariant of its workload instead of a consistency model.
     #[must_use]
     pub fn has_rule(self) -> bool {
         self.built_in().is_none_or(BuiltIn::has_rule)
     }
 
-    /// That rule in a clause, for the models of workloads.
+    /// That invariant as a clause, for the models of workloads.
     #[must_use]
     pub fn rule(self) -> Option<&'static str> {
         Some(match self {
@@ -81,12 +81,12 @@ impl Model {
         })
     }
 
-    /// Whether a prefix of a history that violates its rule proves that the whole history does.
+    /// Whether a violation of its rule in a prefix of a history is also one of the whole history.
     #[must_use]
     pub fn is_rule_prefix_closed(self) -> bool {
         match self {
             Self::Custom(checker) => checker.is_prefix_closed(),
-            // A message that nobody has polled yet may still be polled.
+            // A message that has not been polled yet may still be.
             Self::BuiltIn(model) => model != BuiltIn::Kafka,
         }
     }
@@ -129,12 +129,12 @@ impl Model {
         self.built_in().is_none() || self.has_transactions()
     }
 
-    /// Whether it has operations that only read. A dequeue does not.
+    /// Whether it has read-only operations. A dequeue is not one.
     pub(crate) fn has_reads(self) -> bool {
         !self.is_one_of(&[BuiltIn::Queue, BuiltIn::FifoQueue])
     }
 
-    /// Removes what the model would conclude from durations, which mean nothing once clocks have been skewed.
+    /// Removes the lease durations from the calls, because they are meaningless once clocks have been skewed.
     pub fn ignore_durations(self, calls: &mut [Call]) {
         if self.is_one_of(&[BuiltIn::LeasedLock]) {
             let leases = calls.iter_mut().filter(|call| &*call.f == "acquire");

@@ -1,33 +1,33 @@
-//! Which node each thread talks to, and by which read mode it reads.
+//! Assigning a node and a read mode to each client thread.
 
 use std::collections::BTreeSet;
 
-/// The place of one thread for the whole run. A thread stays with its node through every partition, since a
-/// deposed leader is only caught by the clients that still believe in it.
+/// The assignment of one client thread. A thread stays with its node during partitions, because only its own clients
+/// can expose a deposed leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Placement {
     /// The node, as an index into the run's nodes.
     pub node: usize,
     /// The read mode, as an index into the run's read modes.
     pub read_mode: usize,
-    /// Whether it only ever reads. A client that also writes soon waits for a write that a cut-off node cannot
-    /// finish, and then sees nothing of what that node still answers.
+    /// Whether it only reads. A client that also writes soon blocks on a write at an isolated node, and stops
+    /// observing that node's responses.
     pub reader: bool,
 }
 
 /// The nodes and read modes among which threads are placed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Layout {
-    /// How many voters there are: the first nodes.
+    /// The number of voters, which are the first nodes.
     pub voters: usize,
-    /// How many observers there are: the nodes after the voters.
+    /// The number of observers, which follow the voters.
     pub observers: usize,
-    /// For each read mode, whether its clients ask observers; those of the others ask voters.
+    /// For each read mode, whether its clients connect to observers instead of voters.
     pub on_observers: Vec<bool>,
 }
 
 impl Layout {
-    /// Voters only.
+    /// A layout without observers.
     #[must_use]
     pub fn of_voters(voters: usize, read_modes: usize) -> Self {
         Self {
@@ -37,9 +37,9 @@ impl Layout {
         }
     }
 
-    /// Places `threads` threads. Voters and observers have their shares by their numbers of pairs of node and read
-    /// mode; of every hundred rounds of those pairs, `readers_percent` only read. Read modes of nodes that do not
-    /// exist get no thread.
+    /// Places `threads` threads. Voters and observers get shares in proportion to their pairs of node and read mode.
+    /// Threads are assigned in rounds over those pairs, and `readers_percent` percent of the rounds only read. A read
+    /// mode without nodes gets no thread.
     #[must_use]
     pub fn place(&self, threads: usize, readers_percent: u8) -> Vec<Placement> {
         let (voting, observing) = (self.group(false), self.group(true));
@@ -53,13 +53,13 @@ impl Layout {
         places
     }
 
-    /// How many pairs of node and read mode there are.
+    /// The number of pairs of node and read mode.
     #[must_use]
     pub fn pairs(&self) -> usize {
         self.group(false).pairs() + self.group(true).pairs()
     }
 
-    /// How many of them no thread covers.
+    /// The number of those pairs that have no thread.
     #[must_use]
     pub fn uncovered(&self, placements: &[Placement]) -> usize {
         let covered: BTreeSet<_> = placements
@@ -69,7 +69,7 @@ impl Layout {
         self.pairs() - covered.len()
     }
 
-    /// The nodes that the clients of a read mode ask.
+    /// The nodes that the clients of a read mode connect to.
     #[must_use]
     pub fn nodes_asked(&self, read_mode: usize) -> std::ops::Range<usize> {
         let group = self.group(self.on_observers[read_mode]);
@@ -105,10 +105,9 @@ impl Group {
         self.nodes * self.read_modes.len()
     }
 
-    /// Thread i talks to node i mod n. Modes go round likewise, shifted by one after every lcm(n, m) threads; so every
-    /// n·m consecutive threads hold each pair of node and mode exactly once, and every m of one round hold each mode
-    /// once. Node and mode are never correlated, which a plain i mod m would make them wherever n and m share a
-    /// factor.
+    /// Thread i uses node i mod n. Modes rotate likewise, shifted by one after every lcm(n, m) threads. Every n·m
+    /// consecutive threads therefore cover each pair of node and mode exactly once, and every m of one round cover
+    /// each mode once. A plain i mod m would correlate node and mode whenever n and m share a factor.
     fn place(&self, threads: usize, readers_percent: u8) -> Vec<Placement> {
         let (nodes, read_modes) = (self.nodes, self.read_modes.len());
         if self.pairs() == 0 {

@@ -1,4 +1,4 @@
-//! Seeded choices. The generator behind them is part of what a seed means, so it is named here once.
+//! Seeded random choices. The algorithm is part of a seed's meaning, so it is defined only here.
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
@@ -8,21 +8,21 @@ use rand_chacha::rand_core::{Rng, SeedableRng};
 pub struct Random(ChaCha8Rng);
 
 impl Random {
-    /// The stream of `seed` for one `purpose`. Streams of different purposes are independent, so one part of a
-    /// run drawing more or less never changes what another part draws.
+    /// The stream of `seed` for one `purpose`. Streams with different purposes are independent, so one part of a
+    /// run never affects the choices of another.
     #[must_use]
     pub fn new(seed: u64, purpose: &str) -> Self {
         Self(ChaCha8Rng::seed_from_u64(mix_seed(seed, purpose)))
     }
 
-    /// A number below `bound`, every one equally likely.
+    /// A uniformly distributed number below `bound`.
     ///
     /// # Panics
     /// If `bound` is 0.
     pub fn below(&mut self, bound: u64) -> u64 {
         assert!(bound > 0, "nothing to choose from");
         // Lemire's multiply-and-reject: the high half of the product is uniform once the products whose low half
-        // falls into the short remainder are drawn again.
+        // falls into the short remainder are rejected.
         let threshold = bound.wrapping_neg() % bound;
         loop {
             let product = u128::from(self.0.next_u64()) * u128::from(bound);
@@ -32,7 +32,7 @@ impl Random {
         }
     }
 
-    /// A number in (0, 1], every one of its 2^53 values equally likely.
+    /// A number in (0, 1], uniformly distributed over 2^53 values.
     pub fn unit(&mut self) -> f64 {
         const STEPS: u64 = 1 << 53;
         ((self.0.next_u64() >> 11) + 1) as f64 / STEPS as f64
@@ -47,7 +47,7 @@ impl Random {
     }
 }
 
-/// The seed of one purpose within a run: FNV-1a over both, which is fixed for all time.
+/// Derives the seed for one purpose from a run's seed. It uses FNV-1a, whose output never changes.
 #[must_use]
 pub fn mix_seed(seed: u64, purpose: &str) -> u64 {
     const OFFSET: u64 = 0xcbf2_9ce4_8422_2325;

@@ -9,27 +9,27 @@ use splitbrain_checker::history::{Action, Key, Outcome, Value};
 use super::ops::{Op, OpGenerator};
 use super::{Completion, KeyDistribution, Mix, Random, Request, Thread};
 
-/// Generates register requests. Every value it writes is new in the whole run, which is what lets the checker
-/// tell every write from every other and stay polynomial (Gibbons and Korach 1997, section 4).
+/// Generates register operations. Every written value is unique in the run, which lets the checker identify each write
+/// and run in polynomial time (Gibbons and Korach 1997, section 4).
 #[derive(Debug)]
 pub struct Register {
     mix: Mix,
     random: Random,
-    /// The keys in use. A slot keeps its place, and so its popularity, when its key is replaced.
+    /// The keys in use. A slot keeps its popularity when its key is replaced.
     live: Vec<LiveKey>,
-    /// Where each live key is. Only looked up, never iterated.
+    /// The slot of each live key. It is never iterated.
     slot_of: FxHashMap<Key, usize>,
-    /// The summed popularity of slots up to and including each, for a choice by bisection.
+    /// The cumulative popularity of the slots, for binary search.
     popularity: Vec<f64>,
     /// The retired keys that are known to hold a value.
     retired: BTreeSet<Key>,
     next_key: u64,
     next_value: i64,
-    /// The key of which a value was seen last.
+    /// The key whose value was observed most recently.
     seen_last: Option<Key>,
 }
 
-/// What to ask for.
+/// The type of the next operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Choice {
     Read,
@@ -41,7 +41,7 @@ enum Choice {
 struct LiveKey {
     key: Key,
     requests: u64,
-    /// A value that the key held not long ago, if any is known.
+    /// A recent value of the key, if any is known.
     seen: Option<Value>,
 }
 
@@ -118,8 +118,8 @@ impl Register {
         }
     }
 
-    /// The slot for a compare-and-set: a key whose value nobody has seen gives way to the one that was seen last, since there it
-    /// could only fail. So even a system that has just begun, or is slow, is asked for some that succeed.
+    /// The slot for a compare-and-set. It could only fail on a key with no known value, so the most recently observed
+    /// key is used instead. Some therefore succeed even on a slow or newly started system.
     fn comparable(&self, slot: usize) -> usize {
         let seen_last = || self.slot_of.get(&self.seen_last?).copied();
         match self.live[slot].seen {

@@ -1,4 +1,4 @@
-//! Quantities as people write them: durations, and a concurrency that grows with the cluster.
+//! Option values with a textual form: durations, fault timing and concurrency.
 
 use std::fmt;
 use std::str::FromStr;
@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-/// A length of time, written `500ms`, `30s`, `1m30s`, `1h`, or as a plain number of seconds.
+/// A duration, written `500ms`, `30s`, `1m30s`, `1h`, or as a plain number of seconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Span(pub Duration);
 
-/// The longest span: a year. Longer ones are slips, and would overflow clocks.
+/// The longest duration, which is a year. Longer ones are mistakes, and would overflow clocks.
 const SPAN_MAX_SECONDS: f64 = 365.0 * 86_400.0;
 
 impl Span {
@@ -27,7 +27,7 @@ impl Span {
         Self(Duration::from_millis(millis))
     }
 
-    /// The whole milliseconds in it.
+    /// Its length in whole milliseconds.
     #[must_use]
     pub fn as_millis(self) -> u64 {
         // At most a year.
@@ -99,13 +99,13 @@ impl From<Span> for String {
     }
 }
 
-/// A least and a greatest length of time, written `1s-4s`, or `2s` where both are the same.
+/// A range of durations, written `1s-4s`, or `2s` if both bounds are equal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct SpanRange {
-    /// The least.
+    /// The lower bound.
     pub low: Span,
-    /// The greatest.
+    /// The upper bound.
     pub high: Span,
 }
 
@@ -154,14 +154,14 @@ impl From<SpanRange> for String {
     }
 }
 
-/// When the faults of a run strike.
+/// When the faults of a run are injected.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Timing {
     /// At the times of the schedule.
     #[default]
     Scheduled,
-    /// From those on, when the cluster is in a state in which a fault hurts.
+    /// After those times, once the cluster is in a vulnerable state, such as just after an election.
     Targeted,
 }
 
@@ -190,17 +190,17 @@ impl fmt::Display for Timing {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub enum Concurrency {
-    /// That many.
+    /// A total number of threads.
     Threads(usize),
-    /// That many for each node.
+    /// A number of threads for each node.
     PerNode(usize),
 }
 
-/// The most client threads of one run.
+/// The maximum number of client threads in a run.
 pub const CONCURRENCY_MAX: usize = 10_000;
 
 impl Concurrency {
-    /// How many threads that is with `nodes` nodes.
+    /// The total number of threads for `nodes` nodes.
     #[must_use]
     pub fn threads(self, nodes: usize) -> usize {
         match self {

@@ -1,4 +1,4 @@
-//! Accounts between which money is moved. Whoever reads all of them finds the same total.
+//! Transfers between bank accounts. Every read of all accounts must return the same total.
 
 use serde_json::{Map, Value, json};
 use splitbrain_checker::model::BuiltIn;
@@ -7,10 +7,10 @@ use super::set::{by_name, reads};
 use super::{Effect, OWN_RULE, Op, OpGenerator, Operations, expect, field, no_greeting, of, request};
 use crate::{Mix, Model, Random, Thread};
 
-/// The most that is moved at once.
+/// The maximum amount of a transfer.
 const MOST: u64 = 5;
 
-/// Accounts that begin with nothing, and may be overdrawn.
+/// Transfers and reads of accounts that start at 0 and can be overdrawn.
 pub const BANK: Operations = Operations {
     generator: |mix, seed| {
         Box::new(Bank {
@@ -55,7 +55,7 @@ impl OpGenerator for Bank {
         }
         let count = self.mix.keys as u64;
         let from = self.random.below(count);
-        // Another one, if there is any.
+        // A different account, if there is more than one.
         let to = (from + 1 + self.random.below((count - 1).max(1))) % count;
         let amount = 1 + self.random.below(MOST);
         let [from, to] = [from, to].map(|account| Value::from(account.to_string()));

@@ -7,10 +7,10 @@ use super::set::{by_name, reads};
 use super::{Effect, Mark, Op, OpGenerator, Operations, expect, field, no_greeting, of, request};
 use crate::{Mix, Model, Random, Thread};
 
-// Few different amounts: of additions that nobody answered only the number of each matters then, and is quickly found. Those of a
-// counter from which is also taken seldom cancel each other where some are lost.
+// With few distinct amounts, only the number of indeterminate additions of each matters, which keeps the check fast.
+// The amounts of the PN-counter rarely cancel out when some are lost.
 
-/// A counter that only grows.
+/// A grow-only counter.
 pub const COUNTER: Operations = Operations {
     generator: |mix, seed| Box::new(Counter::new(mix, seed, &[1])),
     model: Model::BuiltIn(BuiltIn::Counter),
@@ -22,7 +22,7 @@ pub const COUNTER: Operations = Operations {
     greeting: no_greeting,
 };
 
-/// A counter from which is also taken.
+/// A counter with increments and decrements.
 pub const PN_COUNTER: Operations = Operations {
     generator: |mix, seed| Box::new(Counter::new(mix, seed, &[-2, 3])),
     ..COUNTER

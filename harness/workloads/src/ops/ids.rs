@@ -1,4 +1,4 @@
-//! Workloads without anything that is kept: ids that are handed out, and an echo.
+//! Workloads that store no data: ID generation and echo.
 
 use serde_json::{Map, Value};
 use splitbrain_checker::model::BuiltIn;
@@ -6,7 +6,7 @@ use splitbrain_checker::model::BuiltIn;
 use super::{Effect, OWN_RULE, Op, OpGenerator, Operations, field, no_greeting, request};
 use crate::{Model, Random, Thread};
 
-/// Ids, each of which is given to nobody else.
+/// Requests for IDs, which must be unique.
 pub const UNIQUE_IDS: Operations = Operations {
     generator: |_, _| Box::new(Ids),
     model: Model::BuiltIn(BuiltIn::UniqueIds),
@@ -18,7 +18,7 @@ pub const UNIQUE_IDS: Operations = Operations {
     greeting: no_greeting,
 };
 
-/// What is sent comes back.
+/// Requests whose payload must be returned unchanged.
 pub const ECHO: Operations = Operations {
     generator: |_, seed| Box::new(Echo(Random::new(seed, "workload"))),
     model: Model::BuiltIn(BuiltIn::Echo),

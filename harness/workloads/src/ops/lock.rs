@@ -1,6 +1,6 @@
-//! Locks with leases, and a register that each of them guards. The registers are the harness's own and stand for whatever a lock protects,
-//! such as a file: a client takes a lock, reads its register, writes one more, and gives the lock back. Some are slow with the write, as
-//! after a long garbage collection, and believe to hold a lock whose lease has ended.
+//! Locks with leases, each of which guards a register. The registers are in the harness, and represent a protected
+//! resource such as a file. A client acquires a lock, reads its register, writes the value plus one, and releases the
+//! lock. Some writes are delayed, as by a long garbage collection, until after the lease has expired.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use splitbrain_checker::model::BuiltIn;
 use super::{Effect, Mark, OWN_RULE, Op, OpGenerator, Operations, expect, field, no_greeting, request};
 use crate::{Mix, Model, Random, Thread};
 
-/// A register takes nothing from who holds an older token than it has seen.
+/// Locks with fencing tokens: a register rejects a token that is older than one it has seen.
 pub const LOCK: Operations = Operations {
     generator: |mix, seed| Box::new(Locks::new(mix, seed, true)),
     model: Model::BuiltIn(BuiltIn::LeasedLock),
@@ -23,7 +23,7 @@ pub const LOCK: Operations = Operations {
     greeting: no_greeting,
 };
 
-/// The registers do not ask for tokens, and so show what a lock alone protects.
+/// Locks without fencing: the registers ignore tokens, which shows what a lock alone guarantees.
 pub const UNFENCED_LOCK: Operations = Operations {
     generator: |mix, seed| Box::new(Locks::new(mix, seed, false)),
     ..LOCK
@@ -31,29 +31,29 @@ pub const UNFENCED_LOCK: Operations = Operations {
 
 fn effect(f: &str) -> Effect {
     match f {
-        // They tell something, and whoever comes later depends on them.
+        // They return a result, and later operations depend on them.
         "acquire" | "read" => Effect::Both,
         _ => Effect::Writes,
     }
 }
 
-/// How long the lock is asked for. Leases of etcd are counted in seconds.
+/// The requested lease. etcd counts leases in seconds.
 const LEASE: Duration = Duration::from_secs(1);
-/// How long a slow client takes to write: time enough for another to have got the lock.
+/// The delay of a slow write, which is long enough for another client to acquire the lock.
 const SLOWNESS: Duration = Duration::from_millis(2500);
-/// One of so many writes is slow.
+/// One in this many writes is slow.
 const SLOW_ONE_OF: u64 = 40;
 
 struct Locks {
     random: Random,
     is_fenced: bool,
     holders: HashMap<Thread, Holder>,
-    /// What each thread asks for.
+    /// The lock that each thread is requesting.
     wanted: HashMap<Thread, u64>,
     registers: Vec<Register>,
 }
 
-/// What a lock guards.
+/// The resource that a lock guards.
 #[derive(Clone, Copy, Debug, Default)]
 struct Register {
     value: i64,
@@ -61,7 +61,7 @@ struct Register {
     greatest: i64,
 }
 
-/// Whoever believes to hold a lock.
+/// A client that believes that it holds a lock.
 #[derive(Clone, Copy, Debug)]
 struct Holder {
     lock: u64,
@@ -139,7 +139,7 @@ impl OpGenerator for Locks {
         }
     }
 
-    /// What the register answers.
+    /// Performs a read or write of the register.
     fn act(&mut self, thread: Thread, op: &Op) -> Result<Value, String> {
         let Some(holder) = self.holders.get_mut(&thread) else {
             return Err("the client does not hold the lock".to_owned());
@@ -168,7 +168,7 @@ impl OpGenerator for Locks {
         None
     }
 
-    /// What a holder does depends on what it has read.
+    /// A holder's next operation depends on what it has read.
     fn again(&mut self, thread: Thread, _op: &Op) -> Op {
         self.next(thread, false)
     }

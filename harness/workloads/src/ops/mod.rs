@@ -1,8 +1,8 @@
-//! Ops as data: what clients ask for where that is more than registers. A workload is one file here and one line in
+//! The interface of workloads, and those other than registers. Each has a file here and an entry in
 //! [`WORKLOADS`](super::WORKLOADS).
 //!
-//! An op has a name and a value, as in histories of Jepsen, and a request, in the words that Maelstrom has for it. The
-//! generator makes both, and reads what came back. What must hold is the checker's matter: a workload names the model.
+//! An operation has a name and a value, as in Jepsen's histories, and a request in Maelstrom's format. The generator
+//! creates both, and parses the response. The workload names the model that checks the history.
 
 mod bank;
 mod consumer_log;
@@ -37,9 +37,9 @@ pub use set::{BROADCAST, SET};
 pub use txn::{LIST_APPEND, RW_REGISTER};
 pub use watch::WATCH;
 
-/// The claim to keep the rule that a workload has of its own.
+/// The claim that the workload's own invariant holds.
 pub const OWN_RULE: &str = "own-rule";
-/// The claim that what was acknowledged is there in the end.
+/// The claim that acknowledged writes are eventually visible.
 pub const EVENTUAL: &str = "eventual";
 
 /// The operations of a workload, and the model that checks them.
@@ -53,7 +53,7 @@ pub struct Ops<M = BuiltIn> {
     pub claim: &'static str,
     /// Whether a recorded call reads, writes or does both.
     pub effect: fn(&Call) -> Effect,
-    /// Whether it has both operations that only read and others that only write, whose shares `--mix` sets.
+    /// Whether it has separate read and write operations, whose proportions `--mix` sets.
     pub has_mix: bool,
     /// The default rate, in operations per second.
     pub rate: f64,
@@ -67,7 +67,7 @@ pub struct Ops<M = BuiltIn> {
 pub type Operations = Ops<Model>;
 
 impl Ops {
-    /// The same in the form that a [`Workload`](super::Workload) takes.
+    /// Converts it to the form that a [`Workload`](super::Workload) takes.
     #[must_use]
     pub const fn into_operations(self) -> Operations {
         Ops {
@@ -83,19 +83,19 @@ impl Ops {
     }
 }
 
-/// What an op does.
+/// Whether an operation reads or writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// It only tells what is there. Others can be judged without it.
+    /// It only reads, so other operations can be checked without it.
     Reads,
-    /// It changes something.
+    /// It only writes.
     Writes,
     /// It does both.
     Both,
 }
 
 impl Effect {
-    /// As what it counts among the ops of registers: whatever tells something is a read.
+    /// The register action that it counts as. Anything that returns data counts as a read.
     #[must_use]
     pub fn as_action(self) -> Action {
         match self {
@@ -107,29 +107,30 @@ impl Effect {
     }
 }
 
-/// An op.
+/// An operation that a generator has produced.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Op {
-    /// Its name.
+    /// Its function name in the history.
     pub f: &'static str,
-    /// What it is invoked with, as the history tells it.
+    /// The value of its invocation in the history.
     pub value: Value,
-    /// The fields of the request. Without any there is nobody to ask: the op is of the client alone.
+    /// The fields of the request. Without them, the client performs the operation locally, unless it is a register
+    /// operation.
     pub request: Option<Map<String, Value>>,
-    /// What it does.
+    /// Whether it reads or writes.
     pub effect: Effect,
-    /// What the history says of it besides.
+    /// An annotation for the history.
     pub mark: Option<Mark>,
 }
 
-/// What a history says of an op beside its fields.
+/// An annotation of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mark {
-    /// It was asked for when all had come to rest, and so must tell everything.
+    /// A final read. It runs after recovery, so it must return every element.
     Final,
-    /// The client reads logs from their first message on.
+    /// The client reads logs from their first message.
     FromBeginning,
-    /// It is about this one of several objects.
+    /// It applies to the object with this key.
     Of(u64),
     /// It is this register operation. A run performs hundreds of thousands of these, so they have this compact form instead of a
     /// JSON value and request.
@@ -177,15 +178,15 @@ impl Op {
     }
 }
 
-/// A source of ops. It depends only on its seed and on the responses.
+/// A source of operations. It depends only on its seed and on the responses.
 pub trait OpGenerator: Send {
-    /// The next op of `thread`. A reader only reads, where the workload has ops that do.
+    /// The next operation of `thread`. A `reader` only reads, if the workload has read-only operations.
     fn next(&mut self, thread: Thread, reader: bool) -> Op;
 
-    /// What the op completes with, by the answer to its request.
+    /// Converts the response to a request into the value of the operation's completion.
     ///
     /// # Errors
-    /// What kind of answer is expected instead.
+    /// If the response is malformed. The message describes the expected one.
     fn complete(&mut self, thread: Thread, op: &Op, answer: &Map<String, Value>) -> Result<Value, String>;
 
     /// Learns how a [register operation](Op::register) ended. It is called instead of [`complete`](Self::complete).
@@ -201,38 +202,38 @@ pub trait OpGenerator: Send {
         Vec::new()
     }
 
-    /// What an op of the client alone completes with, or why it fails.
+    /// Performs a local operation, and returns the value of its completion.
     ///
     /// # Errors
-    /// Why it has no effect.
+    /// If the operation fails without effect. The message gives the reason.
     fn act(&mut self, thread: Thread, op: &Op) -> Result<Value, String> {
         let _ = thread;
         Ok(op.value.clone())
     }
 
-    /// How long an op of the client alone takes before it acts.
+    /// How long the client waits before it performs a local operation.
     fn takes(&mut self, op: &Op) -> Duration {
         let _ = op;
         Duration::ZERO
     }
 
-    /// Whether `thread` asks for its next op at once, without waiting for its turn.
+    /// Whether `thread` issues its next operation immediately, regardless of the rate.
     fn goes_on(&self, thread: Thread) -> bool {
         let _ = thread;
         false
     }
 
-    /// What `thread` asks for when everything is healed and nobody writes any more: one op after the other, until there is none.
-    /// `before` is what the last one completed with.
+    /// The next final operation of `thread`, after all faults are healed and writes have stopped. It is called until it
+    /// returns `None`. `before` is the result of the previous one.
     fn last(&mut self, thread: Thread, before: Option<&Value>) -> Option<Op>;
 
-    /// The number of elements that a read returns by now, if there are so many that reads have become rare. The workload's
+    /// The number of elements that a read now returns, if there are so many that reads have become rare. The workload's
     /// [`last`](Self::last) operation must then be one such read.
     fn large_read(&self) -> Option<u64> {
         None
     }
 
-    /// Asks it to replace all of its keys at once from time to time, so that a long history consists of independent parts.
+    /// Makes it periodically replace all of its keys at once, so that a long history consists of independent parts.
     fn divide_history(&mut self) {}
 
     /// Describes acknowledged writes that no response has shown, at the end of a run. A workload needs this if its checker accepts a
@@ -241,13 +242,15 @@ pub trait OpGenerator: Send {
         None
     }
 
-    /// The same op for a run that repeats another with less in it: what depends on earlier answers follows those of this run.
+    /// Adapts a recorded operation for a minimized replay. Parts that depend on earlier responses follow those of the
+    /// replay.
     fn again(&mut self, _thread: Thread, op: &Op) -> Op {
         op.clone()
     }
 }
 
-/// A few keys at a time, each for so many writes: what is checked together stays small, and clients meet.
+/// The default mix of these workloads: a few keys, each replaced after a few dozen writes. That creates contention, and
+/// keeps the history of each key small.
 #[must_use]
 pub fn mix() -> Mix {
     Mix {
@@ -264,7 +267,7 @@ pub fn mix() -> Mix {
 }
 
 impl Operations {
-    /// What its ops can be held to; first what is held to who claims linearizability.
+    /// The claims that its history can be checked against. The first applies to a system that claims linearizability.
     #[must_use]
     pub fn claims(&self) -> Vec<&'static str> {
         let whole = match self.model.has_rule() {
@@ -278,7 +281,7 @@ impl Operations {
         [whole].into_iter().chain(levels).chain(eventual).collect()
     }
 
-    /// What they are held to where the reads of registers would be to `claim`, if they show anything of it.
+    /// The claim to check for a read mode that claims `claim`, or `None` if this workload cannot test it.
     #[must_use]
     pub fn held_to(&self, claim: &str) -> Option<&'static str> {
         let claims = self.claims();
@@ -295,13 +298,13 @@ impl Operations {
         is_set.then(|| (set::ELEMENTS_MAX / load.as_secs_f64()).floor().max(1.0))
     }
 
-    /// Whether a client can do nothing but read. What it would take out of a queue, it would take away.
+    /// Whether it supports read-only clients. A queue does not, because a dequeue removes its element.
     #[must_use]
     pub fn have_readers(&self) -> bool {
         self.has_mix && self.model.has_reads()
     }
 
-    /// The kinds of ops that a run must have seen succeed.
+    /// The operation types that must have succeeded in a run, as nonzero weights.
     #[must_use]
     pub fn weights(&self) -> Weights {
         Weights {
@@ -312,7 +315,7 @@ impl Operations {
     }
 }
 
-/// For workloads whose nodes need not be told anything.
+/// The greeting of workloads that need none.
 fn no_greeting(_nodes: &[String]) -> Option<Map<String, Value>> {
     None
 }
@@ -324,12 +327,12 @@ fn request<const N: usize>(kind: &str, fields: [(&str, Value); N]) -> Option<Map
     Some(fields.collect())
 }
 
-/// Which workload a `read` is of: several have one that looks alike.
+/// The field that names the workload of a `read`, because several have identical requests.
 fn of(workload: &str) -> (&'static str, Value) {
     ("workload", workload.into())
 }
 
-/// That the answer is of this type.
+/// Checks the type of a response.
 fn expect(answer: &Map<String, Value>, kind: &str) -> Result<(), String> {
     match answer.get("type").is_some_and(|found| found == kind) {
         true => Ok(()),
@@ -337,7 +340,7 @@ fn expect(answer: &Map<String, Value>, kind: &str) -> Result<(), String> {
     }
 }
 
-/// A field of an answer of this type, if it fits.
+/// A field of a response of this type, if `fits` accepts it.
 fn field<'a>(
     answer: &'a Map<String, Value>,
     kind: &str,

@@ -1,4 +1,4 @@
-//! A queue: everything that is put in comes out, once.
+//! Queues: every enqueued element is dequeued exactly once.
 
 use serde_json::{Map, Value};
 use splitbrain_checker::call::Call;
@@ -7,7 +7,7 @@ use splitbrain_checker::model::BuiltIn;
 use super::{Effect, Op, OpGenerator, Operations, expect, field, no_greeting, request};
 use crate::{Mix, Model, Random, Thread};
 
-/// Elements are put in and taken out.
+/// An unordered queue.
 pub const QUEUE: Operations = Operations {
     generator: |mix, seed| {
         Box::new(Queue {
@@ -25,7 +25,7 @@ pub const QUEUE: Operations = Operations {
     greeting: no_greeting,
 };
 
-/// They come out in the order in which they were put in.
+/// A first-in, first-out queue.
 pub const FIFO_QUEUE: Operations = Operations {
     model: Model::BuiltIn(BuiltIn::FifoQueue),
     ..QUEUE
@@ -55,7 +55,7 @@ fn dequeue() -> Op {
 }
 
 impl OpGenerator for Queue {
-    /// Readers put in as well: what they would take out, they would take away.
+    /// Readers also enqueue, because a queue has no read-only operation.
     fn next(&mut self, _thread: Thread, _reader: bool) -> Op {
         let [read, write] = [self.mix.weights.read, self.mix.weights.write].map(u64::from);
         if self.random.below(read + write) < read {
@@ -82,7 +82,7 @@ impl OpGenerator for Queue {
         }
     }
 
-    /// Takes out what is left.
+    /// Drains the queue.
     fn last(&mut self, _thread: Thread, before: Option<&Value>) -> Option<Op> {
         (before != Some(&Value::Null)).then(dequeue)
     }

@@ -1,4 +1,4 @@
-//! A set to which elements are added, and which is read whole: at once, or, where a message is broadcast, in the end.
+//! Sets and broadcasts: clients add elements, and read all of them.
 
 use std::collections::HashSet;
 
@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{Mix, Model, Random, Thread};
 
-/// Elements are added.
+/// A grow-only set.
 pub const SET: Operations = Operations {
     generator: |mix, seed| Box::new(Set::new(mix, seed, &ADD)),
     model: Model::BuiltIn(BuiltIn::Set),
@@ -24,7 +24,7 @@ pub const SET: Operations = Operations {
     greeting: no_greeting,
 };
 
-/// Messages are told to one node, and shall reach all.
+/// Messages that are sent to one node and must reach all.
 pub const BROADCAST: Operations = Operations {
     generator: |mix, seed| Box::new(Set::new(mix, seed, &TELL)),
     model: Model::BuiltIn(BuiltIn::Broadcast),
@@ -32,13 +32,13 @@ pub const BROADCAST: Operations = Operations {
     ..SET
 };
 
-/// That every node is beside every other.
+/// A topology in which every node is a neighbor of every other.
 fn everybody(nodes: &[String]) -> Value {
     let others = |node: &String| -> Value { nodes.iter().filter(|other| *other != node).cloned().collect() };
     nodes.iter().map(|node| (node.clone(), others(node))).collect()
 }
 
-/// Where `read` reads, and all else writes.
+/// The effect in workloads where `read` reads and every other operation writes.
 pub(super) fn by_name(call: &Call) -> Effect {
     match &*call.f {
         "read" => Effect::Reads,
@@ -46,7 +46,7 @@ pub(super) fn by_name(call: &Call) -> Effect {
     }
 }
 
-/// What is said for what.
+/// The request types and field names of a workload.
 pub(super) struct Words {
     workload: &'static str,
     add: &'static str,
@@ -71,7 +71,7 @@ pub(super) const TELL: Words = Words {
     all: "messages",
 };
 
-/// So many elements are told for each op at most, on average.
+/// The limit on the average number of elements returned per operation.
 const TOLD: u64 = 400;
 /// The same for Maelstrom programs, whose messages per operation depend on the share of reads.
 const TOLD_BY_MAELSTROM: u64 = 4_000;
@@ -125,7 +125,7 @@ impl Set {
     }
 }
 
-/// Whether the next op shall be a read.
+/// Whether the next operation should be a read.
 pub(super) fn reads(random: &mut Random, mix: &Mix, reader: bool) -> bool {
     let [read, write] = [mix.weights.read, mix.weights.write].map(u64::from);
     reader || random.below(read + write) < read
@@ -133,8 +133,8 @@ pub(super) fn reads(random: &mut Random, mix: &Mix, reader: bool) -> bool {
 
 impl OpGenerator for Set {
     fn next(&mut self, _thread: Thread, reader: bool) -> Op {
-        // Each read tells all elements: where there are many it is seldom asked for, also by readers, so that a history does not grow by
-        // their square.
+        // Each read returns all elements, so reads of a large set become rare, even for readers. Otherwise the history
+        // would grow quadratically.
         let told = self.elements_per_op();
         let is_due = self.random.below((self.next as u64).max(told)) < told;
         if reads(&mut self.random, &self.mix, reader) && is_due {

@@ -1,5 +1,5 @@
-//! Transactions over several keys, as Elle reads them: they append to lists, of which each read tells the whole order, or write
-//! registers.
+//! Multi-key transactions in Elle's format. They write registers, or append to lists, whose reads reveal the order of
+//! all appends.
 
 use serde_json::{Map, Value, json};
 use splitbrain_checker::call::{Call, Datum};
@@ -8,7 +8,7 @@ use splitbrain_checker::model::BuiltIn;
 use super::{Effect, Op, OpGenerator, Operations, field, is_list_of_integers, no_greeting, request};
 use crate::{Mix, Model, Random, Thread};
 
-/// How many steps a transaction has at most.
+/// The maximum number of micro-ops in a transaction.
 const STEPS_MAX: u64 = 4;
 /// An independent part of a history has at least this many transactions, and lasts for about ten generations of keys.
 const PART_TXNS_MIN: u64 = 4096;
@@ -46,7 +46,7 @@ fn effect(call: &Call) -> Effect {
 pub(super) struct Transactions {
     random: Random,
     mix: Mix,
-    /// What changes a key.
+    /// The name of the micro-op that writes.
     write: &'static str,
     steps_max: u64,
     /// Whether each key is chosen twice as often as the next one, and registers may begin at 0, as Maelstrom allows.
@@ -56,7 +56,7 @@ pub(super) struct Transactions {
     next_key: u64,
     next_value: i64,
     generated: u64,
-    /// All keys are replaced after each so many transactions.
+    /// The number of transactions after which all keys are replaced.
     part_txns: u64,
     /// Whether a transaction has read what another one wrote.
     has_read_back: bool,
@@ -140,7 +140,7 @@ impl OpGenerator for Transactions {
             "append" => value.is_null() || is_list_of_integers(value),
             _ => value.is_null() || value.is_i64(),
         };
-        // The steps that were asked for, with what was read.
+        // The response must repeat the requested micro-ops, with the results of the reads.
         let fits = |steps: &Value| {
             let steps = steps.as_array().map(Vec::as_slice).unwrap_or_default();
             let fits = |(asked, step): (&Value, &Value)| {
