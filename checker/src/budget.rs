@@ -1,4 +1,4 @@
-//! What a search may cost. A budget that is spent makes a verdict unknown, never valid.
+//! Time and memory limits of a search. Reaching one makes a verdict unknown, never valid.
 
 use std::cell::Cell;
 use std::fmt;
@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use thiserror::Error;
 
-/// Why a search gave up.
+/// Why a search ended without a verdict.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum Spent {
@@ -16,36 +16,37 @@ pub enum Spent {
     /// The memory limit was reached.
     #[error("the memory limit was reached")]
     Memory,
-    /// None: whatever was spent, the history would not tell.
+    /// No limit was reached, but the history has too little information for a verdict.
     #[error("the history has too little information")]
     Untold,
 }
 
-/// How far a search came within one object.
+/// The progress of a search within one object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Reached {
-    /// So many of the ops that returned were explained, in the order of their returns.
+    /// The number of completed operations that were explained, in completion order.
     pub ops: usize,
-    /// All of them.
+    /// The total number of completed operations.
     pub of: usize,
 }
 
-/// What was not decided when a limit was reached.
+/// What remained undecided when a limit was reached.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Undecided {
-    /// Which limit.
+    /// The limit.
     pub spent: Spent,
-    /// Objects without a verdict.
+    /// The number of objects without a verdict.
     pub objects: usize,
-    /// All objects.
+    /// The total number of objects.
     pub of: usize,
-    /// Of these without a verdict the one of which most was left, where a search tells: its name, if there are others, and
-    /// how far the search came.
+    /// The undecided object with the most remaining work, if a search reported its progress. The name is omitted if it
+    /// is the only object.
     pub furthest: Option<(Option<String>, Reached)>,
 }
 
 impl Undecided {
-    /// Of `of` objects those without a verdict, at least one: for each the limit, its name, and how far the search came.
+    /// Summarizes the undecided objects among `of`, each given by its limit, name and progress. Returns `None` if there
+    /// are none.
     pub(crate) fn new(left: Vec<(Spent, Option<String>, Option<Reached>)>, of: usize) -> Option<Self> {
         let (spent, objects) = (left.first()?.0, left.len());
         let reached = left
@@ -82,7 +83,7 @@ impl fmt::Display for Undecided {
     }
 }
 
-/// The limits of one algorithm on one thread. It is asked often, and looks at the clock now and then.
+/// The limits of one algorithm on one thread. It is cheap to call, because it reads the clock only periodically.
 #[derive(Clone, Debug)]
 pub struct Budget {
     deadline: Option<Instant>,
@@ -91,11 +92,11 @@ pub struct Budget {
     reached: Cell<Option<Reached>>,
 }
 
-/// Steps between two looks at the clock: some 100 µs of work.
+/// The number of steps between two clock reads, which is about 100 µs of work.
 const STEPS_PER_LOOK: usize = 1024;
 
 impl Budget {
-    /// A budget that ends at `deadline`, if there is one, and of so much memory.
+    /// A budget with an optional deadline and a memory limit.
     #[must_use]
     pub fn new(deadline: Option<Instant>, memory_bytes: usize) -> Self {
         Self {
@@ -106,17 +107,17 @@ impl Budget {
         }
     }
 
-    /// Notes how far a search came that gives up.
+    /// Records the progress of a search that has reached a limit.
     pub(crate) fn reach(&self, ops: usize, of: usize) {
         self.reached.set(Some(Reached { ops, of }));
     }
 
-    /// How far the search came that gave up last.
+    /// The progress of the last search that reached a limit.
     pub(crate) fn reached(&self) -> Option<Reached> {
         self.reached.get()
     }
 
-    /// To be called once a step, with the memory now held, in bytes.
+    /// Counts one step of work. `bytes` is the memory currently in use.
     ///
     /// # Errors
     /// The limit that was reached.
@@ -124,7 +125,7 @@ impl Budget {
         self.spend_steps(1, bytes)
     }
 
-    /// As [`spend`](Self::spend), for a step that takes as long as so many.
+    /// Like [`spend`](Self::spend), for work that counts as `steps` steps.
     ///
     /// # Errors
     /// The limit that was reached.
@@ -140,7 +141,7 @@ impl Budget {
         self.look()
     }
 
-    /// Whether the time limit has passed, by the clock.
+    /// Reads the clock, and fails if the deadline has passed.
     pub(crate) fn look(&self) -> Result<(), Spent> {
         match self.deadline {
             Some(deadline) if Instant::now() >= deadline => Err(Spent::Time),
@@ -148,7 +149,7 @@ impl Budget {
         }
     }
 
-    /// The same, but for so long at most, from now on.
+    /// A copy whose deadline is at most `time` from now.
     pub(crate) fn within(&self, time: Duration) -> Self {
         let end = Instant::now() + time;
         Self::new(
@@ -157,12 +158,12 @@ impl Budget {
         )
     }
 
-    /// The same, but of so many bytes at most.
+    /// A copy whose memory limit is at most `bytes`.
     pub(crate) fn of_bytes(self, bytes: usize) -> Self {
         Self::new(self.deadline, self.memory_bytes.min(bytes))
     }
 
-    /// `parts` of `of` equal parts of the time that is left.
+    /// A copy with the fraction `parts / of` of the remaining time.
     pub(crate) fn share(&self, parts: u32, of: u32) -> Self {
         match self.deadline {
             Some(deadline) => {

@@ -1,18 +1,20 @@
-//! The least Δ, by halving: a greater Δ only takes orders in real time away, so it can only help.
+//! The minimum Δ, by bisection. A larger Δ only removes real-time constraints, so atomicity is monotonic in
+//! it.
 
 use super::{DeltaAtomicity, Key};
 use crate::lower::{KeyOp, KeyOps};
 use crate::sort::SortByInts;
 use crate::zones;
 
-/// The least Δ of a key.
+/// The minimum Δ of a key.
 pub(super) fn least(key: &Key<'_>) -> DeltaAtomicity {
     match zones::check(key.ops) {
         zones::Answer::NotApplicable => return DeltaAtomicity::Unjudged,
         zones::Answer::Linearizable => return DeltaAtomicity::Least(0),
         zones::Answer::Violations(_) => {}
     }
-    // Atomic with the greatest of these, if with any: every read then begins before all.
+    // If any Δ suffices, the latest start time does, because every read then begins before all other
+    // operations.
     let (mut broken, mut enough) = (0, key.ops.ops.iter().map(|op| op.start).max().unwrap_or(0));
     if !is_atomic(key, enough) {
         return DeltaAtomicity::Never;

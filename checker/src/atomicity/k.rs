@@ -1,5 +1,5 @@
-//! The least k: from below by what real time proves of each read, from above by the order of versions and by orders
-//! that real time allows; and where these do not meet, by search.
+//! The minimum k. Real time gives a lower bound, and the version order and other feasible orders give upper bounds.
+//! A search closes any gap.
 
 use std::time::{Duration, Instant};
 
@@ -14,14 +14,13 @@ use crate::lower::{Effect, KeyOp, KeyOps, NIL};
 use crate::staleness::versions_behind_max;
 use crate::zones;
 
-/// The greatest k that is searched for. Windows of k values may come in as many orders as there are concurrent
-/// writes in them.
+/// The largest k that is searched. A window of k values can have any order of its concurrent writes.
 const SEARCHED_K_MAX: u64 = 8;
-/// What the search may cost over all keys, lest the figure costs more than the verdict.
+/// The limits of the search over all keys, so that this metric does not cost more than the verdict.
 const SEARCH_TIME: Duration = Duration::from_millis(500);
 const SEARCH_MEMORY_BYTES: usize = 32 << 20;
 
-/// The least k of a key of the ledger's history, as far as bounds tell it.
+/// The bounds on the minimum k of a key.
 pub(super) fn bounds(key: &Key<'_>, ledger: &Ledger<'_>) -> KAtomicity {
     match zones::check(key.ops) {
         zones::Answer::NotApplicable => return KAtomicity::Unjudged,
@@ -41,7 +40,7 @@ pub(super) fn bounds(key: &Key<'_>, ledger: &Ledger<'_>) -> KAtomicity {
     KAtomicity::of_bounds(at_least, at_most)
 }
 
-/// The least k over all keys, from the bounds of each: only those keys are searched that can still decide it.
+/// The minimum k over all keys. Only keys whose bounds can still affect it are searched.
 pub(super) fn least(keys: &[(Key<'_>, KAtomicity)], deadline: Option<Instant>) -> KAtomicity {
     let together = keys
         .iter()
@@ -60,7 +59,7 @@ pub(super) fn least(keys: &[(Key<'_>, KAtomicity)], deadline: Option<Instant>) -
         let (_, mut most) = bounds
             .bounds()
             .expect("all keys have bounds if they have together");
-        // With a window of all values ever, no greater one can help.
+        // Once the window holds every value, a larger one cannot help.
         let updates = key.ops.ops.iter().filter(|op| op.effect.writes().is_some());
         let all = updates.count() as u64 + 1;
         while most.is_none_or(|most| at_least < most) && at_least <= SEARCHED_K_MAX {
@@ -76,8 +75,8 @@ pub(super) fn least(keys: &[(Key<'_>, KAtomicity)], deadline: Option<Instant>) -
     KAtomicity::of_bounds(at_least, at_most.map(|most| most.max(at_least)))
 }
 
-/// Whether the ops that are held to the present are atomic, and no read saw what had not been written: else no
-/// staleness explains the history. Leaving reads out cannot break one that is atomic.
+/// Whether the operations that cannot be stale are atomic, and no read saw a value before it was written. Otherwise
+/// no staleness explains the history. Omitting reads preserves atomicity.
 fn is_atomic_but_for_reads(key: &Key<'_>) -> bool {
     let ops = key.ops.ops.iter().zip(&key.stale);
     let present = ops.filter(|(_, stale)| !**stale).map(|(op, _)| *op).collect();
@@ -99,13 +98,14 @@ fn is_atomic_but_for_reads(key: &Key<'_>) -> bool {
     key.ops.ops.iter().all(reads_back) && matches!(zones::check(&present), zones::Answer::Linearizable)
 }
 
-/// The updates that happened for certain: they returned, or their value was seen, if only by a cas that happened.
+/// The updates that certainly took effect: they completed, or their value was observed, possibly by a cas that took
+/// effect.
 fn needed(key: &KeyOps) -> Vec<u32> {
     let mut seen: FxHashSet<u32> = FxHashSet::default();
     let mut happened: Vec<bool> = key.ops.iter().map(|op| !op.is_optional()).collect();
     loop {
         let before = seen.len();
-        // Backward, as a cas mostly starts after the one that it built on.
+        // Iterate backward, because a cas usually starts after the one that it depends on.
         for (at, op) in key.ops.iter().enumerate().rev() {
             happened[at] |= op.effect.writes().is_some_and(|value| seen.contains(&value));
             if happened[at] {
@@ -123,7 +123,7 @@ fn needed(key: &KeyOps) -> Vec<u32> {
         .collect()
 }
 
-/// In the order of their versions, where all are known.
+/// The updates in version order, if all versions are known.
 fn by_version(key: &Key<'_>, needed: &[u32], ledger: &Ledger<'_>) -> Option<Vec<u32>> {
     let version = |at: &u32| ledger.version(ledger.op(key.ops.ops[*at as usize].op));
     let mut order: Vec<(u64, u32)> = needed

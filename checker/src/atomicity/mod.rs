@@ -1,14 +1,15 @@
-//! How far a history is from atomic (linearizable), in time and in values, where every value is written once.
+//! Δ-atomicity and k-atomicity, which measure how far a register history with unique values is from linearizable.
 //!
-//! After Golab, Li and Shah, "Analyzing consistency properties for fun and profit" (PODC 2011), section 3:
+//! The definitions follow Golab, Li and Shah, "Analyzing consistency properties for fun and profit" (PODC 2011),
+//! section 3:
 //!
-//! - A history is *Δ-atomic* if it is atomic once every read is taken to have begun Δ earlier. The least Δ is how old
-//!   an answer ever was: [`DeltaAtomicity`].
-//! - It is *k-atomic* if some order of its ops respects real time and has each read return one of the last k values
-//!   written: [`KAtomicity`].
+//! - A history is *Δ-atomic* if it is atomic when every read is treated as beginning Δ earlier. The minimum Δ is the
+//!   worst staleness of a read: [`DeltaAtomicity`].
+//! - It is *k-atomic* if some order of its operations respects real time, and each read returns one of the last k
+//!   written values: [`KAtomicity`].
 //!
-//! Both extend to cas: updates, and failed cas that say what they found, are held to the present; only reads may be
-//! stale.
+//! Both extend to cas. Only reads may be stale; updates, and failed cas operations that report the value they found,
+//! must be current.
 
 mod delta;
 mod k;
@@ -25,33 +26,32 @@ use crate::ledger::Ledger;
 use crate::linearizable::Options;
 use crate::lower::{KeyOps, split};
 
-/// The least Δ, over all keys.
+/// The minimum Δ over all keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DeltaAtomicity {
-    /// The least Δ in nanoseconds. 0 iff the history is linearizable.
+    /// The minimum Δ in nanoseconds. It is 0 if and only if the history is linearizable.
     Least(u64),
-    /// There is none: what breaks the history is no staleness of a read.
+    /// No Δ suffices, because the violation is not a stale read.
     Never,
-    /// Some key has values that were written twice, or a failed cas that does not say what it found; on no other
-    /// there is no Δ.
+    /// Some key has repeated values, or a failed cas that does not report what it found, and no other key is `Never`.
     Unjudged,
 }
 
-/// The least k, over all keys.
+/// The minimum k over all keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum KAtomicity {
-    /// The least k. 1 iff the history is linearizable.
+    /// The minimum k. It is 1 if and only if the history is linearizable.
     Least(u64),
-    /// The least k is not known exactly: for more than two, no efficient algorithm is (Golab, Hurwitz and Li, "On the
-    /// k-atomicity-verification problem", ICDCS 2013). It is no less than `at_least`, which real time alone proves,
-    /// and no more than `at_most`, for which an order is known.
+    /// Only bounds are known, because no efficient algorithm is known for k above two (Golab, Hurwitz and Li, "On the
+    /// k-atomicity-verification problem", ICDCS 2013). Real time proves `at_least`, and a known order proves
+    /// `at_most`.
     Between {
-        /// The least that k can be.
+        /// The lower bound.
         at_least: u64,
-        /// The most that k can be, where any is known to do.
+        /// The upper bound, if one is known.
         at_most: Option<u64>,
     },
-    /// There is none: what breaks the history is no staleness of a read.
+    /// No k suffices, because the violation is not a stale read.
     Never,
     /// As [`DeltaAtomicity::Unjudged`].
     Unjudged,
@@ -60,14 +60,14 @@ pub enum KAtomicity {
 /// How far a history is from atomic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Atomicity {
-    /// In time.
+    /// The distance in time.
     pub delta: DeltaAtomicity,
-    /// In values.
+    /// The distance in versions.
     pub k: KAtomicity,
 }
 
-/// Measures `history`: Δ in O(n log n log t) for times up to t, and k between bounds that take O(n log n) and are
-/// then brought together by a search within the time limit of `options`.
+/// Measures `history`. Δ takes O(n log n log t) for times up to t. The bounds on k take O(n log n), and a search
+/// narrows them within the time limit of `options`.
 #[must_use]
 pub fn atomicity(history: &History, options: &Options) -> Atomicity {
     let deadline = options.time_limit.map(|limit| Instant::now() + limit);
@@ -102,7 +102,7 @@ struct Key<'a> {
 }
 
 impl DeltaAtomicity {
-    /// The least Δ in milliseconds, if there is one.
+    /// The minimum Δ in milliseconds, if there is one.
     #[must_use]
     pub fn ms(self) -> Option<f64> {
         match self {
@@ -111,7 +111,7 @@ impl DeltaAtomicity {
         }
     }
 
-    /// That of two keys together.
+    /// The combined result of two keys.
     fn worse(self, other: Self) -> Self {
         match (self, other) {
             (Self::Never, _) | (_, Self::Never) => Self::Never,
@@ -122,7 +122,7 @@ impl DeltaAtomicity {
 }
 
 impl KAtomicity {
-    /// The least k and the most that it can be; these are one where it is known exactly.
+    /// The lower and upper bound of k, which are equal if it is known exactly.
     #[must_use]
     pub fn bounds(self) -> Option<(u64, Option<u64>)> {
         match self {
@@ -140,7 +140,7 @@ impl KAtomicity {
         }
     }
 
-    /// That of two keys together.
+    /// The combined result of two keys.
     fn worse(self, other: Self) -> Self {
         match (self, other) {
             (Self::Never, _) | (_, Self::Never) => Self::Never,

@@ -1,14 +1,14 @@
-//! Orders of updates, and the least k for a given one, in O(n log n).
+//! Orders of updates, and the minimum k for a given order, in O(n log n).
 //!
-//! Each op is put as early as it can be: after its own update, or that of the value it saw, and after all that
-//! returned before it was invoked. Every order of all ops that keeps to the given order of updates has each op there
-//! or later, so k is how far the reads then are behind.
+//! Each operation is placed as early as possible: after its own update or that of the value it saw, and after
+//! everything that completed before it was invoked. No order with these updates places it earlier, so k is the
+//! largest lag of a read.
 
 use super::Key;
 use crate::lower::{Effect, NEVER, NIL};
 use crate::sort::SortByInts;
 
-/// The least k if updates happened in this order (positions in the key); `None` if they cannot have.
+/// The minimum k if the updates took effect in this order (positions in the key), or `None` if that is impossible.
 pub(super) fn least_k(key: &Key<'_>, updates: &[u32]) -> Option<u64> {
     let place = places(key, updates)?;
     let ops = &key.ops.ops;
@@ -23,7 +23,7 @@ pub(super) fn least_k(key: &Key<'_>, updates: &[u32]) -> Option<u64> {
         }
         reached[at] = match op.effect {
             Effect::Write(value) | Effect::Cas { to: value, .. } => match place[value as usize] {
-                // It was left out, since nobody saw it and it need not have happened.
+                // It was omitted, because it was never observed and need not have taken effect.
                 None if op.is_optional() => 0,
                 None => return None,
                 Some(own) if floor < own => own,
@@ -44,7 +44,8 @@ pub(super) fn least_k(key: &Key<'_>, updates: &[u32]) -> Option<u64> {
     Some(k)
 }
 
-/// Per value, the number of its update, from 1 on; nil has 0. `None` if a cas does not follow what it expected.
+/// The position of each value's update, from 1, with 0 for nil. `None` if a cas does not follow the value that it
+/// expected.
 fn places(key: &Key<'_>, updates: &[u32]) -> Option<Vec<Option<u64>>> {
     let mut place = vec![None; key.ops.values as usize];
     place[NIL as usize] = Some(0);
@@ -60,8 +61,8 @@ fn places(key: &Key<'_>, updates: &[u32]) -> Option<Vec<Option<u64>>> {
     Some(place)
 }
 
-/// A chain of updates, each but the first a cas from the one before, as an interval. See [`crate::zones`]; here
-/// reads bound how late a value came, but not how long it stayed.
+/// A write followed by a chain of cas operations, as an interval. See [`crate::zones`]; here reads bound how late a
+/// value was written, but not how long it remained.
 struct Chain {
     updates: Vec<u32>,
     finish: u64,
@@ -74,8 +75,8 @@ impl Chain {
     }
 }
 
-/// Orders of the updates that real time allows, if there are any: each chain at one moment of its interval, or the
-/// whole of it where it must take that long.
+/// Orders of the updates that real time allows, if any. Each chain is placed at one point of its interval, or spans
+/// it if it must.
 pub(super) fn by_zones(key: &Key<'_>, updates: &[u32]) -> Vec<Vec<u32>> {
     let chains = chains(key, updates);
     let mut forward: Vec<(u64, u64)> = chains
@@ -111,7 +112,7 @@ pub(super) fn by_zones(key: &Key<'_>, updates: &[u32]) -> Vec<Vec<u32>> {
     ]
 }
 
-/// The chain of nil, and then those of all values that a plain write made.
+/// The chain of nil, followed by that of each plain write.
 fn chains(key: &Key<'_>, updates: &[u32]) -> Vec<Chain> {
     let (ops, values) = (&key.ops.ops, key.ops.values as usize);
     let (mut finish, mut start) = (vec![NEVER; values], vec![0; values]);
@@ -139,7 +140,7 @@ fn chains(key: &Key<'_>, updates: &[u32]) -> Vec<Chain> {
             finish: finish[value as usize],
             start: start[value as usize],
         };
-        // Each cas is taken once, so that a circle of them ends.
+        // Each cas is used once, so that a cycle of them terminates.
         while let Some(at) = next[value as usize].take() {
             chain.updates.push(at);
             value = ops[at as usize].effect.writes().unwrap_or(NIL);

@@ -10,16 +10,16 @@ use crate::budget::{Budget, Spent};
 use crate::frontier::{self, Model, TimedOp};
 use crate::lower::{Effect, NIL};
 
-/// What an op does to the register, or demands of it.
+/// An operation on that register.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum WindowOp {
-    /// A value that is one of the last k.
+    /// A read of one of the last k values.
     Recent(u32),
-    /// Anything that is held to the present.
+    /// An operation that must see the current value.
     Now(Effect),
 }
 
-/// The windows met so far, newest value first, by number.
+/// The interned windows, each with its newest value first.
 #[derive(Default)]
 struct Windows {
     numbers: FxHashMap<Box<[u32]>, u32>,

@@ -1,45 +1,45 @@
-//! Values of any shape, as histories of other tools hold them.
+//! Dynamically typed values, as in the histories of other tools.
 
 use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 
-/// A value: what JSON and EDN can both say, and what EDN says beyond that.
+/// An EDN value. JSON values are a subset.
 ///
-/// Values are equal that Clojure calls equal, such as `(1 2)` and `[1 2]`, or `1.0` and `1.00`, though they keep the form
-/// in which they were written.
+/// Equality follows Clojure, so `(1 2)` equals `[1 2]` and `1.0` equals `1.00`. Values keep the form in which they were
+/// written.
 #[derive(Clone, Debug)]
 pub enum Datum {
     /// `nil` or `null`.
     Nil,
-    /// A truth value.
+    /// A boolean.
     Bool(bool),
-    /// An integer of 64 bits.
+    /// A 64-bit integer.
     Int(i64),
-    /// A number that is no such integer, as it was written.
+    /// Any other number, as text.
     Number(Arc<str>),
     /// A string.
     Str(Arc<str>),
     /// `:name`, without the colon.
     Keyword(Arc<str>),
-    /// A bare word of EDN.
+    /// An EDN symbol.
     Symbol(Arc<str>),
-    /// A character of EDN, as it was written after the backslash.
+    /// An EDN character, as written after the backslash.
     Char(Arc<str>),
     /// `[...]`.
     Vector(Vec<Datum>),
     /// `(...)`.
     List(Vec<Datum>),
-    /// `#{...}`, in order and without repetition.
+    /// `#{...}`, sorted and without duplicates.
     Set(BTreeSet<Datum>),
-    /// `{...}`: keys and values, in the order of the keys, since that of the file means nothing. See [`Datum::map`].
+    /// `{...}`: entries sorted by key, because their order in the file has no meaning. See [`Datum::map`].
     Map(Vec<(Datum, Datum)>),
     /// `#tag value`.
     Tagged(Arc<str>, Box<Datum>),
 }
 
 impl Datum {
-    /// A map of these entries, in whatever order they come.
+    /// A map of these entries, which may be in any order.
     #[must_use]
     pub fn map(mut entries: Vec<(Self, Self)>) -> Self {
         entries.sort_by(|a, b| a.0.cmp(&b.0));
@@ -52,7 +52,7 @@ impl Datum {
         Self::Str(text.into())
     }
 
-    /// The integer that it is.
+    /// Its value, if it is an integer.
     #[must_use]
     pub fn as_int(&self) -> Option<i64> {
         match self {
@@ -80,7 +80,7 @@ impl Datum {
         }
     }
 
-    /// The value under a key of a map that is a keyword or string of this name.
+    /// The value of a map's entry whose key is a keyword or string with this name.
     #[must_use]
     pub fn get(&self, name: &str) -> Option<&Datum> {
         let Self::Map(entries) = self else { return None };
@@ -88,7 +88,7 @@ impl Datum {
         entries.iter().find(|(key, _)| named(key)).map(|(_, value)| value)
     }
 
-    /// What it is, for messages.
+    /// The name of its type, for messages.
     #[must_use]
     pub fn kind(&self) -> &'static str {
         match self {
@@ -115,7 +115,7 @@ impl From<i64> for Datum {
     }
 }
 
-/// As EDN.
+/// Formats it as EDN.
 impl fmt::Display for Datum {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

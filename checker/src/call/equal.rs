@@ -1,11 +1,11 @@
-//! Which values are equal, however they were written: as Clojure's `=` has it (Clojure's "Equality" guide), which made
-//! most histories.
+//! Equality of values, as defined by Clojure's `=` (see its "Equality" guide), because most histories come from
+//! Clojure.
 //!
-//! A vector and a list of equal elements are equal. So are numbers of one kind and one value: integers of any length, doubles
-//! (`1.0` and `1.00`, 0 of either sign), decimals (`1.0M` and `1.00M`) and ratios. Numbers of different kinds are not: 1 is
-//! neither `1.0` nor `1M`. So are moments (`#inst`) and `#uuid` in whatever spelling. Other than in Clojure `##NaN` equals
-//! itself, as a value that is read must be known again. Text and kind stay as they were read, so that what is written is
-//! what was read.
+//! A vector and a list with equal elements are equal. So are numbers of the same category and value: integers of any
+//! length, doubles (`1.0` and `1.00`, 0 of either sign), decimals (`1.0M` and `1.00M`) and ratios. Numbers of different
+//! categories are not: 1 is neither `1.0` nor `1M`. `#inst` and `#uuid` values are compared regardless of spelling.
+//! Unlike in Clojure, `##NaN` equals itself, so that a read can be matched with its write. The original text is
+//! preserved for export.
 
 use std::cmp::Ordering;
 use std::hash::{Hash, Hasher};
@@ -14,7 +14,7 @@ use super::Datum;
 use super::instant::nanoseconds;
 use super::number::Number;
 
-/// A value as it counts for equality.
+/// The canonical form of a value for comparison.
 #[derive(PartialEq, Eq, PartialOrd, Ord, Hash)]
 enum Canon<'a> {
     Nil,
@@ -64,7 +64,7 @@ impl<'a> Canon<'a> {
 impl PartialEq for Datum {
     fn eq(&self, other: &Self) -> bool {
         match (self, other) {
-            // What is compared most.
+            // The most common cases.
             (Self::Int(a), Self::Int(b)) => a == b,
             (Self::Nil, other) | (other, Self::Nil) => matches!(other, Self::Nil),
             _ => Canon::of(self) == Canon::of(other),

@@ -1,4 +1,4 @@
-//! Why events make no history.
+//! Errors in the sequence of events of a history.
 
 use thiserror::Error;
 
@@ -25,67 +25,68 @@ pub enum CallError {
     StillOpen {
         /// The process.
         process: Process,
-        /// The call that is open.
+        /// The open call.
         open: String,
     },
-    /// No op names its process, and two of one function are open at once.
+    /// Operations have no process, and two with the same function are open at once.
     #[error(
         "two ops with the same `f` are open at once, and there is no `process` to match their completions; \
          add a `process` to each op"
     )]
     NoProcess,
-    /// Some ops name their process, and this one differs.
+    /// Some operations have a process, and others do not.
     #[error("some ops have a `process` and some do not; add it to all of them")]
     MixedProcesses,
-    /// A completion of another function or object than was invoked.
+    /// A completion whose function or key differs from its invocation's.
     #[error("process {process} completes {completed}, but its open op is {invoked}")]
     OtherCall {
         /// The process.
         process: Process,
-        /// What was invoked.
+        /// The invocation.
         invoked: String,
-        /// What the completion says.
+        /// The completion.
         completed: String,
     },
-    /// A completion with another value than the call was made with.
+    /// A completion whose value contradicts its invocation's.
     #[error("{invoked} was completed with {completed}; {fix}")]
     OtherValue {
-        /// What was called for.
+        /// The invoked value.
         invoked: String,
-        /// What the completion says instead.
+        /// The completed value.
         completed: String,
-        /// What to change.
+        /// How to fix the history.
         fix: &'static str,
     },
     /// A completion earlier than the invocation.
     #[error("time goes backward, from {before} ns to {now} ns")]
     TimeBackward {
-        /// The time of the event before.
+        /// The time of the previous event.
         before: u64,
         /// The time of this event.
         now: u64,
     },
-    /// Some events have a time, and this one differs.
+    /// Some events have a time, and others do not.
     #[error("some events have a time and some do not; add it to all of them or to none")]
     MixedTimes,
-    /// Some values belong to a key, and this one differs.
+    /// Some values have a key, and others do not.
     #[error(
         "some ops have a key and some do not; use [key value] in all invocations and completions, or in none"
     )]
     MixedKeys,
-    /// All values are pairs, reads are invoked with what they returned, and so nothing tells what the pairs are.
+    /// All values are pairs and reads are invoked with their results, so the first element may or may not be a
+    /// key.
     #[error(
         "every value is a pair, and it is ambiguous whether the first element is a key; invoke reads with \
          [key nil], or put the key in its own field"
     )]
     KeysOrPairs,
-    /// Reads ask for `[version value]`, and this op has no such pair.
+    /// Reads return `[version value]`, but this operation has no such pair.
     #[error("reads return [version value], but {found} is not such a pair")]
     NoVersion {
-        /// What the op has.
+        /// The operation.
         found: String,
     },
-    /// More calls than can be counted.
+    /// The history has too many calls for 32-bit indices.
     #[error("more than {} ops in one history", u32::MAX - 1)]
     TooManyCalls,
 }

@@ -1,12 +1,12 @@
-//! Long collections as text that people read.
+//! Abbreviating long collections for messages.
 
 use super::Datum;
 
-/// Shorter collections are written out.
+/// Collections up to this length are shown in full.
 const ELEMENTS_SHOWN: usize = 6;
 
-/// A value as text. Of a long collection only the elements that are `telling` are written, and the last one, with `…` for what stands
-/// between them: `[… 17 … 42]`.
+/// Formats a value. A long collection is reduced to the `telling` elements and the last one, with `…` for the rest:
+/// `[… 17 … 42]`.
 #[must_use]
 pub fn excerpt(value: &Datum, telling: &[&Datum]) -> String {
     let (open, close) = match value {

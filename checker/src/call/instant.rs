@@ -1,13 +1,13 @@
-//! Moments as EDN writes them: `#inst "2020-02-29T23:30:00.5+02:00"`, of which all but the year may be left out.
+//! EDN timestamps, such as `#inst "2020-02-29T23:30:00.5+02:00"`. Everything after the year is optional.
 
 use chrono::NaiveDate;
 
-/// Nanoseconds since 1970; `None` for what is no moment, or finer than that.
+/// Nanoseconds since 1970. `None` if the text is not a timestamp, or is more precise than that.
 pub(super) fn nanoseconds(text: &str) -> Option<i128> {
     let mut rest = Rest(text);
     let year = rest.digits(4)?;
     let (mut month, mut day, mut hour, mut minute, mut second, mut fraction) = (1, 1, 0, 0, 0, 0);
-    // What is finer may only stand where the coarser does.
+    // Each field requires all coarser ones.
     let finer = [
         ('-', &mut month),
         ('-', &mut day),
@@ -28,7 +28,7 @@ pub(super) fn nanoseconds(text: &str) -> Option<i128> {
     let offset_minutes = rest.offset()?;
     let is_moment = hour < 24
         && minute < 60
-        // A leap second may be meant, at the end of an hour.
+        // Allow a leap second at the end of an hour.
         && second < if minute == 59 { 61 } else { 60 };
     if !rest.0.is_empty() || !is_moment {
         return None;
@@ -63,7 +63,7 @@ impl Rest<'_> {
         Some(value * 10_i64.pow(9 - count as u32))
     }
 
-    /// Minutes ahead of UTC, which is meant where nothing is said.
+    /// The offset from UTC in minutes, which defaults to 0.
     fn offset(&mut self) -> Option<i64> {
         if self.take('Z') || self.0.is_empty() {
             return Some(0);

@@ -1,18 +1,18 @@
-//! What a file says of its events beyond the fields that every op has.
+//! Annotations of events, in addition to their standard fields.
 
 use super::Call;
 
-/// Which events a file marks, by their places in it.
+/// The annotated events of a file, by index.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Marks {
-    /// With `:final? true`: reads that were made when all had come to rest.
+    /// Those with `:final? true`: reads made after recovery.
     finals: Vec<u64>,
-    /// With `:seek-to-beginning? true`: assignments of logs that are then read from their beginning.
+    /// Those with `:seek-to-beginning? true`: assignments of logs that are then read from their beginning.
     seeks: Vec<u64>,
 }
 
 impl Marks {
-    /// Marks `event`, where it says so. Events come in their order.
+    /// Records the annotations of `event`. Events must be given in order.
     pub(crate) fn note(&mut self, event: u64, is_final: bool, seeks_to_beginning: bool) {
         self.finals.extend(is_final.then_some(event));
         self.seeks.extend(seeks_to_beginning.then_some(event));

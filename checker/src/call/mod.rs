@@ -1,5 +1,5 @@
-//! Histories of objects of any kind: calls of named functions with values of any shape. Registers have a type of
-//! their own, [`crate::history::History`], which holds more (versions, nodes, read modes) in less.
+//! Histories of any data type, as calls of named functions with arbitrary values. Registers also have a more compact
+//! type, [`crate::history::History`], which records versions, nodes and read modes too.
 
 mod datum;
 mod equal;
@@ -25,63 +25,64 @@ use std::sync::Arc;
 
 use crate::history::Outcome;
 
-/// Who calls. A number, mostly, or a name.
+/// The identifier of a client, usually a number but possibly a name.
 pub type Process = Datum;
 
-/// One call with its interval.
+/// One operation: an invocation together with its completion.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Call {
-    /// Who called.
+    /// The client.
     pub process: Process,
-    /// The function.
+    /// The function name.
     pub f: Arc<str>,
-    /// Which object, where there are several.
+    /// The object, if there are several.
     pub key: Option<Datum>,
-    /// What was called for: the value of the invocation.
+    /// The value of the invocation.
     pub argument: Datum,
-    /// What came of it: the value of the completion, if that had any.
+    /// The value of the completion, if it had one.
     pub answer: Option<Datum>,
-    /// How it ended.
+    /// The outcome.
     pub outcome: Outcome,
-    /// When it was invoked, nanoseconds on the history's clock; of a history without times, the number of the event.
+    /// The invocation time, in nanoseconds on the history's clock. In a history without times, the event number.
     pub invoked_ns: u64,
-    /// When it completed. For `Info` the moment the client gave up; `None` where no completion was recorded.
+    /// The completion time. For `Info`, this is when the client gave up. `None` if no completion was recorded.
     pub completed_ns: Option<u64>,
-    /// What the completion gave as the cause of a failure.
+    /// The error that the completion reported.
     pub error: Option<Datum>,
-    /// The places of its events in the file: the invocation, and the completion.
+    /// The indices of its invocation and completion among the file's events.
     pub events: (u64, Option<u64>),
 }
 
-/// Calls in the order of their invocation.
+/// A history of calls, in order of invocation.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Calls {
     /// The calls.
     pub calls: Vec<Call>,
-    /// Whether a cas that failed without another error is an answer: the compare failed, so at some moment of the call the
-    /// register did not hold the value expected. Else it says only that it had no effect.
+    /// Whether a cas that failed without another error shows that the register did not hold the expected value at some
+    /// point during the call. Otherwise it shows only that the cas had no effect.
     pub failed_cas_answers: bool,
-    /// Whether the events had times. Else they have numbers, which order them but measure nothing.
+    /// Whether the events had times. Otherwise their numbers order them, but measure no duration.
     pub has_times: bool,
-    /// Events of the fault injector, which are no calls of a client, as they were.
+    /// The events of the nemesis, which are not client calls.
     pub nemesis: Vec<NemesisEvent>,
-    /// What every register held, or counter counted, before all calls; `None` where that is nil, or 0. No format tells it:
-    /// whoever knows sets it, to what [`BuiltIn::admits_initial`](crate::model::BuiltIn::admits_initial) admits.
+    /// The initial value of every register or counter, or `None` for nil or 0. Readers leave it unset, unless the
+    /// format defines it. It must be a value that [`BuiltIn::admits_initial`](crate::model::BuiltIn::admits_initial)
+    /// accepts.
     pub initial: Option<Datum>,
 }
 
-/// An event of whoever injected faults.
+/// An event of the fault injector.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NemesisEvent {
-    /// Its place in the file.
+    /// Its index among the file's events.
     pub event: u64,
     /// When it was recorded.
     pub time_ns: u64,
-    /// Who.
+    /// The name of the injector.
     pub process: Process,
-    /// What it did.
+    /// The function name.
     pub f: Arc<str>,
-    /// With which value.
+    /// The value.
     pub value: Datum,
 }
 
@@ -91,13 +92,13 @@ impl Calls {
         self.failed_cas_answers
             && &*call.f == "cas"
             && call.outcome == Outcome::Fail
-            // Such as a connection that was refused: nothing was compared.
+            // After an error such as a refused connection, nothing was compared.
             && call.error.is_none()
     }
 }
 
 impl Call {
-    /// When its interval ends: its completion, or `None` for a call of unknown outcome.
+    /// The end of its interval: the completion time, or `None` if its outcome is unknown.
     #[must_use]
     pub fn end_ns(&self) -> Option<u64> {
         match self.outcome {
@@ -107,7 +108,8 @@ impl Call {
     }
 }
 
-/// `enqueue 4`, `dequeue -> 4`, `get "x" -> "ab"`, `cas [1 2] failed`. The answer of a transaction repeats what was called for.
+/// Formats it as `enqueue 4`, `dequeue -> 4`, `get "x" -> "ab"` or `cas [1 2] failed`. A successful transaction shows
+/// only its result, which includes its arguments.
 impl fmt::Display for Call {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.f)?;
@@ -131,7 +133,7 @@ impl fmt::Display for Call {
     }
 }
 
-/// Whether nil is no answer of this function, but the lack of one.
+/// Whether nil means that this function returned no result, rather than a result of nil.
 fn is_told_nothing(f: &str) -> bool {
     let functions = [
         "acquire",
@@ -146,7 +148,7 @@ fn is_told_nothing(f: &str) -> bool {
     functions.contains(&f)
 }
 
-/// The beginning of a text, for messages: what a file holds may be of any length.
+/// Truncates text for a message, because input values can have any length.
 pub(crate) fn short(text: &str) -> Cow<'_, str> {
     const MAX: usize = 60;
     match text.char_indices().nth(MAX) {

@@ -1,4 +1,4 @@
-//! Numbers by their value, however they were written, as Clojure reads them.
+//! Parsing numbers as Clojure does, and comparing them by value.
 
 use std::num::IntErrorKind;
 
@@ -7,21 +7,21 @@ use num_rational::BigRational;
 
 use super::Datum;
 
-/// Integers in other bases than ten, and the parts of ratios, have no more digits: to turn them into another base, or to take
-/// them to lowest terms, takes time that grows with the square of their length.
+/// The maximum number of digits of a non-decimal integer or a part of a ratio. Base conversion and reduction take
+/// quadratic time.
 const DIGITS_MAX: usize = 1_000;
 const TOO_LONG: &str = "a non-decimal integer, or either part of a ratio, can have at most 1000 digits";
 
-/// A number that is no integer of 64 bits, by its value.
+/// The canonical form of a number other than a 64-bit integer.
 #[derive(PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) enum Number<'a> {
     /// Whether it is negative, and its digits without leading zeros.
     Integer(bool, &'a str),
-    /// Whether it is negative, its digits without zeros around them, and the power of ten of the last of these.
+    /// Whether it is negative, its digits without leading or trailing zeros, and the exponent of the last digit.
     Decimal(bool, String, i64),
-    /// Whether it is negative, and its parts without leading zeros. What was read is in lowest terms.
+    /// Whether it is negative, and its parts without leading zeros. Parsing has reduced it to lowest terms.
     Ratio(bool, &'a str, &'a str),
-    /// The bits of a double; one zero, and one that is no number.
+    /// The bits of a double, with a single zero and a single NaN.
     Double(u64),
     /// As it was written.
     Unknown(&'a str),
@@ -65,12 +65,12 @@ impl<'a> Number<'a> {
     }
 }
 
-/// The value of a word of EDN that begins with a digit, or a sign and a digit. Integers are told by their value: `12`,
-/// `0x1F`, `017`, `2r101`, each also with an `N`, and `24/2`. Ratios are taken to lowest terms here, once, since they are
-/// compared often. All else stays as it was written.
+/// Parses an EDN token that begins with a digit, or a sign and a digit. Integers are normalized: `12`, `0x1F`, `017`,
+/// `2r101`, each also with an `N`, and `24/2`. Ratios are reduced here, once, because they are compared often. Other
+/// numbers keep their text.
 ///
 /// # Errors
-/// Why it is no number.
+/// If the token is not a valid number.
 pub(crate) fn number(word: &str) -> Result<Datum, &'static str> {
     let (_, unsigned) = signed(word);
     let digits = unsigned.strip_suffix('N').unwrap_or(unsigned);
@@ -101,7 +101,7 @@ pub(crate) fn number(word: &str) -> Result<Datum, &'static str> {
     })
 }
 
-/// Digits in base ten, which may be many.
+/// Parses a decimal integer of any length.
 fn decimal(word: &str) -> Datum {
     match word.strip_suffix('N').unwrap_or(word).parse() {
         Ok(value) => Datum::Int(value),
@@ -115,7 +115,7 @@ fn decimal(word: &str) -> Datum {
     }
 }
 
-/// The integer of these digits, with the sign of `word`; `None` where they are none of this base.
+/// Parses digits in `base`, with the sign of `word`. `None` if they are not valid in that base.
 fn in_base(word: &str, digits: &str, base: u32) -> Result<Option<Datum>, &'static str> {
     if digits.is_empty() || !digits.chars().all(|digit| digit.is_digit(base)) {
         return Ok(None);
@@ -132,7 +132,7 @@ fn integer(value: &BigInt) -> Datum {
     i64::try_from(value).map_or_else(|_| Datum::Number(format!("{value}N").into()), Datum::Int)
 }
 
-/// A ratio in lowest terms; `None` for what is none, or over 0.
+/// Parses a ratio into lowest terms. `None` if the text is not a ratio, or its denominator is 0.
 fn ratio(text: &str) -> Result<Option<BigRational>, &'static str> {
     let (is_negative, unsigned) = signed(text);
     let Some((over, under)) = parts_of_ratio(unsigned).filter(|(_, under)| !under.is_empty()) else {
@@ -146,7 +146,7 @@ fn ratio(text: &str) -> Result<Option<BigRational>, &'static str> {
     Ok(Some(BigRational::new(over, part(under))))
 }
 
-/// What stands before and after the stroke of a ratio, without leading zeros.
+/// The numerator and denominator of a ratio, without leading zeros.
 fn parts_of_ratio(unsigned: &str) -> Option<(&str, &str)> {
     let (over, under) = unsigned.split_once('/')?;
     let digits = |part| are_digits(part).then(|| part.trim_start_matches('0'));

@@ -1,4 +1,4 @@
-//! Pairs events into calls, and checks every rule that a history has to obey.
+//! Pairs events into calls, and checks that the history is well formed.
 
 use std::collections::TryReserveError;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use crate::history::Outcome;
 pub(crate) struct CallEvent {
     /// `None` for an invocation.
     pub(crate) outcome: Option<Outcome>,
-    /// `None` where ops name none, as in examples of Elle.
+    /// `None` if operations have no process, as in Elle's examples.
     pub(crate) process: Option<Process>,
     pub(crate) f: Arc<str>,
     pub(crate) key: Option<Datum>,
@@ -32,27 +32,27 @@ const NEMESIS: &str = "nemesis";
 pub(crate) struct CallsBuilder {
     calls: Calls,
     open: OpenCalls,
-    /// Names that are clients, and names that are taken for fault injectors. None is both: then some event of it would be
-    /// left out that may be of a client.
+    /// The names of clients and of fault injectors. No name may be both, because a client's events could then be
+    /// dropped.
     named_clients: FxHashSet<Process>,
     injectors: FxHashSet<Process>,
-    /// Whether clients name their process, once there is one.
+    /// Whether client events have a process, once one has been seen.
     has_processes: Option<bool>,
-    /// Where no op was invoked, the first that was completed: its event and process.
+    /// In a history without invocations, the event and process of the first completion.
     not_invoked: Option<(u64, Process)>,
     events: u64,
-    /// When the first and the last event count.
+    /// The adjusted times of the first and the last event.
     first_ns: u64,
     last_ns: u64,
-    /// The latest time that any event told.
+    /// The latest recorded time.
     latest_ns: u64,
-    /// The first event that was earlier than one before it.
+    /// The first event whose time is earlier than that of a previous one.
     overtaken: Option<u64>,
-    /// Whether calls name a key, once there is one.
+    /// Whether calls have a key, once one has been seen.
     keyed: Option<bool>,
 }
 
-/// An open call, and the time that its invocation told.
+/// An open call, and the recorded time of its invocation.
 type OpenCall = (u32, Option<u64>);
 
 /// The open call of each process.
@@ -60,7 +60,7 @@ type OpenCall = (u32, Option<u64>);
 struct OpenCalls {
     numbered: FxHashMap<i64, OpenCall>,
     named: FxHashMap<Process, OpenCall>,
-    /// Those of ops that name no process: one of each function.
+    /// The open calls without a process: one for each function.
     nameless: FxHashMap<Arc<str>, OpenCall>,
 }
 
@@ -96,10 +96,10 @@ impl CallsBuilder {
         self.calls.calls.try_reserve(1)
     }
 
-    /// Takes the next event. What is wrong comes with the event, by its place, at which it is wrong.
+    /// Adds the next event. An error includes the index of the event that caused it.
     ///
-    /// A process may be used again after its call ended as info: that call stays open to the end of the history, and
-    /// a later completion is of the later call.
+    /// A process may be reused after its call ended as info. That call stays open to the end of the history, and a
+    /// later completion belongs to the later call.
     pub(crate) fn push(&mut self, event: CallEvent) -> Result<(), (u64, CallError)> {
         let at = self.events;
         let time_ns = self.time(&event).map_err(|error| (at, error))?;
@@ -128,9 +128,9 @@ impl CallsBuilder {
         }
     }
 
-    /// Whether an event is one of a fault injector. Jepsen's is called `nemesis`, and says `:info` before and after each of
-    /// its deeds; the same of another name will be one as well. But whoever invokes something or is answered is a client,
-    /// whatever it is called.
+    /// Whether an event belongs to a fault injector. Jepsen's is called `nemesis`, and logs `:info` before and after
+    /// each action. Any other named process that logs only `:info` counts as one too. A process with an invocation or
+    /// another completion is a client.
     fn is_of_injector(&self, process: &Process, outcome: Option<Outcome>) -> bool {
         let says_info = || outcome == Some(Outcome::Info) && !self.named_clients.contains(process);
         (process.as_name()).is_some_and(|name| name == NEMESIS || says_info())
@@ -141,12 +141,12 @@ impl CallsBuilder {
         &self.calls.calls
     }
 
-    /// The first event, by its place, whose time is earlier than that of one before it.
+    /// The index of the first event whose time is earlier than that of a previous one.
     pub(crate) fn overtaken(&self) -> Option<u64> {
         self.overtaken
     }
 
-    /// Whether no op was invoked, so that each may have begun at any time before it was completed.
+    /// Whether the history has no invocations, so that each operation may have begun at any time before its completion.
     pub(crate) fn has_no_invocations(&self) -> bool {
         self.not_invoked.is_some()
     }
@@ -156,9 +156,9 @@ impl CallsBuilder {
         self.calls
     }
 
-    /// When an event counts. Its place in the file is what orders it, as for Knossos and Elle: nobody asked before that was
-    /// written down, nor was it before the answer had come. So an event whose time is not later than that of the one before
-    /// it counts a nanosecond after that.
+    /// The adjusted time of an event. As in Knossos and Elle, file order is authoritative, because an invocation is
+    /// logged before its request and a completion after its response. An event that is not later than the previous one
+    /// is placed a nanosecond after it.
     fn time(&mut self, event: &CallEvent) -> Result<u64, CallError> {
         if self.events == 0 {
             self.calls.has_times = event.time_ns.is_some();
@@ -215,7 +215,7 @@ impl CallsBuilder {
         Ok(())
     }
 
-    /// Adds the call that an event tells of, and returns its number.
+    /// Adds the call of an event, and returns its index.
     fn add(&mut self, event: CallEvent, at: u64, invoked_ns: u64) -> Result<u32, CallError> {
         let number = u32::try_from(self.calls.calls.len()).ok();
         let number = number.filter(|n| *n < u32::MAX).ok_or(CallError::TooManyCalls)?;
@@ -272,8 +272,8 @@ impl CallsBuilder {
         Ok(())
     }
 
-    /// Adds the call of a completion without an invocation. Histories of transactions may hold nothing else, as for Elle: then
-    /// each may have begun before all others had ended.
+    /// Adds the call of a completion without an invocation. As in Elle, a history of transactions may consist only of
+    /// these, and all are then concurrent.
     fn add_completed(&mut self, event: &CallEvent, at: u64) -> Result<u32, CallError> {
         let has_invocations = !self.calls.calls.is_empty() && self.not_invoked.is_none();
         let process = event.process.clone().unwrap_or(Datum::Nil);

@@ -1,5 +1,5 @@
-//! Transactions, which are told by their value: `[[:r key value] [:w key value] …]`. What their ops are called differs from
-//! test to test: Elle's say `txn`, or nothing, those of Jepsen's long-fork test `read` and `write`.
+//! Recognizing transactions by their value: `[[:r key value] [:w key value] …]`. Their function name varies: Elle uses
+//! `txn` or none, and Jepsen's long-fork test `read` and `write`.
 
 use std::sync::Arc;
 
@@ -24,7 +24,7 @@ fn sequence(value: &Datum) -> Option<&[Datum]> {
     }
 }
 
-/// Gives transactions the one name that models know them by, also where the value is a pair of a key and a transaction.
+/// Renames all transactions to `txn`, which the models expect, including those that are paired with a key.
 pub(crate) fn name_transactions(calls: &mut [Call]) {
     let txn: Arc<str> = "txn".into();
     let is_keyed = |value: &Datum| matches!(sequence(value), Some([_, value]) if is_transaction(value));

@@ -1,4 +1,4 @@
-//! The validator of cycles: each step on its own, by the rules on the page of [`super`].
+//! The validator of cycles. It checks each step by the rules in [`super`].
 
 use std::collections::HashMap;
 
@@ -7,17 +7,17 @@ use super::{Cycle, Happened, Refusal, Relation, Step};
 use crate::history::Value;
 use crate::model::TimedOp;
 
-/// What steps rest on: which ops are in every linearization, and who may have written what.
+/// The premises of steps: which operations are in every linearization, and which may have written each value.
 pub(super) struct Facts<'a> {
     register: &'a RegisterOps,
-    /// Per value the only op that may have written it, by its place; `None` where there are several.
+    /// For each value, the position of the only operation that may have written it, or `None` if there are several.
     only_writers: HashMap<Value, Option<usize>>,
-    /// By place: whether the op is in every linearization.
+    /// For each position, whether the operation is in every linearization.
     happened: Vec<bool>,
 }
 
 impl<'a> Facts<'a> {
-    /// Those of a register, with what is claimed of its ops of unknown outcome.
+    /// The facts of a register, with the `claimed` indeterminate operations verified.
     pub(super) fn new(register: &'a RegisterOps, claimed: &[Happened]) -> Result<Self, Refusal> {
         let mut only_writers: HashMap<Value, Option<usize>> = HashMap::new();
         for (place, op) in register.ops.iter().enumerate() {
@@ -48,7 +48,7 @@ impl<'a> Facts<'a> {
         Ok((place, &self.register.ops[place]))
     }
 
-    /// An op that is in every linearization, with its place.
+    /// An operation that is in every linearization, with its position.
     pub(super) fn happened(&self, index: u32) -> Result<(usize, &'a TimedOp<Says>), Refusal> {
         let found = self.op(index)?;
         match self.happened[found.0] {
@@ -64,8 +64,8 @@ impl<'a> Facts<'a> {
         self.only_writers.get(&says.saw.flatten()?).copied().flatten()
     }
 
-    /// Whether `step` follows by its rule, where `premise` are the places of the op that its reasons begin with and of
-    /// the one that they end with.
+    /// Whether `step` follows by its rule. `premise` holds the positions of the first and last operation of its
+    /// supporting path.
     fn follows(&self, step: &Step, premise: Option<(usize, usize)>) -> Result<bool, Refusal> {
         let ((a, before), (b, after)) = (self.happened(step.before)?, self.happened(step.after)?);
         let returned_before = before.end_ns.is_some_and(|end| end < after.start_ns);
@@ -74,7 +74,7 @@ impl<'a> Facts<'a> {
             (Relation::RealTime, None) => returned_before,
             (Relation::Session, None) => returned_before && is_one_process,
             (Relation::WriteRead, None) => a != b && self.writer_of_seen(&after.op) == Some(a),
-            // Nil is there before all writes.
+            // Nil precedes all writes.
             (Relation::ReadWrite, None) => a != b && before.op.saw == Some(None) && after.op.writes.is_some(),
             (Relation::ReadWrite, Some((w, x))) => {
                 let is_overwritten = after.op.writes.is_some() && x == b && w != b;
@@ -123,7 +123,7 @@ fn verify_steps(register: &RegisterOps, proof: &Cycle) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// The ops that a path of steps leads from and to.
+/// The first and last operation of a path of steps.
 fn path(steps: &[Step], path: &[u32]) -> Result<(u32, u32), Refusal> {
     let step = |number: &u32| {
         let missing = || Refusal::DoesNotFollow(format!("step {number} is used before it is shown"));

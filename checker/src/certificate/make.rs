@@ -1,4 +1,4 @@
-//! Certificates about registers, from what the algorithms found. Nothing here is trusted by the validator.
+//! Building certificates for registers from the results of the algorithms. The validator does not trust this code.
 
 use std::time::Instant;
 
@@ -15,21 +15,21 @@ use crate::zones;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum NoCertificate {
-    /// There is no verdict that it could show.
+    /// The verdict is unknown.
     #[error("there is no verdict to certify")]
     NoVerdict,
-    /// What was found is wrong by versions that are a part of the values, and certificates hold the values alone.
+    /// The violation depends on versions that are part of the values, and certificates cover only the values.
     #[error("the values alone are linearizable, and a witness cannot include versions")]
     ByVersions,
-    /// The search for an order gave up.
+    /// The search for an order reached a limit.
     #[error("{spent} while searching for an order of the ops on key {key}")]
     Spent {
         /// The key.
         key: Key,
-        /// Which limit.
+        /// The limit.
         spent: Spent,
     },
-    /// The search found that there is no order: a bug of this crate.
+    /// The search found no order for a valid verdict, which is a bug in this crate.
     #[error(
         "two searches disagree on key {key}: this is a bug in the checker; please report it with this \
          history"
@@ -40,11 +40,12 @@ pub enum NoCertificate {
     },
 }
 
-/// What shows `verdict`, which [`crate::linearizable::check_linearizable`] found on `history`. Looks for orders within
-/// the limits of `options`, one key after the other: in O(n log n) where values are unique, else as the check does.
+/// A certificate for `verdict`, which [`crate::linearizable::check_linearizable`] returned for `history`. It finds an
+/// order for each key in turn, within the limits of `options`. That takes O(n log n) if values are unique, and
+/// otherwise as long as the check.
 ///
 /// # Errors
-/// Where there is no verdict, or a limit is reached.
+/// If there is no verdict, a limit is reached, or the violation depends on versions.
 pub fn certify(
     history: &History,
     verdict: &Verdict,
@@ -73,8 +74,8 @@ pub fn certify(
     }
 }
 
-/// Whether the values of a counterexample have an order, so that only versions can be wrong. No search has found that there is none
-/// then.
+/// Whether the values of a counterexample are linearizable, so that only its versions are wrong. No search has
+/// confirmed it then.
 fn is_by_versions(found: &Counterexample, options: &Options) -> bool {
     let alone = || History {
         ops: found.ops.iter().map(|evidence| evidence.op.clone()).collect(),

@@ -1,92 +1,90 @@
-//! Certificates: what shows a verdict to somebody who trusts none of the algorithms that found it.
+//! Certificates, which prove a verdict without trusting the algorithms that found it.
 //!
-//! A certificate is plain data. [`verify_registers`] and [`crate::model::BuiltIn::verify_certificate`] hold it against the
-//! history and accept or refuse it. They share with the algorithms the history, and for calls the sequential
-//! specification ([`crate::model::Model`]) and its reading of the calls; nothing else. What they rely on is written
-//! down here, in four arguments. Throughout, a *linearization* is an order of all ops that returned and of some of
-//! unknown outcome, in which no op comes after one that was invoked only when it had returned, and in which each op
-//! answers as the object would (Herlihy and Wing, "Linearizability", TOPLAS 1990, section 2).
+//! A certificate is plain data. [`verify_registers`] and [`crate::model::BuiltIn::verify_certificate`] check it against
+//! the history. They share only the history with the algorithms, and for calls also the sequential specification
+//! ([`crate::model::Model`]) and its interpretation of the calls. The four arguments below justify them. A
+//! *linearization* is an order of all completed operations and some indeterminate ones, which respects real time and in
+//! which each operation returns what the object would (Herlihy and Wing, "Linearizability", TOPLAS 1990, section 2).
 //!
 //! # Valid: the linearization itself
 //!
-//! For each object one order of ops, which [`crate::model::validate()`] goes through once. By locality (theorem 1)
-//! objects are judged one by one.
+//! The certificate has one order of operations for each object, which [`crate::model::validate()`] replays once. By
+//! locality (theorem 1), objects are checked separately.
 //!
 //! # Invalid, by a cycle
 //!
-//! Steps of the form "`a` comes before `b` in every linearization", each of which follows from the history and
-//! from earlier steps, and some of which close a cycle. Nothing of the history is left out, so nothing needs to be
-//! said about that. The rules ([`Relation`]), in the words of one register, where `w` is the *only* op of the
-//! whole history that may have written `v`, and `r` saw `v`:
-//! - real time: `a` returned before `b` was invoked; a session is that within one process;
-//! - write-read: `w` comes before `r`, since `v` must have been there;
-//! - read-write: where `w` comes before `x`, which writes something else, `r` comes before `x`. Else `x` would stand
-//!   between `w` and `r`, and nothing after it could bring `v` back. For nil, which is there before all writes and
-//!   is written by none, `r` comes before every `x`;
-//! - write-write: where `x`, which writes something else, comes before `r`, it comes before `w`, for the same reason.
+//! The certificate has steps of the form "`a` precedes `b` in every linearization". Each follows from the history and
+//! earlier steps, and some of them form a cycle. The whole history is used. These are the rules ([`Relation`]) for one
+//! register, where `w` is the *only* operation that may have written `v`, and `r` saw `v`:
+//! - real time: `a` completed before `b` was invoked; session order is the same within one process;
+//! - write-read: `w` precedes `r`, because `v` must have been written;
+//! - read-write: if `w` precedes `x`, which writes another value, then `r` precedes `x`. Otherwise `x` would be between
+//!   `w` and `r`, and nothing could restore `v`. Nil precedes all writes and is never written, so a read of nil
+//!   precedes every `x`;
+//! - write-write: if `x`, which writes another value, precedes `r`, then it precedes `w`, for the same reason.
 //!
-//! Only ops that are in every linearization may take part: those that returned, and those of unknown outcome that
-//! wrote, as the only ones, what an op that takes part saw. A cas from a value to itself changes nothing, and counts
-//! as a read. Where all values are unique, some cycle shows every violation: it follows step by step the two-cycles
-//! of Gibbons and Korach's zones ("Testing shared memories", SIAM J. Comput. 1997).
+//! Steps can use only operations that are in every linearization: the completed ones, and indeterminate ones that are
+//! the only writer of a value that such an operation saw. A cas from a value to itself counts as a read. If all values
+//! are unique, every violation has such a cycle, which follows the two-cycles of Gibbons and Korach's zones ("Testing
+//! shared memories", SIAM J. Comput. 1997).
 //!
-//! # Invalid, by one answer
+//! # Invalid, by one response
 //!
-//! An op that takes part saw a value that no op may have written; or a failed cas says that it found the very
-//! value that it expected.
+//! An operation that is in every linearization saw a value that no operation may have written, or a failed cas reports
+//! that it found the expected value.
 //!
-//! For the other models, an op that returned saw a value of a register, or an element of a collection, that cannot have been
-//! there: no op that was invoked by then writes it, or all that do returned before a write of another value was invoked, which
-//! returned before the op was. Or it read a counter outside the bounds that the additions allow, counted from the beginning or
-//! from the last read that returned before it began. The state of a lock and the last piece of a string count as values of a register.
-//! Or its fencing token is smaller than that of an op that returned before it began, or equal although it issued the token.
+//! For the other models, a completed operation saw a register value or a collection element that cannot have been
+//! there: no operation invoked by then writes it, or each one that does completed before a write of another value was
+//! invoked, which in turn completed before the operation was invoked. Or it read a counter outside the bounds that the
+//! additions allow, counted from the start or from the last read that completed before it began. The state of a lock
+//! and the last piece of a string count as register values. Or its fencing token is smaller than that of an operation
+//! that completed before it began, or equal although it issued the token.
 //!
-//! # Invalid, by a part of the history
+//! # Invalid, by a sub-history
 //!
-//! A few ops of one object, of which a plain exhaustive search finds no linearization, and the check that every
-//! linearization of the whole would leave one of the part. With `t` the time at which the last of them returned:
-//! 1. *Until `t`.* Take the shortest beginning of a linearization that holds all that returned by `t`. Its last op
-//!    returned by `t`, so whatever comes before that was invoked by `t`. So the ops invoked by `t` have a linearization
-//!    in which those count as of unknown outcome that returned later: all others may be left out.
-//! 2. *Weaker.* An op that counts as of unknown outcome demands less, and a cas that counts as a write of its new
-//!    value demands less: a linearization stays one.
-//! 3. *Pure ops* change no state. Without them all others answer as before.
-//! 4. *Values of a register.* Let ops be left out that write values which no op sees or expects that is kept. Then kept
-//!    ops answer as before: the register held, when a kept op saw `u`, what the last op had left that changed it. That
-//!    wrote `u`, so it was not left out, and after it nothing else comes before the kept op; and where a kept op saw nil,
-//!    nothing that writes came before it. This fails for a failed compare that says only what was *not* held: where
-//!    one is kept, no op that writes may be left out so.
-//! 5. *Groups of a model* ([`crate::model::Model::group`]) can by their definition be left out as a whole.
+//! The certificate has a few operations of one object, for which an exhaustive search finds no linearization. The
+//! validator also checks that any linearization of the whole history would induce one of them. Let `t` be their last
+//! completion time:
+//! 1. *Until `t`.* Take the shortest prefix of a linearization that contains everything completed by `t`. Its last
+//!    operation completed by `t`, so all of it was invoked by `t`. The operations invoked by `t` therefore have a
+//!    linearization in which those that completed later are indeterminate, and all others can be omitted.
+//! 2. *Weakening.* Treating an operation as indeterminate, or a cas as a write of its new value, only removes
+//!    constraints, so a linearization remains valid.
+//! 3. *Pure operations* change no state, so omitting them changes no other result.
+//! 4. *Values of a register.* Omit operations that write values which no kept operation sees or expects. The kept ones
+//!    return the same results: when one saw `u`, the last preceding write wrote `u` and so was kept, and when one saw
+//!    nil, no write preceded it. This fails for a failed compare that reports only what the register did *not* hold. If
+//!    one is kept, this rule omits no write.
+//! 5. *Groups of a model* ([`crate::model::Model::group`]) can be omitted as a whole, by definition.
 //!
-//! 6. *Hidden writes of a register.* Let an op that writes `v` return before an op `a` is invoked that is kept, certainly
-//!    took effect and writes, and let `a` return before every kept op is invoked that sees or expects `v`, or says only
-//!    what was *not* held. Then it may be left out, together with what rule 4 leaves out: had it been the last to change
-//!    the register before a kept op that saw `v`, or before one that saw what was not held, `a` would have come between the
-//!    two, and it would not have been the last.
+//! 6. *Hidden writes of a register.* Suppose that a write of `v` completes before the invocation of a kept write `a`
+//!    that certainly took effect, and that `a` completes before the invocation of every kept operation that sees or
+//!    expects `v`, or reports only what was *not* held. The write can then be omitted, together with those of rule 4.
+//!    It cannot be the last write before such an operation, because `a` is between them.
 //!
-//! 7. *Elements of lists.* An append adds an element behind all that are there, and nothing ever removes one. So what a list
-//!    holds is the sequence of all that was appended to it, in the order of a linearization; and without some elements it is
-//!    the sequence of what others appended, in the same order. Take every element that an op appends that is left out, out
-//!    of all lists that kept ops read, and out of what they append: they still answer as the lists then do. The ops that are left
-//!    out append nothing any more, and rule 3 spares them. (An element that a kept op appends as well is taken out with it.)
+//! 7. *Elements of lists.* An append adds an element at the end, and nothing removes one. A list is therefore the
+//!    sequence of its appends in linearization order, and removing some elements leaves the others in the same order.
+//!    Remove every element that an omitted operation appends from all kept reads and appends. These remain consistent
+//!    with the lists. The omitted operations then append nothing, and rule 3 applies. (An element that a kept operation
+//!    also appends is removed too.)
 //!
-//! 8. *Elements of sets.* What a set says of one element follows from the ops on that element alone. Take every element that an op
-//!    adds or removes that is left out, out of all answers of kept ops, and let kept ops on such an element do nothing: the others
-//!    still answer as the set then does.
+//! 8. *Elements of sets.* The membership of an element depends only on the operations on that element. Remove every
+//!    element that an omitted operation adds or removes from all kept results, and make kept operations on it no-ops.
+//!    The others remain consistent with the set.
 //!
-//! 9. *Stand-ins.* Take ops of unknown outcome that are alike, such as removals from a queue of which nobody knows what they removed,
-//!    and let at most `n` of them be able to take effect among the kept ops ([`crate::model::Model::effects_max`]). Then all but the
-//!    first `n` to be invoked may be left out: in a linearization, the first to be invoked can take the place of the first that took
-//!    effect, the second that of the second, and so on, since none of them is invoked later than the one whose place it takes.
+//! 9. *Interchangeable operations.* Take identical indeterminate operations, such as dequeues with unknown results, of
+//!    which at most `n` can take effect among the kept operations ([`crate::model::Model::effects_max`]). All but the
+//!    first `n` to be invoked can be omitted. In a linearization, the first to be invoked can replace the first that
+//!    took effect, the second the second, and so on, because none is invoked later than the one that it replaces.
 //!
-//! 10. *Pieces of strings.* Where each string that was read splits in only one way into the pieces that were written, a string is a list
-//!     of pieces, and rule 7 applies to the appends. A put that is left out matters only to the gets that follow it before the next
-//!     put, and these begin with its piece: they do nothing any more.
+//! 10. *Pieces of strings.* If each string that was read splits uniquely into the written pieces, a string is a list of
+//!     pieces, and rule 7 applies to appends. An omitted put affects only the gets between it and the next put. These
+//!     begin with its piece, and become no-ops.
 //!
-//! So the validator demands of each op that was invoked by `t` that it is kept, or pure, or left out by rule 4, 5, 6 or 9:
-//! that it writes a value that nothing kept sees, that nothing of its group is kept, that it is hidden, or that so many others are kept
-//! that can stand in for it. Of lists,
-//! sets and such strings it demands nothing, and searches among the kept ops as rules 7, 8 and 10 leave them.
+//! The validator therefore requires each operation invoked by `t` to be kept, pure, or omitted by rule 4, 5, 6 or 9: it
+//! writes a value that no kept operation sees, none of its group is kept, it is hidden, or enough interchangeable ones
+//! are kept. For lists, sets and such strings it has no requirement, and searches the kept operations as rules 7, 8 and
+//! 10 transform them.
 
 mod cycle;
 mod make;
@@ -106,110 +104,110 @@ use serde::{Deserialize, Serialize};
 use crate::counterexample::Weakening;
 use crate::model::Flaw;
 
-/// What shows a verdict. Ops are given by their index in the history that was recorded ([`crate::history::OpIndex`]),
-/// or by their place among its calls.
+/// A proof of a verdict. Operations are identified by their index in the recorded history
+/// ([`crate::history::OpIndex`]), or among its calls.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "verdict", rename_all = "kebab-case", deny_unknown_fields)]
 pub enum Certificate {
-    /// Linearizable: for each object an order.
+    /// The history is linearizable.
     Valid {
-        /// One for each object of the history: registers by ascending key, others in the order of their first call.
+        /// One order for each object: registers by ascending key, others in order of their first call.
         linearizations: Vec<Linearization>,
     },
-    /// Not linearizable.
+    /// The history is not linearizable.
     Invalid {
-        /// The object; none where the history has only one, without a name.
+        /// The object, or `None` if the history has a single unnamed one.
         object: Option<String>,
-        /// Why.
+        /// The proof.
         proof: Proof,
     },
 }
 
-/// An order of the ops of one object.
+/// An order of the operations of one object.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Linearization {
-    /// The object; none where the history has only one, without a name.
+    /// The object, or `None` if the history has a single unnamed one.
     pub object: Option<String>,
-    /// The ops in the order in which they take effect; those of unknown outcome that are not in it have none.
+    /// The operations in the order in which they take effect. Indeterminate ones that are not listed have no effect.
     pub order: Vec<u32>,
 }
 
-/// Why an object is not linearizable. See the page of this module for the rules.
+/// A proof that an object is not linearizable. The module documentation has the rules.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "kebab-case", deny_unknown_fields)]
 pub enum Proof {
-    /// An op saw a value that no op may have written.
+    /// An operation saw a value that no operation may have written.
     UnwrittenValue {
-        /// The op.
+        /// The operation.
         op: u32,
-        /// Ops of unknown outcome that happened, the op possibly among them.
+        /// Indeterminate operations that took effect, which may include this one.
         happened: Vec<Happened>,
     },
-    /// A cas failed and says that it found what it expected.
+    /// A cas failed, but reports that it found the expected value.
     ImpossibleAnswer {
         /// The cas.
         op: u32,
     },
-    /// Some ops would each have to come before themselves.
+    /// Some operations would have to precede themselves.
     Cycle(Cycle),
-    /// Some ops that no order explains, whatever the others did.
+    /// Some operations have no linearization, regardless of the others.
     SubHistory {
-        /// The ops.
+        /// The operations.
         ops: Vec<Counted>,
     },
 }
 
-/// A cycle of what must come before what.
+/// A cycle of ordering constraints.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Cycle {
-    /// Ops of unknown outcome that happened.
+    /// Indeterminate operations that took effect.
     pub happened: Vec<Happened>,
-    /// What comes before what. A step rests on earlier ones only.
+    /// The constraints. Each depends only on earlier ones.
     pub steps: Vec<Step>,
-    /// The steps, by their places in `steps`, that lead from an op back to itself.
+    /// The indices in `steps` of a path from an operation back to itself.
     pub cycle: Vec<u32>,
 }
 
-/// That an op of unknown outcome happened.
+/// A claim that an indeterminate operation took effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Happened {
-    /// The op, the only one that may have written its value.
+    /// The operation, which is the only one that may have written its value.
     pub op: u32,
-    /// An op that saw the value, and itself returned or happened by an earlier claim.
+    /// An operation that saw the value, and that completed or took effect by an earlier claim.
     pub seen_by: u32,
 }
 
-/// That one op comes before another in every linearization.
+/// A claim that one operation precedes another in every linearization.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Step {
-    /// The op that comes first.
+    /// The earlier operation.
     pub before: u32,
-    /// The op that comes later.
+    /// The later operation.
     pub after: u32,
-    /// By which rule.
+    /// The rule that applies.
     pub relation: Relation,
-    /// The earlier steps that the rule rests on, each beginning where the one before it ends.
+    /// The earlier steps that the rule depends on, as a path.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub because: Vec<u32>,
 }
 
-/// A rule by which one op comes before another. See the page of this module.
+/// A rule by which one operation precedes another. The module documentation has the details.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Relation {
-    /// It had returned before the other was invoked, by the same process.
+    /// It completed before the same process invoked the other.
     Session,
-    /// It had returned before the other was invoked.
+    /// It completed before the other was invoked.
     RealTime,
-    /// It is the only write of what the other saw.
+    /// It is the only write of the value that the other saw.
     WriteRead,
-    /// It saw a value whose only write comes before the other, which overwrites it.
+    /// It saw a value whose only write precedes the other, which overwrites it.
     ReadWrite,
-    /// It writes, and comes before an op that saw what the other is the only one to write.
+    /// It is a write, and precedes an operation that saw a value which only the other writes.
     WriteWrite,
 }
 
@@ -227,13 +225,13 @@ impl Relation {
     }
 }
 
-/// An op of a part of a history.
+/// An operation of a sub-history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Counted {
-    /// The op.
+    /// The index of the operation.
     pub op: u32,
-    /// Whether less of it counts than was recorded.
+    /// How it is weakened, if it is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub weakened: Option<Weakening>,
 }
@@ -242,15 +240,15 @@ pub struct Counted {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Refusal {
-    /// It is of other objects than the history has.
+    /// Its objects differ from those of the history.
     #[error("the history has {expected} where the certificate has {found}")]
     Objects {
-        /// Those of the history.
+        /// The object in the history.
         expected: String,
-        /// Those of the certificate.
+        /// The object in the certificate.
         found: String,
     },
-    /// An order is no linearization.
+    /// An order is not a linearization.
     #[error("the order given for {object} is not a linearization: {flaw}")]
     NoLinearization {
         /// The object.
@@ -258,37 +256,37 @@ pub enum Refusal {
         /// What is wrong with it.
         flaw: Flaw,
     },
-    /// An op is none of the object, or demands nothing of it.
+    /// An operation does not belong to the object, or puts no constraint on it.
     #[error("op {0} is not one of the relevant ops on that object")]
     NoSuchOp(u32),
-    /// A claim that does not follow.
+    /// A claim does not follow from the history.
     #[error("{0}")]
     DoesNotFollow(String),
-    /// A part of the history that is linearizable, so that it shows nothing.
+    /// The sub-history is linearizable, so it proves nothing.
     #[error("the {0} ops of the certificate are linearizable as given, so they prove nothing")]
     Linearizable(usize),
-    /// An op was left out that may matter.
+    /// An omitted operation may affect the result.
     #[error("op {0} is omitted, but the remaining ops may only be explainable with it")]
     LeftOut(u32),
-    /// The kind of proof is one for registers.
+    /// This type of proof applies only to registers.
     #[error("a proof by {0} applies to registers, but the history is checked with another model")]
     NotForModel(&'static str),
-    /// The model is no object.
+    /// The model is an invariant of the whole history, not a sequential object.
     #[error("the model `{0}` is a rule over the whole history, which no order or sub-history can prove")]
     NoObject(&'static str),
-    /// It would take too long to find out.
+    /// Validation would exceed its limits.
     #[error("validating the certificate would take too long: {0}")]
     Undecided(String),
 }
 
 impl Refusal {
-    /// Whether the certificate was not found wrong, but could not be followed to its end.
+    /// Whether validation stopped at a limit, without finding the certificate wrong.
     #[must_use]
     pub fn is_undecided(&self) -> bool {
         matches!(self, Self::Undecided(_))
     }
 
-    /// About an order of the ops of `object`.
+    /// The refusal of an order for `object`.
     pub(crate) fn of_order(object: Option<&str>, flaw: Flaw) -> Self {
         let object = object.unwrap_or("the object").to_owned();
         match flaw {
@@ -297,7 +295,7 @@ impl Refusal {
         }
     }
 
-    /// That the history has no such object.
+    /// The refusal of an object that the history does not have.
     pub(crate) fn of_object(object: Option<&str>) -> Self {
         Self::Objects {
             expected: "no object with that name".to_owned(),
@@ -311,7 +309,7 @@ impl Refusal {
         })
     }
 
-    /// About which objects there are; only those are named that differ first.
+    /// Checks that both have the same objects, and reports the first difference.
     pub(crate) fn of_objects<'a>(
         expected: impl Iterator<Item = Option<&'a str>>,
         found: &'a [Linearization],
@@ -335,7 +333,7 @@ impl Refusal {
 }
 
 impl Proof {
-    /// The same proof, its ops renamed.
+    /// The same proof with its operations renumbered.
     pub(crate) fn rename(self, name: impl Fn(u32) -> u32) -> Self {
         let rename = |happened: Vec<Happened>| -> Vec<Happened> {
             let one = |h: Happened| Happened {

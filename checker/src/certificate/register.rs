@@ -1,27 +1,27 @@
-//! What a recorded op says about its register: the validator's own reading, which shares nothing with the lowering
-//! that the algorithms work on.
+//! The validator's interpretation of register operations. It shares no code with the lowering that the algorithms
+//! use.
 
 use std::collections::BTreeMap;
 
 use crate::history::{Action, History, Key, Op, Outcome, ProcessId, Value, sane_interval};
 use crate::model::{Model, TimedOp};
 
-/// "Precondition failed": a compare failed, so at some moment the register held something else.
+/// The error code "precondition failed": at some point, the register held another value.
 const PRECONDITION_FAILED: u16 = 22;
 
-/// What an op says, if it is in a linearization.
+/// The constraints and effect of an operation in a linearization.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Says {
-    /// The register held this before it; the inner `None` is nil.
+    /// The register held this before it. The inner `None` is nil.
     pub(super) saw: Option<Option<Value>>,
     /// The register did not hold this before it.
     pub(super) saw_not: Option<Value>,
-    /// The register holds this after it, something else than before.
+    /// The register holds this after it, which differs from the previous value.
     pub(super) writes: Option<Value>,
 }
 
 impl Says {
-    /// `None` where an op demands nothing and changes nothing, whatever happened.
+    /// Returns `None` if the operation has no constraint and no effect.
     fn of(op: &Op) -> Option<Self> {
         let nothing = Self {
             saw: None,
@@ -57,7 +57,7 @@ impl Says {
         (end(op).is_some() || says.writes.is_some()).then_some(says)
     }
 
-    /// Whether no register answers so.
+    /// Whether no register can respond this way.
     pub(super) fn is_impossible(&self) -> bool {
         self.saw_not.is_some() && self.saw == Some(self.saw_not)
     }
@@ -68,7 +68,7 @@ impl Says {
     }
 }
 
-/// A register with read, write and compare-and-set, straight from its definition. It is nil at first.
+/// The definition of a register with read, write and compare-and-set. Its initial value is nil.
 pub(super) struct Register;
 
 impl Model for Register {
@@ -91,13 +91,13 @@ impl Model for Register {
     }
 }
 
-/// The ops on one register that count, in the order of the history.
+/// The relevant operations on one register, in history order.
 #[derive(Default)]
 pub(super) struct RegisterOps {
     pub(super) ops: Vec<TimedOp<Says>>,
-    /// Their indices in the history that was recorded, ascending.
+    /// Their indices in the recorded history, ascending.
     pub(super) indices: Vec<u32>,
-    /// Who did them.
+    /// Their processes.
     pub(super) processes: Vec<ProcessId>,
 }
 
@@ -120,13 +120,13 @@ impl RegisterOps {
         registers
     }
 
-    /// The place of the op of that index.
+    /// The position of the operation with this index.
     pub(super) fn place(&self, index: u32) -> Option<usize> {
         self.indices.binary_search(&index).ok()
     }
 }
 
-/// When an op returned, or `None` if it may have happened at any later time, or never.
+/// An operation's completion time, or `None` if it may take effect at any later time, or never.
 fn end(op: &Op) -> Option<u64> {
     op.completed_ns.filter(|_| op.outcome != Outcome::Info)
 }

@@ -1,4 +1,4 @@
-//! The validator of certificates about registers. See the page of [`super`] for what it relies on.
+//! The validator of register certificates. [`super`] has the arguments that justify it.
 
 use super::cycle::{self, Facts};
 use super::register::{Register, RegisterOps, Says};
@@ -9,11 +9,11 @@ use crate::history::{History, Key, Value};
 use crate::model::{Flaw, TimedOp, validate};
 use crate::sort::SortByInts;
 
-/// Whether `certificate` shows its verdict on `history`, each key of which is a register with read, write and
-/// compare-and-set. Takes O(n log n) for all but a [`Proof::SubHistory`], whose search has a bound.
+/// Checks that `certificate` proves its verdict for `history`, whose keys are registers with read, write and
+/// compare-and-set. It takes O(n log n), except for a [`Proof::SubHistory`], which needs a bounded search.
 ///
 /// # Errors
-/// Why it does not, or that the bound was reached.
+/// If the certificate is wrong, or the search reaches its bound.
 pub fn verify_registers(history: &History, certificate: &Certificate) -> Result<(), Refusal> {
     let registers = RegisterOps::of(history);
     match certificate {
@@ -70,8 +70,7 @@ fn verify_proof(register: &RegisterOps, proof: &Proof) -> Result<(), Refusal> {
     }
 }
 
-/// Rule 6: for each of the values that were `seen`, and last for all others, the time such that writes of it that returned
-/// before are hidden.
+/// Rule 6: for each `seen` value, and last for all others, the time before which completed writes of it are hidden.
 fn hidden_before(register: &RegisterOps, kept: &[Kept<Says>], seen: &[Value]) -> Vec<u64> {
     let start = |k: &Kept<Says>| register.ops[k.place].start_ns;
     let anchors = kept.iter().filter(|k| k.op.writes.is_some() && !k.pending);
@@ -93,7 +92,7 @@ fn hidden_before(register: &RegisterOps, kept: &[Kept<Says>], seen: &[Value]) ->
     before.collect()
 }
 
-/// Rules 1 to 4 and 6 of the page of [`super`].
+/// Rules 1 to 4 and 6 of [`super`].
 fn verify_part(register: &RegisterOps, ops: &[Counted]) -> Result<(), Refusal> {
     let mut kept: Vec<Kept<Says>> = Vec::with_capacity(ops.len());
     for counted in ops {

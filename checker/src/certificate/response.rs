@@ -1,4 +1,4 @@
-//! The validator of proofs by one response, for models other than integer registers. The argument is on the page of [`super`].
+//! The validator of proofs by one response, for models other than integer registers. The argument is in [`super`].
 
 use crate::lower::NEVER;
 use crate::necessary::{Access, Accesses};

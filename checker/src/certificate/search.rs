@@ -1,11 +1,11 @@
-//! The validator's own search: all linearizations, one op after the other (Wing and Gong, "Testing and verifying
-//! concurrent objects", JPDC 1993), without looking twice at the same ops done and the same state.
+//! The validator's own exhaustive search (Wing and Gong, "Testing and verifying concurrent objects", JPDC 1993),
+//! memoized on the set of linearized operations and the state.
 
 use std::collections::HashSet;
 
 use crate::model::{Model, TimedOp};
 
-/// What an entry takes beside its state and its ops.
+/// The memory of an entry, excluding its state and operations.
 const ENTRY_BYTES: usize = 64;
 
 /// What a search found.
@@ -19,7 +19,7 @@ pub(crate) enum Searched {
     TooMuch,
 }
 
-/// Looks for a linearization of `ops`, until what was looked at takes more than `bytes_max`.
+/// Searches for a linearization of `ops`, until the visited states take more than `bytes_max`.
 pub(crate) fn search<M: Model>(model: &M, ops: &[TimedOp<M::Op>], bytes_max: usize) -> Searched {
     let none_done = vec![0_u64; ops.len().div_ceil(64)];
     let mut seen: HashSet<(M::State, Vec<u64>)> = HashSet::new();
@@ -30,7 +30,8 @@ pub(crate) fn search<M: Model>(model: &M, ops: &[TimedOp<M::Op>], bytes_max: usi
             return Searched::TooMuch;
         }
         let is_open = |at: usize| done[at / 64] & (1 << (at % 64)) == 0;
-        // The first return of all ops that must still come: what was invoked later cannot come before that one.
+        // The earliest completion among the remaining operations. Anything invoked later cannot precede that
+        // one.
         let open_ends = (0..ops.len())
             .filter(|at| is_open(*at))
             .filter_map(|at| ops[at].end_ns);

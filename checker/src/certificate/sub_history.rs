@@ -1,25 +1,25 @@
-//! The validator of proofs by a part of a history: that it has no linearization, and that what is left out cannot be
-//! why. The argument is on the page of [`super`].
+//! The validator of proofs by a sub-history. It checks that the sub-history has no linearization, and that the omitted
+//! operations are not the reason. The argument is in [`super`].
 
 use super::Refusal;
 use super::search::{Searched, search};
 use crate::model::{Model, TimedOp};
 
-/// So much memory, in bytes, may go into the search.
+/// The memory limit of the search, in bytes.
 const BYTES_MAX: usize = 512 << 20;
 
 /// An op that was kept.
 pub(crate) struct Kept<O> {
-    /// Its place among the ops of its object.
+    /// Its position among the operations of its object.
     pub(crate) place: usize,
-    /// What of it counts.
+    /// The operation, after any weakening.
     pub(crate) op: O,
-    /// Whether it counts as of unknown outcome.
+    /// Whether it is treated as indeterminate.
     pub(crate) pending: bool,
 }
 
-/// Whether the `kept` of `ops` have no linearization, nor therefore the whole. `may_be_left_out` says it of an op that
-/// is not kept, by rules 3 to 6 and 9. `name` is how an op is called by its place.
+/// Checks that the `kept` operations, and therefore all `ops`, have no linearization. `may_be_left_out` applies rules
+/// 3 to 6 and 9 to an omitted operation. `name` maps a position to its index.
 #[inline(never)]
 pub(crate) fn refute<M: Model>(
     model: &M,

@@ -1,15 +1,15 @@
-//! The file that a certificate is kept in: `docs/reference/witnesses.md` describes it.
+//! The file format of certificates, which `docs/reference/witnesses.md` describes.
 
 use serde::{Deserialize, Serialize};
 
 use super::Certificate;
 
-/// What the field `splitbrain` of a witness says.
+/// The value of the field `splitbrain` in a witness.
 const MAGIC: &str = "witness";
 /// The version of the format.
 const VERSION: u32 = 1;
 
-/// A certificate, and what it is about.
+/// A certificate, with the history and model that it applies to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Witness {
@@ -17,30 +17,30 @@ pub struct Witness {
     version: u32,
     /// The SHA-256 of the history's file, in hexadecimal digits.
     pub history_sha256: String,
-    /// The format that the file was read in: its number of ops and their places depend on it.
+    /// The format in which the file was read. The indices of operations depend on it.
     pub format: String,
-    /// What the ops act on, by name.
+    /// The name of the model.
     pub model: String,
-    /// The read mode whose reads were judged, with all updates; none where all were.
+    /// The read mode whose reads were checked, together with all updates. `None` if all reads were.
     pub read_mode: Option<String>,
-    /// What registers held, or counters counted, before all ops, in EDN; none where that is nil, or 0.
+    /// The initial value of registers or counters, in EDN. `None` for nil or 0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub initial: Option<String>,
     /// The certificate.
     pub certificate: Certificate,
 }
 
-/// Why a text is no witness.
+/// Why a text is not a witness.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum BadWitness {
-    /// It is not of the form.
+    /// It is not valid JSON, or does not match the schema.
     #[error(transparent)]
     Json(#[from] serde_json::Error),
-    /// It is something else.
+    /// It is another type of Splitbrain file.
     #[error("it identifies itself as `{0}`, expected `{MAGIC}`")]
     SomethingElse(String),
-    /// It is of a version that this program does not know.
+    /// Its format version is not supported.
     #[error("it has format version {0}, but this program supports version {VERSION}")]
     Version(u32),
 }
@@ -67,13 +67,13 @@ impl Witness {
         }
     }
 
-    /// The same about registers or counters that began with `initial`.
+    /// Sets the initial value of registers or counters.
     #[must_use]
     pub fn beginning_with(self, initial: Option<String>) -> Self {
         Self { initial, ..self }
     }
 
-    /// As JSON, on one line.
+    /// Serializes it as one line of JSON.
     #[must_use]
     pub fn to_json(&self) -> String {
         serde_json::to_string(self).expect("a witness is plain data") + "\n"
@@ -82,15 +82,15 @@ impl Witness {
     /// Reads what [`Witness::to_json`] wrote.
     ///
     /// # Errors
-    /// Where the text is something else.
+    /// If the text is not a witness of a supported version.
     pub fn from_json(text: &str) -> Result<Self, BadWitness> {
-        /// What every version has.
+        /// The fields that all versions have.
         #[derive(Deserialize)]
         struct Head {
             splitbrain: String,
             version: u32,
         }
-        // What it is comes before what is wrong with it.
+        // Report a wrong type or version before any schema error.
         let head: Head = serde_json::from_str(text)?;
         if head.splitbrain != MAGIC {
             return Err(BadWitness::SomethingElse(head.splitbrain));

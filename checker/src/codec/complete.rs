@@ -1,10 +1,11 @@
-//! What an op completes with: it may fill in what the invocation left open, as in Knossos and Elle, but not contradict it.
+//! Reconciling a completion with its invocation. As in Knossos and Elle, it may fill in values, but not contradict
+//! them.
 
 use super::keys::{is_empty, is_steps};
 use crate::call::{Call, CallError, Datum, short};
 use crate::history::Outcome;
 
-/// What to do about a value that differs.
+/// The fix for a contradicting value.
 const FIX_VALUE: &str = "repeat the value of the invocation, or complete with nil; if only the completion knows the value, invoke with nil";
 const FIX_TXN: &str =
     "the completion must have the same steps as the invocation, with the values that the reads returned";
@@ -12,8 +13,7 @@ const FIX_TXN: &str =
 /// Matching reordered steps takes quadratic time.
 const REORDERED_MAX: usize = 1000;
 
-/// Fills in what a call was made with from what it completed with, where it happened. What a call that failed, or whose outcome
-/// nobody knows, completes with says nothing of that.
+/// Fills in the argument of a successful call from its completion. Failed and indeterminate calls are unchanged.
 pub(super) fn settle(call: &mut Call) -> Result<(), CallError> {
     let Some(answer) = call.answer.as_ref().filter(|answer| **answer != Datum::Nil) else {
         return Ok(());
@@ -52,7 +52,7 @@ fn contradiction(invoked: &str, completed: &Datum, fix: &'static str) -> CallErr
     }
 }
 
-/// Whether `told` is what was asked for, with values in the place of nil.
+/// Whether `told` equals `asked`, except where that has nil.
 fn fills(asked: &Datum, told: &Datum) -> bool {
     match (asked, told) {
         (Datum::Nil, _) => true,
@@ -63,17 +63,18 @@ fn fills(asked: &Datum, told: &Datum) -> bool {
     }
 }
 
-/// Whether a completion only says that it went well, as Redis does. Of an object that holds text it would look like a value.
+/// Whether a completion is a mere acknowledgement, as from Redis. For an object that holds text, it would look like a
+/// value.
 fn is_acknowledgement(told: &Datum) -> bool {
     told.as_name().is_some_and(|name| name.eq_ignore_ascii_case("ok"))
 }
 
-/// Whether both may be values of one object. Else the completion tells something else, such as a version.
+/// Whether both can be values of one object. Otherwise the completion reports something else, such as a version.
 fn is_of_one_kind(asked: &Datum, told: &Datum) -> bool {
     std::mem::discriminant(asked) == std::mem::discriminant(told)
 }
 
-/// That a transaction completes with the steps that it was invoked with.
+/// Checks that a transaction completes with the steps that it was invoked with.
 fn same_steps(asked: &Datum, told: &Datum) -> Result<(), CallError> {
     let (Some(asked), Some(told)) = (asked.elements(), told.elements()) else {
         return Ok(());

@@ -1,14 +1,14 @@
-//! Which format a file is in, by its beginning.
+//! Detecting the format of a file from its beginning.
 
 use std::io::Read;
 
 use super::{Format, is_blank, knossos};
 use crate::history::Problem;
 
-/// So much of a file is looked at.
+/// The number of bytes that are examined.
 const HEAD_BYTES: usize = 4096;
 
-/// Finds out the format by the beginning of the input, which is left in `head`.
+/// Detects the format from the beginning of the input, which is left in `head`.
 pub(super) fn detect(input: &mut impl Read, head: &mut Vec<u8>) -> Result<Format, (u64, Problem)> {
     let read = input.take(HEAD_BYTES as u64).read_to_end(head);
     read.map_err(|error| (0, error.into()))?;
@@ -28,7 +28,7 @@ pub(super) fn detect(input: &mut impl Read, head: &mut Vec<u8>) -> Result<Format
     })
 }
 
-/// Whether the first lines have as many commas each, and more than one.
+/// Whether the first lines have the same number of commas, and more than one.
 fn is_table(head: &str) -> bool {
     let commas = |line: &str| line.matches(',').count();
     let mut lines = head.lines().map(commas);
@@ -36,7 +36,7 @@ fn is_table(head: &str) -> bool {
     first > 1 && lines.next().is_none_or(|second| second == first)
 }
 
-/// The format that a file begins like, if any.
+/// The format that this beginning matches, if any.
 fn format_of(head: &str) -> Option<Format> {
     let start = head.trim_start_matches(|c: char| is_blank(c) || c == ',');
     let inner = start.strip_prefix(['[', '(']).map_or(start, str::trim_start);
@@ -63,7 +63,7 @@ fn format_of(head: &str) -> Option<Format> {
         return Some(Format::KnossosLog);
     }
     if start.starts_with('{') && start.trim_start_matches('{').trim_start().starts_with('"') {
-        // Ops one after the other, where there is no header.
+        // Without a header, this is a sequence of operations.
         let has = |names: &[&str]| names.iter().all(|name| head.contains(name));
         let is_op = !has(&["\"splitbrain\""]) && (has(&["\"process\""]) || has(&["\"type\"", "\"f\""]));
         return Some(if is_op { Format::ElleJson } else { Format::Native });

@@ -1,20 +1,20 @@
-//! Reads EDN (the data notation of Clojure), one value at a time: as much of it as histories hold.
+//! A reader for the subset of EDN, Clojure's data notation, that histories use.
 
 use std::sync::Arc;
 
 use crate::call::{Datum, number, short};
 
-/// Values nest no deeper: a history that does is none, and must not exhaust the stack.
+/// The maximum nesting depth, which protects the stack.
 pub(super) const MAX_DEPTH: u32 = 128;
 
-/// Why some text is no EDN.
+/// An EDN syntax error.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub(super) struct SyntaxError {
-    /// The byte at which it was found.
+    /// Its byte offset.
     pub(super) at: usize,
     pub(super) message: String,
-    /// Whether more text could mend it: then it may only be cut off.
+    /// Whether more text could fix it, so that the input may only be truncated.
     pub(super) is_unfinished: bool,
 }
 
@@ -49,7 +49,8 @@ impl<'a> Reader<'a> {
         self.value().map(Some)
     }
 
-    /// Whether the next value is a vector or list; then what is in it is read by [`Reader::next_in`].
+    /// Enters a vector or list, if one is next, and returns its closing bracket. [`Reader::next_in`] reads
+    /// its elements.
     pub(super) fn enter(&mut self) -> Result<Option<char>, SyntaxError> {
         self.skip_blank()?;
         let close = match self.peek() {
@@ -61,7 +62,7 @@ impl<'a> Reader<'a> {
         Ok(Some(close))
     }
 
-    /// The next value before `close`; `None` at that.
+    /// The next value before `close`, or `None` at `close`.
     pub(super) fn next_in(&mut self, close: char) -> Result<Option<Datum>, SyntaxError> {
         self.skip_blank()?;
         match self.peek() {
@@ -99,7 +100,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// White space, commas, comments, and values that `#_` leaves out.
+    /// Skips white space, commas, comments, and values discarded by `#_`.
     fn skip_blank(&mut self) -> Result<(), SyntaxError> {
         loop {
             let rest = &self.text[self.at..];
@@ -143,7 +144,7 @@ impl<'a> Reader<'a> {
             Some('#') => self.dispatch(),
             Some('^') => {
                 self.at += 1;
-                // What a value is annotated with does not matter.
+                // Metadata is ignored.
                 self.nested(|reader| {
                     reader.skip_blank()?;
                     reader.value()?;
@@ -233,7 +234,7 @@ impl<'a> Reader<'a> {
             "false" => Datum::Bool(false),
             _ if is_number(word) => number(word).map_err(|why| SyntaxError {
                 at: start,
-                // What comes after the text may make it one: 08 is the beginning of 08.5.
+                // More text may make it valid: 08 is a prefix of 08.5.
                 is_unfinished: self.at == self.text.len(),
                 ..self.error(&format!("`{}` is not a number: {why}", short(word)))
             })?,
@@ -281,7 +282,7 @@ impl<'a> Reader<'a> {
             Some('u') => {
                 let unit = self.hexadecimal()?;
                 let mut code = Some(unit);
-                // Beyond the basic plane characters are written as two.
+                // Characters outside the Basic Multilingual Plane are written as surrogate pairs.
                 if (0xd800..0xdc00).contains(&unit) && self.text[self.at..].starts_with("\\u") {
                     self.at += 2;
                     let low = self.hexadecimal()?;
@@ -289,7 +290,7 @@ impl<'a> Reader<'a> {
                     code = is_low.then(|| 0x10000 + ((unit - 0xd800) << 10) + (low - 0xdc00));
                 }
                 let found = code.and_then(char::from_u32);
-                // Half a character would be equal to every other half.
+                // Replacing a lone surrogate would make all of them equal.
                 found.ok_or_else(|| self.error("`\\u` specifies half of a surrogate pair"))?
             }
             Some(c) => return Err(self.error(&format!("invalid escape `\\{c}` in a string"))),
@@ -308,7 +309,7 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// The one value that a text in EDN is, if it is one.
+/// Parses a text that consists of exactly one EDN value.
 #[must_use]
 pub fn edn_value(text: &str) -> Option<Datum> {
     let mut reader = Reader::new(text);

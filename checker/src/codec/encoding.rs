@@ -1,11 +1,11 @@
-//! How the bytes of a file hold its text: UTF-8, or UTF-16 as some editors and shells of Windows write it. What is compressed
-//! or binary is told by its first bytes, and refused by its name.
+//! Text encodings: UTF-8, and UTF-16 as written by some Windows editors and shells. Compressed and binary files are
+//! recognized by their first bytes, and rejected with the name of their format.
 
 use std::io::{self, Chain, Cursor, ErrorKind, Read};
 
 use crate::history::Problem;
 
-/// What files of other kinds begin with, what they are, and how to get at their text.
+/// The magic bytes of compressed formats, their names, and the commands that decompress them.
 const PACKED: [(&[u8], &str, &str); 6] = [
     (b"\x1f\x8b", "gzip", "zcat"),
     (b"\x28\xb5\x2f\xfd", "zstd", "zstdcat"),
@@ -17,10 +17,10 @@ const PACKED: [(&[u8], &str, &str); 6] = [
 /// What Jepsen's `test.jepsen` begins with.
 const JEPSEN: &[u8] = b"JEPSEN";
 
-/// So many bytes tell.
+/// The number of bytes needed for detection.
 const HEAD_BYTES: usize = 6;
 
-/// Text in UTF-8, whatever it was in.
+/// Input that is decoded to UTF-8.
 pub(super) enum Text<R> {
     Utf8(Whole<R>),
     Utf16(Utf16<Whole<R>>),
@@ -39,7 +39,7 @@ impl<R: Read> Text<R> {
         if head == JEPSEN {
             return Err(Problem::JepsenBinary);
         }
-        // A mark of UTF-32 begins as that of UTF-16 does.
+        // The byte order mark of UTF-32 begins like that of UTF-16.
         if let [0xff, 0xfe, 0, 0, ..]
         | [0, 0, 0xfe, 0xff, ..]
         | [1..0x80, 0, 0, 0, ..]
@@ -50,7 +50,7 @@ impl<R: Read> Text<R> {
         let is_big_endian = match head[..] {
             [0xff, 0xfe, ..] => Some(false),
             [0xfe, 0xff, ..] => Some(true),
-            // Without a mark: the text begins with a character of ASCII.
+            // Without a byte order mark, assume that the text begins with ASCII.
             [1..0x80, 0, 1..0x80, 0, ..] => Some(false),
             [0, 1..0x80, 0, 1..0x80, ..] => Some(true),
             _ => None,
@@ -81,9 +81,9 @@ impl<R: Read> Read for Text<R> {
 pub(super) struct Utf16<R> {
     input: R,
     is_big_endian: bool,
-    /// What was decoded and not read.
+    /// Decoded bytes that have not been read.
     decoded: Cursor<Vec<u8>>,
-    /// Bytes of a character whose end was not read yet.
+    /// The bytes of an incomplete character.
     left: Vec<u8>,
 }
 
@@ -104,7 +104,7 @@ impl<R: Read> Read for Utf16<R> {
 impl<R: Read> Utf16<R> {
     const CHUNK_BYTES: u64 = 64 << 10;
 
-    /// Decodes some more, if there is more.
+    /// Decodes another chunk, and returns whether there was one.
     fn decode(&mut self) -> io::Result<bool> {
         let mut bytes = std::mem::take(&mut self.left);
         let read = (&mut self.input)
@@ -118,7 +118,7 @@ impl<R: Read> Utf16<R> {
             false => u16::from_le_bytes([pair[0], pair[1]]),
         };
         let units: Vec<u16> = bytes.chunks_exact(2).map(unit).collect();
-        // Half a character may have its other half in what comes next.
+        // A high surrogate may be completed by the next chunk.
         let is_half = units.last().is_some_and(|unit| (0xd800..0xdc00).contains(unit));
         let whole = units.len() - usize::from(is_half && read > 0);
         let text: Result<String, _> = char::decode_utf16(units[..whole].iter().copied()).collect();

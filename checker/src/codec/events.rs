@@ -10,10 +10,11 @@ use super::{Collector, is_blank};
 use crate::call::Datum;
 use crate::history::Problem;
 
-/// What is wrong so close to the end of a window may be right with more of it: the length of an escape, `\\ud83d`.
+/// An error within this distance of the window's end may disappear with more input. It is the length of an escape,
+/// `\\ud83d`.
 const ESCAPE_BYTES: usize = 8;
 
-/// Reads maps one after the other, or in one vector or list.
+/// Reads a sequence of maps, optionally enclosed in one vector or list.
 pub(super) fn read_edn(
     source: &mut Source<impl Read>,
     collector: &mut Collector,
@@ -54,13 +55,13 @@ pub(super) fn read_edn(
     }
 }
 
-/// Whether the ops are in a vector or list: what closes it.
+/// Enters the enclosing vector or list, if there is one, and returns its closing bracket.
 fn enter(source: &mut Source<impl Read>) -> Result<Option<char>, (u64, Problem)> {
     loop {
         source.skip(|c| is_blank(c) || c == ',')?;
         let mut reader = Reader::new(source.rest());
         match reader.enter() {
-            // A comment that goes on to the end of the window may go on beyond it.
+            // A comment that reaches the end of the window may continue.
             Ok(_) if reader.position() == source.rest().len() && !source.is_ended() => {}
             Ok(close) => {
                 let end = reader.position();
@@ -75,7 +76,7 @@ fn enter(source: &mut Source<impl Read>) -> Result<Option<char>, (u64, Problem)>
     }
 }
 
-/// What comes next in the window, with where it ends there.
+/// The next item in the window, with its end offset.
 enum Next {
     Op(Datum, usize),
     End(usize),
@@ -91,7 +92,7 @@ fn next(source: &Source<impl Read>, close: Option<char>) -> Next {
     };
     let end = reader.position();
     let is_closed = close.is_some() && matches!(found, Ok(None));
-    // A word that goes on to the end of the window may go on beyond it.
+    // A token that reaches the end of the window may continue.
     if end == source.rest().len() && !source.is_ended() && !is_closed {
         return Next::Unfinished;
     }
@@ -99,13 +100,13 @@ fn next(source: &Source<impl Read>, close: Option<char>) -> Next {
         Ok(Some(value)) => Next::Op(value, end),
         Ok(None) => Next::End(end),
         Err(error) if error.is_unfinished => Next::Unfinished,
-        // So is a colon, or the beginning of an escape.
+        // So may a colon or an escape.
         Err(error) if error.at + ESCAPE_BYTES > source.rest().len() && !source.is_ended() => Next::Unfinished,
         Err(error) => Next::Broken(error),
     }
 }
 
-/// That nothing but blanks and comments follows.
+/// Checks that only white space and comments remain.
 fn nothing_more(source: &mut Source<impl Read>) -> Result<(), (u64, Problem)> {
     loop {
         source.skip(|c| is_blank(c) || c == ',')?;

@@ -1,4 +1,4 @@
-//! The fields of an op, and the event that they make: the same for all formats that have fields.
+//! Converting the fields of an operation to an event, for all formats that have fields.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -6,7 +6,7 @@ use std::sync::Arc;
 use crate::call::{CallEvent, Datum, short};
 use crate::history::Outcome;
 
-/// The fields of an op that count, in the order of [`Fields::values`].
+/// The relevant fields, in the order of [`Fields::values`].
 const NAMES: [&str; 7] = ["type", "process", "f", "key", "value", "time", "error"];
 const TYPE: usize = 0;
 const PROCESS: usize = 1;
@@ -16,20 +16,21 @@ const VALUE: usize = 4;
 const TIME: usize = 5;
 const ERROR: usize = 6;
 
-/// The fields of an op that count, as they were read.
+/// The relevant fields of an operation, as read.
 #[derive(Debug, Default)]
 pub(super) struct Fields {
     values: [Option<Datum>; NAMES.len()],
-    /// Which of them came a second time.
+    /// Which of them were repeated.
     again: [bool; NAMES.len()],
-    /// With `:final? true`, as reads that were made when all had come to rest.
+    /// Whether it has `:final? true`, which marks reads made after recovery.
     pub(super) is_final: bool,
-    /// With `:seek-to-beginning? true`, as assignments of logs that are then read from their beginning.
+    /// Whether it has `:seek-to-beginning? true`, which marks assignments of logs that are then read from their
+    /// beginning.
     pub(super) seeks_to_beginning: bool,
 }
 
 impl Fields {
-    /// Takes a field, if it counts.
+    /// Sets a field, if it is relevant.
     pub(super) fn set(&mut self, name: &str, value: Datum) {
         let Some(at) = NAMES.iter().position(|known| *known == name) else {
             match name {
@@ -43,7 +44,7 @@ impl Fields {
         self.values[at].get_or_insert(value);
     }
 
-    /// Those of an op that is a map, or a record as newer versions of Jepsen write them.
+    /// The fields of a map, or of a record as newer versions of Jepsen write it.
     pub(super) fn of(value: Datum) -> Result<Self, String> {
         let kind = value.kind();
         let map = match value {
@@ -62,14 +63,14 @@ impl Fields {
         Ok(fields)
     }
 
-    /// A field that says something.
+    /// Takes a field, unless it is missing or nil.
     fn take(&mut self, at: usize) -> Option<Datum> {
         self.values[at].take().filter(|value| *value != Datum::Nil)
     }
 
-    /// The event that they make.
+    /// Converts the fields to an event.
     pub(super) fn event(mut self) -> Result<CallEvent, String> {
-        // Of these readers of JSON and EDN take whichever they like.
+        // JSON and EDN readers disagree on which duplicate wins.
         if let Some(at) = self.again.iter().position(|again| *again) {
             return Err(format!("the op has more than one `{}`", NAMES[at]));
         }
@@ -88,7 +89,7 @@ impl Fields {
         };
         let (key, value) = keyed(self.values[VALUE].take());
         let f = self.take(F);
-        // Elle leaves the names of transactions out.
+        // Elle omits the function name of transactions.
         let is_txn = || value.as_ref().is_some_and(has_only_steps);
         let process = self.take(PROCESS).map(integer);
         if let Some(process) = &process
@@ -126,8 +127,8 @@ fn name<'a>(value: Option<&'a Datum>, field: &str) -> Result<&'a str, String> {
     name.ok_or_else(|| format!("the `{field}` of the op must be a name, but is {}", value.kind()))
 }
 
-/// A name without the colon that a keyword keeps where it was made a string, and in small letters where it is written in
-/// capitals, as Java names constants.
+/// Normalizes a name. It removes the colon of a keyword that was converted to a string, and lowercases an all-uppercase
+/// name, such as a Java constant.
 fn plain_name(name: &str) -> Cow<'_, str> {
     let plain = name.strip_prefix(':').unwrap_or(name);
     match plain.contains(|c: char| c.is_ascii_uppercase())
@@ -175,7 +176,8 @@ fn time(value: Option<&Datum>) -> Result<Option<u64>, String> {
     }
 }
 
-/// A number of which only the notation is not an integer's: some languages write 3 as 3.0, and great ones as 1.7E18.
+/// Converts an integral floating-point number to an integer. Some languages write 3 as 3.0, and large integers as
+/// 1.7E18.
 fn integer(value: Datum) -> Datum {
     const END: f64 = 9_223_372_036_854_775_808.0;
     let number = match &value {

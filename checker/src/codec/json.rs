@@ -15,12 +15,12 @@ use super::{Collector, is_blank};
 use crate::call::Datum;
 use crate::history::Problem;
 
-/// What is said of a number that has to be read by its text, by us and by the parser.
+/// Our error message and the parser's for a number that must be read from its text.
 const INEXACT: [&str; 2] = ["a number that no double is", "number out of range"];
-/// Where integers of 64 bits end, 2^63.
+/// The bound of 64-bit integers, 2^63.
 const INTEGERS_END: f64 = 9_223_372_036_854_775_808.0;
 
-/// Reads an array of objects; one after the other without an array will do as well.
+/// Reads an array of objects, or a sequence of them without an array.
 pub(super) fn read(source: &mut Source<impl Read>, collector: &mut Collector) -> Result<(), (u64, Problem)> {
     source.skip(is_blank)?;
     let in_array = source.rest().starts_with('[');
@@ -72,9 +72,9 @@ pub(super) fn read(source: &mut Source<impl Read>, collector: &mut Collector) ->
     }
 }
 
-/// The next value, and where it ends in the window; `None` where the input ends before it.
+/// The next value and its end offset in the window. `None` if the input ends first.
 fn next(source: &mut Source<impl Read>) -> Result<Option<(Datum, usize)>, (u64, Problem)> {
-    // What is wrong at the end of a window may be right with more of it.
+    // An error at the end of the window may disappear with more input.
     let mut is_sure = false;
     loop {
         let text = source.rest();
@@ -108,7 +108,7 @@ pub(super) fn value(text: &str) -> (Option<serde_json::Result<Datum>>, usize) {
     }
 }
 
-/// The one value that a text is, if it is one.
+/// Parses a text that consists of exactly one value.
 pub(super) fn json_value(text: &str) -> Option<Datum> {
     match value(text) {
         (Some(Ok(value)), end) if end == text.len() => Some(value),
@@ -116,7 +116,7 @@ pub(super) fn json_value(text: &str) -> Option<Datum> {
     }
 }
 
-/// A value none of whose numbers has to be read by its text.
+/// A value whose numbers the parser represents exactly.
 struct Quick(Datum);
 
 fn is_inexact(error: &serde_json::Error) -> bool {
@@ -124,7 +124,7 @@ fn is_inexact(error: &serde_json::Error) -> bool {
     INEXACT.iter().any(|inexact| text.starts_with(inexact))
 }
 
-/// The same, each number by the text that it is written with.
+/// Like `value`, but reads each number from its text.
 fn exact_value(text: &str) -> (Option<serde_json::Result<Datum>>, usize) {
     let mut stream = serde_json::Deserializer::from_str(text).into_iter::<IgnoredAny>();
     let whole = stream.next();
@@ -138,7 +138,7 @@ fn exact_value(text: &str) -> (Option<serde_json::Result<Datum>>, usize) {
     (found, end)
 }
 
-/// A JSON text with a 0 for each of its numbers, in whatever of which a parser has limits.
+/// A JSON text with each number replaced by 0, to avoid the parser's limits.
 fn without_numbers(text: &str) -> String {
     let mut shape = String::with_capacity(text.len());
     let mut numbers = Numbers(text);
@@ -152,7 +152,7 @@ fn without_numbers(text: &str) -> String {
     shape + rest
 }
 
-/// The numbers that are left in a JSON text, as they are written.
+/// An iterator over the text of the remaining numbers.
 struct Numbers<'a>(&'a str);
 
 impl<'a> Iterator for Numbers<'a> {
@@ -176,7 +176,7 @@ impl<'a> Iterator for Numbers<'a> {
     }
 }
 
-/// What follows a string, from the inside of it.
+/// The text after the end of a string, given a position inside it.
 fn after_string(mut text: &str) -> &str {
     while let Some(at) = text.find(['"', '\\']) {
         let is_end = text.as_bytes()[at] == b'"';
@@ -197,7 +197,7 @@ impl<'de> Deserialize<'de> for Quick {
     }
 }
 
-/// With the texts of the numbers that are visited, in their order, where doubles would not do.
+/// A visitor that takes numbers from their texts, in order, if doubles are not exact.
 #[derive(Clone, Copy)]
 struct DatumVisitor<'a>(Option<&'a RefCell<Numbers<'a>>>);
 
@@ -207,7 +207,7 @@ impl<'a> DatumVisitor<'a> {
     }
 }
 
-/// The number that a JSON text is.
+/// Parses a JSON number.
 fn exact_number<E: de::Error>(text: &str) -> Result<Datum, E> {
     if !text.contains(['.', 'e', 'E']) {
         return Ok(text
@@ -256,7 +256,8 @@ impl<'de> Visitor<'de> for DatumVisitor<'_> {
         }
     }
 
-    /// Doubles, and integers that the parser makes doubles: those beyond 64 bits, which are equal to others then, and `-0`.
+    /// Handles doubles, and the integers that the parser converts to doubles: `-0`, and those beyond 64 bits, which
+    /// would lose precision.
     fn visit_f64<E: de::Error>(self, value: f64) -> Result<Datum, E> {
         if value.abs() >= INTEGERS_END || value == 0.0 && value.is_sign_negative() {
             return Err(E::custom(INEXACT[0]));

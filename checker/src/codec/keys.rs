@@ -1,10 +1,10 @@
-//! Keys of Jepsen's `independent` tests, and versions of its test of etcd: each value is a pair, `[key value]` or
-//! `[version value]`, or both, `[key [version value]]`. Jepsen leaves the files of single keys without their key.
+//! The keys of Jepsen's `independent` tests, and the versions of its etcd test. Each value is `[key value]`,
+//! `[version value]` or `[key [version value]]`. Jepsen's per-key files omit the key.
 
 use crate::call::{Call, CallError, Calls, Datum, short};
 use crate::history::{Outcome, Version};
 
-/// Whether an op of this name is invoked without a value of its own, and so with `[key nil]` where it has a key.
+/// Whether this function is invoked without an argument, and so with `[key nil]` if it has a key.
 pub(super) fn asks(f: &str) -> bool {
     matches!(
         f,
@@ -16,24 +16,24 @@ fn is_lock(f: &str) -> bool {
     matches!(f, "acquire" | "lock")
 }
 
-/// Whether a call tells that values are pairs with a key, or that they are not; nothing where it may be either. A cas is
-/// invoked with a pair, and so with a pair that holds one where it has a key.
+/// Whether a call shows that values are paired with keys, or `None` if it is ambiguous. A cas has a pair as its
+/// argument, so with a key it has a nested pair.
 fn tells(call: &Call) -> Option<bool> {
     match (&*call.f, pair(&call.argument)) {
         ("txn", _) => Some(is_keyed_txn(&call.argument)),
         // Its completion fills it in, or it expects nil.
         ("cas", Some((_, Datum::Nil))) => None,
         ("cas", found) => Some(found.is_some_and(|(_, value)| pair(value).is_some())),
-        // Whoever wants a lock may be named by anything.
+        // The requester of a lock can be any value.
         (f, Some((_, value))) if is_lock(f) => (*value == Datum::Nil).then_some(true),
         ("release" | "unlock", None) => Some(false),
-        // As Knossos completes histories: the answer stands in the invocation as well.
+        // Knossos completes histories by copying the result into the invocation.
         (f, Some((_, value)))
             if asks(f) && *value != Datum::Nil && call.answer.as_ref() == Some(&call.argument) =>
         {
             None
         }
-        // A store puts by key, and nobody increments by a pair.
+        // A put has a key, and an increment is never by a pair.
         ("put" | "increment" | "inc" | "decrement" | "dec", Some(_)) => Some(true),
         (f, found) if asks(f) => {
             Some(found.is_some_and(|(_, value)| *value == Datum::Nil || is_empty(value)))
@@ -42,8 +42,8 @@ fn tells(call: &Call) -> Option<bool> {
     }
 }
 
-/// Splits pairs where every value is one, and returns the versions of the calls where they have any. Keys are told from
-/// values that are pairs themselves by ops that are invoked without a value of their own.
+/// Splits off keys and versions if every value is a pair, and returns the versions, if any. Operations without an
+/// argument distinguish keys from values that are themselves pairs.
 pub(super) fn split(calls: &mut Calls) -> Result<Vec<Option<Version>>, (u64, CallError)> {
     for call in calls
         .calls
@@ -112,7 +112,7 @@ fn split_keys(calls: &mut Calls) -> Result<(), (u64, CallError)> {
         call.answer = match call.answer.take() {
             Some(answer) => match pair(&answer) {
                 Some((other, value)) if *other == key => Some(value.clone()),
-                // A completion may give up its value for an error, and that of an update for a word such as `ok`.
+                // A completion may replace its value with an error or, for an update, with a word such as `ok`.
                 found
                     if answer == Datum::Nil
                         || call.outcome != Outcome::Ok
@@ -129,7 +129,7 @@ fn split_keys(calls: &mut Calls) -> Result<(), (u64, CallError)> {
     Ok(())
 }
 
-/// Says of which key a call is. For transactions each key is a world of its own, with keys that others have too.
+/// Sets the key of a call. For a transaction, it qualifies the keys of the steps, which other outer keys reuse.
 fn give_key(call: &mut Call, key: Datum) {
     if &*call.f == "txn" {
         name_keys(&mut call.argument, &key);
@@ -139,7 +139,7 @@ fn give_key(call: &mut Call, key: Datum) {
     }
 }
 
-/// Whether a call asks for a version and a value, `[nil nil]`; if so, whether it names a key before them.
+/// `Some` if a call reads a version and a value, `[nil nil]`. The flag is whether a key precedes them.
 fn asks_for_version(call: &Call) -> Option<bool> {
     let is_unknown = |value: &Datum| matches!(pair(value), Some((Datum::Nil, Datum::Nil)));
     match pair(&call.argument) {
@@ -150,14 +150,14 @@ fn asks_for_version(call: &Call) -> Option<bool> {
     }
 }
 
-/// Whether every update says what the first of each pair is to be: then that is no version, but a part of the value.
+/// Whether every update specifies the first element of its pair, which is then part of the value and not a version.
 fn are_chosen(calls: &Calls) -> bool {
     let mut updates = calls.calls.iter().filter(|call| !asks(&call.f)).peekable();
     let chooses = |call: &Call| pair(&call.argument).is_some_and(|(first, _)| *first != Datum::Nil);
     updates.peek().is_some() && updates.all(chooses)
 }
 
-/// Takes the version out of every value. It is what the completion says: nobody knows it before.
+/// Splits the version off every value. It comes from the completion, because it is unknown before.
 fn split_versions(calls: &mut Calls) -> Result<Vec<Option<Version>>, (u64, CallError)> {
     if are_chosen(calls) {
         return Ok(Vec::new());
@@ -199,7 +199,7 @@ fn pair(value: &Datum) -> Option<(&Datum, &Datum)> {
     }
 }
 
-/// The elements of a pair, which is nil then. What is none stays.
+/// Takes the elements of a pair, and leaves nil. Other values are unchanged.
 fn take_pair(value: &mut Datum) -> Option<(Datum, Datum)> {
     pair(value)?;
     let Datum::Vector(items) = std::mem::replace(value, Datum::Nil) else {
@@ -209,7 +209,7 @@ fn take_pair(value: &mut Datum) -> Option<(Datum, Datum)> {
     items.next().zip(items.next())
 }
 
-/// Whether a value is a collection without elements, with which some tests invoke the reads of sets and lists.
+/// Whether a value is an empty collection, with which some tests invoke reads of sets and lists.
 pub(super) fn is_empty(value: &Datum) -> bool {
     value.elements().is_some_and(|elements| elements.is_empty())
 }

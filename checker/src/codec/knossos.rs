@@ -1,5 +1,5 @@
-//! Jepsen's logs and its `history.txt`: a line for each event, with tabs between the process, the kind, the function, the
-//! value and the error. In a log something stands before them, which changed from version to version:
+//! Jepsen's logs and its `history.txt`. Each event is a line with the process, type, function, value and error,
+//! separated by tabs. In a log, it has a prefix that depends on the version:
 //!
 //! ```text
 //! INFO  jepsen.util - 0                                                       (2014, as in Porcupine's suite)
@@ -8,9 +8,9 @@
 //! 0                                                                           (history.txt)
 //! ```
 //!
-//! Where they were copied from a screen there are spaces instead of the tabs, and Knossos once kept each line in brackets.
+//! Text copied from a terminal has spaces instead of tabs, and old versions of Knossos enclose each line in brackets.
 //!
-//! Other lines are passed over, as logs have many.
+//! Other lines are skipped, because logs have many.
 
 use std::io::Read;
 
@@ -22,20 +22,20 @@ use super::{Collector, is_blank};
 use crate::call::{Call, CallEvent, Datum, short};
 use crate::history::{Outcome, Problem};
 
-/// What stands before each event of the oldest logs. Their cas that fail without an error did compare.
+/// The prefix of events in the oldest logs. In these, a cas that fails without an error is a failed comparison.
 pub(super) const OLD_MARK: &str = "jepsen.util - ";
-/// What stands before each event of newer ones.
+/// The prefixes in newer logs.
 const MARKS: [&str; 4] = ["jepsen.util: ", "jepsen.util ", "jepsen.print: ", "jepsen.print "];
-/// What events are.
+/// The event types.
 const KINDS: [&str; 4] = [":invoke", ":ok", ":fail", ":info"];
-/// What the lines of logs begin with, or have after the time.
+/// The log levels, which begin a line or follow its time.
 const LEVELS: [&str; 4] = ["INFO", "WARN", "ERROR", "DEBUG"];
 
 pub(super) fn read(source: &mut Source<impl Read>, collector: &mut Collector) -> Result<(), (u64, Problem)> {
     source.skip(|c| c == '\u{feff}')?;
     loop {
         let (rest, number) = (source.rest(), source.line());
-        // Lines may end as they did on old Macs.
+        // A line may end with a carriage return alone.
         let Some(end) = rest.bytes().position(|byte| matches!(byte, b'\n' | b'\r')) else {
             if source.is_ended() {
                 break;
@@ -59,9 +59,8 @@ pub(super) fn read(source: &mut Source<impl Read>, collector: &mut Collector) ->
     }
 }
 
-/// Takes a last line that has no line end, as editors leave them, unless it may have been cut off: `read 4` may be the
-/// beginning of `read 42`. It is certainly whole where nobody ever had a value that begins so. Of what did not return
-/// nothing is lost by leaving it out.
+/// Handles a last line without a line break, unless it may be truncated: `read 4` is a prefix of `read 42`. It is
+/// complete if no value in the history has it as a proper prefix. Omitting an indeterminate completion loses nothing.
 fn last_line(source: &Source<impl Read>, collector: &mut Collector) -> Result<(), (u64, Problem)> {
     let line = source.rest();
     if line.chars().all(is_blank) {
@@ -82,7 +81,7 @@ fn last_line(source: &Source<impl Read>, collector: &mut Collector) -> Result<()
 }
 
 impl Collector {
-    /// Whether any value so far has a part that begins with this word and goes on.
+    /// Whether `word` is a proper prefix of a token in any value so far.
     fn has_longer(&self, word: &str) -> bool {
         let is_longer = |text: &str| text.len() > word.len() && text.starts_with(word);
         let of_call = |call: &Call| {
@@ -97,13 +96,13 @@ impl Collector {
     }
 }
 
-/// Whether a line is one of a log of Jepsen, or of its `history.txt`.
+/// Whether a line is from a Jepsen log or `history.txt`.
 pub(super) fn is_of_log(line: &str) -> bool {
     let has_level = || line.split_ascii_whitespace().any(|word| LEVELS.contains(&word));
     event_text(line).is_some() || (line.contains("jepsen") && has_level())
 }
 
-/// The part of a line that begins with the process of an event, if it has one, and the mark before it.
+/// The event in a line, starting at its process, and the prefix before it.
 fn event_text(line: &str) -> Option<(&str, &'static str)> {
     // A search for the mark takes longer than parsing the event.
     if let Some(event) = line
@@ -123,7 +122,7 @@ fn event_text(line: &str) -> Option<(&str, &'static str)> {
     MARKS.iter().find_map(marked).filter(|(event, _)| is_event(event))
 }
 
-/// What a line has between brackets, if it is one vector.
+/// The content of a line that is one vector.
 fn in_brackets(line: &str) -> Option<&str> {
     line.trim().strip_prefix('[')?.strip_suffix(']')
 }
@@ -133,7 +132,7 @@ pub(super) fn is_vector(line: &str) -> bool {
     in_brackets(line).is_some_and(is_event)
 }
 
-/// Whether a text begins with a process and, after a tab, a kind; after spaces one that is known.
+/// Whether a text begins with a process and a type. After spaces instead of a tab, the type must be a known one.
 fn is_event(text: &str) -> bool {
     let name = text.starts_with(':');
     let is_process = |byte: &u8| byte.is_ascii_digit() || name && *byte > b' ';
@@ -147,7 +146,7 @@ fn is_event(text: &str) -> bool {
     length > 0 && (rest.starts_with("\t:") || rest.starts_with([' ', '\t']) && is_kind())
 }
 
-/// The fields of an event, of which the last two may be missing: its process, kind, function, value and error.
+/// The process, type, function, value and error of an event. The last two are optional.
 fn split(text: &str) -> Vec<&str> {
     let text = text.trim();
     let process = text.find(char::is_whitespace).unwrap_or(text.len());
@@ -161,7 +160,7 @@ fn split(text: &str) -> Vec<&str> {
         fields.push(word);
         rest = after.trim_start();
     }
-    // A value may have spaces of its own. What is none is left whole, to be shown.
+    // A value can contain spaces. An invalid one is kept whole for the error message.
     let mut value = Reader::new(rest);
     let end = match value.next() {
         Ok(_) => value.position(),
@@ -176,7 +175,7 @@ fn split(text: &str) -> Vec<&str> {
     fields
 }
 
-/// `None` where the line says something else.
+/// Returns `None` if the line is not an event.
 fn parse(text: &str, collector: &mut Collector) -> Result<Option<CallEvent>, String> {
     let fields = split(text);
     let [process, kind, ref rest @ ..] = fields[..] else {
@@ -199,7 +198,7 @@ fn parse(text: &str, collector: &mut Collector) -> Result<Option<CallEvent>, Str
         Some(value) => datum(value)?,
         None => None,
     };
-    // An error stands behind the value, or in its place.
+    // An error follows the value or replaces it.
     let is_error = matches!(kind, "fail" | "info") && matches!(value, Some(Datum::Keyword(_)));
     let (value, error) = match rest.get(2) {
         _ if is_error => (None, value),

@@ -1,15 +1,16 @@
-//! Histories in the formats of other tools, read and written.
+//! Reading and writing histories in the native format and those of other tools.
 //!
-//! | format | what it is |
+//! | Format | Description |
 //! |---|---|
-//! | `native` | JSON Lines of this harness: see [`crate::history::read_native`] |
-//! | `jepsen-edn` | `history.edn` of Jepsen: maps, one after the other or in one vector or list |
-//! | `elle-json` | one JSON array of ops, as elle-cli takes it |
-//! | `knossos-log` | lines of a Jepsen log or `history.txt` with `:invoke`, `:ok`, `:fail`, `:info` between tabs |
+//! | `native` | Splitbrain's JSON Lines: see [`crate::history::read_native`] |
+//! | `jepsen-edn` | Jepsen's `history.edn`: a sequence of maps, optionally in one vector or list |
+//! | `elle-json` | One JSON array of operations, as elle-cli reads it |
+//! | `knossos-log` | Lines of a Jepsen log or `history.txt`, with `:invoke`, `:ok`, `:fail` or `:info` between tabs |
 //! | `porcupine-kv` | Porcupine's key-value histories: EDN maps with a `:key`, without times |
 //! | `plume`, `dbcop`, `cobra` | Sessions of transactions, as those isolation checkers read them |
 //!
-//! All but the last three are streamed: beside the ops that were read, one op's text is in memory at a time, and that has a bound.
+//! All but the last three are streamed. Apart from the parsed operations, only the text of one operation is in memory,
+//! and its size is limited.
 
 mod complete;
 mod detect;
@@ -51,14 +52,14 @@ use fields::Fields;
 use plain::Names;
 use source::Source;
 
-/// A file of another tool is shorter than this: 2 GiB.
+/// The size limit of files in other tools' formats: 2 GiB.
 const MAX_BYTES: u64 = 2 << 30;
 
-/// A format of histories.
+/// A history format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum Format {
-    /// JSON Lines of this harness.
+    /// Splitbrain's JSON Lines.
     Native,
     /// Jepsen's EDN.
     JepsenEdn,
@@ -77,7 +78,7 @@ pub enum Format {
 }
 
 impl Format {
-    /// Those that record invocations and completions.
+    /// The formats that record invocations and completions.
     pub const ALL: [Self; 5] = [
         Self::Native,
         Self::JepsenEdn,
@@ -86,7 +87,7 @@ impl Format {
         Self::PorcupineKv,
     ];
 
-    /// All that can be read.
+    /// All formats that can be read.
     pub const READABLE: &'static [Self] = &[
         Self::Native,
         Self::JepsenEdn,
@@ -98,13 +99,13 @@ impl Format {
         Self::Cobra,
     ];
 
-    /// Whether it records only the order of each session, and not that of real time.
+    /// Whether it records only session order, and not real time.
     #[must_use]
     pub fn has_only_sessions(self) -> bool {
         !Self::ALL.contains(&self)
     }
 
-    /// The names of all that can be read.
+    /// The names of all readable formats.
     pub(crate) fn names() -> String {
         let names: Vec<&str> = Self::READABLE.iter().map(|format| format.name()).collect();
         names.join(", ")
@@ -132,7 +133,7 @@ impl fmt::Display for Format {
     }
 }
 
-/// A name that is no [`Format`].
+/// The error for a name that is not a [`Format`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("unknown format `{0}`; known: {known}", known = Format::names())]
 pub struct UnknownFormat(String);
@@ -149,32 +150,32 @@ impl FromStr for Format {
     }
 }
 
-/// A file that was read.
+/// A parsed history file.
 #[derive(Clone, Debug)]
 pub struct Imported {
     /// Its format.
     pub format: Format,
-    /// What it holds.
+    /// The history.
     pub content: Content,
-    /// What was lost.
+    /// The problems that did not prevent reading it.
     pub warnings: Vec<Warning>,
-    /// How the system counted the versions that it reported, where the file says so.
+    /// The scope of the system's versions, if the file states it.
     pub versions: Option<VersionScope>,
-    /// How the file was understood, a sentence each, where that is not plain.
+    /// Sentences that explain any nonobvious interpretation of the file.
     pub notes: Vec<String>,
-    /// The line of each event, where these are calls.
+    /// For calls, the line of each event.
     lines: Vec<u32>,
-    /// The version of each call, where these have any.
+    /// For calls with versions, the version of each.
     versions_of_calls: Vec<Option<Version>>,
     marks: Marks,
 }
 
-/// What a file holds.
+/// The history in a file.
 #[derive(Clone, Debug)]
 pub enum Content {
     /// A native history, of registers.
     Native(Parsed),
-    /// Calls of whatever they are.
+    /// Calls on any data type.
     Calls(Calls),
 }
 
@@ -186,7 +187,7 @@ impl Imported {
         self.lines.get(at).map(|line| u64::from(*line))
     }
 
-    /// The calls as registers, as by [`to_registers`], with the versions that came with their values.
+    /// The calls as registers, as from [`to_registers`], with the versions that their values included.
     #[must_use]
     pub fn registers(&self) -> Option<History> {
         let Content::Calls(calls) = &self.content else {
@@ -199,17 +200,17 @@ impl Imported {
         Some(history)
     }
 
-    /// What the file says of calls beyond their fields.
+    /// The annotations of the calls.
     #[must_use]
     pub fn marks(&self) -> &Marks {
         &self.marks
     }
 }
 
-/// Reads the file at `path`, in `format` or whatever it looks like.
+/// Reads the file at `path`. Without a `format`, it is detected.
 ///
 /// # Errors
-/// When it cannot be read, looks like none of the formats, or breaks a rule of histories: with the line, and why.
+/// If the file cannot be read, has no known format, or is not a well-formed history. The error includes the line.
 pub fn read_file(path: &Path, format: Option<Format>) -> Result<Imported, ReadError> {
     let name = path.display().to_string();
     match File::open(path) {
@@ -222,7 +223,7 @@ pub fn read_file(path: &Path, format: Option<Format>) -> Result<Imported, ReadEr
     }
 }
 
-/// Reads a history from memory. Errors call it `name`.
+/// Reads a history from memory. Errors refer to it as `name`.
 ///
 /// # Errors
 /// As [`read_file`].
@@ -230,20 +231,20 @@ pub fn read_bytes(bytes: &[u8], format: Format, name: &str) -> Result<Imported, 
     read_from(bytes, Some(format), name)
 }
 
-/// Reads a history from `input`, in `format` or whatever it looks like. Errors call it `name`.
+/// Reads a history from `input`. Without a `format`, it is detected. Errors refer to it as `name`.
 ///
-/// Of input that has no end, such as a device or a file that somebody made to be read for ever, no more than a window
-/// of some megabytes is held before it is refused, unless it really is a history without an end.
+/// Endless input, such as a device, is rejected after a few megabytes, unless it consists of valid operations.
 ///
 /// # Errors
 /// As [`read_file`].
 pub fn read_from(mut input: impl Read, format: Option<Format>, name: &str) -> Result<Imported, ReadError> {
-    // One reader for all inputs: it need not be compiled again where it is called.
+    // A trait object avoids compiling the reader again for each caller.
     read_any(&mut input, format, name, false)
 }
 
-/// As [`read_from`], but without Jepsen's conventions for operations of known names: no key is taken out of a value, and no completion
-/// changes an argument or an outcome. Only calls that are ok have an answer. This suits models that are not built in.
+/// Like [`read_from`], but without Jepsen's conventions for operations with known names: no key is taken out of a
+/// value, and no completion changes an argument or an outcome. Only successful calls have a result. This suits models
+/// that are not built in.
 ///
 /// # Errors
 /// As [`read_file`].
@@ -320,7 +321,7 @@ fn read_any(
     collector.finish(format).map_err(failed)
 }
 
-/// Takes events with their lines.
+/// Collects events with their line numbers.
 #[derive(Debug, Default)]
 struct Collector {
     builder: CallsBuilder,
@@ -368,8 +369,8 @@ impl Collector {
         line.map_or(0, |line| u64::from(*line))
     }
 
-    /// That the input ends within an op that began on `line`, of which there are `bytes`. Without any event before it
-    /// there is nothing left to use.
+    /// Handles input that ends after `bytes` of an operation that began on `line`. That is a warning, or an error if
+    /// there is no earlier event.
     fn cut_off(&mut self, line: u64, bytes: usize) -> Result<(), (u64, Problem)> {
         if self.lines.is_empty() {
             return Err((line, Problem::Empty));
@@ -378,7 +379,7 @@ impl Collector {
         Ok(())
     }
 
-    /// What was read: keys and versions told from values, and what completions tell filled in.
+    /// Finishes the history: splits off keys and versions, and fills in arguments from completions.
     fn finish(mut self, format: Format) -> Result<Imported, (u64, Problem)> {
         let overtaken = self.builder.overtaken().map(|event| self.line_of(event));
         self.warnings
@@ -410,7 +411,7 @@ impl Collector {
                 }
                 false => complete::settle(call).map_err(|error| misplaced((event, error)))?,
             }
-            // Only now: as a write of nil, a delete would match a completion with any value.
+            // This comes last, because as a write of nil, a delete would match a completion with any value.
             if !self.is_verbatim && &*call.f == "txn" {
                 spell_deletes(&mut call.argument);
                 call.answer.iter_mut().for_each(spell_deletes);
@@ -429,7 +430,7 @@ impl Collector {
     }
 }
 
-/// White space, and what stands at the beginning of some files to say that they are text.
+/// Whether a character is white space or a byte order mark.
 fn is_blank(c: char) -> bool {
     c.is_whitespace() || c == '\u{feff}'
 }

@@ -1,8 +1,7 @@
-//! Ops in the plain form in which Jepsen and elle-cli write nearly all of them, read byte by byte.
+//! A fast path for operations in the plain form that Jepsen and elle-cli nearly always write.
 //!
-//! This is a shortcut, never an authority. Whatever differs in any byte, be it right or wrong, is left to the readers of
-//! EDN and JSON, whose word on what is an op, and what is wrong with it, is the only one. Here an op is either understood
-//! as they would, or not at all.
+//! Any other input, valid or not, falls back to the general EDN and JSON readers, which alone define validity and
+//! report errors. This parser either gives the same result as they would, or none.
 
 use std::hash::Hasher;
 use std::sync::Arc;
@@ -15,18 +14,18 @@ use crate::call::Datum;
 /// Values that nest deeper are left to the other readers.
 const DEPTH_MAX: u32 = 16;
 
-/// How values are written.
+/// The syntax of values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Notation {
     Edn,
     Json,
 }
 
-/// Names that were read lately: the few that a history is full of are allocated once.
+/// A cache of recent names, so that the few frequent ones are allocated once.
 #[derive(Debug, Default)]
 pub(super) struct Names {
     slots: Vec<Option<Arc<str>>>,
-    /// The elements of the vectors that are being read, so that each is allocated once and without spare room.
+    /// A stack for the elements of open vectors, so that each is allocated once at its exact size.
     elements: Vec<Datum>,
 }
 
@@ -45,7 +44,7 @@ impl Names {
     }
 }
 
-/// Reads one op. `None` is "not of the plain form".
+/// The parser of one operation. Its methods return `None` if the input is not in the plain form.
 pub(super) struct Plain<'a> {
     text: &'a str,
     at: usize,
@@ -86,7 +85,7 @@ impl<'a> Plain<'a> {
         Some((fields, self.at))
     }
 
-    /// The one value that the text is.
+    /// Parses a text that consists of exactly one value.
     pub(super) fn whole_value(mut self) -> Option<Datum> {
         let value = self.value(0)?;
         (self.at == self.text.len()).then_some(value)
@@ -119,7 +118,7 @@ impl<'a> Plain<'a> {
         }
     }
 
-    /// Whether what is read ends here. Else the next element does begin here, after its comma in JSON.
+    /// Whether the collection ends here. Otherwise it advances to the next element, past the comma in JSON.
     pub(super) fn closes(&mut self, close: u8, is_first: &mut bool) -> Option<bool> {
         self.skip_blank();
         if self.peek()? == close {
@@ -133,7 +132,7 @@ impl<'a> Plain<'a> {
         Some(false)
     }
 
-    /// What stands between a key and its value.
+    /// Skips the separator between a key and its value.
     fn after_key(&mut self) -> Option<()> {
         self.skip_blank();
         if self.notation == Notation::Json {
@@ -154,7 +153,7 @@ impl<'a> Plain<'a> {
         }
     }
 
-    /// What goes on to the next delimiter of EDN.
+    /// The token up to the next EDN delimiter.
     pub(super) fn word(&mut self) -> Option<&'a str> {
         let rest = &self.text[self.at..];
         let is_of_word = |byte: &u8| matches!(byte, b'0'..=b'9' | b'a'..=b'z' | b'A'..=b'Z' | b'-' | b'_' | b'?' | b'!' | b'*' | b'+' | b'.' | b'/');
@@ -164,7 +163,7 @@ impl<'a> Plain<'a> {
         self.is_at_delimiter().then_some(word)
     }
 
-    /// Whether a word or a number may end here. An op that ends with the text is not whole, and so not understood anyway.
+    /// Whether a token can end here. An operation that ends with the text is incomplete, and is rejected later.
     fn is_at_delimiter(&self) -> bool {
         let ends = |byte| matches!(byte, b' ' | b',' | b'}' | b']' | b')' | b'\n' | b'\r' | b'\t');
         self.peek().is_none_or(ends)
@@ -222,7 +221,7 @@ impl<'a> Plain<'a> {
         }
     }
 
-    /// An integer of 64 bits in base ten, without a leading zero. To JSON `-0` is none.
+    /// A decimal 64-bit integer without a leading zero. `-0` is excluded, because JSON does not read it as an integer.
     pub(super) fn integer(&mut self) -> Option<i64> {
         let is_negative = self.expect(b'-').is_some();
         let start = self.at;
@@ -232,7 +231,7 @@ impl<'a> Plain<'a> {
             .map(|byte| byte.wrapping_sub(b'0'))
             .filter(|digit| *digit < 10)
         {
-            // Downwards, where there is one integer more.
+            // Accumulate negatively, because that range has one more value.
             value = value.checked_mul(10)?.checked_sub(digit.into())?;
             self.at += 1;
         }

@@ -1,6 +1,6 @@
 //! Reads Jepsen's EDN of integer registers, one op per line, directly into a [`History`].
 //!
-//! Like [`super::plain`], this is a shortcut: it understands a file as the general reader does, or not at all.
+//! Like [`super::plain`], this is a fast path: it either gives the same result as the general reader, or none.
 
 use std::io::Read;
 
@@ -27,8 +27,8 @@ struct Event {
     client: Option<(u64, Option<Outcome>, Function, Values)>,
 }
 
-/// Reads registers, and whether their values are pairs with a key, if the whole input has the plain form and includes a read and an update. Anything else, including every error,
-/// is left to [`super::read_file`].
+/// Reads a register history, and whether its values are paired with keys. Returns `None` unless the whole input is in
+/// the plain form and has a read and an update. Use [`super::read_file`] then, which also reports errors.
 #[must_use]
 pub fn read_registers(mut input: impl Read) -> Option<(History, bool)> {
     read(&mut input)
@@ -170,7 +170,7 @@ impl Bytes<'_> {
         Some([Some(from), Some(self.integer().filter(|_| self.eat(b"]"))?)])
     }
 
-    /// The first element of a pair is taken for a key.
+    /// The first element of a pair is treated as a key.
     fn values(&mut self) -> Option<(Option<i64>, [Option<i64>; 2])> {
         if !self.eat(b"[") {
             return Some((None, self.operands()?));

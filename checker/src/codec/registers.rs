@@ -1,14 +1,13 @@
-//! Calls of registers as a [`History`], which the fast algorithms and the prose of registers are for.
+//! Converting register calls to a [`History`], which the fast algorithms and the register explanations need.
 
 use crate::call::{Call, Calls, Datum};
 use crate::history::{Action, History, Key, Op, OpIndex, Outcome, ProcessId, Value};
 
-/// "Precondition failed": what a cas fails with that says that the register held something else.
+/// The error code "precondition failed", of a cas that found another value.
 const PRECONDITION_FAILED: u16 = 22;
 
-/// The history of registers that these calls are; `None` where it is none, or where keys or values are not integers, or the
-/// registers began with something else than nil.
-/// Its ops have the positions of the calls.
+/// Converts calls to a register history, with the same indices. Returns `None` unless all are register operations with
+/// integer keys and values, and the initial value is nil.
 #[must_use]
 pub fn to_registers(calls: &Calls) -> Option<History> {
     if calls.initial.is_some() {
@@ -27,7 +26,7 @@ pub fn to_registers(calls: &Calls) -> Option<History> {
     })
 }
 
-/// The op of a register that a call is, if it is one.
+/// Converts a call to a register operation, if it is one.
 pub(super) fn op(call: &Call, is_failed_compare: bool) -> Option<Op> {
     let int = |value: &Datum| value.as_int().map(Value);
     let action = match &*call.f {

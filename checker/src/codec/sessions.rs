@@ -10,7 +10,7 @@ use super::{Content, Format, Imported, MAX_BYTES, json, read_plume};
 use crate::call::{Call, Calls, Datum, Marks, short};
 use crate::history::{Outcome, Problem, ReadError};
 
-/// What is wrong, with its line.
+/// An error, with its line.
 type Failed = (u64, Problem);
 
 /// The transaction IDs with which Cobra marks a read of the initial value, and of a key that does not exist.
@@ -62,7 +62,7 @@ pub(super) fn read(input: &mut dyn Read, format: Format) -> Result<Imported, Fai
     imported(format, calls)
 }
 
-/// Reads Cobra's binary logs, one for each client, each with the name by which errors call it.
+/// Reads Cobra's binary logs, one for each client, each with the name that errors use for it.
 ///
 /// # Errors
 /// If a log is not one of Cobra's, or there is no transaction.

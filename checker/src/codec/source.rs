@@ -1,28 +1,27 @@
-//! Text as it comes out of a reader: a window that holds one op at a time, so that a file of any length, or one without
-//! an end, takes no more memory than its ops do.
+//! A sliding window over a reader's text. It holds one operation at a time, so even endless input needs no memory
+//! beyond its parsed operations.
 
 use std::io::Read;
 
 use crate::history::Problem;
 
-/// The text of one op, or of the blanks and comments between two, is no longer than this. A read of a set of a
-/// million elements fits.
+/// The size limit of one operation, or of the white space and comments between two. A read of a million elements fits.
 pub(super) const MAX_OP_BYTES: usize = 16 << 20;
-/// So much is read at a time, at least.
+/// The minimum size of a read.
 const CHUNK_BYTES: usize = 64 << 10;
 
-/// A window on the text of a reader. What was used is forgotten; more is read when what is there does not suffice.
+/// A window on the text of a reader. Consumed text is discarded, and more is read on demand.
 #[derive(Debug)]
 pub(super) struct Source<R> {
     input: R,
     window: String,
-    /// The first byte of the window that was not used.
+    /// The offset of the first unconsumed byte.
     at: usize,
     /// The line of that byte, counted from 1.
     line: u64,
     /// How many characters of its first line come before the window.
     column: usize,
-    /// Bytes at the end of what was read that are the beginning of a character.
+    /// The bytes of an incomplete character at the end of the input so far.
     partial: Vec<u8>,
     is_ended: bool,
     /// How many bytes may still be read.
@@ -30,7 +29,7 @@ pub(super) struct Source<R> {
 }
 
 impl<R: Read> Source<R> {
-    /// The text of `input`, which is no longer than `max_bytes`.
+    /// The text of `input`, limited to `max_bytes`.
     pub(super) fn new(input: R, max_bytes: u64) -> Self {
         Self {
             input,
@@ -44,7 +43,7 @@ impl<R: Read> Source<R> {
         }
     }
 
-    /// What is in the window and not used.
+    /// The unconsumed text in the window.
     pub(super) fn rest(&self) -> &str {
         &self.window[self.at..]
     }
@@ -54,7 +53,7 @@ impl<R: Read> Source<R> {
         self.is_ended
     }
 
-    /// The line of what is not used.
+    /// The line of the first unconsumed byte.
     pub(super) fn line(&self) -> u64 {
         self.line
     }
@@ -81,13 +80,13 @@ impl<R: Read> Source<R> {
             + if start.is_none() { self.column } else { 0 }
     }
 
-    /// Uses so many bytes.
+    /// Consumes this many bytes.
     pub(super) fn consume(&mut self, bytes: usize) {
         self.line = self.line_of(bytes);
         self.at += bytes;
     }
 
-    /// Uses what `is_blank` says of the beginning of the text, reading on while there is nothing else.
+    /// Consumes the leading characters that satisfy `is_blank`, reading more as needed.
     pub(super) fn skip(&mut self, is_blank: impl Fn(char) -> bool) -> Result<(), (u64, Problem)> {
         loop {
             let rest = self.rest();
@@ -99,8 +98,8 @@ impl<R: Read> Source<R> {
         }
     }
 
-    /// Reads on. What is read doubles the window, so that an op that is tried again with every filling costs no more
-    /// than twice its length.
+    /// Reads more. The window doubles each time, so reparsing an operation after each read costs at most twice its
+    /// length.
     pub(super) fn fill(&mut self) -> Result<(), (u64, Problem)> {
         if self.rest().len() > MAX_OP_BYTES {
             return Err((self.line, Problem::OpTooLong));
@@ -122,7 +121,7 @@ impl<R: Read> Source<R> {
         self.take(bytes)
     }
 
-    /// Puts bytes at the end of the window, as far as they are whole characters.
+    /// Appends the complete characters of `bytes` to the window.
     fn take(&mut self, bytes: Vec<u8>) -> Result<(), (u64, Problem)> {
         match String::from_utf8(bytes) {
             Ok(text) => self.window.push_str(&text),

@@ -1,11 +1,11 @@
-//! The part of each key, as tools read it that check one object at a time: Knossos, and elle-cli with its models.
+//! Splitting a history by key, for tools that check one object at a time: Knossos, and elle-cli with its models.
 //!
-//! They go by the order of events alone, and ask more of a history than ours do:
+//! They use only the order of events, and have stricter requirements:
 //!
-//! - a process has one call at a time, and none after one of unknown outcome;
-//! - a call that failed completes with the value that it was invoked with, and an update that succeeded with its own;
-//! - a read of nil is one whose answer nobody knows. A register that was never written, or that lost what it held, is read as
-//!   nil, so what is nil gets a name, and the first op writes it.
+//! - a process has one call at a time, and none after an indeterminate one;
+//! - a failed call or a successful update completes with the value that it was invoked with;
+//! - a read of nil means an unknown result. An unwritten or lost register is also read as nil, so nil is replaced by a
+//!   name, which the first operation writes.
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
@@ -15,19 +15,19 @@ use crate::call::{Call, Calls, Datum};
 use crate::codec::Content;
 use crate::history::Outcome;
 
-/// What stands for nil in the place of a register's value.
+/// The name that replaces nil as a register's value.
 const UNWRITTEN: &str = "unwritten";
 
-/// What a history says of one key.
+/// The sub-history of one key.
 #[derive(Clone, Debug)]
 pub struct KeyPart {
-    /// The key; `None` where the history knows none.
+    /// The key, or `None` if the history has no keys.
     pub key: Option<Datum>,
     /// Its calls, without the key, to be written by [`export_calls`](super::export_calls).
     pub calls: Calls,
 }
 
-/// Splits a history into the parts of its keys, in the order in which they come, and tells what the parts cannot hold.
+/// Splits a history by key, in order of first occurrence. Also returns the information that the parts cannot represent.
 ///
 /// # Errors
 /// [`ExportError::Transactions`], if it has transactions.
@@ -78,13 +78,13 @@ fn alone(call: &Call) -> Call {
     Call {
         key: None,
         answer: call.completed_ns.map(|_| answer.clone()),
-        // At one time calls begin before others end, since nobody knows which was first.
+        // At equal times, invocations precede completions, because their order is unknown.
         events: (1, Some(2)),
         ..call.clone()
     }
 }
 
-/// Returns how many calls have got another process than they had.
+/// Returns the number of calls whose process was renamed.
 fn prepare(calls: &mut Calls) -> usize {
     name_nil(calls);
     let numbers = calls.calls.iter().filter_map(|call| call.process.as_int());
@@ -92,7 +92,7 @@ fn prepare(calls: &mut Calls) -> usize {
     let mut events: Vec<(u64, bool, usize)> = Vec::with_capacity(2 * calls.calls.len());
     for (at, call) in calls.calls.iter().enumerate() {
         events.push((call.invoked_ns, false, at));
-        // One of unknown outcome never ends.
+        // An indeterminate call never ends.
         events.extend(call.end_ns().map(|end| (end, true, at)));
     }
     events.sort();
@@ -110,7 +110,7 @@ fn prepare(calls: &mut Calls) -> usize {
     renamed
 }
 
-/// Gives nil a name where registers hold it, and begins with a write of that.
+/// Replaces nil in registers with a name, and adds an initial write of it.
 fn name_nil(calls: &mut Calls) {
     let is_of_register = |call: &Call| matches!(&*call.f, "read" | "r" | "write" | "w" | "cas");
     if !calls.calls.iter().all(is_of_register) {
@@ -142,7 +142,7 @@ fn name_nil(calls: &mut Calls) {
             _ => call.f.clone(),
         };
         let held = match is_read {
-            // Of other reads nobody knows an answer.
+            // Other reads have no known result.
             true => [None, call.answer.as_mut().filter(|_| call.outcome == Outcome::Ok)],
             false => [Some(&mut call.argument), call.answer.as_mut()],
         };

@@ -1,4 +1,4 @@
-//! The events of a history in the order of their recording, and their fields in the words of Jepsen.
+//! The events of a history in recording order, with Jepsen's field names.
 
 use crate::call::{Call, Calls, Datum};
 use crate::codec::keys;
@@ -13,8 +13,8 @@ pub(super) struct OneEvent {
     pub(super) is_completion: bool,
 }
 
-/// The events of ops. At one time those of an op come before those of the next: a process may complete one op and
-/// invoke another at one moment. Intervals are closed, so that otherwise the order at one time does not matter.
+/// The events of operations. At equal times, those of one operation precede those of the next, because a process can
+/// complete one and invoke another at the same instant. Intervals are closed, so the order is otherwise irrelevant.
 pub(super) fn events<T>(ops: &[T], interval: impl Fn(&T) -> (u64, Option<u64>)) -> Vec<OneEvent> {
     let mut events: Vec<OneEvent> = Vec::with_capacity(2 * ops.len());
     for (at, op) in ops.iter().enumerate() {
@@ -41,7 +41,7 @@ pub(super) fn all_events(calls: &Calls) -> Vec<AnyEvent> {
     let mut all: Vec<(u64, u64, AnyEvent)> =
         events(&calls.calls, |call| (call.invoked_ns, call.completed_ns))
             .into_iter()
-            // Where nobody recorded when ops were invoked, an invocation written between two completions would give them an order.
+            // If invocations were not recorded, writing one between two completions would add an ordering constraint.
             .filter(|event| event.is_completion || was_invoked(&calls.calls[event.at]))
             .map(|event| {
                 let (start, end) = calls.calls[event.at].events;
@@ -55,12 +55,12 @@ pub(super) fn all_events(calls: &Calls) -> Vec<AnyEvent> {
             .collect();
     let nemesis = calls.nemesis.iter().enumerate();
     all.extend(nemesis.map(|(at, event)| (event.time_ns, event.event, AnyEvent::Nemesis(at))));
-    // A stable order: events of one time stay as they were recorded.
+    // The sort is stable, so events with equal times keep their order.
     all.sort_by_ints(|(time, number, _)| (*time, *number));
     all.into_iter().map(|(.., event)| event).collect()
 }
 
-/// Whether the file that a call was read from had an invocation of it: else both its events are the one that completed it.
+/// Whether the source file had an invocation for this call. Otherwise both its events are the completion.
 fn was_invoked(call: &Call) -> bool {
     call.events.1 != Some(call.events.0)
 }
@@ -73,7 +73,7 @@ pub(super) fn fields(
     pairs: bool,
 ) -> Vec<(&'static str, Datum)> {
     let word = |word: &str| Datum::Keyword(word.into());
-    // Where a name is no word, as other formats allow, a string will do: what reads them takes either.
+    // A name that is not a valid keyword is written as a string, which readers also accept.
     let name = |name: &str| match is_word(name) {
         true => word(name),
         false => Datum::string(name),
@@ -140,8 +140,8 @@ fn is_word(name: &str) -> bool {
     !name.is_empty() && name.chars().all(allowed)
 }
 
-/// Whether keys can be written as those of Jepsen's `independent` tests, as pairs with the values: what reads them must
-/// tell from the ops that they are keys, see [`super::super::keys`].
+/// Whether keys can be paired with values, as in Jepsen's `independent` tests. A reader must be able to recognize them
+/// as keys; see [`super::super::keys`].
 pub(super) fn writes_pairs(calls: &Calls) -> bool {
     let is_pair = |value: &Datum| matches!(value, Datum::Vector(items) if items.len() == 2);
     let asks = |call: &Call| keys::asks(&call.f);

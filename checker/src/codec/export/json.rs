@@ -27,10 +27,10 @@ pub(super) fn event(
     Ok(text)
 }
 
-/// That no two processes have one name in JSON, which would make them one.
+/// Checks that no two processes have the same name in JSON, which would merge them.
 ///
 /// # Errors
-/// [`ExportError::NotJson`] of the first that has the name of another.
+/// [`ExportError::NotJson`] for the first collision.
 pub(super) fn one_name_each(calls: &Calls) -> Result<(), ExportError> {
     let mut by_name: FxHashMap<&str, &Process> = FxHashMap::default();
     let clients = calls.calls.iter().map(|call| &call.process).enumerate();
@@ -45,10 +45,11 @@ pub(super) fn one_name_each(calls: &Calls) -> Result<(), ExportError> {
     Ok(())
 }
 
-/// That no completion contradicts its invocation in JSON. `put "a"` may complete with `:done`, but not with `"done"`.
+/// Checks that no completion contradicts its invocation in JSON. `put "a"` may complete with `:done`, but not with
+/// `"done"`.
 ///
 /// # Errors
-/// [`ExportError::NotJson`] of the first that would.
+/// [`ExportError::NotJson`] for the first contradiction.
 pub(super) fn no_contradiction(calls: &Calls) -> Result<(), ExportError> {
     let read_back = |value: &Datum| {
         let mut text = String::new();
@@ -73,10 +74,10 @@ pub(super) fn no_contradiction(calls: &Calls) -> Result<(), ExportError> {
     Ok(())
 }
 
-/// Writes a value. Names become strings: what reads them takes either.
+/// Writes a value. Keywords and symbols become strings, which readers also accept.
 ///
 /// # Errors
-/// Which kind of value JSON does not have.
+/// The type of a value that JSON cannot represent.
 fn write(value: &Datum, out: &mut String) -> Result<(), &'static str> {
     match value {
         Datum::Nil => out.push_str("null"),
@@ -92,7 +93,7 @@ fn write(value: &Datum, out: &mut String) -> Result<(), &'static str> {
     Ok(())
 }
 
-/// A number as JSON writes it, if that reads it as what it is. EDN marks integers of any length by an `N`.
+/// A number in JSON, if it would be read back unchanged. EDN marks big integers with an `N`.
 fn number<'a>(text: &'a str, value: &Datum) -> Option<&'a str> {
     let text = text.strip_suffix('N').unwrap_or(text).trim_start_matches('+');
     (json_value(text).as_ref() == Some(value)).then_some(text)

@@ -1,4 +1,4 @@
-//! What a format cannot hold of a history.
+//! Information that a format cannot represent.
 
 use std::fmt;
 
@@ -8,16 +8,16 @@ use crate::codec::Format;
 use crate::codec::json::json_value;
 use crate::history::{Action, History, Op, Outcome};
 
-/// Something that a history has and the format that it was written in has no place for.
+/// Information in a history that was lost in an export.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Loss {
-    /// What, in the plural.
+    /// A plural noun phrase for it.
     pub what: &'static str,
-    /// Of how many ops, or of how many events where it is about these.
+    /// The number of affected operations or events.
     pub count: usize,
 }
 
-/// `the versions of 12 ops`.
+/// Formats it as `the versions of 12 ops`.
 impl fmt::Display for Loss {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let s = if self.count == 1 { "" } else { "s" };
@@ -30,7 +30,7 @@ fn losses<const N: usize>(counts: [(&'static str, usize); N]) -> Vec<Loss> {
     lost.map(|(what, count)| Loss { what, count }).collect()
 }
 
-/// What calls have no place for.
+/// What is lost when registers are converted to calls.
 pub(super) fn of_history(history: &History) -> Vec<Loss> {
     let count = |is: fn(&Op) -> bool| history.ops.iter().filter(|op| is(op)).count();
     let too_great = |op: &Op| op.completed_ns.unwrap_or(op.invoked_ns) > i64::MAX as u64;
@@ -58,7 +58,7 @@ pub(super) fn of_history(history: &History) -> Vec<Loss> {
     ])
 }
 
-/// What EDN or JSON have no place for.
+/// What is lost in EDN or JSON.
 pub(super) fn of_calls(calls: &Calls, format: Format) -> Vec<Loss> {
     let count = |is: &dyn Fn(&Call) -> bool| calls.calls.iter().filter(|call| is(call)).count();
     let failed_cas = |call: &Call| calls.is_failed_compare(call);
@@ -85,8 +85,8 @@ pub(super) fn of_calls(calls: &Calls, format: Format) -> Vec<Loss> {
     ])
 }
 
-/// What the parts of keys have no place for: the names of processes that went on after an op of unknown outcome or while
-/// another was under way, and events of the fault injector, which are of no key.
+/// What is lost when a history is split by key: the names of processes that continued after an indeterminate operation
+/// or during another, and nemesis events, which have no key.
 pub(super) fn of_parts(renamed: usize, of_injector: usize) -> Vec<Loss> {
     losses([(RENAMED, renamed), (OF_INJECTOR, of_injector)])
 }
@@ -94,7 +94,7 @@ pub(super) fn of_parts(renamed: usize, of_injector: usize) -> Vec<Loss> {
 const RENAMED: &str = "the names of processes that continued after an indeterminate op";
 const OF_INJECTOR: &str = "the nemesis events, a total";
 
-/// What the native format has no place for.
+/// What is lost in the native format.
 pub(super) fn to_native(calls: &Calls, ops: &[Op]) -> Vec<Loss> {
     let count = |is: fn(&Call) -> bool| calls.calls.iter().filter(|call| is(call)).count();
     let other_answer = |call: &Call| {
@@ -121,7 +121,7 @@ pub(super) fn to_native(calls: &Calls, ops: &[Op]) -> Vec<Loss> {
     ])
 }
 
-/// Whether JSON has no such value.
+/// Whether JSON cannot represent this value exactly.
 pub(super) fn has_other_kind(value: &Datum) -> bool {
     match value {
         Datum::Nil | Datum::Bool(_) | Datum::Int(_) | Datum::Str(_) => false,

@@ -1,5 +1,5 @@
-//! Writes histories in the formats of other tools. What is read back is what was written, as far as the format can
-//! hold it; what it cannot is told.
+//! Writes histories in the formats of other tools. An export reads back unchanged, except for what the format
+//! cannot represent, which is reported.
 
 mod each_key;
 mod event;
@@ -25,10 +25,10 @@ pub enum ExportError {
     /// The sink failed.
     #[error("cannot be written: {0}")]
     Io(#[from] io::Error),
-    /// The format is only read.
+    /// The format can only be read.
     #[error("histories cannot be written as {0}, only as native, jepsen-edn and elle-json")]
     ReadOnly(Format),
-    /// The native format holds registers of integers alone.
+    /// The native format holds only integer registers.
     #[error(
         "op {call}, `{what}`, is not a register op with integer keys and values, which the native format \
          requires; write it as jepsen-edn"
@@ -39,26 +39,26 @@ pub enum ExportError {
         /// The call.
         what: String,
     },
-    /// A transaction may be about several keys, and is in none of their parts.
+    /// A transaction can span keys, so it belongs to no single part.
     #[error("op {call} is a transaction, which has no single key; write the history as a whole")]
     Transactions {
         /// The call's position.
         call: usize,
     },
-    /// JSON has fewer kinds of values than EDN.
+    /// A value has a type that JSON lacks.
     #[error("op {call} has {kind}, which JSON cannot represent; write it as jepsen-edn")]
     NotJson {
         /// The call's position.
         call: usize,
-        /// What it has.
+        /// The type.
         kind: &'static str,
     },
 }
 
-/// Writes a history to `sink`, and tells what of it `format` cannot hold.
+/// Writes a history to `sink`, and returns what `format` cannot represent.
 ///
 /// # Errors
-/// If the sink fails, the format is only read, or it cannot hold an op at all.
+/// If the sink fails, the format can only be read, or it cannot represent an operation at all.
 pub fn export(content: &Content, format: Format, sink: impl Write) -> Result<Vec<Loss>, ExportError> {
     match (content, format) {
         (Content::Native(parsed), Format::Native) => {
@@ -79,7 +79,7 @@ pub fn export(content: &Content, format: Format, sink: impl Write) -> Result<Vec
     }
 }
 
-/// Writes calls to `sink`, and tells what of them `format` cannot hold.
+/// Writes calls to `sink`, and returns what `format` cannot represent.
 ///
 /// # Errors
 /// As [`export`].
@@ -132,6 +132,6 @@ fn to_native(calls: &Calls, sink: impl Write) -> Result<Vec<Loss>, ExportError> 
 fn edn(calls: &Calls, event: &AnyEvent, number: u64, pairs: bool) -> Datum {
     let key = |name: &str| Datum::Keyword(name.into());
     let fields = fields(calls, event, number, pairs).into_iter();
-    // In an order that people are used to: it is only written.
+    // Use the conventional field order. This map is only written, never compared.
     Datum::Map(fields.map(|(name, value)| (key(name), value)).collect())
 }

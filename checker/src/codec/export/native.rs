@@ -21,7 +21,7 @@ pub(super) fn write(ops: &[Op], header: &Header, sink: impl Write) -> Result<(),
     Ok(())
 }
 
-/// How many ops get another process than they had.
+/// The number of operations whose process is renamed.
 pub(super) fn renamed(ops: &[Op]) -> usize {
     let processes = processes(ops);
     (ops.iter().zip(processes))
@@ -29,7 +29,7 @@ pub(super) fn renamed(ops: &[Op]) -> usize {
         .count()
 }
 
-/// The process of each op, where none goes on under its name after an op of unknown outcome: others may, ours do not.
+/// The process of each operation. The native format requires a new one after an indeterminate operation.
 fn processes(ops: &[Op]) -> Vec<ProcessId> {
     let mut next = ops.iter().map(|op| op.process.0).max().unwrap_or(0);
     let mut names: FxHashMap<ProcessId, (ProcessId, bool)> = FxHashMap::default();

@@ -5,7 +5,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use crate::call::{Call, Calls, Datum};
 use crate::history::{Action, History, Op, Outcome, ProcessId, Value};
 
-/// A history of registers as calls. Versions, nodes and read modes have no place there.
+/// Converts a register history to calls, without versions, nodes and read modes.
 pub(super) fn to_calls(history: &History) -> Calls {
     let value = |value: Value| Datum::Int(value.0);
     let mut processes = Processes::new(history);
@@ -39,7 +39,7 @@ pub(super) fn to_calls(history: &History) -> Calls {
     }
 }
 
-/// An integer that may be beyond those of 64 bits with a sign.
+/// An integer that may exceed the signed 64-bit range.
 fn integer(value: u64) -> Datum {
     i64::try_from(value).map_or_else(|_| Datum::Number(format!("{value}N").into()), Datum::Int)
 }
@@ -84,7 +84,7 @@ impl Processes {
         }
     }
 
-    /// Its own number, or where that is too great one that no other has.
+    /// Its own number, or an unused one if that is too large.
     fn number(&mut self, process: ProcessId) -> i64 {
         i64::try_from(process.0)
             .unwrap_or_else(|_| *self.given.entry(process).or_insert_with(|| self.free.take()))

@@ -1,4 +1,4 @@
-//! One event of a transaction, read byte by byte.
+//! A fast parser for the events of transactions.
 
 use super::Deed;
 use crate::codec::fields::Fields as OfAnybody;
@@ -9,13 +9,13 @@ use crate::history::Outcome;
 #[derive(Default)]
 pub(super) struct Events {
     pub(super) events: Vec<Event>,
-    /// What they say that their transactions did, one after the other.
+    /// The micro-ops of all events, concatenated.
     pub(super) steps: Vec<Step>,
-    /// The elements of the lists that were read, one after the other.
+    /// The elements of all list reads, concatenated.
     pub(super) elements: Vec<i64>,
 }
 
-/// What an event says, but for its micro-ops.
+/// An event without its micro-ops.
 pub(super) struct Event {
     pub(super) kind: Kind,
     pub(super) who: Who,
@@ -29,18 +29,18 @@ pub(super) struct Event {
 pub(super) struct Step {
     pub(super) deed: Deed,
     pub(super) key: i64,
-    /// What is written or read, or how many [`Events::elements`] a list has.
+    /// The value that is written or read, or the number of [`Events::elements`] of a list.
     pub(super) value: i64,
 }
 
-/// What happened to a transaction.
+/// The type of an event.
 #[derive(Clone, Copy)]
 pub(super) enum Kind {
     Invoke,
     Complete(Outcome),
 }
 
-/// Whose event it is.
+/// The source of an event.
 #[derive(Clone, Copy)]
 pub(super) enum Who {
     Process(i64),
@@ -48,19 +48,19 @@ pub(super) enum Who {
     Nemesis,
 }
 
-/// The fields that count, as far as they were read.
+/// The relevant fields that have been read so far.
 #[derive(Default)]
 struct Fields {
     kind: Option<Kind>,
     who: Option<Who>,
     time_ns: Option<u64>,
     is_txn: Option<bool>,
-    /// Whether the value is one, and not nil.
+    /// Whether the value is not nil.
     has_value: Option<bool>,
 }
 
 impl Events {
-    /// The events of a text, one a line. `None` is "not of the plain form".
+    /// Parses one event per line. Returns `None` if the text is not in the plain form.
     pub(super) fn read(text: &[u8]) -> Option<Self> {
         let text = std::str::from_utf8(text).ok()?;
         let (mut events, mut names) = (Self::default(), Names::default());
@@ -82,7 +82,7 @@ impl Events {
         }
         self.steps.truncate(steps);
         self.elements.truncate(elements);
-        // What injectors say is of any shape.
+        // Nemesis events can have any shape.
         let (fields, end) = Plain::new(line, Notation::Edn, names).op()?;
         Event::of_nemesis(fields).filter(|_| line[end..].trim_ascii().is_empty())
     }
@@ -148,7 +148,7 @@ impl Fields {
             "type" | "process" | "f" | "time" | "value" | "key" | "final?" | "seek-to-beginning?" => {
                 return None;
             }
-            // Such as the index and the error, which say nothing of a transaction that the rest does not.
+            // Other fields, such as the index and the error, add no information.
             _ => drop(plain.value(0)?),
         }
         Some(())
@@ -156,7 +156,7 @@ impl Fields {
 }
 
 impl Events {
-    /// Reads what a transaction did: `[[:r 1 nil] [:append 2 3]]`.
+    /// Reads the micro-ops of a transaction: `[[:r 1 nil] [:append 2 3]]`.
     fn read_steps(&mut self, plain: &mut Plain<'_>) -> Option<()> {
         plain.expect(b'[')?;
         let mut is_first = true;
@@ -185,7 +185,7 @@ impl Events {
         Some(())
     }
 
-    /// How many elements were read of a list.
+    /// Reads a list, and returns its length.
     fn read_list(&mut self, plain: &mut Plain<'_>) -> Option<i64> {
         plain.expect(b'[')?;
         let (before, mut is_first) = (self.elements.len(), true);

@@ -1,18 +1,18 @@
-//! The lines of a text, parsed side by side and taken in their order. No more than a few megabytes of it are in memory at a time.
+//! Parsing lines in parallel and consuming them in order. At most a few megabytes of text are in memory.
 
 use std::io::Read;
 
 use rayon::prelude::*;
 
-/// How much is read at a time: enough that handing out parts costs nothing beside parsing them.
+/// The size of each read, which makes the cost of distributing its parts negligible.
 const WINDOW_BYTES: u64 = 4 << 20;
-/// What one thread parses at a time. A text that is shorter is parsed without others.
+/// The size of a thread's part. Shorter input is parsed on one thread.
 const PART_BYTES: usize = 256 << 10;
-/// A line is no longer than this.
+/// The maximum length of a line.
 const LINE_BYTES_MAX: usize = 16 << 20;
 
-/// Gives parts of `input`, each of some whole lines, to `parse`, and what that makes of them to `take`. `None` if one of these gives
-/// that, or if the input cannot be read.
+/// Splits `input` into parts of whole lines, and passes each through `parse` to `take`. Returns `None` if either does,
+/// or if the input cannot be read.
 pub(in crate::codec) fn for_each_part<T: Send>(
     input: &mut dyn Read,
     parse: impl Fn(&[u8]) -> Option<T> + Sync,
@@ -25,7 +25,7 @@ pub(in crate::codec) fn for_each_part<T: Send>(
         let take_parsed = || parsed.into_iter().try_for_each(|part| take(part?));
         let (taken, next) = match parts[..] {
             [] | [_] => (take_parsed(), parts.into_iter().map(&parse).collect()),
-            // What was parsed before is taken meanwhile.
+            // Consume the previous results meanwhile.
             _ => rayon::join(take_parsed, || parts.into_par_iter().map(&parse).collect()),
         };
         taken?;
@@ -37,7 +37,7 @@ pub(in crate::codec) fn for_each_part<T: Send>(
     }
 }
 
-/// Reads on, and says how much of the text are whole lines: nothing at the end.
+/// Reads more, and returns the length of the complete lines, which is 0 at the end.
 fn fill(input: &mut dyn Read, text: &mut Vec<u8>) -> Option<usize> {
     loop {
         let read = (&mut *input).take(WINDOW_BYTES).read_to_end(text).ok()?;
@@ -57,7 +57,7 @@ fn fill(input: &mut dyn Read, text: &mut Vec<u8>) -> Option<usize> {
     }
 }
 
-/// Cuts a text after line breaks.
+/// Splits a text into parts at line breaks.
 fn split(mut text: &[u8]) -> Vec<&[u8]> {
     let mut parts = Vec::new();
     while let Some(tail) = text.get(PART_BYTES..)

@@ -1,8 +1,8 @@
-//! Transactions in flat arrays, read from the plain form in which Jepsen writes them: an event a line, with keys and values that
-//! are integers, and lists of which every read is the beginning of the longest.
+//! Transactions in flat arrays, read from Jepsen's plain form: one event per line, integer keys and values, and list
+//! reads that are all prefixes of the longest.
 //!
-//! As [`super::plain`] this is a shortcut, never an authority. Whatever is out of the ordinary is left to [`super::read_file`], by
-//! `None`: what is understood here, that reads as the same calls. It takes a twentieth of the memory, since no list is kept twice.
+//! Like [`super::plain`], this is a fast path. It either gives the same calls as [`super::read_file`], or `None`. It
+//! needs a twentieth of the memory, because each list is stored once.
 
 mod event;
 mod lines;
@@ -18,56 +18,56 @@ pub(super) use lines::for_each_part;
 use numbers::Numbers;
 pub use plume::read_plume;
 
-/// For numbers: none.
+/// The sentinel for no number.
 const NONE: u32 = u32::MAX;
 
-/// What a micro-op does; its value says with what.
+/// The type of a micro-op, which determines the meaning of its value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Deed {
     /// Writes a register.
     Write,
     /// Appends to a list.
     Append,
-    /// Reads nil, or does not tell what.
+    /// Reads nil, or has no known result.
     ReadNil,
     /// Reads a register.
     Read,
-    /// Reads so many elements of a list, from its beginning: see [`Transactions::lists`].
+    /// Reads a prefix of a list, whose length is the value: see [`Transactions::lists`].
     ReadList,
 }
 
 /// A read, a write or an append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MicroOp {
-    /// What is written or read, or how long the list was.
+    /// The value that is written or read, or the length of the list.
     pub value: i64,
     /// The number of its key.
     pub key: u32,
-    /// What it does.
+    /// Its type.
     pub deed: Deed,
 }
 
-/// One transaction but for its micro-ops.
+/// A transaction without its micro-ops.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Interval {
     /// The number of its process.
     pub session: u32,
-    /// How it ended.
+    /// Its outcome.
     pub outcome: Outcome,
-    /// When it was invoked, as [`Call::invoked_ns`].
+    /// Its invocation time, as in [`Call::invoked_ns`].
     pub invoked_ns: u64,
-    /// When it returned, as [`Call::end_ns`].
+    /// Its completion time, as in [`Call::end_ns`].
     pub end_ns: Option<u64>,
 }
 
-/// Transactions in the order of their invocations.
+/// A compact history of transactions, in order of invocation.
 #[derive(Debug, Default)]
 pub struct Transactions {
     sessions: Vec<u32>,
     outcomes: Vec<Outcome>,
     /// When each began, and when it completed.
     times: Vec<(u64, u64)>,
-    /// Where the micro-ops of each end; those of the next begin there.
+    /// The end offset of each transaction's micro-ops.
     ends: Vec<u32>,
     micro_ops: Vec<MicroOp>,
     keys: Numbers,
@@ -78,13 +78,13 @@ pub struct Transactions {
 }
 
 impl Transactions {
-    /// How many there are.
+    /// The number of transactions.
     #[must_use]
     pub fn len(&self) -> usize {
         self.sessions.len()
     }
 
-    /// Whether there is none.
+    /// Whether there are no transactions.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.sessions.is_empty()
@@ -96,7 +96,7 @@ impl Transactions {
         self.has_times
     }
 
-    /// What registers held at first, if that is not nil.
+    /// The initial value of registers, unless it is nil.
     #[must_use]
     pub fn initial(&self) -> Option<i64> {
         self.initial
@@ -108,13 +108,13 @@ impl Transactions {
         self.keys.all()
     }
 
-    /// By key the longest list that was read. All others are beginnings of it.
+    /// The longest read of each key's list. All other reads are prefixes of it.
     #[must_use]
     pub fn lists(&self) -> &[Vec<i64>] {
         &self.lists
     }
 
-    /// The intervals of all, in order.
+    /// The intervals of all transactions, in order.
     pub fn intervals(&self) -> impl Iterator<Item = Interval> {
         (0..self.len()).map(|at| self.interval(at))
     }
@@ -130,20 +130,20 @@ impl Transactions {
         }
     }
 
-    /// What a transaction did.
+    /// The micro-ops of a transaction.
     #[must_use]
     pub fn micro_ops(&self, at: u32) -> &[MicroOp] {
         let start = (at as usize).checked_sub(1).map_or(0, |before| self.ends[before]);
         &self.micro_ops[start as usize..self.ends[at as usize] as usize]
     }
 
-    /// What all transactions did, one after the other.
+    /// The micro-ops of all transactions, concatenated.
     #[must_use]
     pub fn all_micro_ops(&self) -> &[MicroOp] {
         &self.micro_ops
     }
 
-    /// The call that [`super::read_file`] makes of a transaction, but for the places of its events and its error.
+    /// A transaction as the call that [`super::read_file`] would return, without its event indices and error.
     #[must_use]
     pub fn call(&self, at: u32) -> Call {
         let interval = self.interval(at as usize);
@@ -185,7 +185,7 @@ impl Transactions {
         number
     }
 
-    /// Notes what was read of a list. It must agree with all that is known of that list, or add to it.
+    /// Records a read of a list. It must be a prefix or an extension of the known list.
     fn note_list(&mut self, key: u32, list: &[i64]) -> Option<()> {
         let known = &mut self.lists[key as usize];
         let (again, new) = list.split_at(list.len().min(known.len()));
@@ -193,7 +193,7 @@ impl Transactions {
         known.starts_with(again).then_some(())
     }
 
-    /// What a micro-op wrote or read; `None` where that is nil.
+    /// The value that a micro-op wrote or read, or `None` for nil.
     #[must_use]
     pub fn value(&self, op: MicroOp) -> Option<Datum> {
         match op.deed {
@@ -207,7 +207,8 @@ impl Transactions {
     }
 }
 
-/// Reads transactions, if all of the input is of the plain form. Whatever else is the matter is for [`super::read_file`] to say.
+/// Reads transactions. Returns `None` unless the whole input is in the plain form. Use [`super::read_file`] then, which
+/// also reports errors.
 #[must_use]
 pub fn read_transactions(mut input: impl Read) -> Option<Transactions> {
     let mut reader = Reader::default();
@@ -220,9 +221,9 @@ pub fn read_transactions(mut input: impl Read) -> Option<Transactions> {
 #[derive(Default)]
 struct Reader {
     txns: Transactions,
-    /// What the event at hand says that its transaction did.
+    /// The micro-ops of the current event.
     steps: Vec<MicroOp>,
-    /// By session its open transaction, or [`NONE`].
+    /// The open transaction of each session, or [`NONE`].
     open: Vec<u32>,
     clock: Clock,
 }
@@ -237,7 +238,7 @@ pub(super) struct Clock {
 }
 
 impl Clock {
-    /// When the next event counts. `None` if the general reader would report an error or a warning.
+    /// The adjusted time of the next event. `None` if the general reader would report an error or a warning.
     pub(super) fn advance(&mut self, time_ns: Option<u64>) -> Option<u64> {
         let (is_first, now) = (self.events == 0, time_ns.unwrap_or(self.events));
         self.has_times |= is_first && time_ns.is_some();
@@ -323,7 +324,7 @@ impl Reader {
         self.txns.outcomes[at] = outcome;
         self.txns.times[at].1 = now;
         if outcome != Outcome::Ok {
-            // What it says then is not looked at.
+            // The value of such a completion is ignored.
             return (!self.steps.iter().any(is_answered)).then_some(());
         }
         let start = at.checked_sub(1).map_or(0, |before| self.txns.ends[before]);
@@ -346,7 +347,7 @@ impl Reader {
     }
 }
 
-/// Whether a read tells something, which only that of a transaction that returned may do here.
+/// Whether a read has a result, which this fast path allows only in a successful transaction.
 fn is_answered(op: &MicroOp) -> bool {
     matches!(op.deed, Deed::Read | Deed::ReadList)
 }

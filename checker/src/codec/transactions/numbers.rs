@@ -1,4 +1,4 @@
-//! Small numbers for integers.
+//! Interning integers as small numbers.
 
 use rustc_hash::FxHashMap;
 
@@ -7,7 +7,7 @@ use super::NONE;
 /// Integers below this are looked up in an array.
 const SMALL: usize = 1 << 20;
 
-/// Integers by number, in the order in which they come.
+/// Numbers integers in order of first occurrence.
 #[derive(Debug, Default)]
 pub(super) struct Numbers {
     /// The numbers of small integers, which most keys and processes are; [`NONE`] for others.

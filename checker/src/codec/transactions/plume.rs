@@ -1,5 +1,5 @@
-//! The text format of the checkers Plume, PolySI and AWDIT: a micro-op a line, `r(key,value,session,transaction)` or `w(…)`. All registers
-//! begin with 0, and what a transaction wrote that failed is of transaction -1.
+//! The text format of the checkers Plume, PolySI and AWDIT. Each line is a micro-op, `r(key,value,session,transaction)`
+//! or `w(…)`. Registers start at 0, and aborted writes belong to transaction -1.
 
 use std::io::Read;
 
@@ -7,18 +7,19 @@ use super::lines::for_each_part;
 use super::{Deed, MicroOp, Numbers, Transactions};
 use crate::history::Outcome;
 
-/// What such a file says that registers held at first.
+/// The initial value of registers in this format.
 const INITIAL: i64 = 0;
-/// The transaction of all that failed.
+/// The transaction ID of aborted writes.
 const FAILED: i64 = -1;
-/// So many digits make no number that is too large.
+/// A number with this many digits cannot overflow.
 const SAFE_DIGITS: usize = 18;
-/// Most lines are at least so long.
+/// The typical minimum length of a line.
 const USUAL_BYTES: usize = 16;
 
-/// Reads transactions in that format; `None` if the input is of another, or the micro-ops of a transaction do not follow each other.
+/// Reads transactions in the Plume format. Returns `None` if the input has another format, or the micro-ops of a
+/// transaction are not consecutive.
 ///
-/// It knows of no time but the order of each session.
+/// The format records only session order, not real time.
 #[must_use]
 pub fn read_plume(mut input: impl Read) -> Option<Transactions> {
     let mut reader = Reader {
@@ -76,9 +77,9 @@ fn parse(mut text: &[u8]) -> Option<Vec<Line>> {
 
 struct Reader {
     txns: Transactions,
-    /// The names that transactions have in the file.
+    /// The transaction IDs in the file.
     names: Numbers,
-    /// That of the transaction at hand.
+    /// The ID of the current transaction.
     last: Option<i64>,
 }
 
@@ -108,7 +109,7 @@ impl Reader {
         Some(())
     }
 
-    /// Adds a transaction without micro-ops, which may have begun before all others had ended.
+    /// Adds an empty transaction that is concurrent with all others.
     fn begin(&mut self, session: i64, outcome: Outcome) {
         let txns = &mut self.txns;
         txns.sessions.push(txns.processes.of(session));
@@ -118,7 +119,7 @@ impl Reader {
     }
 }
 
-/// The number at the beginning of a text, up to `end`, and what follows that.
+/// Parses a number up to the byte `end`, and returns the rest of the text.
 fn number(text: &[u8], end: u8) -> Option<(i64, &[u8])> {
     let (is_negative, digits) = match text {
         [b'-', digits @ ..] => (true, digits),
