@@ -1,10 +1,10 @@
-//! One order of the writes of all keys, where versions only order those of each key.
+//! Checking for one order of the writes of all keys, when versions order only those of each key.
 //!
-//! Such versions cannot be compared over keys, but a model may still be broken over them: if a session read the second
-//! write of `x` and then nil of `y`, and another the first write of `y` and then nil of `x`, each key comes before the
-//! other. So what must come before what is drawn as a graph, and the model holds iff that has no cycle, since any order
-//! that the graph allows explains everything. Nodes are writes, ops that show a version, and moments at which ops
-//! returned; real time is threaded through these, so that n ops have O(n) edges.
+//! Such versions cannot be compared across keys, but a model can still be violated across them. If one session read the
+//! second write of `x` and then nil from `y`, and another the first write of `y` and then nil from `x`, each write
+//! precedes the other. The model holds if and only if the graph of these constraints is acyclic, because any
+//! topological order then explains the history. Its nodes are writes, operations that show a version, and completion
+//! times. Real time passes through the latter, so n operations need O(n) edges.
 
 use std::collections::VecDeque;
 use std::fmt::Write as _;
@@ -20,9 +20,9 @@ use crate::history::{Key, Op, Outcome};
 use crate::ledger::written;
 use crate::sort::SortByInts;
 
-/// Cycles are looked for from so many ops at most; the shortest one found is shown.
+/// The maximum number of operations from which cycles are searched. The shortest one found is reported.
 const STARTS_MAX: usize = 64;
-/// From fewer, but for one, where these would look at more edges than so many.
+/// Fewer starts are used, but at least one, if they would examine more than this many edges.
 const LOOKS_MAX: usize = 1 << 21;
 
 /// Why one node comes before another.
@@ -36,7 +36,7 @@ enum Why {
     Missed,
     /// One session did both, in this order.
     Session,
-    /// The first had returned before the second was invoked.
+    /// The first completed before the second was invoked.
     Time,
 }
 
@@ -47,7 +47,7 @@ struct Edge {
     why: Why,
 }
 
-/// The first violation of `model` that only several keys together show, if there is any.
+/// The first violation of `model` that needs several keys, if there is one.
 pub(super) fn check(known: &Known<'_>, model: Consistency) -> Option<Counterexample> {
     if known.writes_by_key().len() < 2 {
         return None;
@@ -60,8 +60,8 @@ pub(super) fn check(known: &Known<'_>, model: Consistency) -> Option<Counterexam
         | Consistency::Legal
         | Consistency::MonotonicReads
         | Consistency::ReadYourWrites => return None,
-        // Each node may show the writes in an order of its own, such as that in which they reached it. There always is one
-        // where no key of the node went back.
+        // Each node may have its own order of the writes, such as their arrival order. One always exists if none of its
+        // keys went backward.
         Consistency::MonotonicPerNode | Consistency::MonotonicPerLeader => return None,
         Consistency::OrderedSequential => {
             order.sessions(|_| true);
@@ -99,10 +99,10 @@ pub(super) fn check(known: &Known<'_>, model: Consistency) -> Option<Counterexam
     Some(known.violation(class, culprit, &ops, tell(known, &cycle)))
 }
 
-/// What must come before what.
+/// The graph of ordering constraints.
 struct Order<'a> {
     known: &'a Known<'a>,
-    /// The op that each node stands for; none for a moment.
+    /// The operation of each node, or `None` for a completion time.
     ops: Vec<Option<u32>>,
     edges: Vec<Edge>,
     /// The node of each version that is known to have been written.
@@ -122,7 +122,7 @@ impl<'a> Order<'a> {
             let mut before = None;
             for write in writes {
                 let key = known.ledger.op(write.op).key;
-                // Two writes of one value and version are one.
+                // Two writes with the same value and version count as one.
                 if order.writes.contains_key(&(key, write.version)) {
                     continue;
                 }
@@ -145,7 +145,7 @@ impl<'a> Order<'a> {
         self.edges.push(Edge { from, to, why });
     }
 
-    /// The ops of the history that tell their version and that count, in the order of their invocation.
+    /// The selected operations that have a known version, in order of invocation.
     fn told(&self, counts: impl Fn(&Op) -> bool) -> Vec<(u32, u64)> {
         let mut told: Vec<(u64, u32, u64)> = (self.known.ops())
             .filter(|(_, op)| counts(op))
@@ -155,11 +155,11 @@ impl<'a> Order<'a> {
         told.into_iter().map(|(_, at, version)| (at, version)).collect()
     }
 
-    /// A node for what `op` shows, which is `version` of its key: after that was written, and before the next write.
+    /// Adds a node for an operation that saw `version` of its key: after that write, and before the next.
     fn shown(&mut self, op: u32, version: u64) -> u32 {
         let key = self.known.ledger.op(op).key;
         let node = self.node(Some(op));
-        // Where nobody knows the write of this version, the one before it must do.
+        // If the write of this version is unknown, use the previous one.
         let seen = match self.writes.get(&(key, version)) {
             Some(write) => Some(*write),
             None => (self.known.previous_write(key, version)).map(|write| self.writes[&(key, write.version)]),
@@ -173,7 +173,7 @@ impl<'a> Order<'a> {
         node
     }
 
-    /// Each session does what counts one after the other.
+    /// Orders the selected operations of each session.
     fn sessions(&mut self, counts: impl Fn(&Op) -> bool) {
         let mut last = FxHashMap::default();
         for (at, version) in self.told(counts) {
@@ -188,7 +188,7 @@ impl<'a> Order<'a> {
         }
     }
 
-    /// The writes of each session come after the writes that it had read.
+    /// Orders the writes of each session after the writes that it had read.
     fn writes_after_reads(&mut self) {
         let mut read = FxHashMap::default();
         for (at, version) in self.told(|_| true) {
@@ -208,7 +208,7 @@ impl<'a> Order<'a> {
         }
     }
 
-    /// A write that had returned comes before one that was invoked thereafter.
+    /// Orders each completed write before those that were invoked later.
     fn writes_keep_to_time(&mut self) {
         // In the order of their invocation.
         let writes: Vec<(u32, &Op)> = (self.told(|op| written(op).is_some()).into_iter())
@@ -236,7 +236,7 @@ impl<'a> Order<'a> {
         }
     }
 
-    /// The ops of a short cycle, each with why it comes before the next; `None` where there is none.
+    /// The operations of a short cycle, each with the reason why it precedes the next. `None` if there is no cycle.
     fn shortest_cycle(&self) -> Option<Vec<(u32, Why)>> {
         let knot = self.smallest_component()?;
         let mut is_in = vec![false; self.ops.len()];
@@ -262,10 +262,10 @@ impl<'a> Order<'a> {
         Some(nodes)
     }
 
-    /// A cycle of edges without moments, and without what stands between two ops that one reason orders.
+    /// A cycle without time nodes, and with consecutive edges of the same reason merged.
     fn without_detours(&self, cycle: &[Edge]) -> Vec<(u32, Why)> {
         let process = |node: u32| self.ops[node as usize].map(|op| self.known.ledger.op(op).process);
-        // Whether the way goes on as it came, so that the node between is not needed.
+        // Whether the second edge continues the first, so that the node between them is not needed.
         let goes_on = |before: &Edge, edge: &Edge| {
             before.why == edge.why
                 && match edge.why {
@@ -280,7 +280,7 @@ impl<'a> Order<'a> {
             .filter_map(|(_, edge)| Some((self.ops[edge.from as usize]?, edge.why)))
             .collect();
         match needed.is_empty() {
-            // One reason all around, as of a write that comes before itself.
+            // All edges have the same reason, as for a write that precedes itself.
             true => cycle
                 .iter()
                 .filter_map(|edge| Some((self.ops[edge.from as usize]?, edge.why)))
@@ -290,7 +290,7 @@ impl<'a> Order<'a> {
     }
 }
 
-/// The edges between some nodes, by where they begin.
+/// The edges among some nodes, sorted by source.
 struct Neighbours {
     edges: Vec<Edge>,
     nodes: usize,
@@ -307,15 +307,14 @@ impl Neighbours {
         }
     }
 
-    /// Those that begin at `node`.
+    /// The edges from `node`.
     fn of(&self, node: u32) -> &[Edge] {
         let first = self.edges.partition_point(|edge| edge.from < node);
         let count = self.edges[first..].partition_point(|edge| edge.from == node);
         &self.edges[first..first + count]
     }
 
-    /// A cycle through `start` with the fewest edges that say something new: a way along one key or one session is as
-    /// good as one step.
+    /// A shortest cycle through `start`. A path along one key or one session counts as one step.
     fn cycle(&self, start: u32) -> Option<Vec<Edge>> {
         let mut reached: Vec<Option<(u32, Edge)>> = vec![None; self.nodes];
         let mut open = VecDeque::from([(0, start)]);

@@ -1,5 +1,5 @@
-//! What the checks share: the known writes of each key in the order of their versions, and how a violation is
-//! put together.
+//! What the checks share: the known writes of each key in version order, and the construction of
+//! counterexamples.
 
 use rustc_hash::FxHashMap;
 
@@ -50,7 +50,7 @@ impl<'a> Known<'a> {
         }
     }
 
-    /// What the versions of `key` can be compared with: keys of one realm.
+    /// The realm of a key. Versions are comparable among the keys of one realm.
     pub(super) fn realm(&self, key: Key) -> Key {
         match self.versions {
             VersionScope::AllKeys => Key(0),
@@ -95,7 +95,7 @@ impl<'a> Known<'a> {
         before.checked_sub(1).map(|last| writes[last])
     }
 
-    /// A write of what `op` saw, which belongs to any evidence that `op` is part of.
+    /// A write of the value that `op` saw. Any counterexample with `op` includes it.
     pub(super) fn source(&self, op: u32) -> Option<u32> {
         let value = self.teller().seen(op)??;
         self.ledger
@@ -103,8 +103,8 @@ impl<'a> Known<'a> {
             .map(|writers| writers.first)
     }
 
-    /// A violation by `culprit`, shown by `ops`, which are put in order; those among them that saw a value bring
-    /// along its write, and those that do not tell their version an op that does.
+    /// A counterexample with `culprit` and `ops`, sorted. It adds the write of each observed value, and for each
+    /// operation without a version one that reports it.
     pub(super) fn violation(
         &self,
         class: AnomalyClass,
@@ -145,7 +145,7 @@ impl<'a> Known<'a> {
     }
 }
 
-/// What `model` needs to know and the history does not tell, if anything.
+/// The information that `model` needs and the history lacks, if any.
 pub(super) fn missing(known: &Known<'_>, model: Consistency) -> Option<UnknownReason> {
     let completed = |op: &Op| op.outcome != Outcome::Info && shown(op).is_some();
     let lacks = |what, lacks: &dyn Fn(&Op) -> bool| {

@@ -1,8 +1,9 @@
-//! The conditions across keys of a history that is checked a few keys at a time, where versions count the writes of all keys.
+//! The cross-key conditions for a history that is checked a few keys at a time, with versions that span all keys.
 //!
-//! All that other keys demand of an op is in its *floors*: the greatest version that its session or node had shown when it was
-//! invoked, and for some models that of all writes. These are computed while the history is streamed, and compared with the writes of
-//! the op's own key later. A model holds if it does on each key and no op is below its floors.
+//! Other keys constrain an operation only through its *floors*: the greatest version that its session or node had shown
+//! when it was invoked, and for some models that of all writes. Floors are computed while the history is streamed, and
+//! later compared with the writes of the operation's own key. A model holds if it holds on each key and no operation is
+//! below its floors.
 
 use std::collections::VecDeque;
 
@@ -23,13 +24,13 @@ type Group = Option<(u64, u64)>;
 #[derive(Debug)]
 pub struct Floors {
     model: Consistency,
-    /// When the greatest version of each group rose, and to what.
+    /// The times at which each group's greatest version increased, with the new version and its key.
     rises: FxHashMap<Group, VecDeque<(u64, u64, Key)>>,
     is_complete: bool,
 }
 
 impl Floors {
-    /// `None` if `model` holds whenever it holds on each key.
+    /// Returns `None` if `model` holds whenever it holds on each key.
     #[must_use]
     pub fn new(model: Consistency) -> Option<Self> {
         use Consistency as C;
@@ -91,7 +92,7 @@ impl Floors {
         while rises.get(1).is_some_and(|(since_ns, ..)| *since_ns < horizon_ns) {
             rises.pop_front();
         }
-        // The earlier ops of a session come first even where the clock shows no time between them.
+        // The earlier operations of a session come first, even if their timestamps are equal.
         let before = rises.partition_point(|(since_ns, ..)| is_session || *since_ns < op.invoked_ns);
         let floor = before.checked_sub(1).map(|last| (rises[last].1, rises[last].2));
         if raises && op.outcome != Outcome::Info {
@@ -106,7 +107,7 @@ impl Floors {
         floor
     }
 
-    /// Two keys that together may violate the model. `part` has all ops of its keys, and `floors` has theirs.
+    /// Two keys that together may violate the model. `part` has all operations of its keys, and `floors` their floors.
     #[must_use]
     pub fn suspects(&self, part: &History, floors: &[[Floor; 2]]) -> Option<[Key; 2]> {
         use Consistency as C;

@@ -1,4 +1,4 @@
-//! Legality: what was seen had been written, and values, versions and cas fit together.
+//! Legality: every observed value was written, and values, versions and cas results are consistent.
 
 use rustc_hash::FxHashMap;
 
@@ -25,7 +25,7 @@ pub(super) fn check(known: &Known<'_>) -> Option<Counterexample> {
     })
 }
 
-/// A value that nobody had written.
+/// An observation of a value that was not written.
 fn unwritten(known: &Known<'_>, position: u32, op: &Op) -> Option<Counterexample> {
     let value = match (op.action, op.outcome) {
         (Action::Cas { from, .. }, Outcome::Ok) => from,
@@ -130,8 +130,8 @@ fn mismatch(known: &Known<'_>) -> Option<Counterexample> {
     None
 }
 
-/// A cas that succeeded on another value than the write before it left. A write of unknown version may have come
-/// between, so this only accuses where every write of the expected value has a known version.
+/// A cas that succeeded although the previous write left another value. A write with an unknown version may have
+/// intervened, so this is reported only if every write of the expected value has a known version.
 fn illegal_cas(known: &Known<'_>, position: u32, op: &Op) -> Option<Counterexample> {
     let (Action::Cas { from, .. }, Outcome::Ok, Some(version)) =
         (op.action, op.outcome, known.ledger.told(op))

@@ -1,11 +1,11 @@
-//! Weaker models than linearizability, judged from the versions that ops report, in O(n log n).
+//! Consistency models weaker than linearizability, checked in O(n log n) from the versions that operations report.
 //!
-//! A version is the place of a write in the system's own order of writes: of all, or of those of its key
-//! ([`VersionScope`]). The checks hold the system to that order: they trust it no further than the history confirms.
-//! What an op does not report can only keep a violation from being found; so where something that a model needs is
-//! missing, a history without a violation is [`Verdict::Unknown`], not valid. Versions are compared and never
-//! subtracted: they need not be dense. And none of these models is called broken while the history is linearizable,
-//! which implies them all and is judged without versions, unless these are a part of what registers hold.
+//! A version is the position of a write in the system's own order of all writes, or of those of its key
+//! ([`VersionScope`]). The checks verify the history against that order. Missing information can only hide a violation,
+//! so a history that lacks something a model needs is [`Verdict::Unknown`], not valid, if no violation is found.
+//! Versions are only compared, so they need not be consecutive. None of these models is reported as violated if the
+//! history is linearizable, because that implies them all. Linearizability is checked without versions, unless they are
+//! part of the register values.
 
 mod across;
 mod finding;
@@ -29,41 +29,41 @@ use crate::counterexample::Counterexample;
 use crate::history::{History, VersionScope};
 use crate::linearizable::{Options, UnknownReason, Verdict, check_linearizable, is_linearizable};
 
-/// Whether `history` satisfies `model`. Its versions are compared within each key only, as nothing says that they can be
-/// compared over keys; [`Models`] takes what is known of them.
+/// Checks `history` against `model`. Versions are compared only within each key; use [`Models`] to specify another
+/// scope.
 #[must_use]
 pub fn check_consistency(history: &History, model: Consistency, options: &Options) -> Verdict {
     Models::new(history, VersionScope::default(), options).check(model)
 }
 
-/// The first of [`Consistency::ALL`] that `history` certainly satisfies, so none that it satisfies is stronger;
-/// `None` if there is none.
+/// The first of [`Consistency::ALL`] that `history` certainly satisfies, or `None` if there is none. No stronger model
+/// is known to hold.
 #[must_use]
 pub fn strongest_model(history: &History, options: &Options) -> Option<Consistency> {
     strongest_models(history, options).first().copied()
 }
 
-/// All models that `history` certainly satisfies, and that none of the others implies, in the order of
-/// [`Consistency::ALL`]. Empty if there is none.
+/// The strongest models that `history` certainly satisfies, in the order of [`Consistency::ALL`]. None of them implies
+/// another.
 #[must_use]
 pub fn strongest_models(history: &History, options: &Options) -> Vec<Consistency> {
     Models::new(history, VersionScope::default(), options).strongest()
 }
 
-/// A history that is held against several models. What they share is found out once.
+/// Checks one history against several models, and caches the work that they share.
 pub struct Models<'a> {
     history: &'a History,
     versions: VersionScope,
-    /// Found out when it is first asked for: values alone tell whether a history is linearizable.
+    /// Computed lazily, because linearizability needs only the values.
     known: OnceCell<Known<'a>>,
     options: Options,
     legality: OnceCell<Option<Counterexample>>,
-    /// Whether all keys are linearizable, or why nobody can tell.
+    /// Whether all keys are linearizable, or why that is unknown.
     linearizable: OnceCell<Result<bool, UnknownReason>>,
 }
 
 impl<'a> Models<'a> {
-    /// `history`, of a system that counts its versions so.
+    /// Prepares to check `history`, whose versions have the scope `versions`.
     #[must_use]
     pub fn new(history: &'a History, versions: VersionScope, options: &Options) -> Self {
         Self {
@@ -76,7 +76,7 @@ impl<'a> Models<'a> {
         }
     }
 
-    /// Whether the history satisfies `model`.
+    /// Checks the history against `model`.
     #[must_use]
     pub fn check(&self, model: Consistency) -> Verdict {
         if model == Consistency::Linearizable {
@@ -92,7 +92,7 @@ impl<'a> Models<'a> {
             (Some(counterexample), _) => Verdict::Invalid(Box::new(counterexample)),
             (None, Some(reason)) => Verdict::Unknown(reason),
         };
-        // Whatever is linearizable keeps all other models, whatever its versions seem to say.
+        // A linearizable history satisfies all other models, regardless of its versions.
         match self.linearizable() {
             Ok(true) => Verdict::Valid,
             Err(reason) if verdict.is_invalid() => Verdict::Unknown(reason.clone()),
@@ -100,8 +100,8 @@ impl<'a> Models<'a> {
         }
     }
 
-    /// Whether the history certainly satisfies `model`, or certainly does not; `None` where nobody can tell. Explains
-    /// nothing, and is faster for that.
+    /// Whether the history satisfies `model`, or `None` if that is unknown. For linearizability, this is faster than
+    /// `check`, because it builds no counterexample.
     #[must_use]
     pub fn holds(&self, model: Consistency) -> Option<bool> {
         if model == Consistency::Linearizable {
@@ -117,8 +117,8 @@ impl<'a> Models<'a> {
         }
     }
 
-    /// All models that the history certainly satisfies, and that none of the others implies, in the order of
-    /// [`Consistency::ALL`]. Empty if there is none.
+    /// The strongest models that the history certainly satisfies, in the order of [`Consistency::ALL`]. None of them
+    /// implies another.
     #[must_use]
     pub fn strongest(&self) -> Vec<Consistency> {
         let mut held: Vec<Consistency> = Vec::new();
@@ -155,7 +155,7 @@ impl<'a> Models<'a> {
         }
     }
 
-    /// What versions say against linearizability where they are a part of the values.
+    /// A violation of linearizability by versions that are part of the values.
     fn by_versions_in_values(&self) -> Option<Counterexample> {
         let counts = self.versions == VersionScope::InValues;
         counts.then(|| self.legality().cloned().or_else(|| order::all(self.known())))?
@@ -170,16 +170,16 @@ impl fmt::Debug for Models<'_> {
     }
 }
 
-/// What versions that can be compared say against `model`.
+/// A violation of `model` by comparable versions.
 fn by_versions(known: &Known<'_>, model: Consistency) -> Option<Counterexample> {
     match model {
         Consistency::Linearizable | Consistency::Legal => None,
-        // A session's writes come before its later reads even where the clock shows no time between them.
+        // A session's writes precede its later reads, even if their timestamps are equal.
         Consistency::Regular => regular::reads(known).or_else(|| sessions::read_your_writes(known)),
         Consistency::OrderedSequential => {
             order::writes(known).or_else(|| by_versions(known, Consistency::Sequential))
         }
-        // Growing prefixes imply the guarantees where every write that was seen is known; else these see more.
+        // Growing prefixes imply the session guarantees only if every observed write is known, so check both.
         Consistency::Sequential => prefix::sessions(known).or_else(|| sessions::all(known)),
         Consistency::Prefix => prefix::reads(known).or_else(|| sessions::monotonic_reads(known)),
         Consistency::Session => sessions::all(known),
@@ -192,7 +192,7 @@ fn by_versions(known: &Known<'_>, model: Consistency) -> Option<Counterexample> 
     }
 }
 
-/// Whether versions that count the writes of all keys say nothing against `model`.
+/// Whether versions that span all keys show no violation of `model`.
 #[cfg(test)]
 pub(crate) fn is_kept_by_versions(history: &History, model: Consistency) -> bool {
     let known = Known::new(history, VersionScope::AllKeys);

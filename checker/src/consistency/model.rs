@@ -1,51 +1,51 @@
-//! The models by name, and which of them imply which.
+//! The consistency models, their names, and the implications between them.
 
 use std::fmt;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-/// A consistency model. They form a lattice, see [`Consistency::implies`]; here they stand in an order in which no
-/// model comes after one that it implies.
+/// A consistency model for registers. The models form a lattice (see [`Consistency::implies`]), and each is listed
+/// before those that it implies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum Consistency {
-    /// Every op takes effect at one moment of its interval, and each key is a register with read, write and cas
-    /// (Herlihy and Wing 1990). Judged by values and times; versions are not used.
+    /// Every operation takes effect at one point of its interval, and each key is a register with read, write and cas
+    /// (Herlihy and Wing 1990). It is checked by values and times, without versions.
     Linearizable,
     /// Regularity (Lamport, "On interprocess communication", Distributed Computing 1986), for any number of writers:
-    /// [`Consistency::Legal`], and a read of a key sees the newest write that had returned before the read began, or one
-    /// that was under way beside it. Two reads beside a slow write may so see the new value, then the old one. Each key
-    /// is judged on its own.
+    /// [`Consistency::Legal`], and a read sees the newest write that completed before it began, or a concurrent one.
+    /// Two reads during a slow write may therefore see the new value and then the old one. Each key is checked
+    /// separately.
     Regular,
-    /// Ordered sequential consistency, ZooKeeper's promise (Lev-Ari, Bortnikov, Keidar and Shraer, "Modular
-    /// composition of coordination services", USENIX ATC 2016): [`Consistency::Sequential`], and a write that
-    /// returned before another was invoked has the smaller version. Reads may be stale.
+    /// Ordered sequential consistency, ZooKeeper's guarantee (Lev-Ari, Bortnikov, Keidar and Shraer, "Modular
+    /// composition of coordination services", USENIX ATC 2016): [`Consistency::Sequential`], and a write that completed
+    /// before another was invoked has the smaller version. Reads may be stale.
     OrderedSequential,
-    /// Sequential consistency (Lamport 1979) by the system's own order of writes: [`Consistency::Legal`], and each
-    /// session (process) moves forward only. Its ops see prefixes of one order of writes over all keys, each prefix
-    /// no shorter than the one before and than its own last write. A session is a process, whichever nodes it talks
-    /// to.
+    /// Sequential consistency (Lamport 1979) under the system's own order of writes: [`Consistency::Legal`], and each
+    /// session only moves forward. Its operations see prefixes of one order of the writes of all keys. Each prefix
+    /// includes the previous one and the session's last write. A session is a process, regardless of the nodes that it
+    /// uses.
     Sequential,
-    /// Consistent prefix, never going back (Terry, "Replicated data consistency explained through baseball", 2013):
-    /// [`Consistency::Legal`], and the reads of each session see prefixes of one order of writes over all keys, each
-    /// prefix no shorter than the one before. Its own writes do not count.
+    /// Consistent prefix with monotonic reads (Terry, "Replicated data consistency explained through baseball", 2013):
+    /// [`Consistency::Legal`], and the reads of each session see growing prefixes of one order of the writes of all
+    /// keys. They need not include its own writes.
     Prefix,
-    /// All four session guarantees (Terry et al., "Session guarantees for weakly consistent replicated data", PDIS
-    /// 1994), each of which see.
+    /// The four session guarantees below (Terry et al., "Session guarantees for weakly consistent replicated data",
+    /// PDIS 1994).
     Session,
-    /// [`Consistency::Legal`], and each node moves forward only: if an op that a node served returned before
-    /// another that it served was invoked, the later one sees at least the prefix that the earlier one showed.
-    /// Judged by `served_by`. What another node shows does not matter, nor when writes happened.
+    /// [`Consistency::Legal`], and each node only moves forward: if one operation completed before another was invoked,
+    /// and the same node served both (`served_by`), the later one sees at least the prefix that the earlier one showed.
+    /// Other nodes and the times of writes do not matter.
     MonotonicPerNode,
-    /// The same within one term (epoch) of each node: a node may fall back when the term changes.
+    /// The same within each term (epoch) of a node. It may go backward when the term changes.
     MonotonicPerLeader,
-    /// [`Consistency::Legal`], and in each session a read of a key sees no older version than an earlier read of
-    /// that key saw. A failed cas that carries the value found is a read.
+    /// [`Consistency::Legal`], and within a session, a read never sees an older version than an earlier read of the
+    /// same key. A failed cas that reports the value it found counts as a read.
     MonotonicReads,
-    /// [`Consistency::Legal`], and in each session a read of a key sees no older version than that of the session's
-    /// own earlier writes of that key.
+    /// [`Consistency::Legal`], and within a session, a read never sees an older version than the session's earlier
+    /// writes of that key.
     ReadYourWrites,
     /// [`Consistency::Legal`], and in each session a write has a greater version than the session's earlier writes,
     /// of any key.
@@ -53,14 +53,14 @@ pub enum Consistency {
     /// [`Consistency::Legal`], and in each session a write has a greater version than the session's earlier reads
     /// saw, of any key.
     WritesFollowReads,
-    /// Every value seen was written by an op that had been invoked by the time it was returned and did not
-    /// definitely fail; a value and its version belong together; a cas succeeded on the value that the write
-    /// before it, by version, had left. What was not reported is not asked: without versions, only the first holds.
+    /// Every observed value was written by an operation that had been invoked by then and did not definitely fail. Each
+    /// value is consistent with its version, and a successful cas expected the value of the previous version. Without
+    /// versions, only the first condition is checked.
     Legal,
 }
 
 impl Consistency {
-    /// All models; none comes after one that it implies.
+    /// All models. Each comes before those that it implies.
     pub const ALL: [Self; 13] = [
         Self::Linearizable,
         Self::Regular,
@@ -97,7 +97,7 @@ impl Consistency {
         }
     }
 
-    /// What it asks for, in one line.
+    /// A one-line description of its requirements.
     #[must_use]
     pub fn summary(self) -> &'static str {
         match self {
@@ -128,7 +128,7 @@ impl Consistency {
         self != Self::Legal && Self::OrderedSequential.implies(self)
     }
 
-    /// The models that are the next weaker ones.
+    /// The models that it implies directly.
     fn next_weaker(self) -> &'static [Self] {
         match self {
             Self::Linearizable => &[Self::Regular, Self::OrderedSequential, Self::MonotonicPerNode],
@@ -152,8 +152,8 @@ impl Consistency {
         }
     }
 
-    /// Whether every system that keeps this model keeps `weaker` too; each model implies itself. What one says of
-    /// clients and another of nodes is not comparable.
+    /// Whether every history that satisfies this model also satisfies `weaker`. Each model implies itself. Models of
+    /// clients and models of nodes are incomparable.
     #[must_use]
     pub fn implies(self, weaker: Self) -> bool {
         self == weaker || self.next_weaker().iter().any(|next| next.implies(weaker))
@@ -166,7 +166,7 @@ impl fmt::Display for Consistency {
     }
 }
 
-/// A name that is no [`Consistency`].
+/// The error for a name that is not a [`Consistency`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("unknown consistency model `{0}`; known: {known}", known = Consistency::ALL.map(Consistency::name).join(", "))]
 pub struct UnknownConsistency(String);

@@ -5,12 +5,12 @@ use crate::counterexample::{AnomalyClass, Counterexample};
 use crate::history::{Key, Op, Outcome};
 use crate::ledger::{shown, written};
 
-/// A write whose version is not greater than that of a write which had returned before it was invoked.
+/// A write whose version is not greater than that of a write which completed before it was invoked.
 pub(super) fn writes(known: &Known<'_>) -> Option<Counterexample> {
     check(known, |op| written(op).is_some())
 }
 
-/// The same, or a read of a smaller version than that of an op which had returned before it was invoked.
+/// The same, or a read of a smaller version than that of an operation which completed before it was invoked.
 pub(super) fn all(known: &Known<'_>) -> Option<Counterexample> {
     check(known, |op| shown(op).is_some())
 }
@@ -40,7 +40,7 @@ fn check(known: &Known<'_>, counts: impl Fn(&Op) -> bool) -> Option<Counterexamp
     for (realm, start, version, op) in invoked {
         while next < returned.len() && (returned[next].0, returned[next].1) < (realm, start) {
             let (of, _, version, op) = returned[next];
-            // Realms come one after the other, so that a later one begins anew.
+            // Realms are sorted, so a later one replaces the floor.
             floor = floor.max(Some((of, version, op)));
             next += 1;
         }

@@ -1,10 +1,10 @@
-//! Prefixes: whoever was shown the writes up to a version is shown no fewer later on.
+//! Prefix consistency: a session or node that has seen the writes up to a version never sees fewer.
 //!
-//! An op that saw version `v` of its key saw a prefix of the order of writes that ends at `v` or later, but
-//! before the next write of that key. So prefixes that never shrink exist iff the greedy ones do: each ends at
-//! the greatest version seen so far, the *floor*; and they do unless the next write of the key, after the
-//! version seen, lies at or below the floor. Floors are kept for versions that can be compared; what follows over
-//! keys whose versions cannot is for [`super::across`].
+//! An operation that saw version `v` of its key saw a prefix of the write order that ends at or after `v`, and
+//! before that key's next write. Growing prefixes therefore exist if and only if the greedy ones work, each of
+//! which ends at the greatest version seen so far, the *floor*. They work unless the key's next write is at or
+//! below the floor. Floors cover comparable versions; [`super::across`] handles keys whose versions are not
+//! comparable.
 
 use rustc_hash::FxHashMap;
 
@@ -13,24 +13,24 @@ use crate::counterexample::{AnomalyClass, Counterexample};
 use crate::history::{Key, NodeName, Op, Outcome, ProcessId};
 use crate::ledger::written;
 
-/// What was seen up to now: the greatest version, and by which op.
+/// The greatest version seen so far, and the operation that saw it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Floor {
     version: u64,
     op: u32,
 }
 
-/// Per session, in the order of its ops.
+/// Checks each session's operations.
 pub(super) fn sessions(known: &Known<'_>) -> Option<Counterexample> {
     growing(known, |_| true)
 }
 
-/// Per session, in the order of its ops, where only what it read counts, not what it wrote.
+/// Checks each session's reads, ignoring its writes.
 pub(super) fn reads(known: &Known<'_>) -> Option<Counterexample> {
     growing(known, |op| written(op).is_none())
 }
 
-/// Whether the prefixes of each session grow, over the ops that count.
+/// Checks that each session's prefixes grow over the selected operations.
 fn growing(known: &Known<'_>, counts: impl Fn(&Op) -> bool) -> Option<Counterexample> {
     let mut order: Vec<(u64, u32)> = known
         .ops()
@@ -58,7 +58,7 @@ fn growing(known: &Known<'_>, counts: impl Fn(&Op) -> bool) -> Option<Counterexa
             op: position,
         };
         let floor = floors.entry(session).or_insert(here);
-        // Of ops that saw the same version the first is kept: it is the older evidence.
+        // Among operations that saw the same version, keep the first as the earliest evidence.
         if here.version > floor.version {
             *floor = here;
         }
@@ -66,13 +66,13 @@ fn growing(known: &Known<'_>, counts: impl Fn(&Op) -> bool) -> Option<Counterexa
     None
 }
 
-/// Per node that serves.
+/// Checks each serving node.
 pub(super) fn nodes(known: &Known<'_>) -> Option<Counterexample> {
     let group = |op: &Op| Some((op.served_by?, 0, known.realm(op.key)));
     backward(known, AnomalyClass::NodeWentBackward, group)
 }
 
-/// Per node and term.
+/// Checks each node within each term.
 pub(super) fn leaders(known: &Known<'_>) -> Option<Counterexample> {
     let group = |op: &Op| Some((op.served_by?, op.term?, known.realm(op.key)));
     backward(known, AnomalyClass::LeaderWentBackward, group)
@@ -133,7 +133,7 @@ fn earlier(known: &Known<'_>, floor: Floor) -> String {
     format!("its own {} on key {}", op.describe(), op.key)
 }
 
-/// A node in a term, and what versions can be compared there.
+/// A node, a term and a realm of comparable versions.
 type Group = (NodeName, u64, Key);
 
 /// Within each group, ops that returned before another was invoked set its floor.

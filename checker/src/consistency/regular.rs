@@ -1,21 +1,21 @@
-//! Regularity, for any number of writers: no read is behind a write that had returned before it began. Which of two
-//! writes is the newer one is told by their versions, and by time, where one had returned before the other was invoked.
+//! Regularity for any number of writers: no read is older than a write that completed before it began. Writes are
+//! ordered by their versions, and by real time if they are not concurrent.
 
 use super::finding::Known;
 use crate::counterexample::{AnomalyClass, Counterexample};
 use crate::history::{Key, Outcome};
 use crate::ledger::{observed, written};
 
-/// The writes of one key that had returned by some moment, as far as they matter.
+/// A summary of the writes of one key that had completed by some time.
 #[derive(Default)]
 struct Returned {
     /// The greatest version, and the write that has it.
     newest: Option<(u64, u32)>,
-    /// When the last of them was invoked, and which that is.
+    /// The latest invocation time among them, and that write.
     latest: Option<(u64, u32)>,
 }
 
-/// The first read that returned less than had been written before it began.
+/// The first read that missed a write which completed before it began.
 pub(super) fn reads(known: &Known<'_>) -> Option<Counterexample> {
     // (key, time, op): writes by their return, reads by their invocation. A write of unknown outcome has no return.
     let (mut writes, mut reads) = (Vec::new(), Vec::new());
@@ -59,7 +59,7 @@ impl Returned {
         self.newest = self.newest.max(version.map(|version| (version, write)));
     }
 
-    /// The violation, if `read` is behind one of them.
+    /// The violation, if `read` is older than one of these writes.
     fn missed_by(&self, known: &Known<'_>, read: u32) -> Option<Counterexample> {
         let (op, teller) = (known.ledger.op(read), known.teller());
         let sentence = teller.sentence(read);
@@ -83,7 +83,7 @@ impl Returned {
         let (invoked_ns, write) = self.latest?;
         let is_older = match observed(op)? {
             None => true,
-            // Only a value that was written once tells by which write it came.
+            // Only a value that was written once identifies its write.
             Some(value) => {
                 let writers = known.ledger.writers(op.key, value)?;
                 writers.count == 1 && known.ledger.op(writers.first).end_ns() < invoked_ns

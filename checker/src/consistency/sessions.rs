@@ -1,9 +1,8 @@
 //! The four session guarantees of Terry et al., "Session guarantees for weakly consistent replicated data" (PDIS
-//! 1994), section 3, by versions. Where writes have one order over all keys, the guarantees on writes compare versions
-//! of any keys; what a read must see is a matter of its own key, since it shows no other.
+//! 1994), section 3, checked by versions. If versions span all keys, the guarantees on writes compare across keys.
+//! Those on reads apply per key, because a read shows only its own.
 //!
-//! A session is a process. The last op of a process may have an unknown outcome; as nothing of the session follows
-//! it, it binds nothing.
+//! A session is a process. Its last operation may be indeterminate, and constrains nothing because none follows it.
 
 use std::hash::Hash;
 
@@ -14,7 +13,7 @@ use crate::counterexample::{AnomalyClass, Counterexample};
 use crate::history::{Key, Op, ProcessId};
 use crate::ledger::{observed, written};
 
-/// What an op is to a guarantee.
+/// The role of an operation in a guarantee.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Side {
     Read,
@@ -41,7 +40,7 @@ pub(super) fn all(known: &Known<'_>) -> Option<Counterexample> {
     guarantees.into_iter().find_map(|guarantee| guarantee(known))
 }
 
-/// Reads of a key go forward.
+/// Reads of a key never go backward.
 pub(super) fn monotonic_reads(known: &Known<'_>) -> Option<Counterexample> {
     let (earlier, later, versions) = behind(known, Side::Read, Side::Read, of_key)?;
     let reason = tell(known, earlier, later, versions, "had read");
@@ -77,8 +76,8 @@ fn of_realm(known: &Known<'_>) -> impl Fn(&Op) -> (ProcessId, Key) {
     |op| (op.process, known.realm(op.key))
 }
 
-/// The first op on the side `later` that is behind an op of its group on the side `earlier` before it: by version
-/// less, or for a write, which makes a version of its own, no greater. With the positions and versions of both.
+/// The first operation of type `later` that is behind an earlier one of type `earlier` in its group. Its version is
+/// smaller or, for a write, not greater. Returns the positions and versions of both.
 fn behind<G: Eq + Hash>(
     known: &Known<'_>,
     earlier: Side,

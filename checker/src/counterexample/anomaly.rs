@@ -1,4 +1,4 @@
-//! The kinds of violation, by names that automation relies on.
+//! The classes of violation. Their names are stable, because automation relies on them.
 
 use std::fmt;
 use std::str::FromStr;
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 macro_rules! anomalies {
     ($($(#[doc = $doc:literal])+ $variant:ident = $name:literal,)+) => {
-        /// What kind of violation it is.
+        /// The class of a violation.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
         #[serde(rename_all = "kebab-case")]
         #[non_exhaustive]
@@ -16,7 +16,7 @@ macro_rules! anomalies {
         }
 
         impl AnomalyClass {
-            /// All of them.
+            /// All classes.
             pub const ALL: &'static [Self] = &[$(Self::$variant,)+];
 
             /// Its name, as in `results.json`.
@@ -33,42 +33,42 @@ macro_rules! anomalies {
 anomalies! {
     /// A read returned a value that had been overwritten before the read began.
     StaleRead = "stale-read",
-    /// A write that returned ok, or was seen, is gone for good: a cas succeeded on the value before it, or all later reads
-    /// agree that it is not there.
+    /// An acknowledged or observed write is permanently gone: a cas succeeded on the previous value, or all later reads
+    /// miss it.
     LostWrite = "lost-write",
     /// A read returned a newer value, and a later one an older value.
     NonMonotonicReads = "non-monotonic-reads",
-    /// An op observed a value that nobody wrote.
+    /// An operation observed a value that was never written.
     PhantomValue = "phantom-value",
-    /// An op observed a value whose only write definitely failed.
+    /// An operation observed a value whose only write definitely failed.
     AbortedRead = "aborted-read",
-    /// An op observed a value whose write was invoked only after it had returned.
+    /// An operation observed a value whose write was invoked only after it had completed.
     FutureRead = "future-read",
-    /// Two cas succeeded on the same value, which was written only once.
+    /// Two cas operations succeeded on a value that was written only once.
     DoubleCas = "double-cas",
-    /// A cas failed though the register held the value that it expected.
+    /// A cas failed although the register held the expected value.
     ImpossibleCasFailure = "impossible-cas-failure",
-    /// Each of two values must have come before the other.
+    /// Each of two values must precede the other.
     ConflictingOrder = "conflicting-order",
-    /// No order of the ops explains them, in no way that has a name of its own.
+    /// No order explains the operations, and no more specific class applies.
     NoLinearization = "no-linearization",
-    /// A value came with another version than that of its write, or one version stands for two values.
+    /// A value was reported with a different version than its write, or one version with two values.
     VersionMismatch = "version-mismatch",
-    /// A cas succeeded on another value than the write before it, by version, had left.
+    /// A cas succeeded although the previous version had another value.
     IllegalCas = "illegal-cas",
-    /// A write got a smaller version than one that had returned before it was invoked.
+    /// A write got a smaller version than one that completed before it was invoked.
     WriteOrderInversion = "write-order-inversion",
     /// A session read an older version than that of its own earlier write.
     OwnWriteUnseen = "own-write-unseen",
     /// A write of a session is ordered before an earlier write of that session.
     NonMonotonicWrites = "non-monotonic-writes",
-    /// A write of a session is ordered before what that session had read.
+    /// A write of a session is ordered before a write that the session had read.
     WriteBeforeOwnRead = "write-before-own-read",
-    /// A session saw less than it had seen or written before.
+    /// A session saw an older state than it had seen or written before.
     SessionOrderViolation = "session-order-violation",
-    /// A node showed less than it had shown before.
+    /// A node served an older state than it had served before.
     NodeWentBackward = "node-went-backward",
-    /// A node showed less than it had shown before in the same term.
+    /// A node served an older state than it had served before in the same term.
     LeaderWentBackward = "leader-went-backward",
 }
 
@@ -78,7 +78,7 @@ impl fmt::Display for AnomalyClass {
     }
 }
 
-/// A name that is no [`AnomalyClass`].
+/// The error for a name that is not an [`AnomalyClass`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("unknown anomaly class `{0}`")]
 pub struct UnknownAnomaly(String);

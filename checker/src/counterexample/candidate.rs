@@ -54,7 +54,7 @@ struct Search<'a> {
     required: u64,
     pure: u64,
     blind: u64,
-    /// The remaining ops and the value of each configuration that led nowhere.
+    /// The remaining operations and the value of each dead-end configuration.
     dead: Vec<(u64, u32)>,
     steps: u32,
 }

@@ -1,4 +1,4 @@
-//! What kind of violation a shrunk counterexample is, and the sentence that says why.
+//! Classifying a minimized counterexample, and explaining it in a sentence.
 
 use std::collections::BTreeSet;
 
@@ -6,12 +6,12 @@ use super::{AnomalyClass, Shown, Teller, repeated};
 use crate::history::{Action, History, NodeName, Outcome, Value};
 use crate::lower::{Effect, KeyOp, KeyOps, NIL};
 
-/// Beyond this size no pair of ops is looked for that would tell the story: it has no short one.
+/// A larger counterexample is not searched for a pair of operations that explains it.
 const MAX_STORY_OPS: usize = 64;
 
 type Finding = (AnomalyClass, String);
 
-/// A shrunk counterexample with all that is known around it.
+/// A minimized counterexample with its context.
 pub(super) struct Case<'a> {
     teller: Teller<'a>,
     /// All ops of the key.
@@ -32,7 +32,7 @@ impl<'a> Case<'a> {
         }
     }
 
-    /// The first of the known stories that fits.
+    /// The first known pattern that matches.
     pub(super) fn classify(&self) -> Finding {
         let simple = self
             .impossible()
@@ -69,7 +69,7 @@ impl<'a> Case<'a> {
         value == NIL || self.writers(value).count() == 1
     }
 
-    /// A cas that failed because it found what it expected, or though the register must have held that.
+    /// A cas that failed although it found the expected value, or although the register must have held it.
     fn impossible(&self) -> Option<Finding> {
         let tell = |op: &KeyOp, why: &str| {
             let op = self.teller.op(op.op);
@@ -94,7 +94,8 @@ impl<'a> Case<'a> {
         }
     }
 
-    /// Whether an op of the counterexample must have happened: it returned, or nothing else writes the value for which it is needed.
+    /// Whether an operation of the counterexample must have taken effect: it completed, or nothing else writes its
+    /// value in time.
     fn took_effect(&self, op: &KeyOp) -> bool {
         let replaces = |other: &KeyOp| {
             other.op != op.op
@@ -112,7 +113,7 @@ impl<'a> Case<'a> {
             observed(op).is_some_and(|v| self.writers(v).next().is_none()) && self.took_effect(op)
         })?;
         let value = self.teller.seen(op.op).flatten()?;
-        // One that began later explains nothing.
+        // A write that began later explains nothing.
         let by_then_ns = self.teller.op(op.op).completed_ns.unwrap_or(u64::MAX);
         let mut begun = (self.teller.history.ops.iter()).filter(|other| other.invoked_ns <= by_then_ns);
         let failed = begun.find(|other| {
@@ -122,7 +123,7 @@ impl<'a> Case<'a> {
             };
             other.key == self.whole.key && other.outcome == Outcome::Fail && writes == Some(value)
         });
-        // Shrinking leaves out what began after the culprit had returned.
+        // Shrinking omits operations that began after the culprit completed.
         let writes_it =
             |other: &&KeyOp| other.effect.writes().is_some() && self.written(other) == Some(value);
         if let (None, Some(write)) = (failed, self.whole.ops.iter().find(writes_it)) {
@@ -169,7 +170,7 @@ impl<'a> Case<'a> {
 
     fn double_cas(&self) -> Option<Finding> {
         let happened = |op: &&KeyOp| {
-            // What others write as well may be theirs.
+            // A value with several writers may have come from another one.
             let seen = |v| self.is_unique(v) && self.ops().any(|o| o.effect.observes() == Some(v));
             !op.is_optional() || op.effect.writes().is_some_and(|v| v != NIL && seen(v))
         };
@@ -238,9 +239,9 @@ impl<'a> Case<'a> {
         Some((AnomalyClass::StaleRead, stale))
     }
 
-    /// Whether at least two ops that began after the write had returned agree on the value that the culprit saw, no other does not,
-    /// and no op of the key ever saw what was written. Where ops name their nodes, each node must have answered so: one that is
-    /// cut off may serve what it has for long, to many. Then the write may have been seen before.
+    /// Whether a write is lost: at least two later operations agree with the culprit, none disagrees, and none ever saw
+    /// the written value. If operations name their nodes, every node must have responded that way, because an isolated
+    /// one can serve stale data for a long time. The write may then have been seen earlier.
     fn left_no_trace(&self, write: &KeyOp) -> bool {
         let seen = |op: &KeyOp| self.teller.seen(op.op);
         let (Some(lost), culprit) = (self.written(write), seen(&self.culprit)) else {
@@ -269,8 +270,8 @@ impl<'a> Case<'a> {
         }
     }
 
-    /// Whether every write of `value` certainly comes before the value of `op`: it returned before `op` began,
-    /// or its value was seen by then, or `op` is the cas that replaced it.
+    /// Whether every write of `value` certainly precedes the value of `op`: it completed before `op` began, or its
+    /// value was seen by then, or `op` is the cas that replaced it.
     fn is_after(&self, op: &KeyOp, value: u32) -> bool {
         let replaced = op.effect.writes().is_some() && op.effect.observes() == Some(value);
         let seen = || self.observers(value).any(|o| o.end < op.start);
@@ -280,7 +281,7 @@ impl<'a> Case<'a> {
             || (self.is_unique(value) && (replaced || seen() || descends()))
     }
 
-    /// Whether cas after cas led from `ancestor` to `value`, where every value has one write.
+    /// Whether a chain of cas operations leads from `ancestor` to `value`, with one write for each value.
     fn descends(&self, mut value: u32, ancestor: u32) -> bool {
         for _ in 0..self.part.ops.len() {
             if !self.is_unique(value) || value == NIL {
@@ -295,7 +296,7 @@ impl<'a> Case<'a> {
         false
     }
 
-    /// The culprit saw a value after somebody had seen a newer one.
+    /// The culprit saw a value after another operation had seen a newer one.
     fn non_monotonic(&self) -> Option<Finding> {
         let value = self.culprit.effect.observes().filter(|v| self.is_unique(*v))?;
         for before in self.ops().filter(|op| op.end < self.culprit.start) {
@@ -367,7 +368,7 @@ impl<'a> Case<'a> {
         self.ops().flat_map(|a| self.ops().map(move |b| (a, b)))
     }
 
-    /// The value that cas after cas led from, to `value`.
+    /// The first value of the chain of cas operations that leads to `value`.
     fn root(&self, mut value: u32) -> u32 {
         for _ in 0..self.part.ops.len() {
             match self.writers(value).next().and_then(|w| w.effect.observes()) {

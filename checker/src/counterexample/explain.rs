@@ -1,4 +1,4 @@
-//! From a decision to a counterexample: shrink the evidence, have other algorithms look at it, and name it.
+//! Building a counterexample: minimizing it, verifying it with other algorithms, and classifying it.
 
 use std::time::Duration;
 
@@ -17,16 +17,16 @@ use crate::sort::SortByInts;
 use crate::wing_gong;
 use crate::zones::{self, Witness};
 
-/// What one look at a finished counterexample may cost. They are small: this is seldom felt.
+/// The limits of one verification. Counterexamples are small, so these are rarely reached.
 const VERIFY_TIME: Duration = Duration::from_secs(5);
 const VERIFY_MEMORY_BYTES: usize = 512 << 20;
 /// The longest part that is pruned without having been shrunk.
 const UNSHRUNK_OPS_MAX: usize = 64;
-/// What a reason says besides where no look came to an end.
+/// The suffix of a reason if no verification finished.
 const UNVERIFIED: &str = " (not independently confirmed: rechecking these ops took too much time or memory)";
 
-/// Explains why `key` is not linearizable, as `decision` says: shrinks within `shrinking`, and looks at what is left
-/// within `budget`.
+/// Explains the `decision` that `key` is not linearizable. Minimization uses the budget `shrinking`, and verification
+/// `budget`.
 pub(crate) fn explain(
     history: &History,
     key: &KeyOps,
@@ -149,18 +149,18 @@ fn assess(
     })
 }
 
-/// What looking at a part alone told. Ops are positions in it.
+/// The result of verifying a part by itself. Operations are positions in it.
 struct Verified {
-    /// The algorithms that find it not linearizable; none where all give up.
+    /// The algorithms that found it not linearizable. It is empty if all reached a limit.
     by: Vec<Algorithm>,
     culprit: usize,
     /// Orders that explain what returned before the culprit.
     dead: Vec<Vec<u32>>,
 }
 
-/// Has all algorithms look at `part`. `None` if any of them finds that it is linearizable after all.
+/// Checks `part` with all algorithms. Returns `None` if any finds it linearizable.
 fn verify(part: &KeyOps, budget: &Budget) -> Option<Verified> {
-    // Half of what is left for the first of the two that take time.
+    // The first of the two slow algorithms gets half of the remaining time.
     let first = budget
         .share(1, 2)
         .within(VERIFY_TIME)
@@ -196,7 +196,7 @@ fn verify(part: &KeyOps, budget: &Budget) -> Option<Verified> {
     Some(Verified { by, culprit, dead })
 }
 
-/// An order of ops of `part`, and what it leaves.
+/// An order of operations of `part`, with the resulting value.
 fn dead_order(history: &History, part: &KeyOps, order: &[u32]) -> DeadOrder {
     let position = |at: &u32| part.ops[*at as usize].op as usize;
     let last_write = order
@@ -229,7 +229,7 @@ fn proof(history: &History, key: &KeyOps, part: &KeyOps) -> Option<Proof> {
     Some(proof.rename(|at| history.index_of(key.ops[at as usize].op as usize).0))
 }
 
-/// The ops of `part` as they count.
+/// The operations of `part`, with their weakenings.
 fn evidence(history: &History, key: &KeyOps, part: &KeyOps) -> Vec<EvidenceOp> {
     let ops = part
         .ops

@@ -1,4 +1,4 @@
-//! Counterexamples: the few ops that show that a history breaks its model, and why, in prose.
+//! Counterexamples: the few operations that show a violation, with an explanation.
 
 mod anomaly;
 pub(crate) mod candidate;
@@ -26,66 +26,66 @@ use crate::linearizable::Algorithm;
 /// The evidence of a violation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Counterexample {
-    /// What kind of violation it is.
+    /// The class of the violation.
     pub class: AnomalyClass,
     /// The key of the culprit.
     pub key: Key,
-    /// The op that cannot be explained.
+    /// The operation that cannot be explained.
     pub culprit: OpIndex,
-    /// Why, in a sentence or two.
+    /// The explanation, in a sentence or two.
     pub reason: String,
-    /// The ops that show it, in the order of their invocation; the culprit is one of them. Whatever else
-    /// happened in the history, they cannot all be explained.
+    /// The operations involved, including the culprit, in order of invocation. They are inconsistent regardless of the
+    /// rest of the history.
     pub ops: Vec<EvidenceOp>,
-    /// Whether none of the ops can be left out, by any rule of the page of [`crate::certificate`], but for the only write
-    /// of a value that another op saw: it stays, so that the value does not look as if nobody had written it.
+    /// Whether no rule of [`crate::certificate`] allows omitting another operation. The only write of an observed value
+    /// is always kept, so that the value does not appear unwritten.
     pub minimal: bool,
-    /// The algorithms that looked at these ops alone, and found them not linearizable. Empty in two cases: the model
-    /// is a weaker one, whose checks are conditions on pairs of ops that the reason names; or no algorithm came to
-    /// an end within its bounds of time and memory, and the reason says that only the check of the whole key did.
+    /// The algorithms that confirmed that these operations alone are not linearizable. It is empty for weaker models,
+    /// whose violations are pairs of operations that the reason names. It is also empty if every algorithm reached its
+    /// time or memory limit, which the reason then states.
     pub verified_by: Vec<Algorithm>,
-    /// What shows it without any search: for linearizability, where one is found among these ops. It is about the whole
-    /// history, and takes the ops as they were recorded.
+    /// A proof that needs no search, if the model is linearizability and one exists among these operations. It applies
+    /// to the whole history, with the operations as recorded.
     pub proof: Option<Proof>,
-    /// Orders of these ops that explain what had returned before the op that then cannot be explained, a few of them.
+    /// A few orders of these operations that explain everything that completed before the culprit.
     pub dead: Vec<DeadOrder>,
 }
 
 /// A partial linearization that could not be extended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DeadOrder {
-    /// What the register then held.
+    /// The register's value at its end.
     pub held: Option<Value>,
-    /// The ops in the order that led to it.
+    /// The operations, in order.
     pub order: Vec<OpIndex>,
 }
 
-/// An op of a counterexample.
+/// An operation of a counterexample.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EvidenceOp {
-    /// Its index in the history that was recorded.
+    /// Its index in the recorded history.
     pub index: OpIndex,
-    /// The op, as far as it counts; see `weakened`.
+    /// The operation, after any weakening.
     pub op: Op,
-    /// Whether less of the op counts than was recorded.
+    /// How it was weakened, if it was.
     pub weakened: Option<Weakening>,
 }
 
-/// How an op counts for less than it was, so that a counterexample needs fewer others. A history that can be
-/// explained can be explained as well after its ops were weakened.
+/// A relaxation of an operation, which lets a counterexample omit others. A valid history remains valid when its
+/// operations are weakened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Weakening {
-    /// A successful cas of which only the effect counts, not the value that it expected: a plain write.
+    /// A successful cas is treated as a plain write, ignoring its expected value.
     AsWrite,
-    /// An op that had not returned when the culprit did, and counts as one of unknown outcome.
+    /// An operation that had not completed when the culprit did is treated as indeterminate.
     Pending,
     /// Both.
     AsPendingWrite,
 }
 
 impl Counterexample {
-    /// The ops alone, as a history that can be checked again.
+    /// The operations as a history that can be checked again. `of` is the original history.
     #[must_use]
     pub fn history(&self, of: &History) -> History {
         History {
@@ -104,7 +104,7 @@ impl Counterexample {
 }
 
 impl Op {
-    /// The op with its answer, in a few words: `write 7`, `read -> 4`, `cas 4 -> 9`, `cas 4 -> 9 (found 5)`.
+    /// A short description with the result: `write 7`, `read -> 4`, `cas 4 -> 9`, `cas 4 -> 9 (found 5)`.
     #[must_use]
     pub fn describe(&self) -> String {
         match (self.action, self.outcome, self.observed) {
@@ -117,7 +117,7 @@ impl Op {
     }
 }
 
-/// A value or nil, as it is shown.
+/// Displays a value or nil.
 pub(crate) struct Shown(pub(crate) Option<Value>);
 
 impl std::fmt::Display for Shown {

@@ -1,9 +1,9 @@
-//! Ops and times in words.
+//! Describing operations and durations in explanations.
 
 use super::Shown;
 use crate::history::{Action, History, Op, Outcome, Value};
 
-/// Puts the ops of a history into words. Ops are given by their position.
+/// Describes the operations of a history, given by position.
 #[derive(Clone, Copy)]
 pub(crate) struct Teller<'a> {
     pub(crate) history: &'a History,
@@ -61,7 +61,7 @@ impl<'a> Teller<'a> {
         }
     }
 
-    /// How long before the start of `later` the op `earlier` returned.
+    /// The time from the completion of `earlier` to the invocation of `later`.
     pub(crate) fn gap(self, earlier: u32, later: u32) -> String {
         let end = self.op(earlier).completed_ns.unwrap_or(0);
         gap(
@@ -70,13 +70,13 @@ impl<'a> Teller<'a> {
         )
     }
 
-    /// What the op saw in its register before it.
+    /// The value that the operation observed.
     pub(crate) fn seen(self, position: u32) -> Option<Option<Value>> {
         seen(self.op(position))
     }
 }
 
-/// What an op that happened, or failed with what it found, saw in its register before it.
+/// The value that an operation observed, if it took effect or failed and reported one.
 pub(crate) fn seen(op: &Op) -> Option<Option<Value>> {
     match (op.action, op.outcome) {
         (Action::Cas { from, .. }, Outcome::Ok | Outcome::Info) => Some(Some(from)),
@@ -85,8 +85,8 @@ pub(crate) fn seen(op: &Op) -> Option<Option<Value>> {
     }
 }
 
-/// How much later something was: a duration, or "3 events" of a history without times. What is less than a microsecond may be
-/// no time at all, of events that were put in order.
+/// Formats a gap as a duration, or as "3 events" in a history without times. Less than a microsecond may be an artifact
+/// of ordering equal timestamps.
 pub(crate) fn gap(later: u64, has_times: bool) -> String {
     match (has_times, later) {
         (true, 0..1_000) => "just".to_owned(),
@@ -96,7 +96,7 @@ pub(crate) fn gap(later: u64, has_times: bool) -> String {
     }
 }
 
-/// A time of so many nanoseconds, as reasons tell it: `12 ms`, `340 µs`, `1.20 s`.
+/// Formats nanoseconds as explanations do: `12 ms`, `340 µs`, `1.20 s`.
 #[must_use]
 pub fn duration(ns: u64) -> String {
     match ns {

@@ -1,11 +1,11 @@
-//! The last step of shrinking: one op after the other, by every rule by which a certificate may leave ops out.
+//! The last step of minimization, which removes single operations by every rule that a certificate allows.
 //!
-//! [`super::shrink`] leaves out reads and whole values. What stays may still have writes that nobody could have seen any
-//! more (rule 6 of the page of [`crate::certificate`]). An op is left out here only if a certificate about the rest would
-//! still be accepted: all that is left out, now and before, is looked at together with what stays, as the validator does.
+//! [`super::shrink`] removes reads and whole values. The result may still have hidden writes (rule 6 of
+//! [`crate::certificate`]). An operation is removed here only if the validator would accept a certificate for the rest,
+//! given everything that has been removed so far.
 //!
-//! The only write of a value that is seen always stays. Without it the value would look as if nobody had written it, which
-//! is shorter, and no explanation.
+//! The only write of an observed value is always kept. Without it, the counterexample would be shorter, but the value
+//! would misleadingly appear unwritten.
 
 use rustc_hash::FxHashMap;
 
@@ -14,13 +14,14 @@ use super::shrink::Shrunk;
 use crate::budget::{Budget, Spent};
 use crate::lower::{Effect, KeyOp, KeyOps, NEVER};
 
-/// Memory for one look at a candidate.
+/// The memory limit for checking one candidate.
 const MEMORY_BYTES: usize = 256 << 20;
 
-/// Leaves out of `shrunk`, a part of `key`, whatever single op it can, within `limits`.
+/// Removes as many single operations as possible from `shrunk`, a part of `key`, within `limits`.
 pub(super) fn prune(key: &KeyOps, shrunk: Shrunk, limits: &Budget) -> Shrunk {
     let kept = as_in(key, &shrunk.ops);
-    // An impossible answer is evidence by itself; what was not shrunk to its end is too long to be gone through so.
+    // An impossible response is a counterexample by itself, and a part whose shrinking hit a limit is too long to
+    // prune.
     let is_one_answer = kept.iter().any(|op| op.effect == Effect::Never);
     if shrunk.spent.is_some() || is_one_answer {
         return shrunk;
@@ -37,13 +38,13 @@ pub(super) fn prune(key: &KeyOps, shrunk: Shrunk, limits: &Budget) -> Shrunk {
     }
 }
 
-/// Whether a certificate may leave out all of `key` but `part`.
+/// Whether a certificate can omit all of `key` except `part`.
 pub(super) fn is_certifiable(key: &KeyOps, part: &KeyOps) -> bool {
     let kept = as_in(key, part);
     Rules::of(&kept).allow(key, &kept)
 }
 
-/// The ops of `part`, which counts values on its own, as `key` has them, with what of them counts.
+/// The operations of `part`, with their weakenings, in the value numbering of `key`.
 fn as_in(key: &KeyOps, part: &KeyOps) -> Vec<KeyOp> {
     // A part has the order of its key.
     let mut counted = part.ops.iter().peekable();
@@ -64,13 +65,13 @@ fn as_in(key: &KeyOps, part: &KeyOps) -> Vec<KeyOp> {
 
 struct Pruner<'a> {
     key: &'a KeyOps,
-    /// What stays, in the order of `key`.
+    /// The kept operations, in the order of `key`.
     kept: Vec<KeyOp>,
     limits: Budget,
 }
 
 impl Pruner<'_> {
-    /// Goes through all ops until none can be left out any more.
+    /// Repeats until no operation can be removed.
     fn run(&mut self) -> Result<(), Spent> {
         let mut before = usize::MAX;
         while self.kept.len() < before {
@@ -83,7 +84,7 @@ impl Pruner<'_> {
         Ok(())
     }
 
-    /// Leaves the op of that place out, if it can be.
+    /// Removes the operation at this position, if possible.
     fn leave_out(&mut self, at: usize) -> Result<bool, Spent> {
         let mut rest = self.kept.clone();
         let gone = rest.remove(at);
@@ -100,7 +101,7 @@ impl Pruner<'_> {
         if !Rules::of(&rest).allow(self.key, &rest) {
             return Ok(false);
         }
-        // An op of unknown outcome only adds orders, so what remains without it is evidence as well.
+        // An indeterminate operation only adds possible orders, so the rest is still a counterexample.
         let is_evidence = gone.is_optional() || is_evidence(&self.part(&rest), &self.limits)?;
         if is_evidence {
             self.kept = rest;
@@ -116,17 +117,17 @@ impl Pruner<'_> {
     }
 }
 
-/// What the ops that stay say about which others may be left out.
+/// The properties of the kept operations that determine which others can be omitted.
 struct Rules {
-    /// When the last of them returned: what began later does not matter (rule 1).
+    /// Their last completion time. Operations that began later do not matter (rule 1).
     until: Option<u64>,
-    /// Whether one says only what the register did not hold.
+    /// Whether one reports only what the register did not hold.
     any_not_held: bool,
-    /// For each value that is seen or expected, when the first op began that does.
+    /// For each observed or expected value, the earliest start of such an operation.
     seen: FxHashMap<u32, u64>,
-    /// When the first op began that says only what was not held.
+    /// The earliest start of an operation that reports only what was not held.
     first_not_held: u64,
-    /// Start and end of those that write and certainly took effect.
+    /// The intervals of the writes that certainly took effect.
     anchors: Vec<(u64, u64)>,
 }
 
@@ -153,7 +154,7 @@ impl Rules {
         }
     }
 
-    /// Whether all of `key` that is not in `kept`, which has its order, may be left out.
+    /// Whether every operation of `key` that is not in `kept` can be omitted. Both have the same order.
     fn allow(&self, key: &KeyOps, kept: &[KeyOp]) -> bool {
         let Some(until) = self.until else { return false };
         let mut kept = kept.iter().peekable();
@@ -172,8 +173,8 @@ impl Rules {
         })
     }
 
-    /// Whether an op that stays writes after `op`, and before anybody who could else tell that `op` was the last to write
-    /// (rule 6). `first_seen` is when the first op began that sees its value.
+    /// Whether a kept write follows `op`, and precedes every operation that could observe it (rule 6). `first_seen` is
+    /// the earliest start of an operation that sees its value.
     fn hides(&self, op: &KeyOp, first_seen: u64) -> bool {
         let first = first_seen.min(self.first_not_held);
         let is_between = |(start, end): &(u64, u64)| op.end < *start && *end < first;

@@ -1,23 +1,22 @@
-//! The shape of a counterexample: what it has in common with others that show the same.
+//! The shape of a counterexample, which is the same for all instances of an anomaly.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Counterexample, EvidenceOp, Weakening};
 use crate::history::{Action, Key, Outcome, Value};
 
-/// What stands between ops of which the first returned before the second began.
+/// The separator between operations of which the first completed before the second began.
 const BEFORE: &str = " > ";
-/// What stands between ops that began with no return between them.
+/// The separator between operations that began with no completion between them.
 const BESIDE: &str = " | ";
 
 impl Counterexample {
-    /// What each op does to the evidence, with values named by first appearance, and no more order than time gives:
-    /// `write a > write b > read a` of a stale read, whoever took part and when.
+    /// A canonical description, with values named by first appearance and only the real-time order. For example, any
+    /// stale read is `write a > write b > read a`, regardless of its processes and times.
     ///
-    /// Which op it was is chance where another one shows the same. So a cas that has succeeded is the write of its value, one
-    /// that has failed a read of what it found, and whoever read a value that was written has shown no more than that the write
-    /// had happened by then. Nil is what each register was given first. Only of the culprit it counts that it was a cas, since a
-    /// read mode may be wrong where updates are right.
+    /// Equivalent operations are normalized. A successful cas becomes a write, and a failed one a read of the value it
+    /// found. A read of a written value only bounds the time of that write. Nil is an initial write. Only the culprit
+    /// remains a cas, because a read mode can be wrong while updates are correct.
     #[must_use]
     pub fn shape(&self) -> String {
         let deeds = self.ops.iter();
@@ -36,17 +35,17 @@ impl Counterexample {
     }
 }
 
-/// What an op does to the evidence.
+/// The normalized form of an operation.
 #[derive(Clone, Debug)]
 struct Deed {
     is_culprit: bool,
     verb: &'static str,
     key: Key,
-    /// What it wrote or saw; the inner `None` is nil. None where it saw nothing.
+    /// The value that it wrote or saw, if any. The inner `None` is nil.
     value: Option<Option<Value>>,
-    /// Nanoseconds, from 1: before that registers got their first value.
+    /// In nanoseconds from 1, because the initial writes come earlier.
     start: u64,
-    /// `u64::MAX` where it never returned, as far as that counts.
+    /// `u64::MAX` if it counts as never completed.
     end: u64,
 }
 
@@ -79,7 +78,7 @@ impl Deed {
         }
     }
 
-    /// How a register got its first value.
+    /// The initial write of a register.
     fn initial(key: Key) -> Self {
         Self {
             is_culprit: false,
@@ -96,7 +95,7 @@ impl Deed {
     }
 }
 
-/// Without the reads, but the culprit, of what others wrote: the write had happened when they returned.
+/// Removes reads of written values, except the culprit, and uses each to bound the end of its write.
 fn without_witnesses(deeds: &[Deed]) -> Vec<Deed> {
     let (witnesses, mut left): (Vec<Deed>, Vec<Deed>) = deeds.iter().cloned().partition(|deed| {
         let is_written = || deeds.iter().any(|other| other.writes(deed.key, deed.value));
@@ -113,8 +112,8 @@ fn without_witnesses(deeds: &[Deed]) -> Vec<Deed> {
     left
 }
 
-/// In groups: between the ops of one none returned, so that the order in which they began is chance. Within a group they stand by
-/// what they do.
+/// Groups operations that have no completion between their invocations, so that their order is arbitrary. Each group is
+/// sorted by operation type.
 fn groups(deeds: Vec<Deed>) -> Vec<Vec<Deed>> {
     let mut ends: Vec<u64> = deeds.iter().map(|deed| deed.end).collect();
     ends.sort_unstable();
@@ -123,7 +122,7 @@ fn groups(deeds: Vec<Deed>) -> Vec<Vec<Deed>> {
         let returned_before = ends.partition_point(|end| *end < deed.start);
         groups.entry(returned_before).or_default().push(deed);
     }
-    // Of what does the same, what the later ops are about comes first.
+    // Among equal types, those whose values later operations use come first.
     let mut later = Vec::new();
     let mut sorted: Vec<Vec<Deed>> = Vec::new();
     for mut group in Vec::from_iter(groups.into_values()).into_iter().rev() {
@@ -138,7 +137,7 @@ fn groups(deeds: Vec<Deed>) -> Vec<Vec<Deed>> {
     sorted
 }
 
-/// The deed, with its value by its place among those seen: `a` to `z`, then `a1`, ...
+/// Formats an operation, naming its value by first appearance: `a` to `z`, then `a1`, ...
 fn tell(deed: &Deed, seen: &mut Vec<(Key, Option<Value>)>) -> String {
     let Some(value) = deed.value else {
         return format!("{} ?", deed.verb);

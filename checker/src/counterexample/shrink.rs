@@ -1,20 +1,19 @@
-//! Shrinking: leaving out ops while what stays is not linearizable.
+//! Shrinking: removing operations while the rest is not linearizable.
 //!
-//! What may be left out is what a history that *is* linearizable can always spare, so that evidence against the
-//! part is evidence against the whole:
-//! - a pure op (a read, a failed cas);
-//! - a value with all that writes or observes it, and with the values that cas made from it. Every op that stays
-//!   has the same write before it as it had. Not so while a failed compare stays that says only what the
-//!   register did *not* hold: what is left out may be what kept that value away;
+//! Each of these removals preserves linearizability, so a violation in the part is one in the whole:
+//! - a pure operation (a read, a failed cas);
+//! - a value, with everything that writes or observes it and the values that cas operations derived from it. Every
+//!   remaining operation keeps its preceding write. This does not apply while a failed compare remains that reports
+//!   only what the register did *not* hold, because a removed write may be what explains it;
 //! - the expectation of a cas, which makes it a plain write;
-//! - whatever starts after a moment, if ops that have not returned by then count as of unknown outcome:
-//!   linearizability is closed under prefixes (Herlihy and Wing 1990, section 3).
+//! - everything that starts after some time, with the operations still open then made indeterminate, because
+//!   linearizability is prefix-closed (Herlihy and Wing 1990, section 3).
 
 use super::candidate::is_evidence;
 use crate::budget::{Budget, Spent};
 use crate::lower::{Effect, KeyOp, KeyOps, NEVER};
 
-/// Memory for one check of a candidate. Candidates are parts of what was checked already, mostly tiny ones.
+/// The memory limit for checking one candidate. Candidates are parts of a checked history, and mostly tiny.
 const MEMORY_BYTES: usize = 256 << 20;
 
 /// From this length on, the cas of a history with few values tie all of them together, so no value can be left out by itself.
@@ -26,7 +25,7 @@ const PRUNED_OPS_MAX: usize = 16;
 /// A part of a key that is not linearizable.
 pub(super) struct Shrunk {
     pub(super) ops: KeyOps,
-    /// The limit that was reached before nothing more could be left out.
+    /// The limit that stopped the shrinking early, if any.
     pub(super) spent: Option<Spent>,
 }
 
@@ -76,10 +75,10 @@ struct Shrinker {
     spent: Option<Spent>,
 }
 
-/// Something that might be left out.
+/// A candidate for removal.
 #[derive(Clone, Copy)]
 enum Spare {
-    /// The pure op of that position in the history.
+    /// The pure operation at this position in the history.
     Pure(u32),
     /// The value.
     Value(u32),
@@ -108,7 +107,7 @@ impl Shrinker {
         }
     }
 
-    /// Tries everything once. True if something could be left out.
+    /// Tries every removal once, and returns whether any succeeded.
     fn round(&mut self) -> bool {
         let before = self.ops.ops.len();
         let pure = self
@@ -124,7 +123,7 @@ impl Shrinker {
         self.ops.ops.len() < before
     }
 
-    /// Leaves out what it can, in ever smaller bunches (Zeller and Hildebrandt's ddmin, TSE 2002).
+    /// Removes candidates in chunks of decreasing size (Zeller and Hildebrandt's ddmin, TSE 2002).
     fn spare(&mut self, mut spares: Vec<Spare>) {
         let mut bunch = spares.len().div_ceil(2);
         while bunch > 0 {
@@ -143,7 +142,7 @@ impl Shrinker {
         }
     }
 
-    /// Makes cas into writes, where the values that they came from can then be left out.
+    /// Weakens cas operations to writes if their expected values can then be removed.
     fn cut_chains(&mut self) {
         let cas: Vec<(u32, u32, u32)> = self
             .ops
@@ -211,7 +210,7 @@ fn values(key: &KeyOps) -> Vec<u32> {
     values
 }
 
-/// `key` without those; `None` if they cannot be spared.
+/// `key` without these, or `None` if they cannot be removed.
 fn without(key: &KeyOps, spares: &[Spare]) -> Option<KeyOps> {
     let mut spared = vec![false; key.values as usize];
     let mut positions: Vec<u32> = Vec::new();
@@ -242,7 +241,7 @@ fn without(key: &KeyOps, spares: &[Spare]) -> Option<KeyOps> {
     Some(rest)
 }
 
-/// Adds the values that cas made from those.
+/// Adds the values that cas operations derived from the removed ones.
 fn close(key: &KeyOps, spared: &mut [bool]) {
     let mut grown = true;
     while grown {

@@ -1,27 +1,27 @@
-//! A cycle of what must come before what, in words.
+//! Explaining a cycle of ordering constraints.
 
 use super::{Counterexample, Shown, Teller};
 use crate::certificate::{Cycle, Proof, Relation, Step};
 use crate::history::{History, OpIndex};
 
-/// A step in words.
+/// One step of a cycle, with its explanation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StepInWords {
-    /// 0 for a step of the cycle; else it is a reason of the last step before it that is one less deep.
+    /// 0 for a step of the cycle. A deeper step supports the closest preceding one whose depth is one less.
     pub depth: usize,
-    /// The op that comes first.
+    /// The earlier operation.
     pub before: OpIndex,
-    /// The op that comes later.
+    /// The later operation.
     pub after: OpIndex,
-    /// By which rule.
+    /// The rule that applies.
     pub relation: Relation,
-    /// Why, in a sentence without its full stop.
+    /// The explanation, as a sentence without a full stop.
     pub text: String,
 }
 
 impl Counterexample {
-    /// The cycle that shows the violation, one step after the other, each with its reasons when it first comes. `of` is
-    /// the history that was checked. Empty where nothing of the kind was found.
+    /// The steps of the cycle that proves the violation, each followed by its supporting steps when it first appears.
+    /// `of` is the history that was checked. The result is empty if the proof is not a cycle.
     #[must_use]
     pub fn cycle_in_words(&self, of: &History) -> Vec<StepInWords> {
         let Some(Proof::Cycle(cycle)) = &self.proof else {
@@ -64,7 +64,7 @@ impl Counterexample {
     }
 }
 
-/// What stands between two ops.
+/// The phrase that connects two operations.
 fn phrase(relation: Relation) -> &'static str {
     match relation {
         Relation::Session => "returned, in the same process, before",

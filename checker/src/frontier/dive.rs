@@ -1,9 +1,10 @@
-//! A depth-first look for one linearization. The frontier keeps all configurations, of which a valid history of a stack or a
-//! queue may have millions; mostly the first that comes to mind goes on to the end.
+//! A depth-first search for one linearization. The frontier search keeps all configurations, and a valid history of a
+//! stack or queue can have millions, although the first choice usually succeeds.
 //!
-//! Like the frontier it linearizes an op no earlier than some return makes it necessary (Lowe, "Testing for linearizability",
-//! 2017), and pure ops as soon as they fit. Where it fails it goes back to the last choice, as Wing and Gong do, for so many
-//! steps as it is allowed. So it finds a linearization, or nothing: that there is none is for the frontier to say.
+//! Like the frontier search, it linearizes an operation only when a completion requires that (Lowe, "Testing for
+//! linearizability", 2017), and pure operations as soon as they fit. It backtracks like Wing and Gong's algorithm, for
+//! a limited number of steps. It can therefore find a linearization, but only the frontier search can prove that there
+//! is none.
 
 use rustc_hash::{FxHashMap, FxHashSet};
 use smallvec::SmallVec;
@@ -13,20 +14,20 @@ use crate::budget::{Budget, Spent};
 use crate::lower::NEVER;
 use crate::sort::SortByInts;
 
-/// A state to go on in, and the op that leads to it.
+/// A successor state, and the operation that leads to it.
 type Choice = (u32, u32);
 /// Most steps have at most one.
 type Choices = SmallVec<[Choice; 2]>;
 
-/// A configuration on the way, and what is left to try from it.
+/// A configuration on the current path, with its untried choices.
 struct Frame {
     state: u32,
-    /// How many ops were taken by then, and how many returns were settled.
+    /// The number of linearized operations and of settled completions at that point.
     taken: usize,
     settled: usize,
-    /// The last one first.
+    /// They are tried from the end.
     choices: Choices,
-    /// Whether all choices were thought of, not only the op that returns next.
+    /// Whether all choices have been generated, not only the operation that completes next.
     is_wide: bool,
 }
 
@@ -38,14 +39,14 @@ struct Dive<'a, M: Model> {
     /// Ops of unknown outcome, equal ones together. They are taken in the order of their starts.
     optional: Vec<Vec<u32>>,
     is_taken: Vec<bool>,
-    /// The ops that returned and were not taken, as a ring in the order of their starts: the one after each, and the one before
-    /// it. It begins behind the last op.
+    /// The completed operations that are not linearized, as a circular doubly linked list by start time. Its head is
+    /// the index after the last operation.
     after: Vec<u32>,
     before: Vec<u32>,
     order: Vec<u32>,
-    /// Stands for the set of ops that were taken. Two sets that share it cost a linearization at worst.
+    /// The hash of the set of linearized operations. A collision can only miss a linearization.
     taken_hash: u64,
-    /// The configurations that led nowhere.
+    /// The dead-end configurations.
     dead: FxHashSet<(u64, u32)>,
 }
 
@@ -134,7 +135,7 @@ impl<M: Model> Dive<'_, M> {
         }
     }
 
-    /// Gives all but the first ops back, the last one first: so each finds its neighbours in the ring again.
+    /// Backtracks to the first `taken` operations. Reverse order keeps the links of the list valid.
     fn undo(&mut self, taken: usize) {
         while self.order.len() > taken
             && let Some(op) = self.order.pop()
@@ -151,7 +152,8 @@ impl<M: Model> Dive<'_, M> {
         }
     }
 
-    /// The configuration that was reached, of which so many returns were settled before. Pure ops that fit are taken at once.
+    /// The frame of a configuration, given the previously settled completions. Pure operations that fit are linearized
+    /// immediately.
     fn frame(&mut self, state: u32, mut settled: usize) -> Frame {
         let settle = |settled: &mut usize, is_taken: &[bool]| {
             while self
@@ -191,7 +193,7 @@ impl<M: Model> Dive<'_, M> {
         next.map_or(0, |next| self.ops[*next as usize].end)
     }
 
-    /// The ops that returned, were not taken, and had begun when the next of them returns.
+    /// The completed operations that are not linearized, and that began before the next completion.
     fn under_way(&self, settled: usize) -> impl Iterator<Item = u32> {
         let end = self.next_end(settled);
         let next = |at: &u32| Some(self.after[*at as usize]);
@@ -204,8 +206,8 @@ impl<M: Model> Dive<'_, M> {
             .each_step(state, self.ops[op as usize].op, |after| choices.push((after, op)));
     }
 
-    /// All ops that may come before the one that returns next, those last that let it follow at once, and of these the ones
-    /// that returned.
+    /// The operations that can precede the one that completes next. Those that enable it come last, and among them the
+    /// completed ones.
     fn others(&self, state: u32, settled: usize) -> Choices {
         let wanted = self.returns[settled];
         let TimedOp { op: action, end, .. } = self.ops[wanted as usize];

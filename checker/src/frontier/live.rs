@@ -1,4 +1,4 @@
-//! The ops that are under way, and those of unknown outcome, in the order in which they are tried.
+//! The in-flight and indeterminate operations, in the order in which they are tried.
 
 use rustc_hash::FxHashMap;
 
@@ -6,16 +6,16 @@ use super::table::{Field, Layout, Spot};
 use super::{Model, TimedOp};
 use crate::lower::NEVER;
 
-/// What is known of an op before the walk begins.
+/// The static properties of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Traits {
     pub(super) is_pure: bool,
-    /// Whether it may be hidden: see rule 7 on the module's page.
+    /// Whether it can be hidden: see rule 7 in the module documentation.
     pub(super) is_lazy: bool,
     pub(super) overwrites: bool,
 }
 
-/// A required op under way.
+/// A required operation that is in flight.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct LiveOp {
     pub(super) op: u32,
@@ -35,7 +35,7 @@ impl LiveOp {
         }
     }
 
-    /// What its return asks for.
+    /// What its completion requires.
     pub(super) fn wanted(&self, layout: Layout) -> Wanted {
         Wanted {
             op: self.op,
@@ -44,7 +44,7 @@ impl LiveOp {
         }
     }
 
-    /// Whether a mutator can yet be linearized in `row`.
+    /// Whether a mutator can still be linearized in `row`.
     fn is_available(&self, layout: Layout, row: &[u64]) -> bool {
         if self.traits.is_lazy {
             !layout.taken(self.slot).is_set(row)
@@ -54,12 +54,12 @@ impl LiveOp {
     }
 }
 
-/// The op that returns, as rows tell of it.
+/// The completing operation, with its bits in a row.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Wanted {
     pub(super) op: u32,
     missing: Spot,
-    /// Of a lazy op.
+    /// Set for a lazy operation.
     taken: Option<Spot>,
 }
 
@@ -69,14 +69,14 @@ impl Wanted {
         !self.missing.is_set(row)
     }
 
-    /// Whether it was linearized, so that no path needs to go further for its sake. One that can be hidden may yet
-    /// be taken: this is the last moment.
+    /// Whether it was linearized, so that no path needs to be extended for it. One that can be hidden may still be
+    /// taken, and this is the last chance.
     pub(super) fn is_in(self, row: &[u64]) -> bool {
         self.taken.map_or(self.is_settled(row), |taken| taken.is_set(row))
     }
 }
 
-/// Optional ops that are all alike. Which of them were used does not matter, only how many.
+/// Identical optional operations. Only the number that were used matters.
 #[derive(Debug, Default)]
 struct Optional {
     field: Field,
@@ -96,13 +96,13 @@ pub(super) enum Choice {
 /// What an optional op costs in a beam. One that overwrites costs twice as much, because it can replace more others.
 pub(super) const COST: u64 = 16;
 
-/// The last op of a kind costs this much more, the one before it half of that, and so on.
+/// The last operation of a type costs this much more, the one before it half of that, and so on.
 const SCARCITY_COST: u64 = 2 * COST;
 
 #[derive(Debug)]
 pub(super) struct Live {
     layout: Layout,
-    /// Per op its kind: equal ops are of one kind.
+    /// The type of each operation. Equal operations have the same type.
     kinds: Vec<u32>,
     traits: Vec<Traits>,
     pure: Vec<LiveOp>,
@@ -116,12 +116,12 @@ pub(super) struct Live {
     /// The slot of each op.
     slots: Vec<u32>,
     free_slots: Vec<u32>,
-    /// The bits of lazy ops under way, as words of the pending mask.
+    /// The bits of the lazy operations in flight, as words of the pending mask.
     lazy: Vec<u64>,
 }
 
 impl Live {
-    /// Looks through all ops, of which at most `width` are under way at once.
+    /// Classifies all operations, of which at most `width` are in flight at once.
     pub(super) fn new<M: Model>(model: &M, ops: &[TimedOp<M::Op>], width: usize) -> Self {
         let mut kind_of: FxHashMap<M::Op, u32> = FxHashMap::default();
         let mut traits: Vec<Traits> = Vec::new();
@@ -184,8 +184,7 @@ impl Live {
         self.layout
     }
 
-    /// The bit of the pending mask that no slot has. It is set where the steps of an expansion end with blind ones
-    /// that nobody has seen.
+    /// The spare bit of the pending mask. It is set if an expansion ends with blind steps that nothing has observed.
     pub(super) fn blind_end(&self) -> Spot {
         let bits = self.layout.pending_words * 64 - 1;
         self.layout
@@ -247,7 +246,7 @@ impl Live {
         self.free_slots.push(slot);
     }
 
-    /// The op, which is under way.
+    /// Finds an operation that is in flight.
     pub(super) fn find(&self, op: u32) -> LiveOp {
         let among = if self.traits(op).is_pure {
             &self.pure
@@ -264,7 +263,7 @@ impl Live {
         &self.pure
     }
 
-    /// All lazy ops under way can be hidden at this moment, and need be linearized no more.
+    /// Marks all lazy operations in flight as hidden, so that they need not be linearized.
     pub(super) fn hide_all(&self, row: &mut [u64]) {
         let first = self.layout.pending(0).word;
         for (word, lazy) in row[first..].iter_mut().zip(&self.lazy) {
@@ -281,7 +280,7 @@ impl Live {
         !self.overwriting.is_empty() && self.overwriting.iter().all(has_spare)
     }
 
-    /// The mutators to try from `row`: of ops that are alike the one that returns first (rule 6).
+    /// The mutators to try from `row`. Of identical ones, only the first to complete is included (rule 6).
     pub(super) fn choices(&self, row: &[u64], with_optional: bool, choices: &mut Vec<Choice>) {
         choices.clear();
         let mut last: Option<(u32, bool)> = None;
@@ -296,7 +295,7 @@ impl Live {
                 continue;
             }
             choices.push(Choice::Required(*live));
-            // One that could be hidden stands for one that cannot only where taking it hides that.
+            // One that can be hidden replaces one that cannot only if taking it hides the other.
             last = Some((live.kind, is_pending || live.traits.overwrites));
         }
         if !with_optional {

@@ -1,35 +1,35 @@
-//! The frontier search: linearizability of any history against any model of small states.
+//! The frontier search, which decides linearizability for any model with small states.
 //!
-//! It walks through the events in the order of time and keeps the set of all configurations that the object may
-//! be in: Lowe's just-in-time linearization ("Testing for linearizability", 2017, section 4), which linearizes
-//! an op no earlier than some return makes it necessary. Eight rules keep the set small:
+//! It processes the events in time order, and keeps the set of all possible configurations of the object. This is
+//! Lowe's just-in-time linearization ("Testing for linearizability", 2017, section 4), which linearizes an operation
+//! only when a completion requires that. Eight rules keep the set small:
 //!
-//! 1. Slots of the masks are recycled on return, so masks are as wide as the concurrency, not the history.
-//! 2. A pure op (a read, a failed compare) that fits the state is linearized at once: that never hurts, as it
-//!    leaves all that could be done before.
-//! 3. On the return of an op only those configurations are expanded that lack it, each path only until it is in.
-//! 4. A configuration that used fewer ops of unknown outcome, and has no more ops to linearize, and is equal
-//!    otherwise, dominates.
-//! 5. Identical ops of unknown outcome are interchangeable: only their number counts.
-//! 6. Of identical ops under way the one that returns first goes first, and one of unknown outcome last: in any
-//!    linearization that has it otherwise the two can change places.
-//! 7. Where some op *overwrites* (a write, a put: it fits every state, and leaves the same whatever was before), ops
-//!    that fit every state are *lazy*: once an op overwrites, every lazy op under way may have taken effect right
-//!    before it, seen by nobody. From then on it need not be linearized, and costs nothing when it returns; but it can
-//!    still be taken, if a later read wants its value. So a configuration tells only of those that were taken
-//!    because somebody saw them. To have been hidden is never worse than to have been taken or to be owed, so dominance
-//!    extends to it. It follows that of two ops that overwrite, one right after the other, the first is never taken
-//!    unless it was seen. A *sink* is a state that no op changes but one that overwrites: there all lazy ops
-//!    can be hidden, too.
-//! 8. Where all mutators commute and fit every state, as the additions to a counter do, one is taken before its return only on
-//!    the way to a state that a pending pure op fits: otherwise it can as well be taken later.
+//! 1. Mask slots are reused on completion, so masks are as wide as the concurrency, not the history.
+//! 2. A pure operation (a read, a failed compare) that fits the state is linearized immediately, which excludes no
+//!    later choice.
+//! 3. When an operation completes, only the configurations that lack it are expanded, and only until they have it.
+//! 4. A configuration dominates an otherwise equal one if it used fewer indeterminate operations, and has no more left
+//!    to linearize.
+//! 5. Identical indeterminate operations are interchangeable, so only their number counts.
+//! 6. Of identical operations in flight, the first to complete goes first, and indeterminate ones last. Any other
+//!    linearization can swap them.
+//! 7. If some operation *overwrites* (a write or put, which fits every state and ignores the previous one), operations
+//!    that fit every state are *lazy*. Every lazy operation in flight may have taken effect unobserved, right before an
+//!    overwrite. It then need not be linearized, and its completion costs nothing, but it can still be taken if a later
+//!    read needs its value. A configuration therefore records only those that were taken because they were observed.
+//!    Being hidden is never worse than being taken or pending, so dominance extends to it. Of two consecutive
+//!    overwrites, the first is thus never taken unless it was observed. A *sink* is a state that only an overwrite
+//!    changes, and all lazy operations can be hidden there too.
+//! 8. If all mutators commute and fit every state, like additions to a counter, one is taken before its completion only
+//!    on the way to a state that a pending pure operation fits. Otherwise it can be taken later.
 //!
-//! Rule 7 loses no linearization, if the return of a lazy op that can be hidden goes both ways: it stays hidden, or it
-//! is taken. Take one, and call those lazy ops hidden that come before one that overwrites with nothing but lazy ones
-//! between. Walking along it, each return finds its op linearized, or owed, or hidden by an op that was applied since
-//! its call: that comes after it in the linearization, so it was not applied for the sake of an op that had returned
-//! before the call. A lazy op is applied only where a pending op sees it at once, or another builds on it, or it returns
-//! itself: where it is seen later, it can be taken then, and what it would have hidden is taken instead.
+//! Rule 7 loses no linearization, provided that the completion of a hidden operation branches both ways: it stays
+//! hidden, or it is taken. In any linearization, call a lazy operation hidden if only lazy ones separate it from a
+//! later overwrite. Following that linearization, each completion finds its operation linearized, pending, or hidden by
+//! one that was applied since its invocation. That one comes later in the linearization, so it was not applied for an
+//! operation that completed before the invocation. A lazy operation is applied only if a pending one observes it
+//! immediately, another builds on it, or it completes. If it is observed later, it can be taken then, and what it would
+//! have hidden is taken instead.
 
 mod dive;
 mod live;

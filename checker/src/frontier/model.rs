@@ -1,4 +1,4 @@
-//! What the search must know of a data type.
+//! The interface between the search and a data type.
 
 use std::hash::Hash;
 
@@ -6,31 +6,31 @@ use crate::lower::{Effect, KeyOps, NIL};
 
 /// A sequential specification with states numbered by `u32`.
 pub(crate) trait Model {
-    /// An op together with its answer.
+    /// An operation together with its result.
     type Op: Copy + Eq + Hash;
 
     /// The state before all ops.
     fn initial(&self) -> u32;
 
-    /// Every state that the object may be in after `op`: none if `op` does not answer so in `state`.
+    /// Calls `each` with every possible state after `op`. There is none if its result is impossible in `state`.
     fn each_step(&self, state: u32, op: Self::Op, each: impl FnMut(u32));
 
     /// Whether `op` never changes any state.
     fn is_pure(&self, op: Self::Op) -> bool;
 
-    /// Whether `op` answers so in every state.
+    /// Whether the result of `op` is possible in every state.
     fn is_blind(&self, op: Self::Op) -> bool {
         let _ = op;
         false
     }
 
-    /// Whether `op` is blind, and leaves the same state whatever was before.
+    /// Whether `op` is blind, and its resulting state does not depend on the previous one.
     fn overwrites(&self, op: Self::Op) -> bool {
         let _ = op;
         false
     }
 
-    /// A state that no op changes but one that overwrites, if there is such a state.
+    /// A state that only an overwrite changes, if there is one.
     fn sink(&self) -> Option<u32> {
         None
     }
@@ -40,20 +40,21 @@ pub(crate) trait Model {
         false
     }
 
-    /// Whether some ops may lead from `state` to one that `op`, which is pure, fits. Asked only where ops commute.
+    /// Whether operations can lead from `state` to one that the pure `op` fits. It is called only if operations
+    /// commute.
     fn may_reach(&self, state: u32, op: Self::Op) -> bool {
         let _ = (state, op);
         true
     }
 
-    /// Whether `op`, which is pure, answers so in `state`.
+    /// Whether the result of the pure `op` is possible in `state`.
     fn fits(&self, state: u32, op: Self::Op) -> bool {
         let mut fits = false;
         self.each_step(state, op, |_| fits = true);
         fits
     }
 
-    /// What the states themselves take, in bytes.
+    /// The memory of the states, in bytes.
     fn bytes(&self) -> usize {
         0
     }
@@ -66,7 +67,7 @@ pub(crate) struct TimedOp<O> {
     pub(crate) start: u64,
     /// [`crate::lower::NEVER`] for an op that may have happened at any time after its start, or not at all.
     pub(crate) end: u64,
-    /// Whatever the caller wants to find it by.
+    /// The caller's identifier for it.
     pub(crate) tag: u32,
 }
 
@@ -117,12 +118,12 @@ impl Model for Register {
     }
 }
 
-/// The ops of a key, tagged by their position in it, made ready for [`Register`]: all values that nobody asks
-/// for become one, and ops of unknown outcome that could only leave such a value are dropped.
+/// The operations of a key for [`Register`], tagged by position. All values that are never observed or expected
+/// are merged, and indeterminate operations that could only write such a value are dropped.
 ///
-/// Both keep the verdict. No op tells two such values apart. And where no failed compare asks what the register
-/// does *not* hold, nothing but a write can follow an op that leaves such a value, so that it might as well not
-/// have happened.
+/// Both preserve the verdict. No operation distinguishes two such values. Unless a failed compare reports what the
+/// register did *not* hold, only a write can follow such a value, so the operation might as well not have
+/// happened.
 pub(crate) fn register_ops(key: &KeyOps) -> Vec<TimedOp<Effect>> {
     let mut asked = vec![false; key.values as usize];
     let mut any_not_held = false;

@@ -1,5 +1,4 @@
-//! How each configuration came to be: the ops that were linearized, in their order, as a tree that grows from its
-//! root. Configurations share what they have in common.
+//! The order of linearized operations of each configuration, stored as a tree so that common prefixes are shared.
 
 /// Marks an op that was hidden: see [`Paths::hide`].
 const HIDDEN: u32 = 1 << 31;
@@ -8,10 +7,10 @@ pub(super) const OPS_MAX: usize = HIDDEN as usize;
 
 /// The path without ops.
 pub(super) const START: u32 = u32::MAX;
-/// Garbage is collected no sooner than the tree has so many nodes.
+/// The minimum number of nodes before garbage is collected.
 const GARBAGE_MIN: usize = 1 << 18;
 
-/// A tree of orders, each known by its last node. A node is younger than its parent.
+/// A tree of orders, each identified by its last node. A node's index is greater than its parent's.
 #[derive(Debug)]
 pub(super) struct Paths {
     nodes: Vec<Node>,
@@ -26,7 +25,7 @@ struct Node {
 }
 
 impl Paths {
-    /// Keeps orders, or forgets them all at once.
+    /// Creates a tree. Unless `is_kept`, it records nothing.
     pub(super) fn new(is_kept: bool) -> Self {
         Self {
             nodes: Vec::new(),
@@ -45,7 +44,7 @@ impl Paths {
         number
     }
 
-    /// The path of `parent`, in which `op` was hidden by the last op that overwrote, right before it.
+    /// The path of `parent`, with `op` hidden right before its last overwrite.
     pub(super) fn hide(&mut self, parent: u32, op: u32) -> u32 {
         self.extend(parent, op | HIDDEN)
     }
@@ -53,7 +52,7 @@ impl Paths {
     /// The ops of a path, first to last.
     pub(super) fn order(&self, mut path: u32, overwrites: impl Fn(u32) -> bool) -> Vec<u32> {
         let mut order = Vec::new();
-        // Backward: those that the next op that overwrites has hidden.
+        // While going backward, the operations that the next overwrite hides.
         let mut hidden = Vec::new();
         while path != START {
             let node = self.nodes[path as usize];
@@ -76,7 +75,7 @@ impl Paths {
         self.nodes.capacity() * size_of::<Node>()
     }
 
-    /// Forgets what leads to none of `alive`, if the tree has grown enough for that to pay. Those are renumbered.
+    /// Removes the nodes that lead to none of `alive`, if the tree has grown enough, and renumbers `alive`.
     pub(super) fn collect_garbage(&mut self, alive: &mut [u32]) {
         if self.nodes.len() < self.collect_at {
             return;

@@ -1,4 +1,4 @@
-//! The walk through the events. See the module's page for the rules, which are numbered there.
+//! The pass over the events. The numbered rules are in the module documentation.
 
 use rustc_hash::FxHashSet;
 
@@ -10,7 +10,7 @@ use crate::budget::{Budget, Spent};
 use crate::lower::NEVER;
 use crate::sort::SortByInts;
 
-/// What the search found. Ops are given by their tags; orders of them only where they were asked for.
+/// The result of the search. Operations are given by their tags, and orders only if they were requested.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Answer {
     /// There is a linearization: this one.
@@ -24,27 +24,27 @@ pub(crate) enum Answer {
 pub(crate) struct Stuck {
     /// No configuration survives the return of this op.
     pub(crate) culprit: u32,
-    /// The configurations until then, a few of them: the state, and the ops in the order that led to it. There are none
-    /// if an earlier op may be a culprit as well.
+    /// A few of the last configurations, each as its state and its order. It is empty if an earlier operation may also
+    /// be a culprit.
     pub(crate) dead: Vec<(u32, Vec<u32>)>,
-    /// The longest orders that have all that had returned before the culprit, one for each op that had not and could
-    /// come before it: again the state that each leads to, and the ops.
+    /// The longest orders that contain everything that completed before the culprit, one for each open operation that
+    /// could precede it. Each has its resulting state.
     pub(crate) longest: Vec<(u32, Vec<u32>)>,
 }
 
-/// So many configurations are told at most of those that died.
+/// The maximum number of dead configurations that are reported.
 const DEAD_MAX: usize = 8;
-/// So many states are followed at most along an order whose ops leave any of several.
+/// The maximum number of states that are tracked along an order of nondeterministic operations.
 const STATES_MAX: usize = 64;
-/// So many of the longest orders are told at most.
+/// The maximum number of longest orders that are reported.
 const LONGEST_MAX: usize = 16;
-/// Those are chosen from so many, counted by their ops.
+/// The total length of the orders from which those are chosen.
 const LOOKED_AT_OPS_MAX: usize = 4_000_000;
 
 /// One walk through a history.
 pub(super) struct Walk {
     pub(super) answer: Answer,
-    /// Whether a configuration was dropped that might have led on.
+    /// Whether a configuration was dropped that might have succeeded.
     pub(super) is_lossy: bool,
     /// How many configurations were expanded.
     pub(super) steps: usize,
@@ -202,7 +202,7 @@ impl<'a, M: Model> Search<'a, M> {
         if self.current.chunks_exact(stride).any(|row| !wanted.is_in(row)) {
             self.expand_cheapest(wanted)?;
             if self.next.len() == 0 {
-                // What died stays, to be told of.
+                // Keep the dead configurations for the report.
                 return Ok(false);
             }
             self.current.clear();
@@ -222,13 +222,13 @@ impl<'a, M: Model> Search<'a, M> {
         Ok(true)
     }
 
-    /// The memory that it holds.
+    /// The memory in use.
     fn bytes(&self) -> usize {
         let current = self.current.capacity() * 8 + self.current_paths.capacity() * 4;
         current + self.open.bytes() + self.next.bytes() + self.paths.bytes() + self.model.bytes()
     }
 
-    /// Forgets whether an op that returns was taken or hidden.
+    /// Forgets whether a completing operation was taken or hidden.
     fn settle(&mut self, live: LiveOp) {
         let taken = self.layout.taken(live.slot);
         let rows = self.current.chunks_exact_mut(self.layout.stride());
@@ -236,7 +236,7 @@ impl<'a, M: Model> Search<'a, M> {
             if taken.is_set(row) {
                 taken.clear(row);
             } else if self.sink == Some(state(row)) {
-                // It leaves the sink as it is. It may have been hidden before, but that is no matter.
+                // It leaves the sink unchanged, whether or not it was hidden before.
                 *path = self.paths.extend(*path, live.op);
             } else {
                 *path = self.paths.hide(*path, live.op);
@@ -265,9 +265,9 @@ impl<'a, M: Model> Search<'a, M> {
         dead
     }
 
-    /// The ops of a path, and the state that they lead to. That is the state of the row, but where an op that overwrites
-    /// returned in the sink without having been taken: the row then stays in the sink, which all that may follow
-    /// takes for the same, and the order ends with that op.
+    /// The operations of a path, and the resulting state. That is the row's state, unless an overwrite completed in the
+    /// sink without being taken. The row then stays in the sink, which is equivalent for all later operations, and the
+    /// order ends with that overwrite.
     fn configuration(&self, row_state: u32, path: u32) -> (u32, Vec<u32>) {
         let order = self.paths.order(path, |op| self.live.traits(op).overwrites);
         if self.sink != Some(row_state) {
@@ -292,8 +292,8 @@ impl<'a, M: Model> Search<'a, M> {
         (shown, order)
     }
 
-    /// The longest orders, once the culprit is found: what is reachable without it is still in `open`. Of many, only the
-    /// first are looked at.
+    /// The longest orders once the culprit is found. Everything reachable without it is still in `open`. If there are
+    /// many, only the first are considered.
     fn longest(&self) -> Vec<(u32, Vec<u32>)> {
         let mut orders: Vec<(u32, Vec<u32>)> = Vec::new();
         let mut room = LOOKED_AT_OPS_MAX;
@@ -306,7 +306,7 @@ impl<'a, M: Model> Search<'a, M> {
             orders.push((state, order));
         }
         orders.sort_by_ints(|(state, order)| (std::cmp::Reverse(order.len()), *state));
-        // One that shows nothing which a longer one does not show is left out.
+        // Omit an order whose operations all appear in longer ones.
         let mut shown: FxHashSet<u32> = FxHashSet::default();
         let shows =
             |(_, order): &mut (u32, Vec<u32>)| order.iter().filter(|op| shown.insert(**op)).count() > 0;
@@ -348,8 +348,8 @@ impl<'a, M: Model> Search<'a, M> {
         }
     }
 
-    /// Fills `next` with all that is reachable from the current configurations and needs `wanted` no more, each path
-    /// ending where it has it.
+    /// Fills `next` with the configurations that are reachable from the current ones and have settled `wanted`. Each
+    /// path ends as soon as it has.
     fn expand(&mut self, wanted: Wanted) -> Result<(), Spent> {
         self.next.clear();
         self.open.clear();
@@ -398,7 +398,7 @@ impl<'a, M: Model> Search<'a, M> {
         }
         for choice in &choices {
             let (Choice::Required(LiveOp { traits, .. }) | Choice::Optional(_, _, traits)) = choice;
-            // Nobody has seen what it would overwrite: that might as well be hidden.
+            // Nothing has observed the value that it would overwrite, so that write can be hidden instead.
             if !(is_blind_end && traits.overwrites) {
                 self.apply(row, path, *choice, wanted);
             }
@@ -431,7 +431,7 @@ impl<'a, M: Model> Search<'a, M> {
                 Choice::Optional(..) => false,
             };
             if !is_owed && after == before && !traits.overwrites {
-                // It might as well not have happened, or not have been seen.
+                // It might as well not have happened, or be hidden.
                 return;
             }
             successor.clear();
@@ -463,7 +463,7 @@ impl<'a, M: Model> Search<'a, M> {
             }
             let blind_end = self.live.blind_end();
             blind_end.clear(&mut successor);
-            // What nobody has seen yet can as well be taken later, unless it returns now.
+            // An unobserved operation can be taken later, unless it completes now.
             if wanted.is_settled(&successor) && (is_seen || op == wanted.op) {
                 self.next.insert(&successor, path);
             }
@@ -477,7 +477,7 @@ impl<'a, M: Model> Search<'a, M> {
         self.successor = successor;
     }
 
-    /// Rule 2: all live pure ops that fit. Tells how many they were.
+    /// Rule 2: linearizes all live pure operations that fit, and returns their number.
     fn linearize_pure(&mut self, row: &mut [u64], state: u32, path: &mut u32) -> usize {
         let mut count = 0;
         for live in self.live.pure() {

@@ -1,10 +1,10 @@
 //! Sets of configurations in flat memory.
 //!
-//! A configuration is a row of words: the state, and masks over the slots of live ops and over optional ops. Of rows
-//! that agree in the state and in the first of the masks only those are kept that are minimal in all others
-//! (dominance): which bits each mask has is told by the module's page.
+//! A configuration is a row of words: the state, and masks over the slots of live operations and over optional ones.
+//! Among rows with the same state and first mask, only those that are minimal in the other masks are kept (dominance).
+//! The module documentation explains the masks.
 
-/// How a row is laid out: the state, and then these masks, of so many words each.
+/// The layout of a row: the state, followed by these masks, with their sizes in words.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Layout {
     /// Live ops that are neither pure nor lazy, and not yet linearized.
@@ -31,7 +31,7 @@ pub(super) struct Field {
 pub(crate) enum Precision {
     /// Keeps all that are not dominated.
     Exact,
-    /// Keeps this many of the cheapest. A linearization that is found is one, but some may be missed.
+    /// Keeps this many of the cheapest. Any linearization that is found is valid, but some may be missed.
     Beam(u8),
     /// Merges them into one that used the minimum of each kind. No linearization is missed, but one that is found may use
     /// an op twice.
@@ -131,8 +131,8 @@ impl Layout {
 const DEAD: u64 = u64::MAX;
 const NONE: u32 = u32::MAX;
 
-/// A set of rows, each reachable by its number in the order of insertion. Open addressing over groups; the rows
-/// of a group are linked. Clearing costs nothing: buckets carry the generation that they are valid for.
+/// A set of rows, numbered in insertion order. It uses open addressing over groups, whose rows are linked. Clearing is
+/// free, because each bucket records its generation.
 #[derive(Debug)]
 pub(super) struct Table {
     layout: Layout,
@@ -146,7 +146,7 @@ pub(super) struct Table {
     rows: Vec<u64>,
     /// The next row of the same group.
     links: Vec<u32>,
-    /// What each row carries along, by which no row is told from another: how it came to be.
+    /// The path of each row, which does not affect comparisons.
     paths: Vec<u32>,
     buckets: Vec<Bucket>,
     groups: usize,

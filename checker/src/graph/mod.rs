@@ -1,16 +1,15 @@
-//! The constraint graph of a register: what must come before what, and the shortest cycle in it.
+//! The constraint graph of a register, and its shortest cycle.
 //!
-//! Nodes are ops. Edges are the rules on the page of [`crate::certificate`]: write-read, session and real time are
-//! read off the ops; read-write and write-write follow from paths of other edges, and are added in rounds until a cycle
-//! appears or nothing new follows. In each round the graph is still free of cycles, so that every reason is one that a
-//! reader can follow.
+//! Nodes are operations, and edges follow the rules of [`crate::certificate`]. Write-read, session and real-time edges
+//! come directly from the operations. Read-write and write-write edges follow from paths, and are added in rounds until
+//! there is a cycle or a fixed point. Each round starts from an acyclic graph, so that no explanation is circular.
 //!
-//! Real time would take an edge for each pair of ops. Instead, it is threaded through *barriers*, one for each
-//! moment at which an op returned: the op leads to its barrier, each barrier to the next, and the last barrier before
-//! an op was invoked to that op. So it takes O(n) edges, and a path through barriers alone is one step of real time.
+//! Real time would need an edge for each pair of operations. Instead it passes through *barriers*, one for each
+//! completion time: an operation leads to its barrier, each barrier to the next, and the last barrier before an
+//! invocation to that operation. That takes O(n) edges, and a path through barriers is one real-time step.
 //!
-//! The graph is made of a counterexample's ops, which are few; who else may have written a value is looked up among
-//! all ops of the register, so that what the graph shows holds of the whole.
+//! The graph contains only the few operations of a counterexample. The possible writers of each value come from the
+//! whole register, so that the proof holds for the whole history.
 
 mod prove;
 mod walk;

@@ -7,12 +7,11 @@ use crate::certificate::{Cycle, Happened, Proof, Relation, Step};
 use crate::history::History;
 use crate::lower::{Effect, KeyOps, NIL};
 
-/// For more ops no cycle is looked for: each round takes the cube of their number.
+/// The maximum number of operations, because each round takes cubic time.
 const OPS_MAX: usize = 128;
 
-/// A proof that `key` is not linearizable, out of the ops at these positions of it, which the proof names by their
-/// positions too. `None` if none was found; always found where every value is written once and the ops, as recorded, are
-/// not linearizable.
+/// A proof that `key` is not linearizable, using the operations at these positions, or `None` if none is found. One is
+/// always found if values are unique and these operations, as recorded, are not linearizable.
 pub(crate) fn prove(history: &History, key: &KeyOps, ops: &[u32]) -> Option<Proof> {
     let effect = |op: u32| key.ops[op as usize].effect;
     if let Some(op) = ops.iter().find(|op| effect(**op) == Effect::Never) {
@@ -37,7 +36,7 @@ pub(crate) fn prove(history: &History, key: &KeyOps, ops: &[u32]) -> Option<Proo
     Some(Proof::Cycle(found.needed_only(happened)))
 }
 
-/// Who may have written each value, among all ops of the key.
+/// The possible writers of each value, among all operations of the key.
 struct Writers {
     is_written: Vec<bool>,
     /// The position of the only one.
@@ -65,7 +64,7 @@ impl Writers {
     }
 }
 
-/// Those ops that are in every linearization, and why those of unknown outcome are.
+/// The operations that are in every linearization, with the reasons for the indeterminate ones.
 fn certain(key: &KeyOps, writers: &Writers, ops: &[u32]) -> (Vec<u32>, Vec<Happened>) {
     let (mut open, mut certain): (Vec<u32>, Vec<u32>) =
         ops.iter().partition(|op| key.ops[**op as usize].is_optional());
@@ -84,12 +83,12 @@ fn certain(key: &KeyOps, writers: &Writers, ops: &[u32]) -> (Vec<u32>, Vec<Happe
     (certain, happened)
 }
 
-/// The rounds in which edges are added. Ops are places in `ops` here, but positions of the key in steps.
+/// The state of adding edges in rounds. Operations are indices of `ops` here, but positions in the key within steps.
 struct Rounds<'a> {
     history: &'a History,
     key: &'a KeyOps,
     ops: &'a [u32],
-    /// Per place: the place of the only op that wrote what this one saw.
+    /// For each operation, the index of the only writer of the value that it saw.
     seen: Vec<Option<usize>>,
     graph: Graph,
     steps: Vec<Step>,
@@ -149,7 +148,7 @@ impl<'a> Rounds<'a> {
         }
     }
 
-    /// Adds what follows from the paths there are. False if nothing new does.
+    /// Adds the edges that follow from the current paths, and returns whether there were any.
     fn round(&mut self, paths: &[Paths]) -> bool {
         let before = self.steps.len();
         for r in 0..self.ops.len() {
@@ -212,8 +211,7 @@ impl<'a> Rounds<'a> {
         hops.into_iter().map(step).collect()
     }
 
-    /// The shortest cycle: of those the one that rests on the fewest steps, and on the fewest of the rule that is least
-    /// obvious.
+    /// The shortest cycle. Ties prefer fewer supporting steps, and then fewer uses of the least obvious rule.
     fn shortest_cycle(&mut self, paths: &[Paths]) -> Option<Vec<u32>> {
         let length = (0..self.ops.len())
             .filter_map(|at| paths[at].steps_to(at))
@@ -232,7 +230,7 @@ impl<'a> Rounds<'a> {
     }
 }
 
-/// The steps that `cycle` rests on, ascending.
+/// The steps that `cycle` depends on, ascending.
 fn needed(steps: &[Step], cycle: &[u32]) -> Vec<u32> {
     let mut is_needed = vec![false; steps.len()];
     let mut open = cycle.to_vec();
@@ -249,7 +247,7 @@ fn needed(steps: &[Step], cycle: &[u32]) -> Vec<u32> {
 }
 
 impl Found {
-    /// Without steps that the cycle does not rest on, and what only those need.
+    /// The proof without the steps and claims that the cycle does not depend on.
     fn needed_only(self, happened: Vec<Happened>) -> Cycle {
         let needed = needed(&self.steps, &self.cycle);
         let number = |old: &u32| needed.binary_search(old).expect("what is needed stays") as u32;

@@ -8,14 +8,14 @@ use petgraph::visit::EdgeRef;
 
 use crate::lower::{KeyOps, NEVER};
 
-/// A node: an op by its place among the graph's, or a moment at which ops returned.
+/// A node: an operation by its index in the graph, or a completion time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Node {
     Op(usize),
     Barrier,
 }
 
-/// What must come before what. Ops are places in the list that the graph is made of.
+/// The graph of ordering constraints. Operations are indices of the list that it was built from.
 pub(super) struct Graph {
     /// Edges between ops have the number of their step; those to and from barriers have none.
     graph: DiGraph<Node, Option<u32>>,
@@ -24,7 +24,7 @@ pub(super) struct Graph {
 /// One step of a path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Hop {
-    /// That of this number.
+    /// The step with this number.
     Step(u32),
     /// The first op returned before the second was invoked.
     RealTime(usize, usize),
@@ -38,7 +38,7 @@ pub(super) struct Paths {
 }
 
 impl Graph {
-    /// The ops at these positions of `key`, and what real time demands of them.
+    /// The operations at these positions of `key`, with their real-time constraints.
     pub(super) fn new(key: &KeyOps, ops: &[u32]) -> Self {
         let mut graph = DiGraph::new();
         for at in 0..ops.len() {
@@ -90,7 +90,7 @@ impl Graph {
         let mut reached: Vec<Option<(u32, EdgeIndex)>> = vec![None; self.graph.node_count()];
         let mut next = VecDeque::from([(NodeIndex::new(from), 0)]);
         while let Some((node, steps)) = next.pop_front() {
-            // One that was reached by fewer steps since has been gone on from already.
+            // Skip a node that has since been expanded at a shorter distance.
             let is_start = node.index() == from && steps == 0;
             if !is_start && reached[node.index()].is_none_or(|(best, _)| best < steps) {
                 continue;

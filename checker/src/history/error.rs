@@ -1,4 +1,4 @@
-//! What can be wrong with a history file, and where.
+//! Errors and warnings from reading a history file.
 
 use std::fmt;
 use std::io;
@@ -8,20 +8,20 @@ use thiserror::Error;
 use super::pair::EventError;
 use crate::call::CallError;
 
-/// A file that cannot be used: which line of it, and why.
+/// An error in a history file, with its location.
 #[derive(Debug, Error)]
 #[error("{file}{}: {problem}", Line(*line))]
 pub struct ReadError {
-    /// The file, as it was named by the caller.
+    /// The file name that the caller gave.
     pub file: String,
-    /// The line, counted from 1; 0 where the file could not even be opened.
+    /// The line, counted from 1, or 0 if the error applies to no line.
     pub line: u64,
-    /// What is wrong with it.
+    /// The problem.
     #[source]
     pub problem: Problem,
 }
 
-/// A place in a file, as it follows the file's name.
+/// Displays a line number as a suffix of the file name.
 struct Line(u64);
 
 impl fmt::Display for Line {
@@ -33,25 +33,25 @@ impl fmt::Display for Line {
     }
 }
 
-/// What is wrong with a line.
+/// A problem that prevents reading a history.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum Problem {
     /// The file cannot be opened or read.
     #[error("cannot be read: {0}")]
     Io(#[from] io::Error),
-    /// There is nothing in the file.
+    /// The file is empty.
     #[error("the file is empty")]
     Empty,
-    /// There are lines in the file, but none with an op.
+    /// No line of the file has an operation.
     #[error("no line contains an op; if this is a Jepsen log, use the history.edn in the same directory")]
     NoOp,
     /// The file is compressed.
     #[error("compressed with {by}; decompress it first: {unpack} FILE | splitbrain check -")]
     Compressed {
-        /// By which program.
+        /// The compression format.
         by: &'static str,
-        /// The command that writes its text.
+        /// The command that decompresses it.
         unpack: &'static str,
     },
     /// The file is Jepsen's binary `test.jepsen`.
@@ -67,13 +67,13 @@ pub enum Problem {
          docs/reference/histories.md"
     )]
     PorcupineOperations,
-    /// There is no memory for more of the file.
+    /// The history does not fit into memory.
     #[error("out of memory: the history does not fit; provide more memory or use a shorter history")]
     OutOfMemory,
     /// The first line is not the header of a native history.
     #[error("not the header of a native history: {0}")]
     Header(String),
-    /// The file is of a version that this program does not know.
+    /// The file's format version is not supported.
     #[error("history version {0} is not supported, only {supported}", supported = super::native::VERSION)]
     Version(u32),
     /// The line is longer than any event can be.
@@ -84,26 +84,26 @@ pub enum Problem {
     Syntax {
         /// The column, counted from 1; 0 where unknown.
         column: usize,
-        /// What the parser says.
+        /// The parser's message.
         message: String,
     },
-    /// An event whose index is not the number of events before it: some were left out, repeated or moved.
+    /// An event's index does not match its position, so events were omitted, repeated or reordered.
     #[error("the event has the index {index}, but {expected} events come before it")]
     Index {
         /// The index on the line.
         index: u64,
-        /// The index that its place in the file gives it.
+        /// The index that its position implies.
         expected: u64,
     },
-    /// A value that does not go with its op.
+    /// A value does not match its function.
     #[error("the value of a {f} must be {expected}")]
     WrongValue {
-        /// The op: `read`, `write` or `cas`.
+        /// The function: `read`, `write` or `cas`.
         f: &'static str,
-        /// What it should have been.
+        /// The expected form of the value.
         expected: &'static str,
     },
-    /// An op that the data model of the header does not have.
+    /// The history has a cas, but its header declares a register without one.
     #[error("the model `register` has no cas")]
     NoCas,
     /// A name that the header does not list.
@@ -117,53 +117,53 @@ pub enum Problem {
     /// An event that cannot follow those before it.
     #[error(transparent)]
     Event(#[from] EventError),
-    /// The same, of a history of another tool.
+    /// The same in another tool's format.
     #[error(transparent)]
     Call(#[from] CallError),
-    /// A value that is no event, or lacks what events have.
+    /// A value is not an event, or lacks a required field.
     #[error("not an event: {0}")]
     Shape(String),
-    /// The file looks like none of the known formats.
+    /// The file matches no known format.
     #[error(
         "unrecognized format; known: {known}; if it is one of them, specify it with --format, otherwise see \
          docs/reference/histories.md for the history formats",
         known = crate::codec::Format::names()
     )]
     UnknownFormat,
-    /// The file is a table with commas between its columns.
+    /// The file is CSV.
     #[error(
         "CSV is not a supported history format; write each event as a line of JSON instead, such as \
          {{\"process\": 0, \"type\": \"invoke\", \"f\": \"write\", \"value\": 1}}, and another with \
          \"type\": \"ok\" for the completion"
     )]
     Table,
-    /// The file is of another tool, and longer than any history of these.
+    /// The file exceeds the size limit of other tools' formats.
     #[error("the file is larger than 2 GiB, which only the native format supports")]
     FileTooLong,
-    /// An op, or what stands between two, is longer than any can be.
+    /// An operation, or the text between two, exceeds the size limit.
     #[error("an op, or the text before it, is longer than 16 MiB")]
     OpTooLong,
     /// The file is text in UTF-32.
     #[error("the text is UTF-32; convert it first: iconv -f utf-32 -t utf-8 FILE | splitbrain check -")]
     Utf32,
-    /// The file is no text.
+    /// The file is not valid text.
     #[error("not valid UTF-8 text; convert it, for example with `iconv -f latin1 -t utf-8`")]
     NotText,
 }
 
-/// Something that is wrong with a file, though what it holds can be used.
+/// A problem in a file that can still be checked.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Warning {
-    /// The last line has no end and is no whole event: the recording was cut off. All that comes before it counts.
+    /// The recording was truncated within its last line. All earlier events are used.
     CutOff {
         /// The line, counted from 1.
         line: u64,
-        /// The length of what was cut off, in bytes; 0 where only the end of a list of events is missing.
+        /// The length of the incomplete event in bytes, or 0 if only the end of the list is missing.
         bytes: usize,
     },
-    /// Times do not ascend, as those of Jepsen's threads may not: events count in the order of the file.
+    /// Timestamps are out of order, as can happen with Jepsen's threads. The order of the file is used.
     Overtaken {
-        /// The first line whose time is earlier than one before it, counted from 1.
+        /// The first line whose time is earlier than a previous one, counted from 1.
         line: u64,
     },
 }

@@ -1,4 +1,4 @@
-//! Events: what a recorder sees, one at a time. Two of them, an invocation and its completion, make an [`Op`].
+//! The events that a recorder logs. An invocation and its completion form an [`Op`].
 //!
 //! [`Op`]: super::Op
 
@@ -6,15 +6,15 @@ use serde::{Deserialize, Serialize};
 
 use super::{Action, Key, NodeName, ProcessId, ReadModeId, Value, Version};
 
-/// What the ids in the events of one history stand for, and which model its ops belong to.
+/// The header of a history: its data model, and the names that its events refer to by ID.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Header {
     /// The data type of each key.
     pub model: DataModel,
-    /// The names of the nodes; [`NodeName`] points into it.
+    /// The names of the nodes, indexed by [`NodeName`].
     #[serde(default)]
     pub nodes: Vec<String>,
-    /// The names of the read modes; [`ReadModeId`] points into it.
+    /// The names of the read modes, indexed by [`ReadModeId`].
     #[serde(default)]
     pub read_modes: Vec<String>,
 }
@@ -41,40 +41,40 @@ impl DataModel {
     }
 }
 
-/// One event. Times are nanoseconds on the recorder's one monotonic clock.
+/// One event. Times are nanoseconds on the recorder's single monotonic clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Event {
-    /// When it was recorded: before the request could leave, or after the answer had arrived.
+    /// When it was recorded: before the request was sent, or after the response arrived.
     pub time_ns: u64,
-    /// Whose op it is. A process has at most one op open.
+    /// The client process, which has at most one open operation.
     pub process: ProcessId,
-    /// The register asked.
+    /// The register.
     pub key: Key,
-    /// What was asked, on the invocation and again on the completion.
+    /// The request, in both the invocation and the completion.
     pub action: Action,
-    /// Which of the four events it is.
+    /// The type of the event.
     pub kind: EventKind,
 }
 
-/// The four kinds of event.
+/// The type of an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EventKind {
-    /// The op begins.
+    /// The operation begins.
     Invoke {
         /// The read mode of the process, if the system has several.
         read_mode: Option<ReadModeId>,
-        /// The node that the client talks to.
+        /// The node that the client is connected to.
         node: Option<NodeName>,
     },
-    /// The op happened. An ok read must carry what it observed.
+    /// The operation took effect. A read must include its value.
     Ok(Answer),
-    /// The op definitely did not happen.
+    /// The operation definitely had no effect.
     Fail(Answer),
-    /// Nobody knows whether it happened. The process must not be used again.
+    /// The outcome is indeterminate. The process must not be used again.
     Info(Answer),
 }
 
-/// What a completion says beyond its kind.
+/// The details of a completion.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Answer {
     /// What an ok read returned, or the value that a failed cas found; the inner `None` is nil.

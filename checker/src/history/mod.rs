@@ -1,5 +1,5 @@
-//! The history of one run: operations with their intervals, outcomes and values; how they are recorded, written
-//! down and read back.
+//! Register histories: operations with their intervals, outcomes and values, and the native format that stores
+//! them.
 
 mod error;
 mod event;

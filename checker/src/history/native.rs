@@ -1,5 +1,5 @@
-//! Reads the native format: JSON Lines, a header and then one event a line. The file is streamed, and is of use
-//! up to its last whole line however the recording ended.
+//! Reads the native format: JSON Lines with a header and one event per line. The file is streamed, and a
+//! truncated one is usable up to its last complete line.
 
 #[cfg(test)]
 mod tests;
@@ -20,30 +20,30 @@ use super::{
     ProcessId, ReadError, ReadModeId, Value, Version, VersionScope, Warning,
 };
 
-/// What the field `splitbrain` of the header says.
+/// The value of the header's field `splitbrain`.
 pub(super) const MAGIC: &str = "history";
 /// The version of the format.
 pub(super) const VERSION: u32 = 1;
-/// What some programs put before text, to say that it is in UTF-8.
+/// The UTF-8 byte order mark.
 const MARK: &[u8] = b"\xef\xbb\xbf";
-/// No event comes near this length; a longer line is no history, and must not fill the memory.
+/// The line length limit. It is far above any event, and keeps invalid input from exhausting memory.
 pub(super) const MAX_LINE_BYTES: usize = 64 * 1024;
 
-/// A file that was read.
+/// A parsed native history.
 #[derive(Clone, Debug)]
 pub struct Parsed {
     /// Its header.
     pub header: Header,
-    /// Its ops.
+    /// Its operations.
     pub history: History,
-    /// What was lost.
+    /// The problems that did not prevent reading it.
     pub warnings: Vec<Warning>,
 }
 
 /// Reads the file at `path`.
 ///
 /// # Errors
-/// When it cannot be read, is no native history, or breaks a rule of histories: with the line, and why.
+/// If the file cannot be read, is not a native history, or is not well formed. The error includes the line.
 pub fn read_native_file(path: &Path) -> Result<Parsed, ReadError> {
     let name = path.display().to_string();
     match File::open(path) {
@@ -56,7 +56,7 @@ pub fn read_native_file(path: &Path) -> Result<Parsed, ReadError> {
     }
 }
 
-/// Reads a history from `input`, which errors call `name`.
+/// Reads a history from `input`. Errors refer to it as `name`.
 ///
 /// # Errors
 /// As [`read_native_file`].
@@ -64,7 +64,7 @@ pub fn read_native(input: impl BufRead, name: &str) -> Result<Parsed, ReadError>
     read_native_in_scope(input, name).map(|(parsed, _)| parsed)
 }
 
-/// As [`read_native`], with how the system counted the versions that it reported, where the header says so.
+/// Like [`read_native`], and also returns the version scope, if the header states it.
 ///
 /// # Errors
 /// As [`read_native_file`].
@@ -75,7 +75,7 @@ pub fn read_native_in_scope(
     read_in_pieces(input, name, Sizes::default())
 }
 
-/// Reads a history that is cut to pieces of these sizes.
+/// Reads a history with these window and chunk sizes.
 fn read_in_pieces(
     mut input: impl BufRead,
     name: &str,
@@ -232,7 +232,7 @@ fn look_up<T: Copy>(
     }
 }
 
-/// One line, before its names and its invocation are looked up. Fields that are not known are passed over.
+/// One parsed line, before its names and its invocation are resolved. Unknown fields are ignored.
 #[derive(Debug, PartialEq, Eq, Deserialize)]
 pub(super) struct Line<'a> {
     pub(super) index: Option<u64>,
@@ -275,7 +275,7 @@ pub(super) enum F {
 }
 
 impl Line<'_> {
-    /// A line that was lost could turn a history that breaks its model into one that keeps it, or the other way.
+    /// Checks that no line is missing, because that could change the verdict either way.
     pub(super) fn check_index(&self, expected: u64) -> Result<(), Problem> {
         match self.index {
             Some(index) if index != expected => Err(Problem::Index { index, expected }),
@@ -350,7 +350,7 @@ impl Line<'_> {
         }
     }
 
-    /// A completion may leave the value of its write or cas to the invocation.
+    /// A completion can omit the value of its write or cas.
     fn completed_action(&self, open: Option<Action>) -> Result<Action, Problem> {
         match (self.f, self.value, open) {
             (F::Read, ..) => Ok(Action::Read),
@@ -361,7 +361,7 @@ impl Line<'_> {
     }
 }
 
-/// A string of the line, without a copy where it has no escapes.
+/// A string of the line, borrowed unless it has escapes.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Name<'a>(pub(super) Cow<'a, str>);
 
@@ -384,7 +384,7 @@ impl<'de: 'a, 'a> Deserialize<'de> for Name<'a> {
     }
 }
 
-/// A field that tells "absent" from "null", and holds what a value may be.
+/// A value field, which distinguishes absent from null.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Field {
     #[default]

@@ -1,9 +1,8 @@
-//! Lines of the native format in the very form in which [`NativeWriter`] writes them, read byte by byte: fields in
-//! its order, no spaces, no escapes. Nearly every line of a file that this harness wrote is of that form.
+//! A fast path for lines exactly as [`NativeWriter`] writes them: fields in its order, without spaces or escapes.
+//! Nearly all lines that Splitbrain records have this form.
 //!
-//! This is a shortcut, never an authority. Whatever differs in any byte, be it right or wrong, is left to the JSON
-//! parser, whose word on what is an event, and what is wrong with it, is the only one. Here a line is either
-//! understood as the parser would, or not at all.
+//! Any other input, valid or not, falls back to the JSON parser, which alone defines validity and reports errors.
+//! This parser either gives the same result, or none.
 //!
 //! [`NativeWriter`]: super::NativeWriter
 
@@ -11,8 +10,8 @@ use std::borrow::Cow;
 
 use super::native::{F, Field, Kind, Line, Name};
 
-/// The line that `text` begins with, and its length with its newline, if it is of the form of our writer. A line that
-/// `text` ends in needs no newline.
+/// Parses the first line of `text`, if it has the writer's form, and returns its length including the newline. The
+/// last line needs no newline.
 pub(super) fn parse_written(text: &[u8]) -> Option<(Line<'_>, usize)> {
     let mut at = Scanner { rest: text };
     at.expect(b"{\"index\":")?;
@@ -69,7 +68,7 @@ pub(super) fn parse_written(text: &[u8]) -> Option<(Line<'_>, usize)> {
     Some((line, text.len() - at.rest.len()))
 }
 
-/// What of the text is still to be read. Each step takes what it understands; `None` is "not of our form".
+/// The unread text. Each method consumes what it parses, and returns `None` if the text has another form.
 struct Scanner<'a> {
     rest: &'a [u8],
 }
@@ -85,8 +84,8 @@ impl<'a> Scanner<'a> {
         self.skip(text).then_some(())
     }
 
-    /// Digits without a leading zero, which JSON does not have. What follows them is for the caller to expect, so
-    /// that fractions and exponents are not taken for their integers.
+    /// Parses digits without a leading zero, as JSON requires. The caller checks what follows, so that a fraction or
+    /// exponent is not mistaken for an integer.
     fn unsigned(&mut self) -> Option<u64> {
         let mut value = 0_u64;
         let mut length = 0;
@@ -104,7 +103,7 @@ impl<'a> Scanner<'a> {
         Some(value)
     }
 
-    /// To the parser `-0` is no integer, so it is none here.
+    /// Rejects `-0`, which the JSON parser does not treat as an integer.
     fn signed(&mut self) -> Option<i64> {
         if !self.skip(b"-") {
             return i64::try_from(self.unsigned()?).ok();

@@ -1,5 +1,5 @@
-//! The lines after the header of a native file: read window by window, the lines of a window parsed in chunks side by
-//! side, and handed on in their order. No more than a window and the lines in it is in memory at a time.
+//! Reading the lines after a native header. Each window of the file is parsed in parallel chunks, and its lines are
+//! delivered in order. Only one window is in memory at a time.
 
 use std::io::{BufRead, ErrorKind};
 
@@ -9,12 +9,12 @@ use super::native::{Line, MAX_LINE_BYTES, parse_line};
 use super::native_line::parse_written;
 use super::{Problem, Warning};
 
-/// How much of a file is in memory at a time: enough that handing out chunks costs nothing beside parsing them.
+/// The size of a window, which makes the cost of distributing its chunks negligible.
 const WINDOW_BYTES: usize = 2 << 20;
-/// What one thread parses at a time. A file that is shorter is parsed without others.
+/// The size of a thread's chunk. A shorter file is parsed on one thread.
 const CHUNK_BYTES: usize = 128 << 10;
 
-/// How a file is cut to pieces, which changes nothing of what is read.
+/// The window and chunk sizes, which do not affect the result.
 #[derive(Clone, Copy)]
 pub(super) struct Sizes {
     pub(super) window: usize,
@@ -30,8 +30,8 @@ impl Default for Sizes {
     }
 }
 
-/// Gives every line of `input` to `take_line`, until the end or the first problem. `number` is the number of the line
-/// before, and then of the line that was read last: the one with the problem, if there is one.
+/// Passes each line of `input` to `take_line`, until the end or the first problem. `number` is advanced to the last
+/// line read, which is the one with the problem, if any.
 pub(super) fn for_each_line(
     input: &mut impl BufRead,
     sizes: Sizes,
@@ -40,7 +40,7 @@ pub(super) fn for_each_line(
 ) -> Result<Option<Warning>, Problem> {
     let (mut window, mut blank) = (Vec::new(), 0);
     loop {
-        // What was read before a failure counts, as it would if it had been read line by line.
+        // Lines before a read error still count, as if they had been read one at a time.
         let more = fill(input, sizes.window, &mut window);
         let whole = match (&more, after_last_newline(&window)) {
             (Ok(true) | Err(_), Some(end)) => end,
@@ -66,10 +66,10 @@ pub(super) fn for_each_line(
     }
 }
 
-/// Reads into `window` until it has at least `size` bytes and a newline, or a line that is too long. Says whether
-/// there may be more.
+/// Reads into `window` until it has at least `size` bytes and a newline, or an overlong line. Returns whether more
+/// may follow.
 fn fill(input: &mut impl BufRead, size: usize, window: &mut Vec<u8>) -> Result<bool, Problem> {
-    // What is left of the window before has no newline.
+    // The remainder of the previous window has no newline.
     let mut has_newline = false;
     loop {
         let enough = if has_newline { size } else { MAX_LINE_BYTES + 1 };
@@ -95,7 +95,7 @@ fn after_last_newline(text: &[u8]) -> Option<usize> {
     text.iter().rposition(|b| *b == b'\n').map(|at| at + 1)
 }
 
-/// Lines that were parsed, and why there are no more of them.
+/// The parsed lines of a chunk, and what ended it early, if anything.
 struct Chunk<'a> {
     lines: Vec<Line<'a>>,
     /// For each blank line, how many of `lines` come before it, and its length.
@@ -109,7 +109,7 @@ enum End {
     CutOff { bytes: usize },
 }
 
-/// `blank_bytes` counts the blank lines since the last event, so that input without an end is refused.
+/// `blank_bytes` counts the blank lines since the last event, so that endless input is rejected.
 fn take_lines(
     text: &[u8],
     chunk_bytes: usize,
@@ -149,7 +149,7 @@ fn take_lines(
     Ok(None)
 }
 
-/// Cuts `text` after newlines, into pieces of `size` bytes or a little more.
+/// Splits `text` after newlines, into chunks of at least `size` bytes.
 fn split(mut text: &[u8], size: usize) -> Vec<&[u8]> {
     let mut chunks = Vec::new();
     while let Some(tail) = text.get(size..)
@@ -165,7 +165,7 @@ fn split(mut text: &[u8], size: usize) -> Vec<&[u8]> {
     chunks
 }
 
-/// Parses up to the first line that cannot be: nothing after it counts, and so a file of rubbish costs no memory.
+/// Parses up to the first invalid line, so that an invalid file uses little memory.
 fn parse_chunk(mut text: &[u8]) -> Chunk<'_> {
     let mut chunk = Chunk {
         lines: Vec::new(),

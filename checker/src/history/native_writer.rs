@@ -1,7 +1,7 @@
-//! Writes the native format: JSON Lines, a header and then one event a line.
+//! Writes the native format: JSON Lines with a header and one event per line.
 //!
-//! The recorder of a run sits in its busiest path, so lines are formatted by hand into one buffer: no allocation
-//! and no serialiser per event.
+//! Recording is on a run's hot path, so lines are formatted directly into one buffer, without allocation or a
+//! serializer.
 
 use std::io::{self, Write};
 
@@ -10,7 +10,7 @@ use serde::Serialize;
 use super::native::{MAGIC, VERSION};
 use super::{Action, Answer, Event, EventKind, Header, Value, VersionScope};
 
-/// How much is collected before it goes to the sink.
+/// The number of bytes that are buffered before a write to the sink.
 const BUFFER_BYTES: usize = 64 * 1024;
 
 #[derive(Serialize)]
@@ -23,8 +23,8 @@ struct HeaderLine<'a> {
     header: &'a Header,
 }
 
-/// A streaming writer. It hands whole lines to its sink, in blocks: call [`NativeWriter::flush`] as often as the
-/// tail of the history is dear, and [`NativeWriter::finish`] at the end. What was not flushed is lost on drop.
+/// A buffered writer of native histories, which writes only whole lines. Call [`NativeWriter::flush`] to bound
+/// what a crash can lose, and [`NativeWriter::finish`] at the end. Dropping it discards unflushed events.
 #[derive(Debug)]
 pub struct NativeWriter<W: Write> {
     sink: W,
@@ -39,15 +39,15 @@ impl<W: Write> NativeWriter<W> {
     /// Writes the header.
     ///
     /// # Errors
-    /// When the sink fails.
+    /// If the sink fails.
     pub fn new(sink: W, header: &Header) -> io::Result<Self> {
         Self::in_scope(sink, header, None)
     }
 
-    /// As [`new`](Self::new), of a system that counts its versions so.
+    /// Like [`new`](Self::new), and records the version scope in the header.
     ///
     /// # Errors
-    /// When the sink fails.
+    /// If the sink fails.
     pub fn in_scope(sink: W, header: &Header, versions: Option<VersionScope>) -> io::Result<Self> {
         let quoted = |names: &[String]| {
             names
@@ -79,7 +79,7 @@ impl<W: Write> NativeWriter<W> {
     /// Appends one event. Its index in the file is the number of events before it.
     ///
     /// # Errors
-    /// When the sink fails, or when the event has a node or read mode that the header does not name.
+    /// If the sink fails, or the event has a node or read mode that is not in the header.
     pub fn write(&mut self, event: &Event) -> io::Result<()> {
         let start = self.buffer.len();
         if let Err(error) = format(
@@ -100,19 +100,19 @@ impl<W: Write> NativeWriter<W> {
         }
     }
 
-    /// Hands everything to the sink, and flushes that.
+    /// Writes the buffer to the sink, and flushes that.
     ///
     /// # Errors
-    /// When the sink fails.
+    /// If the sink fails.
     pub fn flush(&mut self) -> io::Result<()> {
         self.drain()?;
         self.sink.flush()
     }
 
-    /// Flushes, and gives the sink back.
+    /// Flushes, and returns the sink.
     ///
     /// # Errors
-    /// When the sink fails.
+    /// If the sink fails.
     pub fn finish(mut self) -> io::Result<W> {
         self.flush()?;
         Ok(self.sink)

@@ -1,5 +1,5 @@
-//! Pairs events into ops. The only way by which a [`History`] should come to be: every rule that a history has
-//! to obey is checked here, for files and for recorders in memory alike.
+//! Pairs events into operations. Every [`History`] should be built this way, from a file or in memory, because
+//! well-formedness is checked here.
 
 use std::collections::TryReserveError;
 
@@ -33,36 +33,36 @@ pub enum EventError {
     Retired {
         /// The process.
         process: ProcessId,
-        /// The op of unknown outcome.
+        /// The indeterminate operation.
         last: u32,
     },
     /// An event earlier than the one before it.
     #[error("time goes backward, from {before} ns to {now} ns")]
     TimeBackward {
-        /// The time of the event before.
+        /// The time of the previous event.
         before: u64,
         /// The time of this event.
         now: u64,
     },
-    /// A completion that repeats another op than was invoked.
+    /// A completion that does not match its invocation.
     #[error("process {process} completes {completed}, but its open op {open} is {invoked}")]
     OtherOp {
         /// The process.
         process: ProcessId,
         /// The op that is open.
         open: u32,
-        /// What was invoked.
+        /// The invoked operation.
         invoked: String,
-        /// What the completion says.
+        /// The completed operation.
         completed: String,
     },
-    /// An ok read that does not say what it read.
+    /// A successful read without a value.
     #[error("process {process} completes a read as ok without a value")]
     ReadWithoutValue {
         /// The process.
         process: ProcessId,
     },
-    /// A completion that observed a value, though its op observes none.
+    /// A completion with an observed value, although its operation cannot observe one.
     #[error(
         "process {process} reports an observed value for an op that cannot have one: only an ok read or a \
          failed cas can"
@@ -88,11 +88,11 @@ enum ProcessState {
 pub struct HistoryBuilder {
     history: History,
     processes: FxHashMap<ProcessId, ProcessState>,
-    /// Places in `history` that can be used again, because their ops were [taken](Self::take).
+    /// The slots in `history` that can be reused, because their operations were [taken](Self::take).
     free: Vec<u32>,
-    /// The time that the last event told.
+    /// The recorded time of the last event.
     last_time_ns: u64,
-    /// When it counts.
+    /// Its adjusted time.
     last_ns: Option<u64>,
 }
 
@@ -116,11 +116,10 @@ impl HistoryBuilder {
         self.history.ops.try_reserve(1)
     }
 
-    /// Takes the next event. It comes after those before it, even where its time is the same: then it counts a nanosecond after
-    /// the last.
+    /// Adds the next event. If its time equals that of the previous one, it is placed a nanosecond later.
     ///
     /// # Errors
-    /// When the event cannot follow those before it; the builder is then as it was before.
+    /// If the event cannot follow the previous ones. The builder is then unchanged.
     pub fn push(&mut self, event: &Event) -> Result<(), EventError> {
         if event.time_ns < self.last_time_ns {
             return Err(EventError::TimeBackward {
@@ -266,15 +265,15 @@ impl HistoryBuilder {
 }
 
 impl History {
-    /// All writes and cas of all processes, and of the reads only those of `mode`. Dropping reads cannot turn a
-    /// linearizable history into one that is not, nor hide a violation among the ops that stay: so each read
-    /// mode of one run can be judged on its own. Ops keep their [`OpIndex`] of this history.
+    /// The history with all writes and cas operations, but only the reads of `mode`. Dropping reads neither creates a
+    /// violation nor hides one among the remaining operations, so each read mode can be checked separately. Operations
+    /// keep their [`OpIndex`].
     #[must_use]
     pub fn for_read_mode(&self, mode: ReadModeId) -> Self {
         self.filter(|op| op.action != Action::Read || op.read_mode == Some(mode))
     }
 
-    /// The ops for which `keep` holds, under the indices that they have in this history.
+    /// The history of the operations for which `keep` holds, with their original indices.
     #[must_use]
     pub fn filter(&self, keep: impl Fn(&Op) -> bool) -> Self {
         let kept = self.ops.iter().enumerate().filter(|(_, op)| keep(op));
@@ -288,7 +287,7 @@ impl History {
         }
     }
 
-    /// The position in [`History::ops`] of the op that has this index in the history that was recorded, if it is in this part.
+    /// The position in [`History::ops`] of the operation with this recorded index, if this history contains it.
     #[must_use]
     pub fn position(&self, index: u64) -> Option<usize> {
         let index = u32::try_from(index).ok()?;
@@ -298,14 +297,13 @@ impl History {
         }
     }
 
-    /// The position in [`History::ops`] of the op that has this index in the history that was recorded. It must be one
-    /// of this history's.
+    /// The position in [`History::ops`] of the operation with this recorded index, which this history must contain.
     pub(crate) fn position_of(&self, index: OpIndex) -> u32 {
         let found = self.origin.binary_search(&index);
         found.map_or(index.0, |position| u32::try_from(position).unwrap_or(index.0))
     }
 
-    /// The index of the op at `position` of [`History::ops`], in the history that was recorded.
+    /// The recorded index of the operation at `position` in [`History::ops`].
     #[must_use]
     pub fn index_of(&self, position: usize) -> OpIndex {
         let own = || OpIndex(u32::try_from(position).unwrap_or(u32::MAX));

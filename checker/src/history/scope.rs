@@ -1,31 +1,31 @@
-//! How far the versions of a system can be compared.
+//! The scope within which a system's versions are comparable.
 
 use std::fmt;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-/// How a system counts its writes, and so which of the [versions](super::Version) that it reports can be compared.
+/// How a system numbers its writes, which determines the [versions](super::Version) that can be compared.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum VersionScope {
-    /// One count over all keys, as a Raft index, a zxid or etcd's revision: a greater version is a later write, of
-    /// whichever key.
+    /// One sequence for all keys, such as a Raft index, a zxid or etcd's revision. A greater version is a later write,
+    /// regardless of its key.
     AllKeys,
-    /// A count for each key: versions of two keys say nothing about each other. What is not said counts as this.
+    /// One sequence per key, so versions of different keys are not comparable. This is the default.
     #[default]
     PerKey,
-    /// What is reported does not order writes. It is not read.
+    /// The reported versions do not order writes, and are ignored.
     None,
-    /// A count for each key that is a part of what its register holds, as in Jepsen's test of etcd, whose reads return
-    /// `[version value]`: a register is only linearizable if the versions are as well.
+    /// One sequence per key that is part of the register's value, as in Jepsen's etcd test, whose reads return
+    /// `[version value]`. The versions must then be linearizable too.
     #[serde(skip)]
     InValues,
 }
 
 impl VersionScope {
-    /// All that a system may say of itself.
+    /// The scopes that a system can declare.
     pub const ALL: [Self; 3] = [Self::AllKeys, Self::PerKey, Self::None];
 
     /// Its name, as in files.
@@ -46,7 +46,7 @@ impl fmt::Display for VersionScope {
     }
 }
 
-/// A name that is no [`VersionScope`].
+/// The error for a name that is not a [`VersionScope`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the version scope must be `all-keys`, `per-key` or `none`, not `{0}`")]
 pub struct UnknownScope(String);

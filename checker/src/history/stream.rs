@@ -1,4 +1,4 @@
-//! Reads a native history without keeping it, for histories that are larger than the memory.
+//! Streaming a native history that may be larger than memory.
 
 use std::io::BufRead;
 
@@ -6,7 +6,7 @@ use super::native::{Names, read_header};
 use super::native_lines::{Sizes, for_each_line};
 use super::{EventError, HistoryBuilder, Op, OpIndex, Problem, ReadError, Warning};
 
-/// The horizon is brought up to date after this many ops.
+/// The number of operations between updates of the horizon.
 const OPS_PER_HORIZON: u32 = 1024;
 
 /// An op of a history that is being read.
@@ -21,8 +21,8 @@ pub struct Streamed<'a> {
     pub horizon_ns: u64,
 }
 
-/// Calls `each` with every op of `input`, in the order of their completions; those without one come last. Errors call the input
-/// `name`.
+/// Calls `each` with every operation of `input` in completion order, followed by those that never completed. Errors
+/// refer to the input as `name`.
 ///
 /// # Errors
 /// As [`read_native`](super::read_native), or the first error of `each`.
