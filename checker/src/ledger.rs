@@ -1,18 +1,18 @@
-//! Who wrote each value, and the version that each op exhibits: reported by the op itself, or known from another
-//! op that showed the same value.
+//! The writers of each value, and the version of each operation, which it reported itself or shares with another
+//! operation of the same value.
 
 use rustc_hash::FxHashMap;
 
 use crate::history::{Action, History, Key, Op, Outcome, Value, VersionScope};
 use crate::sort::SortByInts;
 
-/// The writes of one value of one key that happened or may have happened.
+/// The writes of one value of one key that may have taken effect.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Writers {
     /// The first of them to be invoked, by position.
     pub(crate) first: u32,
     pub(crate) count: u32,
-    /// The version of the value, if it has one write and some op reported it; and that op, by position.
+    /// The value's version and the position of the operation that reported it, if the value has a single write.
     version: Option<(u64, u32)>,
 }
 
@@ -21,7 +21,7 @@ pub(crate) struct Writers {
 pub(crate) struct Ledger<'a> {
     pub(crate) history: &'a History,
     writers: FxHashMap<(Key, Value), Writers>,
-    /// Whether what ops report as their versions is read.
+    /// Whether reported versions are used.
     has_versions: bool,
 }
 
@@ -30,7 +30,7 @@ impl<'a> Ledger<'a> {
         Self::in_scope(history, VersionScope::PerKey)
     }
 
-    /// As [`new`](Self::new), of a system that counts its versions so.
+    /// Like [`new`](Self::new), with a version scope.
     pub(crate) fn in_scope(history: &'a History, versions: VersionScope) -> Self {
         let mut writers: FxHashMap<(Key, Value), Writers> = FxHashMap::default();
         for (position, op) in (0..).zip(&history.ops) {
@@ -52,7 +52,7 @@ impl<'a> Ledger<'a> {
             writers,
             has_versions: versions != VersionScope::None,
         };
-        // What a write says of itself comes before what others say of its value.
+        // A write's own version takes precedence over those that reads report.
         ledger.learn(|op| op.outcome == Outcome::Ok && written(op).is_some());
         ledger.learn(|op| written(op).is_none());
         ledger
@@ -83,8 +83,8 @@ impl<'a> Ledger<'a> {
         self.writers.get(&(key, value)).copied()
     }
 
-    /// The version of the value that `op` left or saw, if it is known. Nil has version 0. Also for a write of
-    /// unknown outcome, where its value was seen.
+    /// The version of the value that `op` wrote or saw, if it is known. Nil has version 0. An indeterminate
+    /// write has one if its value was seen.
     pub(crate) fn version(&self, op: &Op) -> Option<u64> {
         match shown(op) {
             Some(None) => Some(0),
@@ -96,7 +96,7 @@ impl<'a> Ledger<'a> {
         }
     }
 
-    /// The op that told the version of `op`, which does not tell it itself.
+    /// The other operation that reported the version of `op`, if `op` did not.
     pub(crate) fn teacher(&self, op: &Op) -> Option<u32> {
         if self.told(op).is_some() {
             return None;
@@ -134,7 +134,7 @@ pub(crate) fn written(op: &Op) -> Option<Value> {
     }
 }
 
-/// The value that is in the register after `op`, as far as `op` is concerned: what it wrote, or else observed.
+/// The register's value after `op`: the one that it wrote, or else observed.
 pub(crate) fn shown(op: &Op) -> Option<Option<Value>> {
     written(op).map(Some).or_else(|| observed(op))
 }

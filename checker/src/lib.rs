@@ -1,4 +1,5 @@
-//! Histories of concurrent operations on replicated registers, and what they prove.
+//! Checks histories of concurrent operations for linearizability and weaker consistency models, and explains each
+//! violation with a small counterexample.
 //!
 //! ```
 //! use splitbrain_checker::history::read_native;
@@ -18,24 +19,24 @@
 //! # Ok::<(), splitbrain_checker::history::ReadError>(())
 //! ```
 //!
-//! - [`history`]: ops, events, and the native file format.
-//! - [`call`] and [`codec`]: histories of objects of any kind, and the formats of other tools.
-//! - [`model`]: whether such a history is linearizable by a model, one of a dozen by name or one's own.
-//! - [`orders`]: linearizations to be looked at, and the longest partial ones where there is none.
-//! - [`linearizable`]: is each key a linearizable register? By zones where values are unique, in O(n log n); by a
-//!   search with a budget elsewhere. A verdict is `Valid`, `Invalid` with a counterexample, or `Unknown`.
-//! - [`counterexample`]: the few ops that show a violation, what kind it is, and why, in prose.
-//! - [`certificate`]: what shows a verdict to somebody who trusts none of the algorithms, and its short validator.
-//! - [`consistency`]: weaker models, judged from the versions that ops report.
-//! - [`ongoing`]: a history that is judged while it is recorded.
-//! - [`staleness`]: how far behind each read was, in versions and in time.
-//! - [`atomicity`]: how far the whole is from linearizable: the least Δ and the least k.
+//! - [`history`]: register operations, events, and the native file format.
+//! - [`call`] and [`codec`]: histories of any data type, and the formats of other tools.
+//! - [`model`]: checks such a history against a built-in model or your own.
+//! - [`orders`]: linearizations for display, or the longest partial ones if there is none.
+//! - [`linearizable`]: checks that each key is a linearizable register. It uses zones in O(n log n) if values are
+//!   unique, and otherwise a bounded search. The verdict is `Valid`, `Invalid` with a counterexample, or `Unknown`.
+//! - [`counterexample`]: the operations that show a violation, with its class and explanation.
+//! - [`certificate`]: proofs of verdicts, and a small validator that is independent of the algorithms.
+//! - [`consistency`]: weaker models, checked from the versions that operations report.
+//! - [`ongoing`]: checks a history while it is being recorded.
+//! - [`staleness`]: how stale each read was, in versions and in time.
+//! - [`atomicity`]: the minimum Δ and k, which measure the distance from linearizability.
 //!
-//! What checks cost is printed by `make bench-table` and kept in `docs/internals/measurements.md`; `make agree` holds the fast
-//! algorithms against brute force on millions of random histories.
+//! `make bench-table` measures the checks, and `docs/internals/measurements.md` has the results. `make agree` compares
+//! the fast algorithms with brute force on millions of random histories.
 //!
-//! This crate is pure: it has no processes and no async, and it reads no clock but to keep a search within its
-//! time limit. Whoever has a history can use it alone.
+//! The crate can be used on its own. It starts no processes, has no async code, and reads the clock only to enforce
+//! time limits.
 
 pub mod atomicity;
 mod budget;

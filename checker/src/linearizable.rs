@@ -1,4 +1,4 @@
-//! The façade: is a history linearizable, key by key, by whichever algorithm suits the key.
+//! Checks a register history for linearizability, choosing the algorithm for each key.
 
 use std::time::{Duration, Instant};
 
@@ -15,26 +15,26 @@ use crate::restored;
 use crate::sort::SortByInts;
 use crate::zones::{self, Witness};
 
-/// So many keys with violations are explained at most; the smallest counterexample is shown.
+/// The maximum number of violating keys that are explained. The smallest counterexample is reported.
 const MAX_EXPLAINED_KEYS: usize = 8;
 
-/// How long a short window may be looked for in a long history that is not linearizable.
+/// The time limit for finding a short violating window in a long history.
 const RECENT_TIME: Duration = Duration::from_secs(5);
 
 /// How long a check with a time limit searches other keys, once one is known to be invalid.
 const REFUTED_SEARCH_TIME: Duration = Duration::from_secs(1);
 
-/// What a check may cost.
+/// The resource limits of a check.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Threads to use; `None` is one per core.
+    /// The number of threads. `None` is one per core.
     pub threads: Option<usize>,
-    /// How long a check may take over all keys, its explanation included; `None` is without limit.
+    /// The time limit for all keys, including the explanation. `None` is unlimited.
     pub time_limit: Option<Duration>,
-    /// Memory that the search may take over all threads, in bytes.
+    /// The memory limit of the search over all threads, in bytes.
     pub memory_limit_bytes: usize,
-    /// How long counterexamples may be shrunk, in what is left of the time limit. A verdict does not depend on it, only its
-    /// explanation.
+    /// The time limit for minimizing counterexamples, within the overall one. It affects only the explanation, not the
+    /// verdict.
     pub shrink_time_limit: Duration,
 }
 
@@ -49,14 +49,14 @@ impl Default for Options {
     }
 }
 
-/// What a checker says of a history.
+/// The result of checking a history against a model.
 #[derive(Clone, Debug)]
 pub enum Verdict {
     /// The model holds.
     Valid,
-    /// It does not, and this shows it.
+    /// The model is violated, as this counterexample shows.
     Invalid(Box<Counterexample>),
-    /// Nobody can tell.
+    /// The check was inconclusive.
     Unknown(UnknownReason),
 }
 
@@ -90,17 +90,17 @@ pub enum UnknownReason {
     /// A limit was reached.
     #[error("{0}")]
     Spent(Undecided),
-    /// The history does not say what the model needs to know.
+    /// The history lacks information that the model needs.
     #[error("{ops} ops do not report {what}, which is required to check this model; the first is op {first}")]
     NotReported {
         /// What is missing.
         what: &'static str,
-        /// How many ops lack it.
+        /// The number of operations that lack it.
         ops: usize,
         /// The first of them.
         first: OpIndex,
     },
-    /// Two algorithms contradict each other on what should be a counterexample: a bug of this crate.
+    /// Two algorithms disagree on a counterexample, which is a bug in this crate.
     #[error(
         "two algorithms disagree on key {key}: this is a bug in the checker; please report it with this \
          history"
@@ -134,22 +134,22 @@ impl Algorithm {
     }
 }
 
-/// What was found on one key.
+/// The result for one key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyReport {
     /// The key.
     pub key: Key,
-    /// How many of its ops mattered.
+    /// The number of its relevant operations.
     pub ops: usize,
     /// The algorithm that decided.
     pub algorithm: Algorithm,
-    /// What it decided; `Err` where it gave up.
+    /// Whether the key is linearizable, or the limit that was reached.
     pub linearizable: Result<bool, Spent>,
-    /// How far it came, where it gave up and tells.
+    /// The search's progress, if it reached a limit.
     pub reached: Option<Reached>,
 }
 
-/// What was found on a history.
+/// The result for a history.
 #[derive(Clone, Debug)]
 pub struct Report {
     /// The verdict: invalid if any key is, else unknown if any key is.
@@ -171,7 +171,7 @@ pub fn check_linearizable(history: &History, options: &Options) -> Report {
     })
 }
 
-/// As [`check_linearizable`], but only decides and explains nothing: what was found on every key, in ascending order.
+/// Like [`check_linearizable`], without a counterexample. Returns the result for each key, in ascending order.
 #[must_use]
 pub fn decide_linearizable(history: &History, options: &Options) -> Vec<KeyReport> {
     in_pool(options, || {
@@ -198,14 +198,14 @@ fn undecided(keys: &[KeyReport]) -> Option<Undecided> {
     Undecided::new(gave_up.collect(), keys.len())
 }
 
-/// Runs `check` on as many threads as `options` want.
+/// Runs `check` with the number of threads in `options`.
 pub(crate) fn in_pool<T: Send>(options: &Options, check: impl FnOnce() -> T + Send) -> T {
     let pool = options
         .threads
         .map(|n| rayon::ThreadPoolBuilder::new().num_threads(n).build());
     match pool {
         Some(Ok(pool)) => pool.install(check),
-        // A pool that cannot be built is no reason to withhold a verdict: the global one serves as well.
+        // If the pool cannot be built, use the global one.
         None | Some(Err(_)) => check(),
     }
 }
@@ -256,12 +256,12 @@ fn decide_all(history: &History, options: &Options, deadline: Option<Instant>) -
     decided
 }
 
-/// A key, and what was found on it.
+/// A key with its result.
 struct Decided {
     key: KeyOps,
     algorithm: Algorithm,
     decision: Decision,
-    /// How far the search came, where it gave up and tells.
+    /// The search's progress, if it reached a limit.
     reached: Option<Reached>,
 }
 
@@ -276,25 +276,24 @@ fn reports(decided: &[Decided]) -> Vec<KeyReport> {
     decided.iter().map(report).collect()
 }
 
-/// Below so many ops waking a thread takes longer than the check.
+/// With fewer operations, waking a thread takes longer than the check.
 const THREADED_OPS_MIN: usize = 4096;
 
-/// Whether objects are better checked in parallel: not one alone, nor a handful of ops.
+/// Whether there are enough objects and operations to check in parallel.
 pub(crate) fn is_worth_threads(objects: usize, ops: usize) -> bool {
     objects > 1 && ops >= THREADED_OPS_MIN
 }
 
-/// For how long one linearization is looked for: a step is an op that is taken, so that little more than one for each is
-/// needed where hardly any has to be given back.
+/// The step limit of the depth-first search, per operation. Without backtracking, each operation takes one step.
 const DIVE_STEPS_PER_OP: usize = 3;
 /// A bad choice that takes longer to undo is usually far in the past, and the frontier search is faster then.
 const DIVE_STALLED_STEPS: usize = 20_000;
 
-/// What an algorithm found on a key.
+/// An algorithm's result for a key.
 #[derive(Clone, Debug)]
 pub(crate) enum Decision {
     Linearizable,
-    /// Not linearizable: any of these shows it.
+    /// Not linearizable, as each of these witnesses shows.
     Witnesses(Vec<Witness>),
     /// Not linearizable: no configuration survives the return of this op.
     Culprit(u32),
@@ -311,8 +310,8 @@ impl Decision {
     }
 }
 
-/// Decides a key by zones where they apply. Elsewhere one linearization is looked for, which most valid histories have at
-/// hand, and then all, by the frontier search.
+/// Decides a key by zones if they apply. Otherwise it tries the depth-first search, which succeeds for most valid
+/// histories, and then the frontier search.
 pub(crate) fn decide(key: &KeyOps, budget: &Budget) -> (Algorithm, Decision) {
     without_search(key, budget).unwrap_or_else(|| (Algorithm::Frontier, by_search(key, budget)))
 }
@@ -363,7 +362,7 @@ fn by_search(key: &KeyOps, budget: &Budget) -> Decision {
         budget,
     ) {
         Ok(Some(_)) => Decision::Linearizable,
-        // Where a limit was reached, the frontier finds the same, and tells how far it came.
+        // If a limit was reached, the frontier search reaches it too, and reports its progress.
         Ok(None) | Err(_) => by_frontier(key, budget),
     }
 }
@@ -384,7 +383,7 @@ fn verdict(history: &History, decided: &[Decided], options: &Options, deadline: 
         .map(|found| (&found.key, &found.decision))
         .collect();
     if !invalid.is_empty() {
-        // Where the evidence is small already, the counterexample will be.
+        // Small evidence gives a small counterexample.
         invalid.sort_by_ints(|(key, decision)| (evidence_len(key, decision), key.key.0));
         invalid.truncate(MAX_EXPLAINED_KEYS);
         return explained(history, &invalid, options, deadline);

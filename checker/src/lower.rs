@@ -1,7 +1,7 @@
-//! Lowering: from a history to flat arrays of small integers, one per key.
+//! Lowering a history to one flat array of small integers per key.
 //!
-//! Linearizability is local (Herlihy and Wing 1990, theorem 1): a history is linearizable iff its part on each
-//! key is. What cannot matter is left out: ops that did not happen and saw nothing, and reads without an answer.
+//! Linearizability is local (Herlihy and Wing 1990, theorem 1): a history is linearizable if and only if each key
+//! is. Irrelevant operations are omitted: failed ones that observed nothing, and reads without a result.
 
 use rustc_hash::FxHashMap;
 
@@ -14,10 +14,10 @@ pub(crate) const NIL: u32 = 0;
 pub(crate) const NEVER: u64 = u64::MAX;
 /// "Precondition failed", the error code of a failed compare.
 pub(crate) const PRECONDITION_FAILED: u16 = 22;
-/// How many ops the first key has room for at most, before its list grows.
+/// The maximum initial capacity of the first key's list.
 const FIRST_KEY_OPS: usize = 256;
 
-/// What an op does to a register, and what it demands of it. Values are ids into [`KeyOps::values`].
+/// The precondition and effect of an operation on a register. Values are IDs below [`KeyOps::values`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Effect {
     /// The register holds this. Reads, failed cas that carry what they found, and cas from a value to itself.
@@ -26,19 +26,19 @@ pub(crate) enum Effect {
     Write(u32),
     /// The register holds `from` before and `to`, another value, afterwards.
     Cas { from: u32, to: u32 },
-    /// The register holds anything but this: a failed cas that does not say what it found.
+    /// The register holds any other value: a failed cas that does not report what it found.
     NotHeld(u32),
-    /// No register answers so: a cas that failed because it found the very value it expected.
+    /// An impossible response: a cas that failed although it found the expected value.
     Never,
 }
 
 impl Effect {
-    /// Whether it leaves every register as it is.
+    /// Whether it never changes the register.
     pub(crate) fn is_pure(self) -> bool {
         matches!(self, Self::Read(_) | Self::NotHeld(_) | Self::Never)
     }
 
-    /// The value that is in the register before, where the op tells.
+    /// The value that it observed, if any.
     pub(crate) fn observes(self) -> Option<u32> {
         match self {
             Self::Read(value) | Self::Cas { from: value, .. } => Some(value),
@@ -46,7 +46,7 @@ impl Effect {
         }
     }
 
-    /// The value that it leaves, where it changes the register.
+    /// The value that it writes, if any.
     pub(crate) fn writes(self) -> Option<u32> {
         match self {
             Self::Write(value) | Self::Cas { to: value, .. } => Some(value),
@@ -74,17 +74,17 @@ impl KeyOp {
     }
 }
 
-/// What matters of the ops on one key, in the order of their starts.
+/// The relevant operations of one key, in order of their starts.
 #[derive(Clone, Debug)]
 pub(crate) struct KeyOps {
     pub(crate) key: Key,
     pub(crate) ops: Vec<KeyOp>,
-    /// How many value ids there are, nil among them.
+    /// The number of value IDs, including nil.
     pub(crate) values: u32,
 }
 
 impl KeyOps {
-    /// The same ops, their values renumbered so that there are no more ids than ops need.
+    /// The same operations, with their value IDs renumbered densely.
     pub(crate) fn compact(mut self) -> Self {
         let mut ids: FxHashMap<u32, u32> = FxHashMap::default();
         ids.insert(NIL, NIL);
@@ -158,7 +158,7 @@ impl Lowering {
                 .completed_ns
                 .map_or(NEVER, |t| t.saturating_add(1).min(NEVER - 1).max(start)),
         };
-        // A pure op without an end demands nothing.
+        // An indeterminate pure operation has no constraint.
         if end != NEVER || !effect.is_pure() {
             let op = u32::try_from(position).expect("an OpIndex counts the ops of a history");
             self.ops.push(KeyOp {
@@ -209,18 +209,18 @@ impl Lowering {
     }
 }
 
-/// Values by the order in which they were met, from 1 on. Small numbers, as counters write them, are looked up in an
-/// array, which takes a tenth of the time of a table that is too large for the cache.
+/// Numbers values from 1, in order of first occurrence. Small values, as from counters, use an array, which takes a
+/// tenth of the time of a table that exceeds the cache.
 #[derive(Debug, Default)]
 struct Ids {
-    /// 0 for those that were not met.
+    /// 0 for values that have not occurred.
     dense: Vec<u32>,
     /// All values that are not below the length of the array.
     sparse: FxHashMap<Value, u32>,
     count: u32,
 }
 
-/// The array has room for so many times the values met, and some more.
+/// The array's size is this factor times the number of values, plus a constant.
 const DENSE_ROOM: usize = 4;
 const DENSE_MIN: usize = 64;
 
@@ -228,7 +228,7 @@ impl Ids {
     fn of(&mut self, value: Value) -> u32 {
         let place = usize::try_from(value.0).unwrap_or(usize::MAX);
         let room = DENSE_ROOM * self.count as usize + DENSE_MIN;
-        // What went into the table stays there, so the array does not grow beyond it.
+        // The array stops growing once the table is used, because entries are never moved.
         if place >= self.dense.len() && place < room && self.sparse.is_empty() {
             self.dense.resize(room, 0);
         }

@@ -12,16 +12,16 @@ pub struct Key(pub u64);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Value(pub i64);
 
-/// A logical client. After an op of unknown outcome its process is retired, and its thread goes on under the
-/// number `process + concurrency`, so a process has at most one op open at any time.
+/// A logical client, which has at most one open operation. After an indeterminate operation, the process is retired
+/// and its thread continues as `process + concurrency`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ProcessId(pub u64);
 
-/// The position of an op's invocation among the invocations of its history.
+/// The index of an operation among the invocations of its history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct OpIndex(pub u32);
 
-/// The place of a value's write in the system's own total order: a Raft index or a zxid. 0 is "never written".
+/// The position of a write in the system's own order, such as a Raft index or a zxid. 0 means "never written".
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Version(pub u64);
 
@@ -33,7 +33,7 @@ pub struct ReadModeId(pub u8);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct NodeName(pub u16);
 
-/// What an op asks of its register.
+/// A request to a register.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Action {
     /// Read the value.
@@ -52,71 +52,68 @@ pub enum Action {
     },
 }
 
-/// How an op ended.
+/// The outcome of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Outcome {
-    /// It happened, at some moment of its interval.
+    /// It took effect at some point of its interval.
     Ok,
-    /// It definitely did not happen. A failed cas that carries the value found is as good as a read of it.
+    /// It definitely had no effect. A failed cas that reports the value it found counts as a read.
     Fail,
-    /// Nobody knows: it may have happened, may yet happen, or never will. Its interval has no end.
+    /// Indeterminate: it may have taken effect, may do so later, or never. Its interval has no end.
     Info,
 }
 
-/// One operation with its interval. All times are nanoseconds on the one monotonic clock of the recorder.
+/// One operation with its interval. Times are nanoseconds on the recorder's single monotonic clock.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Op {
-    /// Who asked.
+    /// The client process.
     pub process: ProcessId,
-    /// Which register.
+    /// The register.
     pub key: Key,
-    /// What was asked.
+    /// The request.
     pub action: Action,
-    /// How it ended.
+    /// The outcome.
     pub outcome: Outcome,
-    /// When it was invoked: before the request could leave.
+    /// The invocation time, which is before the request was sent.
     pub invoked_ns: u64,
-    /// When it completed: after the answer had arrived. For `Info` the moment the client gave up, which bounds
-    /// nothing; `None` where no completion was recorded.
+    /// The completion time, which is after the response arrived. For `Info`, it is when the client gave up, and
+    /// bounds nothing. `None` if no completion was recorded.
     pub completed_ns: Option<u64>,
-    /// `Some` where the op observed the register: an ok read, or a failed cas that carried the value found. The
-    /// inner `None` is nil.
+    /// The observed value of a successful read, or of a failed cas that reported one. The inner `None` is nil.
     pub observed: Option<Option<Value>>,
-    /// The version of the write that is effective after this op (ok write or cas) or whose value was observed,
-    /// where the system reported one.
+    /// The version that it wrote or observed, if the system reported one.
     pub version: Option<Version>,
-    /// The read mode of the process, on every op of it.
+    /// The read mode of its process. It is set on writes too.
     pub read_mode: Option<ReadModeId>,
-    /// The node that the client talks to.
+    /// The node that the client is connected to.
     pub node: Option<NodeName>,
     /// The node that served the op, which differs from `node` when it was forwarded.
     pub served_by: Option<NodeName>,
     /// The term (Raft) or epoch (ZAB) that the serving node was in.
     pub term: Option<u64>,
-    /// The error code of the answer (see the table of codes of the client protocol).
+    /// The error code of the response, as defined by the client protocol.
     pub error: Option<u16>,
 }
 
-/// A whole history, its ops in the order of their invocation.
+/// A register history, with its operations in order of invocation.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct History {
-    /// The ops.
+    /// The operations.
     pub ops: Vec<Op>,
-    /// Where this is a part of another history: the index that each op has there. Empty where it is a whole.
+    /// If this is part of another history, the index of each operation there. Otherwise it is empty.
     pub origin: Vec<OpIndex>,
-    /// The names of the read modes that [`Op::read_mode`] points into.
+    /// The names of the read modes, indexed by [`Op::read_mode`].
     pub read_modes: Vec<String>,
-    /// The names of the nodes that [`Op::node`] points into.
+    /// The names of the nodes, indexed by [`Op::node`].
     pub nodes: Vec<String>,
-    /// Whether the times of the ops only number the events of a history that has none: they order these, and measure
-    /// nothing.
+    /// Whether the times are only event numbers, which give an order but no durations.
     pub is_untimed: bool,
 }
 
-/// Algorithms take ops to be invoked, and to return, no later than this: what lies beyond is as good as simultaneous.
+/// The latest time that the algorithms distinguish. Later times are clamped to it.
 const TIME_MAX_NS: u64 = u64::MAX - 2;
 
-/// An interval within the bounds of time that algorithms and validators take for granted: it ends no earlier than it
+/// Clamps an interval to what algorithms and validators assume: within the time bound, and not ending before it
 /// begins.
 pub(crate) fn sane_interval(start_ns: u64, end_ns: Option<u64>) -> (u64, Option<u64>) {
     let start_ns = start_ns.min(TIME_MAX_NS);
@@ -124,7 +121,7 @@ pub(crate) fn sane_interval(start_ns: u64, end_ns: Option<u64>) -> (u64, Option<
 }
 
 impl Op {
-    /// The op that an event invokes, which nothing is known of yet but what is asked for.
+    /// The open operation of an invocation event.
     pub(crate) fn invoked(
         event: &Event,
         invoked_ns: u64,
@@ -148,7 +145,7 @@ impl Op {
         }
     }
 
-    /// When the op's interval ends, for the checker: its completion, or never for an op of unknown outcome.
+    /// The end of its interval: the completion time, or `u64::MAX` if it is indeterminate.
     #[must_use]
     pub fn end_ns(&self) -> u64 {
         match self.outcome {

@@ -22,11 +22,11 @@ pub(super) fn lower<M: Named<Op: Sync> + 'static>(calls: &Calls) -> Result<Vec<B
     Ok(M::parts(calls)?.into_iter().map(boxed).collect())
 }
 
-/// A [`Part`]. Ops are given by their positions in it, and states in words.
+/// A [`Part`]. Operations are given by their positions in it, and states as text.
 pub(super) trait AnyPart: Sync {
     /// The object, where there are several.
     fn label(&self) -> Option<String>;
-    /// Where each op is among the calls.
+    /// The call index of each operation.
     fn calls(&self) -> &[u32];
     /// The ops with their model.
     fn subject(&self) -> Box<dyn Subject + '_>;
@@ -62,7 +62,7 @@ impl dyn AnyPart {
         necessary::check(&self.intervals(), &|op, each| self.accesses(op, each))
     }
 
-    /// Whether the validator confirms that of an op.
+    /// Whether the validator confirms that an operation is impossible.
     pub(super) fn is_impossible(&self, op: u32) -> bool {
         response::is_impossible(&self.intervals(), &|op, each| self.accesses(op, each), op)
     }
@@ -75,7 +75,7 @@ impl dyn AnyPart {
 }
 
 impl<M: Named> Part<M> {
-    /// The state to which these ops lead, in words.
+    /// Describes the state that these operations lead to.
     fn state_after(&self, calls: &Calls, state: &M::State, order: &[u32]) -> String {
         let op = |at: &u32| {
             let call = self.calls[*at as usize] as usize;

@@ -1,18 +1,17 @@
-//! Transactions on lists to which every element is appended once, decided without a search in O(n log n) beside the length
-//! of what was read.
+//! Decides list-append transactions with unique elements without a search, in O(n log n) plus the length of the reads.
 //!
-//! As Elle does it (Kingsbury and Alvaro, "Elle: inferring isolation anomalies from experimental observations", VLDB 2020,
-//! section 4): what was read of a list are the beginnings of one sequence, or there is no linearization; and that tells for
-//! each transaction how long every list was that it read, or to which it appended what was read. So it comes after the one that
-//! appended the last element before that, and before the one that appended the next. Whoever appends to a list what nobody
-//! ever read comes after all who read that list, in any order.
+//! This follows Elle (Kingsbury and Alvaro, "Elle: inferring isolation anomalies from experimental observations", VLDB
+//! 2020, section 4). All reads of a list must be prefixes of one sequence. That gives the length of each list that a
+//! transaction read, or to which it appended an element that was read. The transaction follows the appender of the
+//! previous element, and precedes that of the next. Appenders of elements that were never read follow all readers of
+//! that list, in any order.
 //!
-//! These constraints are all there are beside real time: taken in an order that respects both, every transaction finds
-//! the lists as it read them. There is such an order iff there is no cycle, and it is found by taking, of the transactions that
-//! wait for no other, the one that was invoked first. If one that was not taken had returned before that, it precedes all
-//! that wait for no other, and waits for one of them itself: a cycle.
+//! These are the only constraints besides real time: in an order that respects both, every transaction finds the lists
+//! as it read them. Such an order exists if and only if there is no cycle. It is built by always taking the earliest
+//! invoked transaction that has no pending predecessor. If a remaining transaction completed before that invocation, it
+//! precedes all such candidates and also depends on one of them, which is a cycle.
 //!
-//! A transaction of unknown outcome happened iff one that happened read what it appended.
+//! An indeterminate transaction took effect if and only if one that took effect read its append.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -25,7 +24,7 @@ use super::{Shortcut, TimedOp};
 use crate::budget::{Budget, Spent};
 use crate::sort::SortByInts;
 
-/// What a step takes at most: entries in three tables, and a few edges.
+/// The maximum memory per step: entries in three tables, and a few edges.
 const BYTES_PER_STEP: usize = 160;
 
 /// Why there is no order.
@@ -75,22 +74,22 @@ pub(super) fn decide(
     }
 }
 
-/// The longest list that was read of a key, of which all others are beginnings.
+/// The longest read of a key, of which all others are prefixes.
 #[derive(Default)]
 struct Read {
-    /// Who appended each element.
+    /// The appender of each element.
     writers: Vec<u32>,
-    /// How long the list is with each element, and that each node stands for.
+    /// The length of the list up to each element, and at each node.
     with_element: FxHashMap<u32, usize>,
     of_node: FxHashMap<u32, usize>,
-    /// Who read it.
+    /// The transaction that read it.
     reader: u32,
 }
 
 /// What a transaction does to a list.
 struct Visit {
     key: u32,
-    /// How long the list was before, where that is known: else nobody read what it appended.
+    /// The previous length of the list. It is unknown if its appends were never read.
     before: Option<usize>,
     appended: usize,
 }
@@ -122,7 +121,7 @@ impl Order<'_> {
         Sorting::new(&self, &edges).run()
     }
 
-    /// Takes note of what a transaction read that happened. Whoever appended it happened, too.
+    /// Records a read of a transaction that took effect. Its appenders then took effect too.
     fn add_read(&mut self, key: u32, node: u32, reader: u32, work: &mut Vec<u32>) -> Result<(), Stop> {
         let read = &mut self.read[key as usize];
         let (mut fresh, mut at) = (Vec::new(), node);
@@ -158,7 +157,7 @@ impl Order<'_> {
         Ok(())
     }
 
-    /// What a transaction does to each list. Refuted if it contradicts itself, or others came between its appends.
+    /// A transaction's access to each list. It is refuted if it contradicts itself, or its appends are not adjacent.
     fn visits(&self, at: u32) -> Result<Vec<Visit>, Stop> {
         let mut steps = self.ops[at as usize].op.clone();
         // Those on one list stay in their order.
@@ -192,12 +191,12 @@ impl Order<'_> {
         visits.ok_or_else(|| Stop::Refuted(vec![at]))
     }
 
-    /// Which transaction comes before which. Two more nodes of each list stand for the moment until which all that was read
-    /// may be read, and the one from which on anybody may append what was not.
+    /// The ordering constraints. Each list has two extra nodes: the end of its reads, and the start of its unread
+    /// appends.
     fn edges(&self) -> Result<Vec<(u32, u32)>, Stop> {
         let node = |key: u32, which: usize| (self.ops.len() + 2 * key as usize + which) as u32;
         let mut edges: Vec<(u32, u32)> = Vec::new();
-        // Per list who appends what was not read, and is known to find all that was.
+        // For each list, a transaction with unread appends that is known to see all read elements.
         let mut first_unread: Vec<Option<u32>> = vec![None; self.lists.len()];
         for at in (0..self.ops.len() as u32).filter(|at| self.happened[*at as usize]) {
             self.budget.spend(0)?;
@@ -250,12 +249,12 @@ struct Sorting<'a> {
     /// The targets of the edges by their sources, and where those of each source begin.
     targets: Vec<u32>,
     first: Vec<u32>,
-    /// For how many others each node waits.
+    /// The number of pending predecessors of each node.
     waits: Vec<u32>,
     is_done: Vec<bool>,
     /// When transactions returned, in order.
     returns: Vec<(u64, u32)>,
-    /// Those that wait for no other, by their invocations.
+    /// The transactions without pending predecessors, by invocation.
     ready: BinaryHeap<Reverse<(u64, u32)>>,
 }
 
@@ -317,7 +316,7 @@ impl<'a> Sorting<'a> {
         }
     }
 
-    /// A node waits for no other any more.
+    /// Handles a node whose predecessors are all done.
     fn free(&mut self, node: u32) {
         match self.of.ops.get(node as usize) {
             Some(op) if self.of.happened[node as usize] => self.ready.push(Reverse((op.start_ns, node))),
@@ -326,7 +325,7 @@ impl<'a> Sorting<'a> {
         }
     }
 
-    /// Nothing waits for a node any more. Behind one that is no transaction there is one more of that kind at most.
+    /// Marks a node as done. An extra node is followed by at most one other extra node.
     fn finish(&mut self, node: u32) {
         self.is_done[node as usize] = true;
         for at in self.first[node as usize]..self.first[node as usize + 1] {
@@ -338,7 +337,7 @@ impl<'a> Sorting<'a> {
         }
     }
 
-    /// The transactions of a cycle among those that are left. `before` precedes in real time all that wait for no other.
+    /// A cycle among the remaining transactions. `before` precedes in real time all that have no pending predecessor.
     fn cycle(&self, before: Option<u32>) -> Vec<u32> {
         let mut previous: Vec<Option<u32>> = vec![before; self.waits.len()];
         for (from, to) in self.edges {

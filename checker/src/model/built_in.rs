@@ -1,4 +1,4 @@
-//! The models that have a name, and the check of a history of calls by one of them.
+//! The built-in models, and checking a history of calls against one.
 
 use std::fmt;
 use std::str::FromStr;
@@ -31,7 +31,7 @@ macro_rules! models {
         by rules:
         $($(#[doc = $rule_doc:literal])+ $ruled:ident = $rule_name:literal $(| $rule_alias:literal)? => $rule:path,)+
     ) => {
-        /// A model by name.
+        /// A built-in model: a sequential object, or an invariant over the whole history.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         #[non_exhaustive]
         pub enum BuiltIn {
@@ -40,7 +40,7 @@ macro_rules! models {
         }
 
         impl BuiltIn {
-            /// All of them.
+            /// All built-in models.
             pub const ALL: &'static [Self] = &[$(Self::$variant,)+ $(Self::$ruled,)+];
 
             /// Its name, as on the command line.
@@ -52,7 +52,7 @@ macro_rules! models {
                 }
             }
 
-            /// The rule of a model that is no object.
+            /// The rule of a model that is an invariant.
             pub(super) fn rule(self) -> Option<Rule> {
                 match self {
                     $(Self::$variant => None,)+
@@ -92,40 +92,40 @@ models! {
     Set = "set" => Set,
     /// A counter with add, increment, decrement and read.
     Counter = "counter" => Counter,
-    /// A queue that gives its elements back in any order.
+    /// A queue that returns its elements in any order.
     Queue = "queue" => Queue<Any>,
-    /// A queue that gives its elements back in the order of their insertion.
+    /// A queue that returns its elements in insertion order.
     FifoQueue = "fifo-queue" => Queue<First>,
     /// A stack with push and pop.
     Stack = "stack" => Queue<Last>,
     /// A lock with acquire and release.
     Lock = "lock" | "mutex" => Lock,
-    /// A lock whose acquisitions return ever greater tokens.
+    /// A lock whose acquisitions return increasing fencing tokens.
     FencedLock = "fenced-lock" => FencedLock,
     /// Lists by key, with append and read.
     ListAppend = "list-append" => ListAppend,
     by rules:
-    /// Accounts between which money is transferred, and read all at once: their total never changes, and none is overdrawn.
+    /// Transfers between accounts: every read of all accounts has the same total, and none is overdrawn.
     Bank = "bank" => rules::bank,
     /// A bank whose accounts may be overdrawn.
     OverdraftBank = "overdraft-bank" => rules::overdraft_bank,
-    /// Ids that are generated, no two of them equal.
+    /// Generated IDs are unique.
     UniqueIds = "unique-ids" => rules::unique_ids,
     /// Logs to which messages are sent, and which consumers poll.
     Kafka = "kafka" => rules::kafka,
-    /// A set that shows in the end what was broadcast.
+    /// Every broadcast message is in the final reads.
     Broadcast = "broadcast" => rules::eventual_set,
-    /// Reads in transactions that all see the writes to different keys in one order.
+    /// All read transactions see the writes to different keys in one order.
     LongFork = "long-fork" => rules::long_fork,
-    /// A set in which nothing is seen without what had been added before it.
+    /// A read of a set that sees an element also sees all that were added before it.
     CausalReverse = "causal-reverse" | "comments" => rules::causal_reverse,
-    /// Pairs of insertions, each of which rules out the other.
+    /// Of two conflicting insertions, at most one succeeds.
     AdyaG2 = "adya-g2" => rules::adya,
-    /// A lock whose leases end, and a register that it guards.
+    /// A lock with expiring leases, and a register that it guards.
     LeasedLock = "leased-lock" => rules::leased_lock,
-    /// Changes of keys, and those who watch them.
+    /// Writes to keys, and watchers that receive them.
     Watch = "watch" => rules::watch,
-    /// What is sent comes back.
+    /// Each response equals its request.
     Echo = "echo" => rules::echo,
     /// A set in which every element that was acknowledged or read is eventually in all reads.
     SetFull = "set-full" => rules::set_full,
@@ -139,7 +139,7 @@ impl fmt::Display for BuiltIn {
     }
 }
 
-/// A name that is no [`BuiltIn`].
+/// The error for a name that is not a [`BuiltIn`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("unknown model `{0}`; known: {known}", known = BuiltIn::ALL.iter().map(|m| m.name()).collect::<Vec<_>>().join(", "))]
 pub struct UnknownModel(String);
@@ -157,16 +157,17 @@ impl FromStr for BuiltIn {
     }
 }
 
-/// What the rule of a model finds, where no file says more than the calls.
+/// Checks the rule of a model, without annotations.
 fn by_rule(model: BuiltIn, calls: &Calls, options: &Options) -> Result<rules::RuleReport, BadCall> {
     rules::check_rule(calls, &Marks::default(), model, options)
 }
 
-/// Checks whether `calls` are linearizable by `model`, each object on its own, within the limits of `options`. A model that is no
-/// object ([`BuiltIn::has_rule`]) is judged by its rule, of which [`check_rule`](super::check_rule) tells more.
+/// Checks that `calls` are linearizable under `model`, one object at a time, within the limits of `options`. A model
+/// that is an invariant ([`BuiltIn::has_rule`]) is checked by its rule; [`check_rule`](super::check_rule) gives more
+/// detail.
 ///
 /// # Errors
-/// If a call is none of the model's.
+/// If a call does not belong to the model.
 pub fn check_calls(calls: &Calls, model: BuiltIn, options: &Options) -> Result<CallReport, BadCall> {
     model.admits(calls)?;
     in_pool(options, || match model.lower() {
@@ -175,11 +176,11 @@ pub fn check_calls(calls: &Calls, model: BuiltIn, options: &Options) -> Result<C
     })
 }
 
-/// As [`check_calls`], but only decides and explains nothing: whether `calls` are linearizable, or the limit that was
-/// reached. Objects are decided one after the other, and none after the first that is not linearizable.
+/// Like [`check_calls`], without a counterexample. Returns whether `calls` are linearizable, or the limit that was
+/// reached. It stops at the first object that is not.
 ///
 /// # Errors
-/// If a call is none of the model's.
+/// If a call does not belong to the model.
 pub fn decide_calls(
     calls: &Calls,
     model: BuiltIn,
@@ -197,34 +198,34 @@ pub fn decide_calls(
 }
 
 impl BuiltIn {
-    /// The model that the names of the functions and the kinds of values suggest: none where they suit several.
+    /// Infers the model from the function names and value types. Returns `None` if they are ambiguous.
     #[must_use]
     pub fn of_calls(calls: &Calls) -> Option<Self> {
         Self::suggested(calls).ok()
     }
 
-    /// The same, with what is to be done where they suggest none.
+    /// Like `of_calls`, with advice if no model can be inferred.
     ///
     /// # Errors
-    /// What the ops look like, and what to do about it, in a sentence or two without the last full stop.
+    /// A description of the operations and what to do, without a final full stop.
     pub fn suggested(calls: &Calls) -> Result<Self, String> {
         suggest::model(calls)
     }
 
-    /// Whether this is no object that could be linearizable, but a rule over the whole history, by which
-    /// [`check_rule`](super::check_rule) judges.
+    /// Whether this is an invariant over the whole history, which [`check_rule`](super::check_rule) checks, rather than
+    /// a sequential object.
     #[must_use]
     pub fn has_rule(self) -> bool {
         self.rule().is_some()
     }
 
-    /// Whether [`check_eventual`](super::check_eventual) can judge this model.
+    /// Whether [`check_eventual`](super::check_eventual) supports this model.
     #[must_use]
     pub fn is_eventual(self) -> bool {
         self.eventual_rule().is_some()
     }
 
-    /// The rule for what is there in the end.
+    /// The rule for eventual consistency.
     pub(super) fn eventual_rule(self) -> Option<Rule> {
         match self {
             Self::Set | Self::Broadcast => Some(rules::eventual_set),
@@ -234,10 +235,10 @@ impl BuiltIn {
         }
     }
 
-    /// Whether an object of this model may begin with `initial`.
+    /// Checks that `initial` is a valid initial value for this model.
     ///
     /// # Errors
-    /// Why it may not.
+    /// The reason why it is not.
     pub fn admits_initial(self, initial: &Datum) -> Result<(), String> {
         match self {
             Self::Register | Self::CasRegister | Self::MultiRegister => Ok(()),
@@ -259,11 +260,11 @@ impl BuiltIn {
         }
     }
 
-    /// For `calls` that are not linearizable: the value with which their registers or counters must have begun for them to
-    /// be. `None` where the ops suggest no value, or several, or it does not help, or there is no time to find out.
+    /// For `calls` that are not linearizable, the initial value of their registers or counters that would make them so.
+    /// `None` if the operations suggest no single value, if it does not help, or if time runs out.
     ///
     /// # Errors
-    /// If a call is none of the model's.
+    /// If a call does not belong to the model.
     pub fn missing_initial(self, calls: &Calls, options: &Options) -> Result<Option<Datum>, BadCall> {
         match (&calls.initial, self.lower()) {
             (None, Some(lower)) => initial::find(lower, calls, options),
@@ -271,7 +272,7 @@ impl BuiltIn {
         }
     }
 
-    /// That a plain register has no cas, which is all that tells it from the other, and that these are registers at all.
+    /// Checks that a register history has only register operations, and no cas if the model is a plain register.
     pub(super) fn admits(self, calls: &Calls) -> Result<(), BadCall> {
         let cas = (0..).zip(&calls.calls).find(|(_, call)| &*call.f == "cas");
         match cas {
@@ -285,22 +286,22 @@ impl BuiltIn {
         }
     }
 
-    /// For each object a linearization of its calls, or the longest partial ones, within the limits of `options` for
-    /// all objects together. Calls that demand nothing are in none.
+    /// For each object, a linearization of its calls or the longest partial ones. The limits of `options` apply to all
+    /// objects together. Calls without constraints are omitted.
     ///
     /// # Errors
-    /// If a call is none of the model's.
+    /// If a call does not belong to the model.
     pub fn find_orders(self, calls: &Calls, options: &Options) -> Result<Vec<ObjectOrders>, BadCall> {
         self.admits(calls)?;
         self.lower()
             .map_or(Ok(Vec::new()), |lower| find_orders(lower, calls, options))
     }
 
-    /// Whether these orders, one for each object, are linearizations of `calls`, by [`super::validate()`]; and if not,
-    /// what is wrong.
+    /// Checks with [`super::validate()`] that these orders, one for each object, are linearizations of `calls`. The
+    /// inner error describes the flaw.
     ///
     /// # Errors
-    /// If a call is none of the model's.
+    /// If a call does not belong to the model.
     pub fn verify_orders(self, calls: &Calls, orders: &[Vec<u32>]) -> Result<Result<(), String>, BadCall> {
         match self.lower() {
             Some(lower) => verify_parts(lower, calls, orders),
@@ -310,10 +311,10 @@ impl BuiltIn {
         }
     }
 
-    /// What shows `verdict` on `calls`; `None` where that is no verdict, or the model is no object.
+    /// A certificate of `verdict` for `calls`. `None` if the verdict is inconclusive, or the model is an invariant.
     ///
     /// # Errors
-    /// If a call is none of the model's.
+    /// If a call does not belong to the model.
     pub fn certificate(self, calls: &Calls, verdict: &CallVerdict) -> Result<Option<Certificate>, BadCall> {
         let Some(lower) = self.lower() else {
             return Ok(None);
@@ -334,11 +335,11 @@ impl BuiltIn {
         })
     }
 
-    /// Whether `certificate` shows its verdict on `calls`, and if not, why not. Runs none of the algorithms; see
-    /// [`crate::certificate`].
+    /// Checks that `certificate` proves its verdict for `calls`, without running the algorithms; see
+    /// [`crate::certificate`]. The inner error is the refusal.
     ///
     /// # Errors
-    /// If a call is none of the model's.
+    /// If a call does not belong to the model.
     pub fn verify_certificate(
         self,
         calls: &Calls,

@@ -1,5 +1,4 @@
-//! Certificates about calls, made and verified for one model. What they rely on is on the page of
-//! [`crate::certificate`].
+//! Building and verifying certificates for the calls of one model. [`crate::certificate`] has the arguments.
 
 use rustc_hash::FxHashSet;
 
@@ -11,7 +10,7 @@ use crate::certificate::sub_history::{Kept, refute};
 use crate::certificate::{Certificate, Counted, Linearization, Proof, Refusal};
 use crate::counterexample::Weakening;
 
-/// That `orders` are linearizations of these objects.
+/// The certificate that `orders` are linearizations of these objects.
 pub(super) fn valid(labels: Vec<Option<String>>, orders: &[Vec<u32>]) -> Certificate {
     let pairs = labels.into_iter().zip(orders);
     Certificate::Valid {
@@ -24,7 +23,7 @@ pub(super) fn valid(labels: Vec<Option<String>>, orders: &[Vec<u32>]) -> Certifi
     }
 }
 
-/// That the calls of a counterexample have no linearization.
+/// The certificate that the calls of a counterexample have no linearization.
 pub(super) fn invalid(calls: &Calls, found: &CallsCounterexample) -> Certificate {
     let counted = |call: &u32| Counted {
         op: *call,
@@ -77,7 +76,7 @@ pub(super) fn verify_part<M: Named>(part: &Part<M>, ops: &[Counted]) -> Result<(
     })
 }
 
-/// The `kept` ops as they count.
+/// The `kept` operations, with their weakenings.
 fn timed<M: Named>(part: &Part<M>, kept: &[Kept<M::Op>]) -> Vec<TimedOp<M::Op>> {
     let timed = |k: &Kept<M::Op>| TimedOp {
         op: k.op.clone(),
@@ -87,8 +86,8 @@ fn timed<M: Named>(part: &Part<M>, kept: &[Kept<M::Op>]) -> Vec<TimedOp<M::Op>> 
     kept.iter().map(timed).collect()
 }
 
-/// Rules 7 and 8 of the page of [`crate::certificate`]: the `kept` ops without all others that were invoked by the time at which the last
-/// of them returned; `None` where the model has no such rule.
+/// Rules 7 and 8 of [`crate::certificate`]: the `kept` operations without the effects of all others that were invoked
+/// by their last completion. `None` if the model has no such rule.
 fn without_others<M: Named>(part: &Part<M>, kept: &[Kept<M::Op>]) -> Option<(M, Vec<Kept<M::Op>>)> {
     let timed = timed(part, kept);
     let until = timed.iter().filter_map(|op| op.end_ns).max();
@@ -100,7 +99,7 @@ fn without_others<M: Named>(part: &Part<M>, kept: &[Kept<M::Op>]) -> Option<(M, 
     Some((model, again.collect()))
 }
 
-/// The place of a call among the ops of its part.
+/// The position of a call among the operations of its part.
 pub(super) fn place(calls: &[u32], call: u32) -> Result<usize, Refusal> {
     calls.binary_search(&call).map_err(|_| Refusal::NoSuchOp(call))
 }

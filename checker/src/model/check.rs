@@ -13,34 +13,34 @@ use crate::budget::{Budget, Reached, Spent};
 use crate::history::sane_interval;
 use crate::linearizable::Options;
 
-/// A verdict on a history of a model. Ops are given by their positions.
+/// The verdict for a history of a model. Operations are given by their positions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ModelVerdict<S> {
-    /// There is a linearization: this one, which [`super::validate()`] accepts.
+    /// This order is a linearization, which [`super::validate()`] accepts.
     Linearizable(Vec<u32>),
-    /// There is none.
+    /// There is no linearization.
     NotLinearizable(Stuck<S>),
     /// A limit was reached.
     Unknown(Spent),
-    /// Two algorithms contradict each other on what should be a counterexample: a bug of this crate, or a model whose
-    /// `is_pure` or `group` is wrong.
+    /// Two algorithms disagree on a counterexample. This is a bug in this crate, or in the model's `is_pure` or
+    /// `group`.
     Disagreement,
 }
 
 /// Why there is no linearization.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Stuck<S> {
-    /// No order of the ops explains the history until the return of this op.
+    /// The operation at whose completion no order explains the history any more.
     pub culprit: u32,
-    /// What the object may have been by then, each with the order of ops that leads to it; a few of all.
+    /// A few of the possible states at that point, each with the order that leads to it.
     pub dead: Vec<(S, Vec<u32>)>,
-    /// Ops that admit no linearization even alone, in the order of their invocation.
+    /// Operations that have no linearization even by themselves, in order of invocation.
     pub ops: Vec<u32>,
-    /// Whether none of them can be left out by the rules of [`Model::group`].
+    /// Whether the rules of [`Model::group`] allow omitting none of them.
     pub minimal: bool,
-    /// The limit that was reached before that.
+    /// The limit that stopped the minimization, if any.
     pub spent: Option<Spent>,
-    /// Whether a second algorithm found the same of them; `false` where that took too much time or memory.
+    /// Whether a second algorithm confirmed the counterexample. It is `false` if that took too much time or memory.
     pub verified: bool,
 }
 
@@ -51,7 +51,7 @@ impl<S> ModelVerdict<S> {
         matches!(self, Self::Linearizable(_))
     }
 
-    /// What shows that there is none.
+    /// The counterexample, if there is no linearization.
     #[must_use]
     pub fn stuck(&self) -> Option<&Stuck<S>> {
         match self {
@@ -61,8 +61,8 @@ impl<S> ModelVerdict<S> {
     }
 }
 
-/// Checks whether `ops` have a linearization by `model`, within the limits of time and memory of `options`. Where there is
-/// none, and no time to find out what can be left out of them, the verdict says so.
+/// Checks that `ops` are linearizable under `model`, within the limits of `options`. If a counterexample cannot be
+/// minimized in time, the verdict records that.
 #[must_use]
 pub fn check_model<M: Model>(model: &M, ops: &[TimedOp<M::Op>], options: &Options) -> ModelVerdict<M::State> {
     let deadline = options.time_limit.map(|limit| Instant::now() + limit);
@@ -85,7 +85,7 @@ pub fn check_model<M: Model>(model: &M, ops: &[TimedOp<M::Op>], options: &Option
 pub(super) enum Decided<S> {
     Linearizable(Vec<u32>),
     Refuted(Refuted<S>),
-    /// A limit was reached, and how far the search came by then, where one tells.
+    /// A limit was reached, with the search's progress if it is known.
     Unknown(Spent, Option<Reached>),
     Disagreement,
 }
@@ -109,7 +109,7 @@ impl<S> Decided<S> {
     }
 }
 
-/// What is known of a history without a linearization once that is known.
+/// The evidence that a history has no linearization.
 pub(super) enum Refuted<S> {
     /// A search got stuck.
     BySearch { culprit: u32, dead: Vec<(S, Vec<u32>)> },
@@ -117,7 +117,7 @@ pub(super) enum Refuted<S> {
     ByShortcut(Vec<u32>),
 }
 
-/// Decides, and has the order validated. The times of `ops` are [`sane`].
+/// Decides, and validates any order that is found. The times of `ops` must be [`sane`].
 pub(super) fn decide<M: Model>(model: &M, ops: &[TimedOp<M::Op>], budget: &Budget) -> Decided<M::State> {
     match search(model, ops, budget) {
         Err(spent) => Decided::Unknown(spent, budget.reached()),
@@ -131,7 +131,8 @@ pub(super) fn decide<M: Model>(model: &M, ops: &[TimedOp<M::Op>], budget: &Budge
     }
 }
 
-/// Explains why `subject` has no linearization, within `budget`, and for `limit` at most but for a last look.
+/// Explains why `subject` has no linearization, within `budget`. Minimization takes at most `limit`, and is followed by
+/// a verification.
 pub(super) fn explain<S>(
     subject: &dyn Subject,
     refuted: Refuted<S>,
@@ -150,7 +151,7 @@ pub(super) fn explain<S>(
             (blame, dead)
         }
         Refuted::ByShortcut(evidence) => {
-            // Half of the time is for shrinking, which is worth as much.
+            // Leave half of the time for shrinking.
             let blame = culprit::find(subject, &evidence, &shrinking.share(1, 2));
             (blame, Vec::new())
         }
@@ -172,7 +173,7 @@ pub(super) fn explain<S>(
     })
 }
 
-/// The ops in the bounds of time that algorithms take for granted.
+/// The operations with their times clamped to what the algorithms assume.
 fn sane<O: Clone>(ops: &[TimedOp<O>]) -> Cow<'_, [TimedOp<O>]> {
     let bounded = |op: &TimedOp<O>| sane_interval(op.start_ns, op.end_ns);
     if ops.iter().all(|op| bounded(op) == (op.start_ns, op.end_ns)) {

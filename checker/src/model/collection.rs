@@ -1,25 +1,25 @@
 //! Queues and bags of unique values, decided without a search in O(n log n).
 //!
-//! After Henzinger, Sezgin and Vafeiadis, "Aspect-oriented linearizability proofs" (CONCUR 2013), whose conditions on
-//! pairs of values are made into an algorithm that also gives the linearization. An insertion lies before the removal of
-//! its value, so that it may be taken to end no later than that, and the removal to begin no sooner. Then, where
-//! every value is inserted once:
+//! This turns the pairwise conditions of Henzinger, Sezgin and Vafeiadis, "Aspect-oriented linearizability proofs"
+//! (CONCUR 2013), into an algorithm that also returns the linearization. An insertion precedes the removal of its
+//! value, so it can be taken to end no later than that, and the removal to begin no earlier. If every value is inserted
+//! once:
 //!
-//! - **A bag** without answers "empty" is linearizable iff nothing is removed that was not inserted before.
-//! - **A queue** moreover gives values back in one order, in which a value comes before another if its insertion ends
-//!   before the other's begins, or its removal does. Values that are never removed come last. Such an order exists
-//!   iff no two values must each come before the other: any longer cycle alternates between the two kinds of
-//!   reasons, and of two insertions (or removals) that precede two others, one precedes both or both precede one. Given
-//!   any such order the ops are taken at the earliest moment that respects it: that is never after the end of
-//!   one, as the op that holds it up would then have begun after that end.
-//! - **"Empty"** can be answered at a moment unless some value is certainly within: inserted before, and not yet being
-//!   removed. All values whose insertion ended before that moment then come before it, and all others after it. Neither
-//!   rule contradicts the order of values, and it is no loss to take the first such moment of the call.
+//! - **A bag** without "empty" responses is linearizable if and only if every removed value was inserted before.
+//! - **A queue** also returns values in one order, in which a value precedes another if its insertion ends before the
+//!   other's begins, or its removal does. Values that are never removed come last. Such an order exists if and only if
+//!   no two values must each precede the other: any longer cycle alternates between the two reasons, and of two
+//!   insertions (or removals) that precede two others, one precedes both or both precede one. Given such an order, each
+//!   operation is placed at the earliest time that respects it. That is never after its end, because the operation that
+//!   delays it would then have begun after that end.
+//! - **"Empty"** is a valid response at any time when no value is certainly present, that is, inserted and not yet
+//!   being removed. All values whose insertion ended before that time then precede it, and all others follow it.
+//!   Neither rule contradicts the order of values, so the first such time within the call can be used.
 //!
-//! An insertion that may not have happened did so iff its value was removed. A removal of that kind is counted where a
-//! value must be out of the way; one of which nobody knows what it removed may stand in for any. Where something must be out of the way
-//! for an answer "empty", those take what was left behind in the order of the insertions: exchanging what two of them take never makes
-//! the time shorter in which something is within. For a queue that is not known to be the only way, so that no refutation rests on it.
+//! An indeterminate insertion took effect if and only if its value was removed. An indeterminate removal counts if a
+//! value must be gone, and one with an unknown result can remove any value. To explain an "empty" response, these take
+//! the remaining values in insertion order, because swapping two never shortens the time for which a value is present.
+//! For a queue, this is not known to be the only way, so no refutation depends on it.
 
 use rustc_hash::FxHashMap;
 
@@ -33,7 +33,7 @@ use crate::sort::SortByInts;
 pub(super) enum Action {
     Insert(u32),
     Remove(u32),
-    /// Nobody knows what it removed, if anything. It never returned.
+    /// An indeterminate removal with an unknown result.
     RemoveSome,
     /// It found nothing.
     Empty,
@@ -44,11 +44,11 @@ pub(super) enum Action {
 pub(super) struct Timed {
     pub(super) action: Action,
     pub(super) start: u64,
-    /// [`NEVER`] for one that may not have happened.
+    /// [`NEVER`] for an indeterminate call.
     pub(super) end: u64,
 }
 
-/// The end of a removal that happened and never returned: before the moment at which those begin that never happen.
+/// The end of a removal that took effect but never completed. It precedes the start of those that never happen.
 const LAST: u64 = NEVER - 1;
 
 /// An op by its position, with its interval.
@@ -63,7 +63,7 @@ struct Span {
 #[derive(Clone, Copy, Debug)]
 struct Stay {
     insert: Span,
-    /// Of a value that stays, a span after everything.
+    /// For a value that is never removed, a span after everything.
     remove: Span,
 }
 
@@ -75,7 +75,7 @@ impl Stay {
 
 /// Why there is no order.
 enum Stop {
-    /// There is none, because of these ops and whatever else is about their values.
+    /// These operations, with the others on their values, have no order.
     Refuted(Vec<u32>),
     Spent(Spent),
 }
@@ -86,12 +86,12 @@ impl From<Spent> for Stop {
     }
 }
 
-/// What an op takes at most: half of the entries of a value in two tables, in the list of values and a copy of it, in
-/// four orders by time, and in the linearization.
+/// The maximum memory per operation: half of a value's entries in two tables, in the list of values and its copy, in
+/// four time orders, and in the linearization.
 const BYTES_PER_OP: usize = 256;
 
-/// Decides whether `ops` are those of a queue, or of a bag where values come out in any order. `None` where some value
-/// may be inserted twice, or unknown removals may have made room for an answer "empty" in a way that is not looked for.
+/// Decides whether `ops` are linearizable as a queue, or else as a bag. `None` if a value may be inserted twice, or if
+/// unknown removals may explain an "empty" response in a way that this algorithm does not try.
 pub(super) fn decide(ops: &[Timed], is_queue: bool, budget: &Budget) -> Result<Option<Shortcut>, Spent> {
     budget.spend(ops.len() * BYTES_PER_OP)?;
     let Some(mut calls) = Calls::new(ops, budget)? else {
@@ -101,7 +101,7 @@ pub(super) fn decide(ops: &[Timed], is_queue: bool, budget: &Budget) -> Result<O
     match calls.linearize(is_queue, budget) {
         Ok(order) => Ok(Some(Shortcut::Linearizable(order))),
         Err(Stop::Refuted(_)) if !is_sure => {
-            // What is wrong even if nothing was ever found empty is wrong for sure.
+            // A violation that remains without the "empty" responses is certain.
             calls.empties.clear();
             match calls.linearize(is_queue, budget) {
                 Err(Stop::Refuted(evidence)) => Ok(Some(Shortcut::NotLinearizable(evidence))),
@@ -114,10 +114,10 @@ pub(super) fn decide(ops: &[Timed], is_queue: bool, budget: &Budget) -> Result<O
     }
 }
 
-/// The calls, by what they are about.
+/// The calls, grouped by type.
 struct Calls {
     inserts: FxHashMap<u32, Span>,
-    /// Removals that happened, and those that may have: the first of each value that began.
+    /// The first removal of each value that took effect, and the first that may have.
     removes: FxHashMap<u32, Span>,
     may_remove: FxHashMap<u32, Span>,
     /// Removals of unknown values.
@@ -167,7 +167,7 @@ impl Calls {
         Ok(Some(calls))
     }
 
-    /// Whether a removal of an unknown value may be why something was found empty.
+    /// Whether a removal of an unknown value may explain an "empty" response.
     fn makes_room(&self) -> bool {
         !self.empties.is_empty() && !self.unknown.is_empty()
     }
@@ -189,13 +189,13 @@ impl Calls {
             let order = order(&stays, stage, budget)?;
             stays = order.into_iter().map(|at| stays[at as usize]).collect();
         }
-        // Not by the clock alone: a few ops are placed even when the time is up, to explain what was found.
+        // Do not check the clock directly, because a few operations are still placed after the deadline, for the
+        // explanation.
         budget.spend_steps(stays.len(), 0)?;
         Ok(linearization(&stays, &moments, stage, is_queue))
     }
 
-    /// Every value that was inserted, with its removal if it must have been removed, or may have been and that stands
-    /// in nobody's way.
+    /// Every inserted value, with its removal if that is required, or possible and harmless.
     fn stays(&self, is_queue: bool, budget: &Budget) -> Result<Vec<Stay>, Stop> {
         let mut unwritten = (self.removes.iter())
             .filter(|(value, _)| !self.inserts.contains_key(*value))
@@ -221,7 +221,7 @@ impl Calls {
             };
             stays.push((*value, stay));
         }
-        // In an order that no hash decides.
+        // Sort them, so that the result does not depend on hash order.
         stays.sort_by_ints(|(_, stay)| stay.insert.op);
         let (values, mut stays): (Vec<u32>, Vec<Stay>) = stays.into_iter().unzip();
         let own = |at: usize| self.may_remove.get(&values[at]).copied();
@@ -241,8 +241,8 @@ fn may(span: Span) -> Span {
     Span { end: LAST, ..span }
 }
 
-/// Removes what must be gone before a value behind it comes out of the queue: by its own removal, or by an unknown one.
-/// Refuted if there are too few of these in time. What need not be removed is not.
+/// Removes each value that must be gone before a later one is dequeued, by its own removal or an unknown one. The
+/// history is refuted if there are too few in time. Other values are not removed.
 fn remove_in_time(
     stays: &mut [Stay],
     own: impl Fn(usize) -> Option<Span>,
@@ -294,7 +294,7 @@ fn remove_in_time(
     Ok(())
 }
 
-/// Removes what may have been removed, unless something stays for ever that is before it in the queue.
+/// Removes each value that may have been removed, unless an earlier one stays in the queue forever.
 fn remove_freely(stays: &mut [Stay], own: impl Fn(usize) -> Option<Span>, is_queue: bool) {
     let stuck = (stays.iter().enumerate()).filter(|(at, stay)| !stay.is_removed() && own(*at).is_none());
     let stuck = stuck.map(|(_, stay)| stay.insert.end).min().unwrap_or(NEVER);
@@ -306,7 +306,7 @@ fn remove_freely(stays: &mut [Stay], own: impl Fn(usize) -> Option<Span>, is_que
     }
 }
 
-/// Lets the removals of unknown values take what was left behind, what was inserted first by the one that began first.
+/// Assigns the remaining values to the unknown removals, both in time order.
 fn remove_in_order(stays: &mut [Stay], unknown: &[Span]) {
     let mut left: Vec<&mut Stay> = stays.iter_mut().filter(|stay| !stay.is_removed()).collect();
     left.sort_by_ints(|stay| (stay.insert.end, stay.insert.op));
@@ -317,9 +317,9 @@ fn remove_in_order(stays: &mut [Stay], unknown: &[Span]) {
     }
 }
 
-/// For each answer "empty" the first moment at which it can have been given, in their order. Refuted if there is none.
+/// The earliest possible time of each "empty" response, sorted. The history is refuted if one has none.
 fn empty_moments(stays: &[Stay], empties: &[Span], budget: &Budget) -> Result<Vec<(u64, u32)>, Stop> {
-    // Open intervals in which some value is certainly within.
+    // The open intervals in which some value is certainly present.
     let mut within: Vec<(u64, u64)> = (stays.iter())
         .map(|stay| (stay.insert.end, stay.remove.start))
         .filter(|(from, to)| from < to)
@@ -347,7 +347,7 @@ fn empty_moments(stays: &[Stay], empties: &[Span], budget: &Budget) -> Result<Ve
     Ok(moments)
 }
 
-/// Why an answer "empty" cannot have been given: a few values of which at any moment of the call one is within.
+/// Why an "empty" response is impossible: a few values, one of which is present at every point of the call.
 fn never_empty(stays: &[Stay], empty: Span) -> Vec<u32> {
     let mut by_insert: Vec<&Stay> = stays.iter().collect();
     by_insert.sort_by_ints(|stay| (stay.insert.end, stay.insert.op));
@@ -365,7 +365,7 @@ fn never_empty(stays: &[Stay], empty: Span) -> Vec<u32> {
         evidence.push(stay.insert.op);
         covered = stay.remove.start;
     }
-    // What stays for ever may be why something else does.
+    // A value that is never removed may be what blocks another.
     let stuck = stays.iter().filter(|stay| !stay.is_removed());
     evidence.extend(
         stuck
@@ -375,8 +375,8 @@ fn never_empty(stays: &[Stay], empty: Span) -> Vec<u32> {
     evidence
 }
 
-/// The values in an order that respects all insertions and removals, and within that the stages; by their positions.
-/// Refuted if there is no such order: by two values that must each come before the other, see [the module's page](self).
+/// The positions of the values, in an order that respects all insertions and removals, and then the stages. If there is
+/// none, two values must each precede the other; see [the module documentation](self).
 fn order(stays: &[Stay], stage: impl Fn(&Stay) -> usize, budget: &Budget) -> Result<Vec<u32>, Stop> {
     let mut inserts = Gate::new(stays, |stay| stay.insert);
     let mut removes = Gate::new(stays, |stay| stay.remove);
@@ -407,7 +407,7 @@ fn order(stays: &[Stay], stage: impl Fn(&Stay) -> usize, budget: &Budget) -> Res
     Ok(order)
 }
 
-/// Lets values through that nothing of those left precedes, in one kind of their ops.
+/// Releases the values that no remaining value precedes, by either insertions or removals.
 struct Gate {
     by_start: Vec<(u64, u32)>,
     by_end: Vec<(u64, u32)>,
@@ -429,7 +429,7 @@ impl Gate {
         }
     }
 
-    /// The value of those left whose op ends first, as far as [`advance`](Self::advance) has looked.
+    /// The remaining value whose operation ends first, as of the last [`advance`](Self::advance).
     fn first(&self) -> Option<u32> {
         self.by_end.get(self.left).map(|(_, at)| *at)
     }
@@ -454,7 +454,7 @@ impl Gate {
     }
 }
 
-/// The ops, each at the earliest moment that the order of the values and the answers "empty" allow.
+/// The operations, each at the earliest time that the order of values and the "empty" responses allow.
 fn linearization(
     stays: &[Stay],
     moments: &[(u64, u32)],

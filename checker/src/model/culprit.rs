@@ -1,30 +1,28 @@
-//! Finds the op at whose return there is no linearization any more, where a [`Shortcut`](super::Shortcut) has found that there is none of
-//! all ops: a search would have told.
+//! Finds the operation at whose completion a history stops being linearizable, after a [`Shortcut`](super::Shortcut)
+//! has refuted the whole. A search would report it directly.
 //!
-//! A history that is linearizable is so at every moment before its end (Herlihy and Wing 1990, section 3), so bisection
-//! finds the op, in so many decisions as the number of ops has digits. Mostly two suffice: the few ops that the
-//! shortcut gives as its reason have a culprit of their own, which is seldom not the first of all.
+//! Linearizability is prefix-closed (Herlihy and Wing 1990, section 3), so bisection finds it in a logarithmic number
+//! of decisions. Two usually suffice, because the culprit of the shortcut's evidence is usually the first overall.
 
 use rustc_hash::FxHashSet;
 
 use super::subject::Subject;
 use crate::budget::Budget;
 
-/// Who is to blame that there is no linearization. Ops are given by their positions.
+/// The culprit of a violation. Operations are given by their positions.
 pub(super) struct Blame {
-    /// No order of the ops explains the history until the return of this op.
+    /// The operation at whose completion no order explains the history any more.
     pub(super) culprit: u32,
-    /// Whether it is the first such op: else there was no time to find that.
+    /// Whether it is the first such operation. Otherwise time ran out.
     pub(super) is_first: bool,
-    /// Ops that show it, and need none of the others, where some are known.
+    /// Operations that show the violation by themselves, if any are known.
     pub(super) kept: Option<Vec<u32>>,
 }
 
-/// The evidence is looked into if it is so many times less than the whole.
+/// The evidence is examined only if it is this many times smaller than the whole.
 const SMALLER: usize = 8;
 
-/// Finds who is to blame, where `ops` have no linearization, and the reason is `evidence`. When `budget` is spent the best
-/// is told that was found by then.
+/// Finds the culprit among `ops`, which `evidence` refutes. If `budget` runs out, it returns the best one so far.
 pub(super) fn find(ops: &dyn Subject, evidence: &[u32], budget: &Budget) -> Blame {
     let mut returns: Vec<(u64, u32)> = (0..ops.count())
         .filter_map(|at| Some((ops.end_ns(at)?, at)))
@@ -34,8 +32,8 @@ pub(super) fn find(ops: &dyn Subject, evidence: &[u32], budget: &Budget) -> Blam
     hunt.run(evidence.to_vec())
 }
 
-/// Who is to blame for `part` alone, which was left of `ops` when there was no time to find who is first of all. The ops
-/// that had not returned when the culprit of `blame` did count as of unknown outcome.
+/// The culprit within `part`, which was minimized from `ops` without finding the first culprit. Operations that were
+/// open when the culprit of `blame` completed count as indeterminate.
 pub(super) fn of_part(ops: &dyn Subject, part: &[u32], blame: &Blame, budget: &Budget) -> u32 {
     let end = ops.end_ns(blame.culprit).unwrap_or(u64::MAX);
     let cut = ops.part(part, (end, blame.culprit));
@@ -63,8 +61,8 @@ impl Hunt<'_> {
             if high - low == 1 {
                 break;
             }
-            // The culprit of the evidence may be the first of all. Where it is not, halves are tried as well, so that a
-            // history that is wrong from the first to the last op takes no more than twice the usual bisection.
+            // The culprit of the evidence may be the first overall. Alternating with bisection bounds the worst case at
+            // twice the usual number of steps.
             let tried = if kept.is_some() && !halves {
                 high - 1
             } else {
@@ -89,8 +87,8 @@ impl Hunt<'_> {
         }
     }
 
-    /// How many have returned when the `evidence` and what must be kept with it cannot be explained any more, `high` at
-    /// most; and those ops. `None` where they are many, or can be explained.
+    /// The number of completions, at most `high`, after which the `evidence` and its groups are refuted, with those
+    /// operations. `None` if they are too many, or linearizable.
     fn culprit_of(&self, evidence: &[u32], high: usize) -> Option<(usize, Vec<u32>)> {
         if evidence.is_empty() {
             return None;
@@ -120,7 +118,7 @@ impl Hunt<'_> {
         Some((ranks[high - 1], part))
     }
 
-    /// These ops, and what may not be left out while they stay.
+    /// These operations, and all that cannot be omitted while they are kept.
     fn with_groups(&self, evidence: &[u32]) -> Vec<u32> {
         let kept: FxHashSet<u32> = evidence.iter().copied().collect();
         let group = |at: &u32| self.ops.group(*at);
@@ -135,8 +133,8 @@ impl Hunt<'_> {
         (0..self.ops.count()).filter(stays).collect()
     }
 
-    /// Of these ops those that had begun by the return of that rank, from 1 on, with their positions. Of those that
-    /// returned at one moment the later ones count as not yet returned: so the one is found that matters.
+    /// Those of `ops` that began by the completion of this rank, counted from 1, with their positions. Among
+    /// simultaneous completions, later ones count as still open, so that the exact culprit is found.
     fn until(&self, ops: impl Iterator<Item = u32>, rank: usize) -> (Box<dyn Subject + '_>, Vec<u32>) {
         let last = self.returns[rank - 1];
         let begun: Vec<u32> = ops.filter(|at| self.ops.start_ns(*at) <= last.0).collect();

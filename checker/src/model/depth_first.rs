@@ -1,5 +1,6 @@
-//! The second opinion on models: a plain depth-first search (Wing and Gong 1993, with Lowe's memory of visited
-//! configurations), written to be checked by eye. It shares nothing with the frontier but the model itself.
+//! An independent check of models: a plain depth-first search (Wing and Gong 1993, with Lowe's memoization of
+//! configurations), kept simple enough to verify by reading. It shares only the model with the frontier
+//! search.
 
 use rustc_hash::FxHashSet;
 
@@ -20,11 +21,11 @@ pub(super) fn is_linearizable<M: Model>(
     let row_bytes = start.1.len() * 8 + 48;
     let (mut open, mut held) = (vec![start], 0);
     while let Some((state, done)) = open.pop() {
-        // Each look at a configuration goes through all ops.
+        // Each configuration scans all operations.
         budget.spend_steps(1 + ops.len() / 16, held)?;
         let is_done = |at: usize| done[at / 64] >> (at % 64) & 1 == 1;
         let required = (ops.iter().enumerate()).filter(|(at, op)| !is_done(*at) && op.end_ns.is_some());
-        // None may start after this moment and come before the op that then returned.
+        // An operation that starts after this time cannot precede the one that completed then.
         let Some(limit) = required.map(|(_, op)| op.end_ns).min().flatten() else {
             return Ok(true);
         };
@@ -32,7 +33,7 @@ pub(super) fn is_linearizable<M: Model>(
             if is_done(at) || op.start_ns > limit {
                 continue;
             }
-            // Of equal ops of unknown outcome, any that has begun can stand in for the others.
+            // Equal indeterminate operations that have begun are interchangeable.
             let stands_in = |other: usize| {
                 !is_done(other)
                     && ops[other].end_ns.is_none()

@@ -7,18 +7,18 @@ use super::lower::{BadCall, wrong_value};
 use crate::call::{Call, Calls, Datum};
 use crate::history::Outcome;
 
-/// Puts in place of each `drain` the calls that it stands for: a `dequeue` for each element, at some time within the
-/// drain. Where nothing of the queue returned after the last drain, that also found the queue empty: what was put in and
-/// never came out was lost. An earlier one may have ended for want of an answer.
+/// Replaces each `drain` with one `dequeue` per element, within the drain's interval. If a drain is the queue's last
+/// call to complete, it also found the queue empty, so any element that never came out was lost. An earlier drain may
+/// have ended with a timeout.
 ///
 /// # Errors
-/// If a drain has an unknown outcome, since nobody knows how much it removed, or returned no elements.
+/// If a drain is indeterminate, so that its elements are unknown, or its result is not a collection.
 pub fn expand_drains(calls: &mut Calls) -> Result<(), BadCall> {
     let is_drain = |call: &Call| &*call.f == "drain";
     if !calls.calls.iter().any(is_drain) {
         return Ok(());
     }
-    // Per queue which call returned last. One that failed took nothing out and put nothing in.
+    // The last call to complete on each queue. Failed calls have no effect.
     let mut last: FxHashMap<Option<Datum>, (u64, u32)> = FxHashMap::default();
     let counts = |(_, call): &(u32, &Call)| call.outcome != Outcome::Fail;
     for (at, call) in (0..).zip(&calls.calls).filter(counts) {

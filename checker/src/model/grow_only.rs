@@ -1,11 +1,9 @@
-//! Sets to which every element is added once, and from which none is removed, decided without a search in O(n log n)
-//! beside the length of the answers.
+//! Decides grow-only sets with unique elements without a search, in O(n log n) plus the length of the reads.
 //!
-//! Whoever reads all elements at different moments sees ever more of them. So the answers form a chain by inclusion,
-//! and the chain tells between which reads each element was added: those that an answer has and the one before
-//! lacks come between the two. These constraints, and those of the ops that ask for one element, are all there are
-//! beside real time. So each op is taken at the earliest moment that they allow; the set is linearizable iff that is
-//! never after the end of one.
+//! Successive reads see more and more elements, so they form a chain by inclusion. Each element was added between the
+//! last read that lacks it and the first that has it. These constraints, and those of single-element queries, are the
+//! only ones besides real time. Each operation is placed at the earliest time that they allow, and the set is
+//! linearizable if and only if that is never after its end.
 
 use rustc_hash::FxHashMap;
 
@@ -14,23 +12,23 @@ use super::{Shortcut, TimedOp};
 use crate::budget::{Budget, Spent};
 use crate::sort::SortByInts;
 
-/// The stage of elements that no read of all has.
+/// The stage of elements that no full read contains.
 const UNREAD: usize = usize::MAX;
 
 /// The addition of an element.
 struct Added {
     op: u32,
     start: u64,
-    /// Which of the different answers is the first that has it.
+    /// The index of the first distinct read that contains it.
     stage: usize,
-    /// Whether it was seen, so that it happened.
+    /// Whether it was seen, which proves that it took effect.
     is_seen: bool,
 }
 
-/// What an op takes at most: an entry of each of two tables, and its place in the order.
+/// The maximum memory per operation: an entry in each of two tables, and its position in the order.
 const BYTES_PER_OP: usize = 160;
 
-/// Decides whether `ops` are those of a set. `None` where an element may be added twice, or is removed.
+/// Decides whether `ops` are linearizable as a set. `None` if an element may be added twice, or is removed.
 pub(super) fn decide(ops: &[TimedOp<Op>], budget: &Budget) -> Result<Option<Shortcut>, Spent> {
     budget.spend(ops.len() * BYTES_PER_OP)?;
     let mut added: FxHashMap<u32, Added> = FxHashMap::default();
@@ -140,8 +138,8 @@ impl Plan<'_> {
         Ok(placed.into_iter().map(|(.., op)| op).collect())
     }
 
-    /// The elements that are in `all` and not in `before` were added between the two. False if `before` has one that
-    /// `all` lacks, or nobody added one.
+    /// Assigns this stage to the elements of `all` that `before` lacks. Returns `false` if `before` is not a subset,
+    /// or an element was never added.
     fn add_before(&mut self, stage: usize, before: &[u32], all: &[u32]) -> bool {
         let mut before = before.iter().peekable();
         for value in all {
@@ -156,8 +154,8 @@ impl Plan<'_> {
         before.next().is_none()
     }
 
-    /// Takes ops that did not find their element when they begin, and tells per element when the last was. None if an
-    /// op found an element that nobody added.
+    /// Places each query that missed its element at its start, and returns the last such time for each element.
+    /// `None` if a query found an element that was never added.
     fn ask(&mut self, placed: &mut Vec<(u64, usize, u8, u32)>) -> Option<FxHashMap<u32, u64>> {
         let mut not_before: FxHashMap<u32, u64> = FxHashMap::default();
         for (at, op) in (0..).zip(self.ops) {
@@ -177,7 +175,7 @@ impl Plan<'_> {
         Some(not_before)
     }
 
-    /// Takes an op at a moment. Refuted if that is after its end.
+    /// Places an operation at a time. The history is refuted if that is after its end.
     fn place(&self, placed: &mut Vec<(u64, usize, u8, u32)>, at: (u64, usize, u8, u32)) -> Result<(), Stop> {
         let end = self.ops[at.3 as usize].end_ns;
         placed.push(at);

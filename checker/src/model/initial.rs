@@ -1,5 +1,5 @@
-//! Finds out whether a history is only not linearizable because its registers, or counters, began with another value than
-//! is taken for granted: those of other people's tests often hold 0 at first, not nil.
+//! Detects a history that is invalid only because its registers or counters had another initial value. Those of other
+//! tools often start at 0 instead of nil.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -14,10 +14,10 @@ use crate::call::{Call, Calls, Datum};
 use crate::history::Outcome;
 use crate::linearizable::Options;
 
-/// How long it may take. The verdict does not depend on it.
+/// The time limit of this detection. The verdict does not depend on it.
 const TIME_MAX: Duration = Duration::from_secs(5);
 
-/// The value with which all objects of `calls` are linearizable if they began with it, where the ops suggest one alone.
+/// The initial value that makes all objects of `calls` linearizable, if the operations suggest exactly one.
 pub(super) fn find(lower: Lower, calls: &Calls, options: &Options) -> Result<Option<Datum>, BadCall> {
     let parts = lower(calls)?;
     let suggested = parts.iter().flat_map(|part| part.beginnings());
@@ -25,7 +25,7 @@ pub(super) fn find(lower: Lower, calls: &Calls, options: &Options) -> Result<Opt
     let (Some(initial), 1) = (suggested.first(), suggested.len()) else {
         return Ok(None);
     };
-    // Of a write that failed it is the likelier story that it did not.
+    // If a failed write has that value, it more likely took effect.
     let failed =
         |call: &Call| call.outcome == Outcome::Fail && call.f.starts_with('w') && call.argument == *initial;
     if calls.calls.iter().any(failed) {
@@ -49,7 +49,7 @@ pub(super) enum Touch {
     Writes(u32, u32),
 }
 
-/// The values that ops saw before anybody could have written them.
+/// The values that were observed before any write of them began.
 pub(super) fn unwritten<O>(
     ops: &[TimedOp<O>],
     names: &Names,

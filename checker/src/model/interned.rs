@@ -1,4 +1,4 @@
-//! A [`Model`] as the frontier search wants it: states and ops are numbers, and no step is taken twice.
+//! Adapts a [`Model`] to the frontier search: states and operations are interned, and steps are memoized.
 
 use std::cell::{Cell, RefCell};
 use std::hash::Hash;
@@ -8,7 +8,7 @@ use rustc_hash::FxHashMap;
 use super::Model;
 use crate::frontier;
 
-/// Things by the order in which they were first met.
+/// Numbers values in order of first occurrence.
 struct Numbers<T> {
     numbers: FxHashMap<T, u32>,
     things: Vec<T>,
@@ -22,7 +22,7 @@ impl<T: Clone + Eq + Hash> Numbers<T> {
         }
     }
 
-    /// Its number, and whether it was met before.
+    /// Its number, and whether it was already known.
     fn number(&mut self, thing: &T) -> (u32, bool) {
         if let Some(number) = self.numbers.get(thing) {
             return (*number, true);
@@ -34,7 +34,7 @@ impl<T: Clone + Eq + Hash> Numbers<T> {
     }
 }
 
-/// A model whose states and ops are numbered as they come.
+/// A model with interned states and operations.
 pub(super) struct Interned<'a, M: Model> {
     model: &'a M,
     ops: Vec<M::Op>,
@@ -42,7 +42,7 @@ pub(super) struct Interned<'a, M: Model> {
     bytes: Cell<usize>,
 }
 
-/// What a number takes beside the thing: an entry of the table, with room to grow.
+/// The memory overhead of an entry, including the table's spare capacity.
 const ENTRY_BYTES: usize = 48;
 
 impl<'a, M: Model> Interned<'a, M> {
@@ -93,7 +93,7 @@ impl<'a, M: Model> Interned<'a, M> {
     }
 }
 
-/// Where a [`Machine`] learns of a step that was not taken before.
+/// Computes the steps that a [`Machine`] has not memoized.
 trait Source {
     fn successors(&self, state: u32, op: u32) -> Vec<u32>;
     fn may_reach(&self, state: u32, op: u32) -> bool;

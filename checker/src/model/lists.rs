@@ -1,5 +1,4 @@
-//! Lists that grow: append and read, on their own or in transactions that take effect at one moment, as Elle's. All lists are
-//! empty at first.
+//! Lists with append and read, alone or in atomic transactions as in Elle. All lists are initially empty.
 
 use rustc_hash::FxHashSet;
 
@@ -74,7 +73,7 @@ impl Model for ListAppend {
         op.iter().all(|step| matches!(step, Step::Append(..)))
     }
 
-    /// What is not even the beginning of anything read becomes nothing of the kind by growing.
+    /// A list that is not a prefix of any read never becomes one by appending.
     fn sink(&self) -> Option<Vec<u32>> {
         Some(vec![UNREAD; self.lists.len()])
     }
@@ -83,8 +82,8 @@ impl Model for ListAppend {
         append_order::decide(&self.lists, ops, budget)
     }
 
-    /// Lists never lose an element, and none comes between two others by what is appended later: without some elements a
-    /// list is what the appends of all others make of it. So these may be taken out of every list, with whoever appends them.
+    /// Lists only grow at the end, so removing some elements leaves the result of the other appends. These elements can
+    /// therefore be removed from every list, together with their appenders.
     fn without<'a>(
         &self,
         kept: &[TimedOp<Op>],
@@ -134,7 +133,7 @@ impl Model for ListAppend {
     }
 }
 
-/// A step as it was called for.
+/// A step before interning.
 enum Asked {
     Read(u32, Vec<u32>),
     Append(u32, u32),
@@ -239,7 +238,7 @@ impl ListAppend {
             case.who(case.culprit),
             value(&self.lists[key as usize].key)
         );
-        // An element that only ops append that are not shown is not what is wrong.
+        // Ignore elements that only omitted operations append.
         let hidden = case.others().filter(|(at, _)| !case.shown.contains(at));
         let hidden: FxHashSet<u32> = hidden.flat_map(|(_, op)| appended(&op.op, key)).collect();
         let own: Vec<u32> = appended(case.culprit(), key).collect();
@@ -266,7 +265,7 @@ impl ListAppend {
         element
             .or_else(|| self.why_not_in_this_order(case, &read, key, list))
             .or_else(|| {
-                // Lists only grow, so that of two answers one is the beginning of the other.
+                // Lists only grow, so one of any two reads is a prefix of the other.
                 others().find_map(|(at, other)| {
                     let place = other.iter().zip(list).position(|(a, b)| a != b)?;
                     Some(format!(
@@ -281,7 +280,7 @@ impl ListAppend {
             })
     }
 
-    /// Two elements that were appended one after the other, and stand in another order; or one that is there twice.
+    /// Explains two elements that appear in the opposite order of their appends, or a duplicate.
     fn why_not_in_this_order(
         &self,
         case: &Case<'_, Op>,
@@ -321,7 +320,7 @@ impl ListAppend {
         })
     }
 
-    /// Of what one transaction appended the culprit saw a part, and another part not.
+    /// Explains a read of only some of one transaction's appends.
     fn why_not_half(&self, case: &Case<'_, Op>, reads: &[(u32, Vec<u32>)]) -> Option<String> {
         case.shown().find_map(|(at, op)| {
             let seen = |has: bool| {
@@ -346,7 +345,7 @@ impl ListAppend {
         })
     }
 
-    /// Why the culprit cannot have seen that this element of a list is there, or is not.
+    /// Explains why the culprit cannot have seen, or missed, this element.
     fn ask(
         &self,
         case: &Case<'_, Op>,
@@ -410,7 +409,7 @@ fn appends(call: &Call, key: &Datum, element: &Datum) -> bool {
     }
 }
 
-/// Makes the tree of each key from all that was read of it, and puts nodes for lists.
+/// Builds the tree of each key from its reads, and replaces lists with nodes.
 fn read_all(object: Object<Vec<Asked>>, keys: usize) -> (Object<Op>, Vec<Tree>) {
     let mut read: Vec<Vec<&[u32]>> = vec![Vec::new(); keys];
     for step in object.ops.iter().flat_map(|op| &op.op) {

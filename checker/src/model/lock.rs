@@ -1,5 +1,5 @@
-//! Locks: `acquire` and `release`. The lock is free at first; who holds it does not matter, only that it is held at
-//! most once. With fencing, each acquisition returns a greater token than all before it (Kleppmann, "How to do
+//! Locks with `acquire` and `release`. A lock is initially free and has at most one holder, whose identity is not
+//! checked. With fencing, each acquisition returns a greater token than all earlier ones (Kleppmann, "How to do
 //! distributed locking", 2016).
 
 use super::Model;
@@ -12,7 +12,7 @@ use crate::necessary::Access;
 pub(super) enum Op {
     /// With its token, where that is known.
     Acquire(Option<i64>),
-    /// With the token that is given back, where the call names one: else it gives back whatever is held.
+    /// With the released token, if the call names one. Otherwise it releases the current holder.
     Release(Option<i64>),
 }
 
@@ -51,7 +51,7 @@ impl Model for Lock {
 impl Named for Lock {
     fn parts(calls: &Calls) -> Result<Vec<Part<Self>>, BadCall> {
         let objects = objects(calls, |call| {
-            // A lock without tokens has no use for values. But a pair may be that of a key, and nothing tells.
+            // A lock without tokens ignores values, but a pair might include a key.
             if let Datum::Vector(items) = &call.argument
                 && items.len() == 2
             {
@@ -85,15 +85,15 @@ pub(super) struct FencedLock;
 /// Whether it is held, and what is known of the last token.
 type Fenced = (bool, Token);
 
-/// What is known of the last token that was given: which one, or all that it may have been. An acquisition of unknown outcome may
-/// have got any token that is greater than the one before it, and the release of a token tells which it was.
+/// What is known about the last token. An indeterminate acquisition may have received any greater token than the
+/// previous one, and a release with a token identifies it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Token {
-    /// None was given yet.
+    /// No token has been issued.
     None,
     /// It was this one.
     Is(i64),
-    /// It was this one or any greater one: nobody was told.
+    /// It is unknown, but at least this.
     AtLeast(i128),
 }
 
@@ -116,7 +116,7 @@ impl Token {
         }
     }
 
-    /// The next one, of which nobody was told.
+    /// The next token, if its value is unknown.
     fn unknown_next(self) -> Self {
         Self::AtLeast(match self {
             Self::None => i64::MIN.into(),
@@ -135,8 +135,8 @@ impl Model for FencedLock {
         (false, Token::None)
     }
 
-    /// A state stands for all tokens that the last one may have been. What follows is possible if it is from one of
-    /// them: so the states after an op are those after it from any of them, and none are lost or made up.
+    /// A state represents all possible values of the last token. An operation is possible if it is from any of them, so
+    /// the successor states are exactly those of all of them.
     fn step(&self, (held, last): &Fenced, op: &Op) -> Vec<Fenced> {
         let after = match *op {
             Op::Acquire(Some(token)) if !held && last.may_precede(token) => Some((true, Token::Is(token))),

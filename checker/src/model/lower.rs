@@ -1,4 +1,4 @@
-//! From calls of any shape to the ops of a model: what the built-in models share.
+//! Converting calls to the operations of a model, shared by the built-in models.
 
 use std::fmt::Display;
 use std::sync::Arc;
@@ -11,20 +11,20 @@ use crate::call::{Call, Calls, Datum, short};
 use crate::history::{Outcome, sane_interval};
 use crate::necessary::Access;
 
-/// A call that is none of its model's.
+/// A call that does not belong to the model.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{why}")]
 pub struct BadCall {
     /// Its position among the calls.
     pub call: u32,
-    /// The event that shows it, by its place in the file.
+    /// The index of the offending event in the file.
     pub event: u64,
     /// What is wrong with it.
     pub why: String,
 }
 
 impl BadCall {
-    /// That a call is none of its model's, by its answer where it has one.
+    /// The error for a call, located at its completion if it has one.
     pub(super) fn of(position: u32, call: &Call, why: String) -> Self {
         Self {
             call: position,
@@ -34,21 +34,21 @@ impl BadCall {
     }
 }
 
-/// A model that has a name, made for one part of a history that can be checked on its own.
+/// A built-in model, instantiated for one independent part of a history.
 pub(super) trait Named: Model + Sized + Sync {
     /// The parts of a history.
     fn parts(calls: &Calls) -> Result<Vec<Part<Self>>, BadCall>;
 
-    /// A state in words.
+    /// Describes a state.
     fn show(&self, state: &Self::State) -> String;
 
-    /// The same after these ops, which tell what a state has forgotten since nobody saw it.
+    /// Describes the state after these operations, which supply the unobserved details that states omit.
     fn show_after(&self, state: &Self::State, order: &mut dyn Iterator<Item = (&Self::Op, &Call)>) -> String {
         let _ = order;
         self.show(state)
     }
 
-    /// Why there is no linearization, in a sentence without its full stop, where a few ops tell.
+    /// A specific reason for the violation, as a sentence without a full stop, if a few operations show one.
     fn why(&self, case: &Case<'_, Self::Op>) -> Option<String> {
         let _ = case;
         None
@@ -59,7 +59,7 @@ pub(super) trait Named: Model + Sized + Sync {
         let _ = (op, each);
     }
 
-    /// With which values the object may have begun, where `ops` saw what it cannot have held otherwise.
+    /// The initial values that would explain otherwise impossible observations in `ops`.
     fn beginnings(&self, ops: &[TimedOp<Self::Op>]) -> Vec<Datum> {
         let _ = ops;
         Vec::new()
@@ -73,7 +73,7 @@ pub(super) struct Part<M: Model> {
     pub(super) model: M,
     /// Within the bounds of time of [`sane_interval`].
     pub(super) ops: Vec<TimedOp<M::Op>>,
-    /// Where each op is among the calls.
+    /// The call index of each operation.
     pub(super) calls: Vec<u32>,
 }
 
@@ -85,7 +85,7 @@ pub(super) struct Object<O> {
 }
 
 impl<O> Object<O> {
-    /// As a part, by a model.
+    /// Converts it to a part with this model.
     pub(super) fn by<M: Model<Op = O>>(self, model: M) -> Part<M> {
         Part {
             label: self.key.map(|key| key.to_string()),
@@ -96,7 +96,7 @@ impl<O> Object<O> {
     }
 }
 
-/// Values by small numbers. 0 is nil, or whatever registers hold at first.
+/// Interns values. 0 is nil, or the initial value of registers.
 pub(super) struct Symbols {
     numbers: FxHashMap<Datum, u32>,
     names: Vec<Datum>,
@@ -107,7 +107,7 @@ impl Symbols {
         Self::beginning_with(&Datum::Nil)
     }
 
-    /// Those of registers that hold `initial` at first.
+    /// The symbols for registers whose initial value is `initial`.
     pub(super) fn beginning_with(initial: &Datum) -> Self {
         Self {
             numbers: std::iter::once((initial.clone(), 0)).collect(),
@@ -132,7 +132,7 @@ impl Symbols {
     }
 }
 
-/// What the numbers of values stand for.
+/// The value of each number.
 #[derive(Clone)]
 pub(super) struct Names(Arc<[Datum]>);
 
@@ -152,8 +152,8 @@ impl Names {
     }
 }
 
-/// Makes an op of every call that matters, and puts them together by `key`; the objects in the order of their first
-/// call. `op` gives `None` for a call that demands nothing, and says what is wrong with one that is none.
+/// Converts each relevant call to an operation, and groups them by key, in order of first occurrence. `op` returns
+/// `None` for a call without constraints, and an error for one that does not belong to the model.
 pub(super) fn objects<O>(
     calls: &Calls,
     mut op: impl FnMut(&Call) -> Result<Option<(Option<Datum>, O)>, String>,
@@ -178,27 +178,27 @@ pub(super) fn objects<O>(
     Ok(objects)
 }
 
-/// Whether the call had an effect, or may have had: else, as a rule, it demands nothing.
+/// Whether the call may have taken effect. Otherwise it usually has no constraint.
 pub(super) fn may_have_happened(call: &Call) -> bool {
     call.outcome != Outcome::Fail
 }
 
-/// What the call answered, if it returned: its own value where the completion repeats none.
+/// The result of a successful call, which is nil if its completion has no value.
 pub(super) fn answer(call: &Call) -> Option<&Datum> {
     (call.outcome == Outcome::Ok).then(|| call.answer.as_ref().unwrap_or(&Datum::Nil))
 }
 
-/// That the model has no such function.
+/// The error for an unknown function.
 pub(super) fn no_such(model: impl Display, call: &Call, has: &str) -> String {
     format!("the model `{model}` has no `{}`, only {has}", short(&call.f))
 }
 
-/// That nil is put into a queue or a stack, which could not be told from nothing when it came out.
+/// The error for inserting nil into a queue or stack, whose removal would look like an empty one.
 pub(super) fn inserts_nil(call: &Call) -> String {
     format!("{} of nil: a removal that returns nil found nothing", call.f)
 }
 
-/// That a value is of the wrong kind.
+/// The error for a value of the wrong type.
 pub(super) fn wrong_value(call: &Call, expected: &str, found: &Datum) -> String {
     format!(
         "the value of `{}` must be {expected}, but is {}, {}",

@@ -1,7 +1,7 @@
-//! Models: what an object is that calls act on, and whether a history of it is linearizable.
+//! Models of data types, and checking a history of calls for linearizability under one.
 //!
-//! [`BuiltIn`] lists those that have a name; some of them are no objects, but rules over a whole history ([`check_rule`]). One's
-//! own is a [`Model`]: a state, and what each op does to it. Here is
+//! [`BuiltIn`] lists the built-in models. Some of them are invariants over a whole history ([`check_rule`]) rather than
+//! sequential objects. To define your own, implement [`Model`] with a state and a transition function. This example is
 //! a register that keeps the greatest value ever written to it:
 //!
 //! ```
@@ -102,22 +102,22 @@ use std::hash::Hash;
 
 use crate::budget::{Budget, Spent};
 
-/// A sequential specification: what an object answers that is used by one client at a time.
+/// A sequential specification: the behavior of an object with one client at a time.
 pub trait Model {
-    /// What the object is at one moment.
+    /// The state of the object.
     type State: Clone + Eq + Hash;
-    /// An op together with its answer. For an op whose answer nobody knows, whatever is known of it.
+    /// An operation together with its result. If the result is unknown, the operation alone.
     type Op: Clone + Eq + Hash;
 
     /// The state before all ops.
     fn initial(&self) -> Self::State;
 
-    /// Every state that the object may be in after `op`, where it was in `state`: none if it would not answer so.
-    /// Mostly there is one; an op of unknown answer may leave several.
+    /// All possible states after `op` in `state`. The result is empty if the object could not respond that way. There
+    /// is usually one; an operation with an unknown result may have several.
     fn step(&self, state: &Self::State, op: &Self::Op) -> Vec<Self::State>;
 
-    /// The same where it leaves one state at most, which then takes the place of `state`. Returns whether the object answers so, or `None`
-    /// where this is not known to be such an op, as by default. Worth telling where states grow with the history.
+    /// An in-place `step`, for operations with at most one successor. Returns whether the response is possible, or
+    /// `None` (the default) if `step` must be used. Implement it if states grow with the history.
     fn advance(&self, state: &mut Self::State, op: &Self::Op) -> Option<bool> {
         let _ = (state, op);
         None
@@ -129,20 +129,21 @@ pub trait Model {
         false
     }
 
-    /// Whether `op` answers so in every state. Worth telling only where some op overwrites, or there is a sink.
+    /// Whether the result of `op` is possible in every state. This helps only if some operation overwrites, or there is
+    /// a sink.
     fn is_blind(&self, op: &Self::Op) -> bool {
         self.overwrites(op)
     }
 
-    /// Whether `op` answers so in every state, and leaves the same one whatever was before: a write. The search does
-    /// not branch on what is overwritten before anybody saw it.
+    /// Whether `op` is possible in every state and its resulting state does not depend on the previous one, like a
+    /// write. The search does not branch on values that are overwritten before being observed.
     fn overwrites(&self, op: &Self::Op) -> bool {
         let _ = op;
         false
     }
 
-    /// A state that no op changes but one that overwrites, and in which no op answers but those that answer in every
-    /// state ([`is_blind`](Self::is_blind)), if there is such a state.
+    /// A state, if there is one, that only an overwrite changes, and in which only blind operations
+    /// ([`is_blind`](Self::is_blind)) are possible.
     fn sink(&self) -> Option<Self::State> {
         None
     }
@@ -160,26 +161,25 @@ pub trait Model {
         true
     }
 
-    /// Decides about `ops` without a search, where an exact and faster way is known. Their ends are never before their
-    /// starts.
+    /// Decides `ops` without a search, if a faster exact algorithm applies. No operation ends before it starts.
     ///
     /// # Errors
-    /// The limit of `budget` that was reached before it was decided.
+    /// If a limit of `budget` is reached.
     fn shortcut(&self, ops: &[TimedOp<Self::Op>], budget: &Budget) -> Result<Option<Shortcut>, Spent> {
         let _ = (ops, budget);
         Ok(None)
     }
 
-    /// Ops that share a group can be left out of any history together, all of them at once, and what stays is still
-    /// linearizable if the whole was. Counterexamples are shrunk by it. Pure ops need none.
+    /// The group of an operation. Removing all operations of a group must preserve linearizability. Counterexamples are
+    /// minimized by removing groups. Pure operations need none.
     fn group(&self, op: &Self::Op) -> Option<u32> {
         let _ = op;
         None
     }
 
-    /// The model, and the ops that are `kept`, as they would be if nobody had ever called for the ops that are `gone` nor seen
-    /// anything of what they did; `None` where that cannot be told, as by default. Every linearization of all of them
-    /// must be one of what is left then. Counterexamples are shrunk by it, op by op.
+    /// The model and the `kept` operations as if the `gone` ones had never been invoked or observed, or `None` (the
+    /// default) if that is not supported. Every linearization of all of them must induce one of the result.
+    /// Counterexamples are minimized with it, one operation at a time.
     fn without<'a>(
         &self,
         kept: &[TimedOp<Self::Op>],
@@ -193,38 +193,37 @@ pub trait Model {
         None
     }
 
-    /// How many ops like `op`, if none of them returns, can take effect at most in a linearization of `ops`; `None` where that is not
-    /// known, as by default. Those of them that began first can then do whatever the others could, so that a counterexample needs no
+    /// The maximum number of indeterminate operations equal to `op` that can take effect in a linearization of `ops`,
+    /// or `None` (the default) if it is unknown. The earliest ones can replace the others, so a counterexample needs no
     /// more.
     fn effects_max(&self, op: &Self::Op, ops: &[TimedOp<Self::Op>]) -> Option<usize> {
         let _ = (op, ops);
         None
     }
 
-    /// What a state takes, in bytes, for the memory limit.
+    /// The size of a state in bytes, for the memory limit.
     fn state_bytes(&self, state: &Self::State) -> usize {
         size_of_val(state)
     }
 }
 
-/// What [`Model::shortcut`] found.
+/// The result of [`Model::shortcut`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Shortcut {
-    /// There is a linearization: these ops in this order, by their positions.
+    /// The positions of the operations in a linearization.
     Linearizable(Vec<u32>),
-    /// There is none. These few ops are why, by their positions, as far as is known: if those of their groups
-    /// ([`Model::group`]) are kept with them, and those without a group. It is looked at again, so it may be wrong, or
-    /// empty.
+    /// There is no linearization. These positions are a hint at the cause, together with their groups
+    /// ([`Model::group`]) and the operations without a group. The hint is verified, so it may be wrong or empty.
     NotLinearizable(Vec<u32>),
 }
 
-/// An op with its closed interval.
+/// An operation with its closed interval.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TimedOp<O> {
-    /// The op.
+    /// The operation.
     pub op: O,
-    /// When it was invoked, nanoseconds.
+    /// The invocation time, in nanoseconds.
     pub start_ns: u64,
-    /// When it returned; `None` for an op that may have happened at any time after its invocation, or not at all.
+    /// The completion time. `None` if it may take effect at any time after its invocation, or never.
     pub end_ns: Option<u64>,
 }

@@ -1,6 +1,5 @@
-//! Registers that are read and written together: transactions of reads and writes, `[[:r key value] [:w key value]]`,
-//! each of which takes effect at one moment. All registers are nil at first, or what [`Calls::initial`]
-//! says.
+//! Atomic transactions on several registers: `[[:r key value] [:w key value]]`. The initial value is nil, or
+//! [`Calls::initial`].
 
 use std::borrow::Cow;
 
@@ -123,7 +122,7 @@ impl Named for MultiRegister {
 
     fn why(&self, case: &Case<'_, Op>) -> Option<String> {
         let op = case.culprit();
-        // What it wrote itself says nothing of others.
+        // A read of its own write says nothing about other transactions.
         let reads = (op.iter().enumerate()).filter_map(|(at, step)| match *step {
             Step::Read(key, seen) if written(&op[..at], key).is_none() => Some((key, seen)),
             _ => None,
@@ -143,12 +142,12 @@ impl Named for MultiRegister {
 }
 
 impl MultiRegister {
-    /// The key that a number stands for.
+    /// The key with this number.
     pub(super) fn key(&self, key: u32) -> &Datum {
         &self.keys[key as usize]
     }
 
-    /// Of what one transaction wrote the culprit saw a part, and of another part what was there before.
+    /// Explains a read of only some of one transaction's writes.
     fn why_not_half(&self, case: &Case<'_, Op>, reads: &[(u32, u32)]) -> Option<String> {
         let writers = |(key, value): (u32, u32)| {
             let writes = move |(_, op): &(u32, &TimedOp<Op>)| written(&op.op, key) == Some(value);
@@ -218,8 +217,8 @@ fn written(op: &[Step], key: u32) -> Option<u32> {
     })
 }
 
-/// The keys that are read as empty collections, and that nobody writes: lists and sets beside the registers, to which nobody added.
-/// Empty is what they are at first, and so is nil.
+/// The keys that are read as empty collections and never written. They are unused lists or sets, so empty is equivalent
+/// to nil.
 fn unwritten_collections(calls: &Calls) -> FxHashSet<Datum> {
     let is_empty = |value: &Datum| value.elements().is_some_and(|elements| elements.is_empty());
     if calls
@@ -238,7 +237,7 @@ fn unwritten_collections(calls: &Calls) -> FxHashSet<Datum> {
                 vec![(&*call.f, Cow::Borrowed(key), answer(call).unwrap_or(&Datum::Nil))]
             }
             Some(key) => vec![(&*call.f, Cow::Borrowed(key), &call.argument)],
-            // What is wrong with a call is told when it is read.
+            // An invalid call is reported later, when it is parsed.
             None => tied::steps(call, "").unwrap_or_default(),
         };
         for (f, key, value) in steps {

@@ -1,5 +1,4 @@
-//! Checks the parts of a history of calls, each on its own (Herlihy and Wing 1990, theorem 1), and puts together what was
-//! found on them.
+//! Checks each part of a history of calls separately (Herlihy and Wing 1990, theorem 1), and combines the results.
 
 use std::time::Instant;
 
@@ -21,7 +20,7 @@ use crate::necessary::Impossible;
 use crate::orders::{FoundOrder, ObjectOrders, OrdersEnd};
 use crate::sort::SortByInts;
 
-/// So many objects without a linearization are explained at most; the smallest counterexample is shown.
+/// The maximum number of violating objects that are explained. The smallest counterexample is reported.
 const MAX_EXPLAINED: usize = 8;
 
 pub(super) fn decide_parts(
@@ -126,7 +125,7 @@ pub(super) fn by_one_response(
         .then_some(proof))
 }
 
-/// Does something with each of `items`, in parallel where that pays, each with a budget of its own to count in.
+/// Maps `items`, optionally in parallel, with a separate budget counter for each.
 fn each<T: Send, R: Send>(
     in_parallel: bool,
     items: Vec<T>,
@@ -144,7 +143,7 @@ fn each<T: Send, R: Send>(
     }
 }
 
-/// The verdict on all parts together. Where some are refuted, these are explained, within what is left of the budget.
+/// The combined verdict of all parts. Refuted ones are explained within the remaining budget.
 fn together(
     calls: &Calls,
     parts: &[Box<dyn AnyPart>],
@@ -173,7 +172,7 @@ fn together(
     }
 }
 
-/// The smallest counterexample of the parts that are refuted, of which the shortest are looked into.
+/// The smallest counterexample among the shortest refuted parts.
 fn explained(
     calls: &Calls,
     parts: &[Box<dyn AnyPart>],
@@ -319,7 +318,7 @@ pub(super) fn verify_parts(
     Ok(Ok(()))
 }
 
-/// Whether a certificate shows its verdict.
+/// Checks that a certificate proves its verdict.
 pub(super) fn verify_certificate(
     lower: Lower,
     calls: &Calls,

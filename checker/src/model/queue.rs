@@ -19,7 +19,7 @@ use crate::necessary::Access;
 pub(super) enum Op {
     Insert(u32),
     Remove(u32),
-    /// Nobody knows what it removed, if anything. It never returned.
+    /// An indeterminate removal with an unknown result.
     RemoveSome,
     Empty,
 }
@@ -31,7 +31,7 @@ pub(super) trait Discipline: Send + Sync {
     fn next(len: usize) -> std::ops::Range<usize>;
     /// Whether the order of elements matters.
     const IS_ORDERED: bool;
-    /// Whether unique elements can be judged without a search, and if so, whether as those of a queue.
+    /// `Some` if unique elements can be checked without a search. The flag is whether their order is FIFO.
     const AS_QUEUE: Option<bool>;
 }
 
@@ -143,8 +143,8 @@ impl<D: Discipline> Model for Queue<D> {
         Ok(impossible_empty(&timed, budget)?.map(|empty| Shortcut::NotLinearizable(vec![empty])))
     }
 
-    /// Without a value, what is left comes out in the same order as before, and what was empty still is. A removal of
-    /// an unknown value that took it need not have happened.
+    /// Removing a value preserves the order of the rest, and any empty state. An unknown removal that took it need not
+    /// have happened.
     fn group(&self, op: &Op) -> Option<u32> {
         match op {
             Op::Insert(value) | Op::Remove(value) => Some(*value),
@@ -167,8 +167,7 @@ impl<D: Discipline> Model for Queue<D> {
 
 impl<D: Discipline> Named for Queue<D> {
     fn parts(calls: &Calls) -> Result<Vec<Part<Self>>, BadCall> {
-        // Where nobody finds a bag empty, each of its values is an object of its own; and to remove an unknown one
-        // helps nobody.
+        // If a bag is never found empty, each value is a separate object, and unknown removals are irrelevant.
         let alone = D::AS_QUEUE == Some(false) && !calls.calls.iter().any(finds_nothing);
         let mut symbols = Symbols::new();
         let objects = objects(calls, |call| {
@@ -276,7 +275,7 @@ impl<D: Discipline> Queue<D> {
             failed: &|call| matches!(&*call.f, "enqueue" | "push") && call.argument == *name,
         });
         never.or_else(|| {
-            // The other that had to come out first: it was certainly within, on the side at which elements are removed.
+            // Find an element that had to be removed first: it was certainly present, and closer to the removal end.
             let is_first = |op: &TimedOp<Op>| match D::AS_QUEUE {
                 Some(true) => inserts().all(|(_, own)| op.end_ns.is_some_and(|end| end < own.start_ns)),
                 Some(false) => false,
@@ -306,7 +305,7 @@ impl<D: Discipline> Queue<D> {
     }
 }
 
-/// Whether nobody had begun to remove this element when the culprit returned, whatever is unknown.
+/// Whether no removal that could take this element had begun when the culprit completed.
 fn stays(case: &Case<'_, Op>, element: u32) -> bool {
     let removes = |op: &TimedOp<Op>| matches!(op.op, Op::RemoveSome) || op.op == Op::Remove(element);
     !case.others().any(|(_, op)| removes(op))

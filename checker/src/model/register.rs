@@ -1,5 +1,5 @@
-//! A register whose values are of any kind, with read, write and compare-and-set. It is nil at first,
-//! or what [`Calls::initial`] says.
+//! A register with values of any type, and read, write and compare-and-set. Its initial value is nil, or
+//! [`Calls::initial`].
 
 use super::initial::{Touch, unwritten};
 use super::lower::{BadCall, Named, Names, Part, Symbols, answer, may_have_happened, no_such, objects, pair};
@@ -28,7 +28,7 @@ pub(super) enum Op {
 
 pub(super) struct Register {
     names: Names,
-    /// Where there is no cas, nothing ties one value to another.
+    /// Whether there is no cas, so that values are independent.
     values_stand_alone: bool,
 }
 

@@ -11,11 +11,11 @@ use crate::linearizable::{Options, UnknownReason, Verdict, check_linearizable};
 use crate::lower::PRECONDITION_FAILED;
 use crate::sort::SortByInts;
 
-/// As [`check_calls`] for a model of registers, but faster and with smaller counterexamples. The verdict has no orders, and is no
-/// basis for a certificate.
+/// Like [`check_calls`] for a register model, but faster and with smaller counterexamples. The verdict has no orders,
+/// and cannot be certified.
 ///
 /// # Errors
-/// If a call is not one of a register.
+/// If a call is not a register operation.
 pub fn check_registers(calls: &Calls, model: BuiltIn, options: &Options) -> Result<CallReport, BadCall> {
     model.admits(calls)?;
     let parts = Register::parts(calls)?;

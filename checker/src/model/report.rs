@@ -1,51 +1,51 @@
-//! What was found on a history of calls.
+//! The results of checking a history of calls.
 
 use crate::budget::Undecided;
 use crate::call::Calls;
 
-/// What was found on a history of calls. Calls are given by their positions.
+/// The result of checking a history of calls. Calls are given by their positions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CallReport {
     /// The verdict.
     pub verdict: CallVerdict,
-    /// How many objects the history has, which were checked on their own.
+    /// The number of objects, each of which was checked separately.
     pub objects: usize,
 }
 
-/// A verdict on a history of calls.
+/// The verdict for a history of calls.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CallVerdict {
-    /// Linearizable: for each object an order of its calls that shows it, which
+    /// Linearizable, with an order of each object's calls that
     /// [`BuiltIn::verify_orders`](super::BuiltIn::verify_orders) accepts.
     Valid(Vec<Vec<u32>>),
     /// Not linearizable.
     Invalid(Box<CallsCounterexample>),
     /// A limit was reached.
     Unknown(Undecided),
-    /// Two algorithms contradict each other on this object: a bug of this crate.
+    /// Two algorithms disagree on this object, which is a bug in this crate.
     Disagreement(Option<String>),
 }
 
 /// Calls that show that a history is not linearizable.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CallsCounterexample {
-    /// The object, where there are several.
+    /// The object, if there are several.
     pub object: Option<String>,
     /// The call that cannot be explained.
     pub culprit: u32,
-    /// Why, in a sentence or two.
+    /// The explanation, in a sentence or two.
     pub reason: String,
-    /// The calls that show it, in the order of their invocation.
+    /// The calls involved, in order of invocation.
     pub calls: Vec<u32>,
-    /// Whether nothing more can be left out of them.
+    /// Whether none of them can be omitted.
     pub minimal: bool,
-    /// Whether a second algorithm found the same of these calls alone.
+    /// Whether a second algorithm confirmed that these calls alone are not linearizable.
     pub verified: bool,
-    /// Some of the configurations in which nothing could explain the culprit.
+    /// Some of the configurations that the culprit could not extend.
     pub dead: Vec<DeadConfiguration>,
 }
 
-/// How a reason begins that names no cause.
+/// The prefix of a reason that names no cause.
 pub(super) const UNSPECIFIC: &str = "no order of the ops explains";
 
 impl CallsCounterexample {
@@ -55,8 +55,8 @@ impl CallsCounterexample {
         !self.reason.starts_with(UNSPECIFIC)
     }
 
-    /// Whether one of its calls counts as of unknown outcome, though it returned: it had not when the culprit did, and may
-    /// yet happen. Of calls that returned at one moment the later ones had not.
+    /// Whether a completed call counts as indeterminate, because it was still open when the culprit completed. Among
+    /// simultaneous completions, later calls count as open.
     #[must_use]
     pub fn is_pending(&self, calls: &Calls, call: u32) -> bool {
         let end = |call: u32| calls.calls[call as usize].end_ns();
@@ -67,8 +67,8 @@ impl CallsCounterexample {
 /// A partial linearization that could not be extended by the culprit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DeadConfiguration {
-    /// What the object then was.
+    /// A description of the object's state at its end.
     pub state: String,
-    /// The calls in the order that led to it.
+    /// The calls, in order.
     pub order: Vec<u32>,
 }

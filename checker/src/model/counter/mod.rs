@@ -1,4 +1,4 @@
-//! A counter: `add n`, `increment`, `decrement`, and `read`. It is 0 at first, or what [`Calls::initial`] says.
+//! A counter with `add n`, `increment`, `decrement` and `read`. Its initial value is 0, or [`Calls::initial`].
 
 mod beam;
 
@@ -93,7 +93,7 @@ impl Named for Counter {
         });
     }
 
-    /// The count was never so low, or so high: after all ops before it, or after a read before it.
+    /// Explains a read outside the bounds that follow from all earlier operations, or from an earlier read.
     fn why(&self, case: &Case<'_, Op>) -> Option<String> {
         let Op::Read(seen) = *case.culprit() else {
             return None;
@@ -120,8 +120,7 @@ impl Named for Counter {
         })
     }
 
-    /// What the first read saw, without all that had been added when it was invoked. A single read that is wrong tells rather
-    /// that something was lost.
+    /// The first read's value minus all earlier additions. A single wrong read more likely indicates a lost update.
     fn beginnings(&self, ops: &[TimedOp<Op>]) -> Vec<Datum> {
         let reads = ops.iter().filter_map(|op| match op.op {
             Op::Read(seen) => Some((op.end_ns?, op.start_ns, seen)),
@@ -140,8 +139,7 @@ impl Named for Counter {
     }
 }
 
-/// The least and the greatest count that the culprit may have seen, if the counter was at `count` at first, or when that
-/// read saw it.
+/// The bounds of the count that the culprit may have seen, given `count` initially or at `read`.
 fn bounds(case: &Case<'_, Op>, read: Option<&TimedOp<Op>>, count: i64) -> (i128, i128) {
     let start_ns = case.ops[case.culprit as usize].start_ns;
     let (mut low, mut high) = (i128::from(count), i128::from(count));
@@ -159,8 +157,8 @@ fn bounds(case: &Case<'_, Op>, read: Option<&TimedOp<Op>>, count: i64) -> (i128,
     (low, high)
 }
 
-/// The counter and the number of an `add [key number]`. Without any read nothing tells that such pairs have keys but that a
-/// counter adds no pairs.
+/// The key and amount of an `add [key number]`. Without reads, the only sign of keys is that a counter cannot add a
+/// pair.
 fn added_to(call: &Call) -> Option<(&Datum, &Datum)> {
     match &call.argument {
         Datum::Vector(pair) if call.key.is_none() && &*call.f == "add" => match &pair[..] {

@@ -1,5 +1,5 @@
-//! A key-value store of strings, with get, put and append. Every key holds the empty string at first; to get nil is to get
-//! that.
+//! A key-value store of strings, with get, put and append. Every key is initially the empty string, and a get of nil is
+//! equivalent to that.
 
 mod epochs;
 mod pieces;
@@ -16,7 +16,7 @@ use crate::budget::{Budget, Spent};
 use crate::call::{Call, Calls, Datum};
 use crate::necessary::Access;
 
-/// What stands before the digits of a number in a key-value store: no byte of a string.
+/// The prefix of a number's digits, which is distinct from every byte of a string.
 const NUMBER: u32 = 256;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -111,7 +111,7 @@ impl Model for KeyValue {
         matches!(op, Op::Put(_))
     }
 
-    /// What is not even the beginning of anything read becomes nothing of the kind by growing.
+    /// A string that is not a prefix of any read never becomes one by appending.
     fn sink(&self) -> Option<u32> {
         Some(UNREAD)
     }
@@ -169,12 +169,12 @@ impl Model for KeyValue {
     }
 }
 
-/// Whether a sequence has this one in it.
+/// Whether `whole` contains `part`.
 fn has(whole: &[u32], part: &[u32]) -> bool {
     part.is_empty() || whole.windows(part.len()).any(|window| window == part)
 }
 
-/// An op as it was called for.
+/// An operation before interning.
 enum Asked {
     Get(Vec<u32>),
     Put(Vec<u32>),

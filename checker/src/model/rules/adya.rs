@@ -1,5 +1,5 @@
-//! Adya's G2 by predicates: of two transactions that each insert a row if neither finds one, only one can have inserted. It is the
-//! rule of Jepsen's `adya` test, whose ops are `insert [key [a-id nil]]` and `insert [key [nil b-id]]`.
+//! Adya's G2 with predicates: of two transactions that each insert a row if they find none, only one can succeed. This
+//! is Jepsen's `adya` test, whose operations are `insert [key [a-id nil]]` and `insert [key [nil b-id]]`.
 
 use rustc_hash::FxHashMap;
 
@@ -9,7 +9,7 @@ use crate::history::Outcome;
 use crate::model::lower::{BadCall, no_such, wrong_value};
 use crate::model::why::{deed, value};
 
-/// What a key takes.
+/// The memory per key.
 const BYTES_PER_OP: usize = 48;
 
 pub(in crate::model) fn check(whole: &Whole<'_>) -> Result<RuleReport, Stop> {

@@ -1,6 +1,6 @@
-//! A bank: transfers move money between accounts, so that their total never changes, and each `read` of all accounts shows it. It is the
-//! rule of Jepsen's `bank` test, which knows the accounts and their total. A history tells neither; but of two reads with other
-//! totals one is wrong, whatever the total was. `--initial` says more: the accounts with what they held, or the total alone.
+//! Jepsen's `bank` test: transfers preserve the total of all accounts, so every `read` of them must return it. A
+//! history records neither the accounts nor their total, but two reads with different totals cannot both be right.
+//! `--initial` can supply the initial balances or the total.
 
 use std::cmp::Reverse;
 
@@ -12,12 +12,12 @@ use crate::model::BuiltIn;
 use crate::model::lower::{BadCall, answer, no_such, wrong_value};
 use crate::model::why::value;
 
-/// As Jepsen's test has it by default: no account may be overdrawn.
+/// Checks with Jepsen's default, that no account may be overdrawn.
 pub(in crate::model) fn check(whole: &Whole<'_>) -> Result<RuleReport, Stop> {
     judge(whole, false)
 }
 
-/// The same where accounts may be overdrawn.
+/// Checks with overdrafts allowed.
 pub(in crate::model) fn check_with_overdrafts(whole: &Whole<'_>) -> Result<RuleReport, Stop> {
     judge(whole, true)
 }
@@ -94,7 +94,7 @@ fn judge(whole: &Whole<'_>, may_overdraw: bool) -> Result<RuleReport, Stop> {
 const ONE_READ: &str = "only one read of some bank completed, so its total cannot be compared with another; specify the \
      initial balances with --initial";
 
-/// What a read showed, of which some findings need no total.
+/// Summarizes a read, and reports the findings that do not depend on the total.
 fn show(
     at: u32,
     call: &Call,
@@ -142,7 +142,7 @@ fn show(
     Ok(shown)
 }
 
-/// The total that most reads show, and the first of those.
+/// The most frequent total. Ties go to the one that was read first.
 fn usual_total(reads: &[Shown]) -> Option<i128> {
     let mut times: FxHashMap<i128, (usize, Reverse<u32>)> = FxHashMap::default();
     for shown in reads.iter().filter(|shown| shown.is_whole) {
@@ -164,7 +164,7 @@ fn wrong_total(calls: &[Call], reads: &[Shown], shown: &Shown, total: i128, is_c
     let others = reads
         .iter()
         .filter(|other| other.is_whole && other.total == total);
-    // One that came before it makes the plainer story.
+    // An earlier read makes a clearer explanation.
     let other = others.clone().rfind(|other| other.at < shown.at);
     let other = other
         .or_else(|| others.clone().next())
@@ -192,7 +192,7 @@ pub(in crate::model) fn is_accounts(value: &Datum) -> bool {
     matches!(value, Datum::Map(_) | Datum::Vector(_) | Datum::List(_))
 }
 
-/// What an account is known by, whichever way it is written: `--initial` is EDN, and the history may be JSON.
+/// Normalizes an account name, because `--initial` is EDN and the history may be JSON.
 fn known_by(account: &Datum) -> Datum {
     match account.as_name().map(Datum::string) {
         Some(name) => numbered(&name).unwrap_or(name),

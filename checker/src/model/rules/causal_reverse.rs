@@ -1,6 +1,5 @@
-//! A set that never shows an element without what had been added before that was asked for: where one addition returned before another
-//! began, whoever sees the second sees the first. It is the rule of Jepsen's `causal-reverse` test, whose ops are `write v` and
-//! `read` of all. Stale reads are none of its business.
+//! Jepsen's `causal-reverse` test, whose operations are `write v` and `read` of all elements. If one addition completed
+//! before another began, a read that sees the second must see the first. Stale reads are allowed.
 
 use rustc_hash::FxHashMap;
 

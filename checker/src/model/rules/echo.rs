@@ -1,5 +1,5 @@
-//! An echo: it answers what it was sent. It is the rule of Maelstrom's workload of that name, whose answers are whole
-//! messages with the text under `echo`.
+//! Maelstrom's echo workload: each response must equal its request. Its responses are whole messages with the text
+//! under `echo`.
 
 use super::{Example, Findings, RuleReport, Stop, Whole};
 use crate::model::lower::{BadCall, answer, no_such};

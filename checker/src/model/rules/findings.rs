@@ -1,24 +1,25 @@
-//! What a rule finds: figures, violations by their kind, each with one example, and doubts.
+//! The findings of a rule: counts, violations by type with one example each, and reasons for an unknown
+//! verdict.
 
 use super::{RuleReport, RuleVerdict, Violation};
 use crate::model::{BuiltIn, CallsCounterexample};
 
-/// What shows a violation.
+/// An example of a violation.
 pub(in crate::model) struct Example {
     /// The object, where there are several.
     pub(in crate::model) object: Option<String>,
-    /// Why it is one, in a sentence without its full stop.
+    /// The explanation, as a sentence without a full stop.
     pub(in crate::model) reason: String,
     /// The calls that show it.
     pub(in crate::model) calls: Vec<u32>,
-    /// The one of them that should not have been answered so.
+    /// The call with the wrong response.
     pub(in crate::model) culprit: u32,
     /// The model that allows it.
     pub(in crate::model) allowed_by: Option<BuiltIn>,
 }
 
 impl Example {
-    /// That of these calls the last should not have been answered so.
+    /// An example whose culprit is the last of these calls.
     pub(in crate::model) fn new(calls: impl Into<Vec<u32>>, reason: String) -> Self {
         let calls = calls.into();
         Self {
@@ -41,7 +42,7 @@ pub(in crate::model) struct Findings {
 }
 
 impl Findings {
-    /// Nothing yet, of these figures, and of these kinds of violations, the worst first.
+    /// Starts with these counters and violation types, most severe first.
     pub(in crate::model) fn new(figures: &[&'static str], kinds: &[&'static str]) -> Self {
         Self {
             figures: figures.iter().map(|name| (*name, 0)).collect(),
@@ -57,7 +58,7 @@ impl Findings {
         found.expect("the rule named its figures").1 += more;
     }
 
-    /// One more violation of a kind. An example is only made of the first.
+    /// Counts a violation. An example is built only for the first of each type.
     pub(in crate::model) fn found(&mut self, kind: &str, example: impl FnOnce() -> Example) {
         let found = self.kinds.iter_mut().find(|(name, ..)| *name == kind);
         let (_, count, first) = found.expect("the rule named its kinds");
@@ -65,12 +66,12 @@ impl Findings {
         first.get_or_insert_with(example);
     }
 
-    /// Why the history does not tell, if it does not show a violation. The first reason is told.
+    /// Makes the verdict unknown unless there is a violation. The first reason is reported.
     pub(in crate::model) fn doubt(&mut self, why: impl FnOnce() -> String) {
         self.doubt.get_or_insert_with(why);
     }
 
-    /// Why the rule says less than it seems to, if it holds.
+    /// Adds a caveat to a valid verdict.
     pub(in crate::model) fn warn(&mut self, why: &'static str) {
         if !self.warnings.iter().any(|known| known == why) {
             self.warnings.push(why.to_owned());

@@ -1,10 +1,10 @@
-//! Numbers that grow with each call that is given one: tokens of locks, revisions of writes.
+//! Checking numbers that must increase from call to call, such as lock tokens and revisions.
 
 use crate::budget::{Budget, Spent};
 use crate::call::Call;
 use crate::sort::SortByInts;
 
-/// The number that a call was given.
+/// The number that a call received.
 pub(super) struct Given {
     pub(super) number: i64,
     pub(super) at: u32,
@@ -24,8 +24,8 @@ impl Given {
     }
 }
 
-/// Every call that was given no greater number than one that had returned before it began; each with the one of those that had the
-/// greatest.
+/// Every call whose number is not greater than that of a call which completed before it began, paired with the greatest
+/// such call.
 pub(super) fn went_back(given: &[Given], budget: &Budget) -> Result<Vec<(u32, u32)>, Spent> {
     budget.spend(given.len() * 2 * size_of::<&Given>())?;
     let (mut by_start, mut by_end): (Vec<&Given>, Vec<&Given>) =

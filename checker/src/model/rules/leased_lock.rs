@@ -1,8 +1,8 @@
-//! Locks whose leases end, and a register that each of them guards. Nobody can promise that such a lock has one holder at a time: one that
-//! was slow believes to hold it still. What must hold is that each acquisition returns a greater token than all before, that nobody gets
-//! a lock whose lease cannot be over and that was not released (`acquire` is invoked with the lease in milliseconds, if that is to be
-//! judged), and that of what the holders write nothing is lost: each reads the register and writes one more, so that no two write the
-//! same (Kleppmann, "How to do distributed locking", 2016).
+//! Locks with expiring leases, each of which guards a register. Such a lock cannot guarantee mutual exclusion, because
+//! a slow client may believe that it still holds it. Three things must hold (Kleppmann, "How to do distributed
+//! locking", 2016). Each acquisition returns a greater token than all earlier ones. No lock is granted before the
+//! previous lease has expired or been released, which is checked if `acquire` is invoked with the lease in
+//! milliseconds. No update is lost: each holder increments the register, so no two write the same value.
 
 use rustc_hash::FxHashMap;
 
@@ -12,7 +12,7 @@ use crate::call::{Call, Calls, Datum, Process};
 use crate::model::lower::{BadCall, answer, int, no_such};
 use crate::sort::SortByInts;
 
-/// What an op takes at most: entries of three tables, and a place among the tokens.
+/// The maximum memory per operation: entries in three tables, and a token.
 const BYTES_PER_OP: usize = 256;
 
 const LEASES_UNCHECKED: &str = "overlapping leases were not checked, because their duration is unknown";
@@ -24,7 +24,7 @@ struct Lock<'a> {
     holders: FxHashMap<i64, u32>,
     written: FxHashMap<i64, u32>,
     tokens: Vec<Given>,
-    /// When each token was first given back.
+    /// When each token was first released.
     released: FxHashMap<i64, u64>,
     /// How each process got the lock last, and by which acquisition each value was written.
     last: FxHashMap<&'a Process, u32>,
@@ -69,8 +69,8 @@ pub(in crate::model) fn check(whole: &Whole<'_>) -> Result<RuleReport, Stop> {
 }
 
 impl Lock<'_> {
-    /// Acquisitions that had returned before an earlier holder's lease can have been over, or anybody had begun to release it. The lease
-    /// began after the acquisition.
+    /// Finds acquisitions that completed before an earlier holder's lease could have expired or its release began. A
+    /// lease begins no earlier than the invocation of its acquisition.
     fn find_second_holders(&self, history: &Calls, findings: &mut Findings) {
         let calls = &history.calls;
         let mut held: Vec<(i64, u32)> = self.holders.iter().map(|(token, at)| (*token, *at)).collect();

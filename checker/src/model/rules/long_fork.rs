@@ -1,6 +1,7 @@
-//! Writes to different keys that all readers see in one order: the rule of Jepsen's `long-fork` test. Parallel snapshot isolation
-//! breaks it, snapshot isolation keeps it. Each key is written once, and one transaction reads several: it comes after the writes that
-//! it saw, and before those that it missed. There is one order if and only if this makes no cycle, whichever keys each one reads.
+//! Jepsen's `long-fork` test: all readers must see the writes to different keys in one order. Parallel snapshot
+//! isolation can violate this, and snapshot isolation cannot. Each key is written once, and a transaction reads
+//! several. It follows the writes that it saw, and precedes those that it missed. There is one order if and only if
+//! these constraints are acyclic.
 
 use std::collections::VecDeque;
 
@@ -25,7 +26,7 @@ pub(in crate::model) fn check(whole: &Whole<'_>) -> Result<RuleReport, Stop> {
     Ok(findings.report(parts.len()))
 }
 
-/// What an edge takes in the graph and while cycles are looked for.
+/// The memory per edge, including the cycle search.
 const BYTES_PER_EDGE: usize = 64;
 
 fn judge(whole: &Whole<'_>, part: &Part<MultiRegister>, findings: &mut Findings) -> Result<(), Stop> {
@@ -113,10 +114,10 @@ fn judge(whole: &Whole<'_>, part: &Part<MultiRegister>, findings: &mut Findings)
     Ok(())
 }
 
-/// By key what was written to it, and when that began.
+/// The value written to each key, and the start of that write.
 type Written = FxHashMap<u32, (u32, u64)>;
 
-/// What was written; `None` where reads do not tell what came before them.
+/// The writes, or `None` if reads do not identify them.
 fn written(
     whole: &Whole<'_>,
     part: &Part<MultiRegister>,
@@ -156,11 +157,11 @@ fn written(
     Ok(Some(written))
 }
 
-/// From so many reads a cycle is looked for, to find a short one.
+/// The number of reads from which a short cycle is searched.
 const STARTS_MAX: usize = 64;
 
-/// The reads of a cycle in a knot, each with the key of which it missed the write that the next one saw. The first `reads` nodes are
-/// reads, the others keys.
+/// The reads of a cycle in a strongly connected component, each with the key whose write it missed and the next one
+/// saw. The first `reads` nodes are reads, and the others keys.
 fn cycle(graph: &DiGraph<(), ()>, knot: &[NodeIndex], reads: usize) -> Vec<(usize, u32)> {
     let starts = knot.iter().filter(|node| node.index() < reads).take(STARTS_MAX);
     let mut best: Vec<NodeIndex> = Vec::new();
@@ -178,7 +179,7 @@ fn cycle(graph: &DiGraph<(), ()>, knot: &[NodeIndex], reads: usize) -> Vec<(usiz
         .collect()
 }
 
-/// The shortest way from a node of a knot back to itself: breadth first.
+/// The shortest cycle through a node of a strongly connected component, by breadth-first search.
 fn around(graph: &DiGraph<(), ()>, knot: &[NodeIndex], start: NodeIndex) -> Vec<NodeIndex> {
     let mut from: FxHashMap<NodeIndex, NodeIndex> = FxHashMap::default();
     let mut open = VecDeque::from([start]);
