@@ -1,25 +1,26 @@
-//! Conditions that every linearizable history meets, checked in O(n log n) before any search. They find an impossible
-//! response however many ops of unknown outcome come before it.
+//! Necessary conditions for linearizability, checked in O(n log n) before any search. They detect an impossible
+//! response regardless of how many indeterminate ops precede it.
 //!
-//! A model describes its ops as [`Access`]es. The validator of certificates checks the same conditions with its own code.
+//! A model describes its ops as [`Access`]es. The certificate validator checks the same conditions with its own code.
 
 use rustc_hash::FxHashMap;
 
 use crate::lower::NEVER;
 use crate::sort::sort_packed;
 
-/// What an op does to a part of the state. A cell holds 0 at first, and changes only by `Writes`.
+/// The effect of an op on a part of the state. A cell initially holds 0 and is only changed by `Writes`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Access {
     /// The cell holds this value right before the op.
     Sees(u64, u32),
     /// The cell holds this value right after the op.
     Writes(u64, u32),
-    /// The op adds this to a sum, which is 0 at first.
+    /// The op adds this amount to a sum, which is initially 0.
     Adds(i64),
-    /// The sum is this, modulo 2^64.
+    /// The sum has this value, modulo 2^64.
     Counts(i64),
-    /// The greatest token so far is this one after the op. With `true` the op issues it, so all earlier ones are smaller.
+    /// After the op, this is the greatest token so far. With `true`, the op issues the token, so all earlier tokens are
+    /// smaller.
     Token(i64, bool),
 }
 
@@ -30,7 +31,7 @@ pub(crate) type Accesses<'a> = &'a dyn Fn(u32, &mut dyn FnMut(Access));
 #[derive(Debug)]
 pub(crate) struct Impossible {
     pub(crate) culprit: u32,
-    /// What contradicts it: the last write of its value and a later one, or an earlier read of the sum.
+    /// The ops that contradict it: the last write of its value and a later write, or an earlier read of the sum.
     pub(crate) because: Vec<u32>,
 }
 
@@ -52,10 +53,10 @@ pub(crate) fn check(intervals: &[(u64, u64)], accesses: Accesses<'_>) -> Option<
     sort_packed(&mut ends);
     let (mut starts, mut ends) = (starts.into_iter().peekable(), ends.into_iter().peekable());
     let (mut cells, mut sums) = (Cells::default(), Sums::default());
-    // The greatest token of the ops that returned, with its op, and what that was when each op began.
+    // The greatest token among the ops that returned, with its op, and its value when each op began.
     let (mut greatest, mut floors) = (None, FxHashMap::default());
     while let Some(next_end) = ends.peek() {
-        // An invocation at the very time of a return comes first.
+        // An invocation is ordered before a return at the same time.
         let (op, is_return) = match starts.next_if(|start| start >> 64 <= next_end >> 64) {
             Some(start) => (start as u32, false),
             None => (ends.next()? as u32, true),
@@ -98,14 +99,14 @@ pub(crate) fn check(intervals: &[(u64, u64)], accesses: Accesses<'_>) -> Option<
 
 #[derive(Default)]
 struct Cells {
-    /// Of the writes of each value that were invoked, the one that ends last: its end and position.
+    /// For each value, the end and position of the invoked write that ends last.
     last: FxHashMap<(u64, u32), (u64, u32)>,
     /// The writes of each cell that returned, as start, end and position, ascending in both times.
     returned: FxHashMap<u64, Vec<(u64, u64, u32)>>,
 }
 
 impl Cells {
-    /// Why an op that began at `start` and returns now cannot have seen the value.
+    /// The ops that show that an op which began at `start` and returns now cannot have observed the value.
     fn contradict(&self, cell: u64, value: u32, start: u64) -> Option<Vec<u32>> {
         let last = self.last.get(&(cell, value));
         if last.is_none() && value != 0 {
@@ -129,7 +130,8 @@ type Totals = [i128; 2];
 struct Read {
     op: u32,
     sum: i128,
-    /// What had returned when it began, and what had been invoked when it returned and returns at all.
+    /// The totals of the updates that had returned when the read began, and of the determinate updates that had been
+    /// invoked when it returned.
     returned: Totals,
     certain: Totals,
 }
@@ -155,7 +157,8 @@ impl Sums {
         }
     }
 
-    /// Why a read that returns now is out of bounds: Jepsen's, or those that follow from the read before it.
+    /// Checks a read that returns now against Jepsen's bounds and the bounds that follow from the previous read.
+    /// Returns the contradicting ops if it is out of bounds.
     fn contradict(&mut self, op: u32, sum: i128) -> Option<Vec<u32>> {
         let (returned, before) = self.open.remove(&op)?;
         let read = Read {

@@ -1,13 +1,17 @@
-//! A history of registers that goes on: as much of it as can still show something new.
+//! A bounded window over a register history that is still being recorded.
 //!
-//! Whoever judges a history while it is recorded looks at its [parts](Ongoing::part). What breaks a model in a part breaks it in the
-//! whole, for three reasons:
+//! A live check examines the history in [parts](Ongoing::part). A violation in a part is also a violation in the whole
+//! history, for three reasons:
 //!
-//! - An op without an answer counts as one of unknown outcome. So whatever explains a history explains each of its beginnings.
-//! - A part may lack reads, and it may lack a write with all who saw its value: what explains the rest needs neither.
-//! - A write whose value is seen in a part is in the part. Where it was a cas, it counts as a write, which demands less.
+//! - An op without a response counts as indeterminate, so an order that explains a history also explains each of its
+//!   prefixes.
+//! - A part may omit reads, and it may omit a write together with all ops that observed its value. The order of the
+//!   remaining ops depends on neither.
+//! - If a part contains an observation of a value, it also contains the write. A cas then counts as a plain write,
+//!   which is a weaker constraint.
 //!
-//! This needs values that are written once. The reverse does not hold: a part may keep what the whole breaks.
+//! This requires each value to be written only once. The converse does not hold: every part may be valid although the
+//! whole history is not.
 
 use std::collections::VecDeque;
 
@@ -17,18 +21,18 @@ use crate::history::{Action, Event, EventKind, History, Key, Op, Outcome, Proces
 use crate::ledger::written;
 use crate::sort::SortByInts;
 
-/// How much is kept.
+/// The retention limits.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Room {
-    /// So many ops of a key before the first that changed are looked at again.
+    /// The number of ops before a key's first changed op that are checked again.
     pub(crate) context: usize,
-    /// So many of the last ops of a key are kept,
+    /// The number of recent ops that are kept per key.
     pub(crate) ops: usize,
-    /// and so many of the writes before them.
+    /// The number of older writes that are kept per key.
     pub(crate) writes: usize,
-    /// After so many events, keys that nobody asked for any more are forgotten:
+    /// The number of events after which idle keys are discarded.
     pub(crate) events: u64,
-    /// those without any event for so long.
+    /// The time without events after which a key is idle.
     pub(crate) idle_ns: u64,
 }
 
@@ -40,35 +44,35 @@ const ROOM: Room = Room {
     idle_ns: 60_000_000_000,
 };
 
-/// The history so far. The memory that it takes depends on how many keys are in use, not on how long it goes on.
+/// The history so far. Its memory use depends on the number of active keys, not on the length of the history.
 #[derive(Debug)]
 pub struct Ongoing {
     room: Room,
     keys: FxHashMap<Key, Chain>,
-    /// Which op of its key each process has open.
+    /// The number of each process's pending op within its key.
     open: FxHashMap<ProcessId, u64>,
     /// The keys that changed since the last part.
     changed: Vec<Key>,
-    /// By read mode.
+    /// The number of successful reads, by read mode.
     ok_reads: Vec<u64>,
     last_ns: u64,
-    /// Events since keys were last forgotten.
+    /// The number of events since idle keys were last discarded.
     events: u64,
     has_forgotten_keys: bool,
 }
 
-/// What is kept of a key.
+/// The retained ops of a key.
 #[derive(Debug, Default)]
 struct Chain {
-    /// The last ops, in the order of their invocation.
+    /// The most recent ops, in invocation order.
     ops: VecDeque<Op>,
-    /// How many ops there were before them.
+    /// The number of earlier ops.
     before: u64,
-    /// The last writes and cas among those that had an effect, or may have.
+    /// The most recent of the earlier writes and cas that took effect or may have.
     writes: VecDeque<Op>,
-    /// Whether there were others.
+    /// Whether any writes were discarded.
     has_forgotten: bool,
-    /// The first op that has ended since the last part.
+    /// The first op that has completed since the last part.
     changed: Option<u64>,
     last_ns: u64,
 }
@@ -80,7 +84,7 @@ impl Default for Ongoing {
 }
 
 impl Ongoing {
-    /// A history without events, of which no more than this is kept.
+    /// An empty history with these retention limits.
     pub(crate) fn in_room(room: Room) -> Self {
         Self {
             room,
@@ -94,9 +98,9 @@ impl Ongoing {
         }
     }
 
-    /// Takes the next event. It must be one that a [`HistoryBuilder`](crate::history::HistoryBuilder) takes.
+    /// Appends an event. It must be one that a [`HistoryBuilder`](crate::history::HistoryBuilder) would accept.
     pub fn push(&mut self, event: &Event) {
-        // As there: what comes later is later.
+        // Timestamps increase strictly, as in the builder.
         let now_ns = event.time_ns.max(self.last_ns + 1);
         self.last_ns = now_ns;
         self.events += 1;
@@ -133,7 +137,7 @@ impl Ongoing {
             self.ok_reads.resize(self.ok_reads.len().max(mode + 1), 0);
             self.ok_reads[mode] += 1;
         }
-        // An op of unknown outcome says nothing that was not so before.
+        // An indeterminate completion adds no information.
         if outcome != Outcome::Info {
             if chain.changed.is_none() {
                 self.changed.push(event.key);
@@ -142,13 +146,14 @@ impl Ongoing {
         }
     }
 
-    /// How many reads by this read mode have returned so far.
+    /// The number of successful reads in this read mode so far.
     #[must_use]
     pub fn ok_reads(&self, mode: ReadModeId) -> u64 {
         self.ok_reads.get(usize::from(mode.0)).copied().unwrap_or(0)
     }
 
-    /// What has changed since the last part, with what came just before it. Its ops have no indices of the whole.
+    /// Returns the ops that have changed since the last part, with the ops just before them. They do not have their
+    /// indices in the whole history.
     pub fn part(&mut self) -> History {
         let mut ops = Vec::new();
         for key in std::mem::take(&mut self.changed) {
@@ -192,7 +197,8 @@ impl Chain {
         self.ops.get_mut(at)
     }
 
-    /// Adds the ops since the first that changed, so many before it, and the writes that these need, to `told`.
+    /// Adds to `told` the ops since the first changed one, `context` ops before it, and the writes that these ops
+    /// require.
     fn tell(&mut self, told: &mut Vec<Op>, context: usize) {
         let Some(changed) = self.changed.take() else {
             return;
@@ -200,14 +206,14 @@ impl Chain {
         let from = self.position(changed).saturating_sub(context).min(self.ops.len());
         let earlier = || self.ops.range(..from).rev().chain(self.writes.iter().rev());
         let mut wrote: FxHashSet<Value> = self.ops.range(from..).filter_map(value).collect();
-        // Nobody need have asked for it since: whoever asks now must not miss it.
+        // Include the latest write even if no op has observed it, because later reads must not miss it.
         let newest = earlier().find(|op| op.outcome == Outcome::Ok && written(op).is_some());
         wrote.extend(newest.and_then(value));
         told.extend(newest.map(as_write));
         for op in self.ops.range(from..) {
             let seen = match (op.action, op.outcome) {
                 (Action::Cas { from, .. }, Outcome::Ok | Outcome::Info) => Some(from),
-                // It had no effect, and what it did not find says little.
+                // The op had no effect, and a mismatch gives little information.
                 (_, Outcome::Fail) if op.observed.is_none() => continue,
                 _ => op.observed.flatten(),
             };
@@ -215,7 +221,7 @@ impl Chain {
                 && !wrote.contains(&seen)
             {
                 match earlier().find(|write| value(write) == Some(seen)) {
-                    // One that failed is left out: nobody may see its value.
+                    // A failed write is omitted, because no op may observe its value.
                     Some(write) => {
                         told.extend((write.outcome != Outcome::Fail).then(|| as_write(write)));
                         wrote.insert(seen);
@@ -249,7 +255,7 @@ fn has_ended(op: &Op) -> bool {
     op.completed_ns.is_some()
 }
 
-/// The value that an op writes, or was to write.
+/// The value that an op writes or attempts to write.
 fn value(op: &Op) -> Option<Value> {
     match op.action {
         Action::Write { value } | Action::Cas { to: value, .. } => Some(value),
@@ -257,7 +263,7 @@ fn value(op: &Op) -> Option<Value> {
     }
 }
 
-/// The same op, whatever the register held before.
+/// The same op as an unconditional write.
 fn as_write(op: &Op) -> Op {
     let mut op = op.clone();
     if let Action::Cas { to, .. } = op.action {

@@ -1,9 +1,9 @@
-//! Linearizations to be looked at: for each object of a history an order of its ops, and where there is none, the
-//! longest partial ones.
+//! Linearizations for display: an order of the ops on each object of a history, or the longest partial orders if the
+//! object is not linearizable.
 //!
-//! A partial linearization is an order of some ops that keeps to real time and answers as they say, as far as it goes:
-//! every op before the culprit is in it, and whatever else could come before it. Porcupine's visualiser draws the same.
-//! They decide nothing: the verdict is that of [`crate::linearizable`] and [`crate::model`].
+//! A partial linearization is an order of some of the ops that respects real time and their responses. It contains
+//! every op that precedes the culprit, and any others that could be ordered before it. Porcupine's visualizer shows the
+//! same orders. They do not affect the verdict, which comes from [`crate::linearizable`] and [`crate::model`].
 
 use crate::budget::{Budget, Spent};
 use crate::frontier::{self, Register, register_ops};
@@ -11,16 +11,16 @@ use crate::history::{Action, History, Outcome, Value};
 use crate::linearizable::Options;
 use crate::lower::split;
 
-/// The orders found of the ops on one object. Ops are given by their positions in the history.
+/// The orders found for one object. Ops are identified by their positions in the history.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ObjectOrders {
-    /// The object, where there are several.
+    /// The name of the object, if the history has several.
     pub object: Option<String>,
-    /// Its ops, without those that demand nothing.
+    /// Its ops, except those that impose no constraint.
     pub ops: Vec<u32>,
     /// How the search ended.
     pub end: OrdersEnd,
-    /// The orders, the longest first: one where the object is linearizable, none where the search gave up.
+    /// The orders, longest first. There is one if the object is linearizable, and none if the search reached a limit.
     pub orders: Vec<FoundOrder>,
 }
 
@@ -29,7 +29,7 @@ pub struct ObjectOrders {
 pub enum OrdersEnd {
     /// The order is a linearization.
     Linearizable,
-    /// No order goes beyond the return of this op.
+    /// No order extends past the return of this op.
     Stuck(u32),
     /// A limit was reached.
     Spent(Spent),
@@ -40,12 +40,13 @@ pub enum OrdersEnd {
 pub struct FoundOrder {
     /// The ops.
     pub order: Vec<u32>,
-    /// What the object is after them; empty after a whole linearization of an object that is no register.
+    /// The state of the object after these ops. Empty after a complete linearization of an object other than a
+    /// register.
     pub state: String,
 }
 
-/// The orders of the ops on each key of a history of registers, within the limits of `options` for all keys together.
-/// Ops that demand nothing, such as reads that failed, are in none.
+/// Finds the orders for each key of a register history. The limits of `options` apply to all keys together. Ops that
+/// impose no constraint, such as failed reads, appear in no order.
 #[must_use]
 pub fn register_orders(history: &History, options: &Options) -> Vec<ObjectOrders> {
     let deadline = options.time_limit.map(|limit| std::time::Instant::now() + limit);
@@ -79,7 +80,7 @@ pub fn register_orders(history: &History, options: &Options) -> Vec<ObjectOrders
     split(history).into_iter().map(of_key).collect()
 }
 
-/// What a register holds after an order of ops: what the last of them that changed it wrote.
+/// The value of a register after an order of ops: the last value written.
 fn held(history: &History, order: &[u32]) -> Option<Value> {
     let written = |at: &u32| {
         let op = &history.ops[*at as usize];

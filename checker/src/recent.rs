@@ -1,13 +1,13 @@
-//! Cuts away the past: from the op at which the search got stuck to the few ops before it that suffice.
+//! Reduces a long history to the op at which the search failed and the few earlier ops that prove the violation.
 //!
-//! A long history is mostly past. What is left out here is what a linearizable history can always spare:
+//! Most of a long history is irrelevant to the violation. Removing the following preserves linearizability:
 //! - pure ops (reads, failed compares);
-//! - whatever began after the culprit had returned, as linearizability is closed under prefixes (Herlihy and Wing 1990,
-//!   section 3). A read under way at that moment goes too, and a cas under way counts as a plain write: then it fits
-//!   at the end of any order;
-//! - the expectation of a cas, which makes it a plain write;
-//! - a write that precedes another one, the *anchor*, which precedes all that observe the value of the former and
-//!   stay. In any linearization the anchor lies between the two, so none of those observed the write.
+//! - ops that began after the culprit returned, because linearizability is prefix-closed (Herlihy and Wing 1990,
+//!   section 3). A read that is pending at that time is also removed, and a pending cas counts as a plain write, which
+//!   fits at the end of any order;
+//! - the expected value of a cas, which turns it into a plain write;
+//! - a write that precedes another write, the *anchor*, if the anchor precedes all remaining ops that observe the first
+//!   write's value. In any linearization the anchor lies between them, so none of those ops observed that write.
 
 use rustc_hash::FxHashMap;
 
@@ -17,17 +17,17 @@ use crate::lower::{Effect, KeyOp, KeyOps};
 use crate::sort::SortByInts;
 use crate::zones::Witness;
 
-/// Histories of fewer ops have no past to speak of.
+/// Shorter histories are not worth reducing.
 pub(crate) const OPS_MIN: usize = 256;
-/// The first window that is tried, in ops; each further one is four times as long.
+/// The size of the first window, in ops. Each subsequent window is four times as long.
 const WINDOW_MIN: usize = 64;
-/// Longer windows are left to the general shrinking: it halves, where this tries one op after the other.
+/// Longer windows are left to the general shrinker, which removes ops by halves instead of one at a time.
 const THINNED_MAX: usize = 1024;
-/// Memory for one look at a window.
+/// The memory limit for checking one window.
 const MEMORY_BYTES: usize = 256 << 20;
 
-/// A few ops that are not linearizable, where `culprit` is the op at which the search of the whole key got stuck. `None`
-/// if no window that is much shorter than the key shows it, or not within `budget`.
+/// Finds a small non-linearizable set of ops. `culprit` is the op at which the search of the whole key failed. Returns
+/// `None` if no window much shorter than the key shows the violation within `budget`.
 pub(crate) fn witness(key: &KeyOps, culprit: u32, budget: &Budget) -> Option<Witness> {
     let budget = budget.clone().of_bytes(MEMORY_BYTES);
     let mut window = WINDOW_MIN;
@@ -44,15 +44,15 @@ pub(crate) fn witness(key: &KeyOps, culprit: u32, budget: &Budget) -> Option<Wit
     None
 }
 
-/// Some ops of a key.
+/// A subset of the ops of a key.
 struct Part<'a> {
     key: &'a KeyOps,
-    /// Positions in the key, and the ops as they count.
+    /// The ops, possibly weakened, with their positions in the key.
     ops: Vec<(u32, KeyOp)>,
 }
 
 impl<'a> Part<'a> {
-    /// What happened between `since` and `until`, and of what was before only what must stay.
+    /// The ops between `since` and `until`, plus the earlier ops that they require.
     fn new(key: &'a KeyOps, since: u64, until: u64) -> Self {
         let anchor = key
             .ops
@@ -60,7 +60,7 @@ impl<'a> Part<'a> {
             .filter(|op| op.effect.writes().is_some() && op.end < since);
         let anchor = anchor.map(|op| op.start).max().unwrap_or(0);
         let mut ops: Vec<(u32, KeyOp)> = Vec::new();
-        // Of each value the last write that the anchor hides: it says that the value was not made up.
+        // For each value, the last write that the anchor hides. It shows that the value was written.
         let mut hidden: FxHashMap<u32, (u32, KeyOp)> = FxHashMap::default();
         for (at, op) in (0..).zip(&key.ops).take_while(|(_, op)| op.start <= until) {
             let mut op = *op;
@@ -85,7 +85,7 @@ impl<'a> Part<'a> {
         Self { key, ops }
     }
 
-    /// Whether it is not linearizable; `None` where that takes too much.
+    /// Whether the part is not linearizable. `None` if the budget is exceeded.
     fn is_stuck(&self, budget: &Budget) -> Option<bool> {
         let part = KeyOps {
             ops: self.ops.iter().map(|(_, op)| *op).collect(),
@@ -97,7 +97,7 @@ impl<'a> Part<'a> {
         }
     }
 
-    /// Leaves out one op after the other, as long as the rest is not linearizable.
+    /// Removes ops one at a time while the rest remains non-linearizable.
     fn thin(&mut self, budget: &Budget) {
         let mut before = usize::MAX;
         while self.ops.len() < before && self.ops.len() <= THINNED_MAX {
@@ -117,7 +117,7 @@ impl<'a> Part<'a> {
         }
     }
 
-    /// Whether a linearizable history could spare the op of that number, and evidence does not need it to be understood.
+    /// Whether removing the op at this index preserves linearizability and keeps the counterexample understandable.
     fn can_spare(&self, at: usize) -> bool {
         let (_, spared) = self.ops[at];
         if spared.effect.is_pure() {
@@ -132,11 +132,11 @@ impl<'a> Part<'a> {
         };
         let observed = self.ops.iter().filter(|(_, op)| observes(op));
         let Some(first) = observed.map(|(_, op)| op.start).min() else {
-            // Nobody asks for its value.
+            // No op observes its value.
             return true;
         };
         let hides = |op: &KeyOp| op.effect.writes().is_some() && spared.end < op.start && op.end < first;
-        // One write of the value stays, so that nobody takes it for one that was never written.
+        // Keep one write of the value, so that the value does not appear to be a phantom.
         let is_later = |op: &KeyOp| op.effect.writes() == Some(value) && op.start > spared.start;
         let any = |is: &dyn Fn(&KeyOp) -> bool| self.ops.iter().any(|(_, op)| is(op));
         any(&hides) && any(&is_later)

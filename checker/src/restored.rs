@@ -1,28 +1,29 @@
-//! Finds, without a search, a register value that returns more often than it was written.
+//! Finds, without a search, a register value that reappears more often than it was written.
 //!
-//! A value that is seen after another one must have been written in between. If no write that returned can have done so, the op uses up
-//! a write of unknown outcome. One pass finds the first op for which none is left. That is only a suspicion: the verdict comes from a
-//! search of the few ops concerned, which are chosen by rules 1 to 4 and 6 of [`crate::certificate`].
+//! A value that is observed after a different value must have been written in between. If no completed write can
+//! explain this, the op consumes an indeterminate write. A single pass finds the first op for which no such write
+//! remains. This is only a candidate: the verdict comes from a search of the few ops involved, which are selected by
+//! rules 1 to 4 and 6 of [`crate::certificate`].
 
 use crate::counterexample::candidate;
 use crate::lower::{Effect, KeyOp, KeyOps, NIL};
 use crate::sort::sort_packed;
 use crate::zones::Witness;
 
-/// With more ops to explain, the search of them would give up.
+/// With more ops to explain, the search would reach its limit.
 const SUSPECTS_MAX: usize = 16;
 
-/// What can explain an observation of one value.
+/// The writes that can explain an observation of one value.
 #[derive(Clone, Copy, Default)]
 struct Supply {
     /// The latest time at which a write that is accounted for may take effect.
     until: Option<u64>,
-    /// The writes of unknown outcome that are left.
+    /// The number of indeterminate writes that remain.
     unused: u32,
 }
 
-/// The positions of the ops that used up the writes of a value, each after the op that showed another value. The last one found no
-/// write. `None` if there is no such op.
+/// The positions of the ops that consumed the writes of a value, each preceded by the op that showed a different value.
+/// No write remained for the last one. `None` if there is no such op.
 pub(crate) fn suspects(key: &KeyOps) -> Option<Vec<u32>> {
     let ops = &key.ops;
     let mut returns = Vec::with_capacity(ops.len());
@@ -32,7 +33,8 @@ pub(crate) fn suspects(key: &KeyOps) -> Option<Vec<u32>> {
     sort_packed(&mut returns);
     let mut supplies = vec![Supply::default(); key.values as usize];
     supplies[NIL as usize].until = Some(0);
-    // The last op to begin among those that returned, and the last with another value than that: positions and values.
+    // Among the ops that returned, the last one to begin, and the last one with a different value: positions and
+    // values.
     let mut latest: [Option<(u32, u32)>; 2] = [None; 2];
     let (mut others, mut uses) = (Vec::with_capacity(ops.len()), Vec::new());
     for at in returns.into_iter().map(|packed| packed as u32) {
@@ -73,7 +75,7 @@ pub(crate) fn suspects(key: &KeyOps) -> Option<Vec<u32>> {
     None
 }
 
-/// A few ops that prove the suspicion, if there are such.
+/// A small set of ops that confirms the violation, if there is one.
 pub(crate) fn witness(key: &KeyOps, suspects: &[u32]) -> Option<Witness> {
     let culprit = &suspects[suspects.len() - 1..];
     let attempts = [culprit, suspects]
@@ -83,7 +85,8 @@ pub(crate) fn witness(key: &KeyOps, suspects: &[u32]) -> Option<Witness> {
     Some(attempts.filter_map(|ops| part(key, ops)).find(is_proof)?.0)
 }
 
-/// The `chosen` ops, which returned, with every write that they may have seen. Also returns these ops as they count.
+/// The `chosen` ops, which returned, with every write that they may have observed. Also returns these ops in their
+/// weakened form.
 fn part(key: &KeyOps, chosen: &[u32]) -> Option<(Witness, Vec<KeyOp>)> {
     let last = key.ops[*chosen.last()? as usize];
     let keeps_observation =

@@ -1,8 +1,8 @@
-//! A plain depth-first search for a linearization: Wing and Gong, "Testing and verifying concurrent objects"
-//! (JPDC 1993), with the memory of visited configurations that Lowe added (2017, section 3).
+//! A simple depth-first search for a linearization: Wing and Gong, "Testing and verifying concurrent objects"
+//! (JPDC 1993), with Lowe's cache of visited configurations (2017, section 3).
 //!
-//! It is the second opinion on counterexamples, which are small. So it shares nothing with the other algorithms
-//! but the lowered ops, and is written to be checked by eye rather than to be fast.
+//! It independently verifies counterexamples, which are small. It therefore shares only the lowered ops with the
+//! other algorithms, and is written for easy review rather than speed.
 
 use rustc_hash::FxHashSet;
 use smallvec::SmallVec;
@@ -22,7 +22,7 @@ pub(crate) fn is_linearizable(key: &KeyOps, budget: &Budget) -> Result<bool, Spe
         limit: first_end(key, &done),
     }];
     while let Some(frame) = path.last_mut() {
-        // Each step goes through all ops.
+        // Each step scans all ops.
         budget.spend_steps(1 + key.ops.len() / 16, visited.len() * (words * 8 + 32))?;
         if frame.limit.is_none() {
             return Ok(true);
@@ -58,12 +58,12 @@ struct Frame {
     chosen: Option<usize>,
     /// The first op not yet tried from here.
     next: usize,
-    /// The first end of all ops that still have to be linearized: none may start after it and come before them.
+    /// The earliest end of the ops that remain to be linearized. An op that starts later cannot come next.
     limit: Option<u64>,
 }
 
 impl Frame {
-    /// The next op that can come here, and the value after it.
+    /// The next op that can be linearized here, and the resulting value.
     fn advance(&mut self, key: &KeyOps, done: &[u64]) -> Option<(usize, u32)> {
         let limit = self.limit?;
         let follows_optional = self.chosen.is_some_and(|op| key.ops[op].is_optional());
@@ -77,16 +77,16 @@ impl Frame {
             if done[at / 64] >> (at % 64) & 1 == 1 {
                 continue;
             }
-            // An op of unknown outcome that changes nothing, or is overwritten at once, can be omitted from any
-            // linearization. This also holds if the state is later reached another way: an ancestor tries the same
-            // write with fewer such ops used up.
+            // An indeterminate op that changes nothing, or is overwritten immediately, can be omitted from any
+            // linearization. This also holds if the state is later reached by another path: an ancestor tries the
+            // same write with fewer such ops consumed.
             let after =
                 apply(self.value, op.effect).filter(|value| !op.is_optional() || *value != self.value);
             let overwrites_optional = follows_optional && matches!(op.effect, Effect::Write(_));
             let Some(value) = after.filter(|_| !overwrites_optional) else {
                 continue;
             };
-            // Of equal ops of unknown outcome, the first to begin can replace the others.
+            // Among equal indeterminate ops, the first to begin can replace the others.
             let replaces = |(i, other): (usize, &KeyOp)| {
                 other.is_optional() && other.effect == op.effect && done[i / 64] >> (i % 64) & 1 == 0
             };

@@ -4,7 +4,7 @@ use std::fmt;
 
 use super::Event;
 
-/// A key: an independent register. Locality lets each be checked on its own.
+/// The key of a register. By locality, each key can be checked separately.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Key(pub u64);
 

@@ -7,7 +7,7 @@ use crate::frontier;
 use crate::lower::NEVER;
 use crate::sort::SortByInts;
 
-/// What a search found; ops by their positions.
+/// The result of a search. Ops are identified by their positions.
 pub(super) enum Found<S> {
     Linearizable(Vec<u32>),
     Stuck {
@@ -15,7 +15,7 @@ pub(super) enum Found<S> {
         dead: Vec<(S, Vec<u32>)>,
         longest: Vec<(S, Vec<u32>)>,
     },
-    /// A shortcut found that there is no linearization, because of these.
+    /// A shortcut found that these ops rule out a linearization.
     Refuted(Vec<u32>),
 }
 
@@ -29,7 +29,8 @@ pub(super) fn holds_by_search<M: Model>(
         || matches!(by_search(model, ops, budget, false)?, Found::Linearizable(_)))
 }
 
-/// Finds a linearization of `ops`, or what prevents it: by the model's shortcut, or else by a search.
+/// Finds a linearization of `ops`, or what prevents one. Uses the model's shortcut if it applies, and a
+/// search otherwise.
 pub(super) fn search<M: Model>(
     model: &M,
     ops: &[TimedOp<M::Op>],
@@ -45,11 +46,11 @@ pub(super) fn search<M: Model>(
     }
 }
 
-/// How long a linearization is looked for before all configurations are.
+/// The number of depth-first steps to try before exploring all configurations.
 const DIVE_STEPS: usize = 10_000;
 const DIVE_STEPS_PER_OP: usize = 20;
 
-/// A linearization, if one is found soon.
+/// A linearization, if a short depth-first search finds one.
 #[inline(never)]
 fn by_dive<M: Model>(model: &M, ops: &[TimedOp<M::Op>], budget: &Budget) -> Result<Option<Vec<u32>>, Spent> {
     let (interned, numbers) = Interned::new(model, ops.iter().map(|op| &op.op));
@@ -59,7 +60,7 @@ fn by_dive<M: Model>(model: &M, ops: &[TimedOp<M::Op>], budget: &Budget) -> Resu
     frontier::dive(&machine, &timed, steps, steps, budget)
 }
 
-/// The ops by their numbers, as the frontier wants them: in the order of their starts.
+/// The numbered ops in the form that the frontier search expects, ordered by start time.
 fn timed<O>(machine: &Machine<'_>, ops: &[TimedOp<O>], numbers: Vec<u32>) -> Vec<frontier::TimedOp<u32>> {
     let timed = (0..)
         .zip(ops.iter().zip(numbers))
@@ -75,13 +76,13 @@ fn timed<O>(machine: &Machine<'_>, ops: &[TimedOp<O>], numbers: Vec<u32>) -> Vec
 
 #[inline(never)]
 fn by_start(machine: &Machine<'_>, mut timed: Vec<frontier::TimedOp<u32>>) -> Vec<frontier::TimedOp<u32>> {
-    // A pure op that need not have happened demands nothing.
+    // An indeterminate pure op imposes no constraint.
     timed.retain(|op| op.end != NEVER || !frontier::Model::is_pure(machine, op.op));
     timed.sort_by_ints(|op| op.start);
     timed
 }
 
-/// Searches for a linearization. With `trace` it tells orders.
+/// Searches for a linearization. With `trace`, it also records the orders.
 #[inline(never)]
 pub(super) fn by_search<M: Model>(
     model: &M,

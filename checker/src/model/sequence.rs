@@ -1,21 +1,21 @@
-//! Sequences that grow at their end, as the strings of a key-value store ([`super::kv`]) and lists ([`super::lists`]) do.
+//! Append-only sequences, such as the strings of a key-value store ([`super::kv`]) and lists ([`super::lists`]).
 //!
-//! What no op ever read, not even as the beginning of what it read, no op tells from anything else of that kind. So the
-//! states are the beginnings of all that was read, the nodes of a tree, and one more for everything else. That makes a
-//! search near deterministic: the reads tell the order of the appends.
+//! Sequences that are not a prefix of any value read are indistinguishable to all ops. The states are therefore the
+//! prefixes of the values read, which form a tree, plus one state for all other sequences. This makes the search almost
+//! deterministic, because the reads determine the order of the appends.
 
 use rustc_hash::FxHashMap;
 
 /// The empty sequence.
 pub(super) const EMPTY: u32 = 0;
-/// Whatever is no beginning of anything that was read.
+/// Any sequence that is not a prefix of a value that was read.
 pub(super) const UNREAD: u32 = u32::MAX;
 
-/// The beginnings of all that was read.
+/// The prefixes of all values that were read.
 #[derive(Default)]
 pub(super) struct Tree {
     children: FxHashMap<(u32, u32), u32>,
-    /// Of each node but the empty one: its parent and last element.
+    /// The parent and the last element of each node except the empty one.
     nodes: Vec<(u32, u32)>,
 }
 
@@ -41,8 +41,8 @@ impl Tree {
         })
     }
 
-    /// Inserts all of `sequences`, and tells the node of each. Reads mostly return what the one before them returned, and
-    /// a little more: that is compared at once, not element by element.
+    /// Inserts all `sequences` and returns the node of each. A read usually extends the result of the previous read, so
+    /// the common prefix is compared as one slice.
     pub(super) fn insert_all<'a>(&mut self, sequences: impl Iterator<Item = &'a [u32]>) -> Vec<u32> {
         let mut last: (&[u32], u32) = (&[], EMPTY);
         let node = |sequence: &'a [u32]| {
@@ -57,14 +57,14 @@ impl Tree {
         sequences.map(node).collect()
     }
 
-    /// What becomes of `node` by `elements`.
+    /// The node that results from appending `elements` to `node`.
     pub(super) fn grow(&self, node: u32, elements: &[u32]) -> u32 {
         let step = |node: u32, element: &u32| self.child(node, *element);
         let grown = elements.iter().try_fold(node, step);
         grown.filter(|_| node != UNREAD).unwrap_or(UNREAD)
     }
 
-    /// The sequence without its last element, and that; `None` of the empty one.
+    /// Splits a sequence into its parent node and its last element. Returns `None` for the empty sequence.
     pub(super) fn last(&self, node: u32) -> Option<(u32, u32)> {
         let at = (node as usize).checked_sub(1)?;
         Some(self.nodes[at])

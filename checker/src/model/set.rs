@@ -1,6 +1,6 @@
-//! A set: `add v`, `remove v`, `contains v` (true or false), and `read` of all elements. It is empty at first. Where
-//! nobody reads all elements, each is an object of its own. Tests call the addition what it is to them: `write`, `insert` or
-//! `broadcast`.
+//! A set, initially empty: `add v`, `remove v`, `contains v` (true or false), and `read` of all elements. If no op
+//! reads all elements, each element is a separate object. `write`, `insert` and `broadcast` are accepted as other names
+//! for `add`.
 
 use super::lower::{
     BadCall, Named, Names, Object, Part, Symbols, answer, may_have_happened, no_such, objects, wrong_value,
@@ -17,14 +17,14 @@ pub(super) enum Op {
     Add(u32),
     Remove(u32),
     Contains(u32, bool),
-    /// All elements, in order. No set answers with one that is there twice.
+    /// All elements, sorted. A response with a duplicate element is never valid.
     Read(Box<[u32]>),
-    /// What is left of an op on an element that is left out.
+    /// Replaces an op on an element that was omitted.
     Nothing,
 }
 
 impl Op {
-    /// The element that it is about alone.
+    /// The element, if the op concerns exactly one.
     fn element(&self) -> Option<u32> {
         match self {
             Self::Add(element) | Self::Remove(element) | Self::Contains(element, _) => Some(*element),
@@ -38,7 +38,7 @@ pub(super) struct Set {
 }
 
 impl Model for Set {
-    /// In order.
+    /// The elements, sorted.
     type State = Vec<u32>;
     type Op = Op;
 
@@ -82,7 +82,7 @@ impl Model for Set {
         grow_only::decide(ops, budget)
     }
 
-    /// No element matters to another. So some may be taken out of every answer, with all ops on them.
+    /// Elements are independent, so an element can be removed from every response, together with all ops on it.
     fn without<'a>(
         &self,
         kept: &[TimedOp<Op>],
@@ -160,7 +160,7 @@ impl Named for Set {
         match case.culprit() {
             Op::Contains(element, is_in) => self.ask(case, *element, *is_in),
             Op::Read(all) => {
-                // An element whose only ops are not shown is not what is wrong.
+                // Do not blame an element whose ops are not shown.
                 let hidden = case.others().filter(|(at, _)| !case.shown.contains(at));
                 let hidden: FxHashSet<u32> = hidden.filter_map(|(_, op)| op.op.element()).collect();
                 if let Some(element) = doubled(all).find(|element| !hidden.contains(element)) {
@@ -188,12 +188,12 @@ impl Named for Set {
 }
 
 impl Set {
-    /// The element that a number stands for.
+    /// The element with this number.
     pub(super) fn name(&self, element: u32) -> &Datum {
         self.names.of(element)
     }
 
-    /// Two answers of which each has an element that the other lacks, though both elements stay.
+    /// Explains two responses that each contain an element missing from the other, although neither element is removed.
     fn why_not_both(&self, case: &Case<'_, Op>, all: &[u32]) -> Option<String> {
         let removes = |element: u32| case.others().any(|(_, op)| op.op == Op::Remove(element));
         let only = |some: &[u32], others: &[u32]| {
@@ -202,7 +202,7 @@ impl Set {
                 .filter(|element| others.binary_search(element).is_err());
             only.find(|element| !removes(**element)).copied()
         };
-        // What somebody removed later may be missing from an answer that came later.
+        // An element that was removed later may be missing from a later response.
         let mut returned = case
             .shown()
             .filter(|(_, op)| op.end_ns.is_some_and(|end| end <= case.end_ns()));
@@ -219,7 +219,7 @@ impl Set {
         })
     }
 
-    /// Why the culprit cannot have seen that this element is in the set, or is not.
+    /// Explains why the culprit cannot have observed this element as present, or as absent.
     fn ask(&self, case: &Case<'_, Op>, element: u32, is_in: bool) -> Option<String> {
         let name = self.names.of(element);
         let who = case.who(case.culprit);
@@ -258,7 +258,7 @@ pub(super) fn is_addition(f: &str) -> bool {
     matches!(f, "add" | "write" | "w" | "insert" | "broadcast")
 }
 
-/// The elements that stand twice in a list in order.
+/// The duplicate elements of a sorted list.
 pub(super) fn doubled(all: &[u32]) -> impl Iterator<Item = u32> {
     all.windows(2)
         .filter(|pair| pair[0] == pair[1])

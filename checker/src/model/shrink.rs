@@ -1,7 +1,7 @@
-//! Shrinks histories that are not linearizable, by what a linearizable one can always spare: pure ops, whole groups
-//! (see `Model::group`), ops that all others can forget (`Model::without`), ops for which others can stand in
-//! (`Model::effects_max`), and whatever was invoked after the culprit returned, since linearizability is closed under
-//! prefixes (Herlihy and Wing 1990, section 3).
+//! Shrinks non-linearizable histories. It only removes ops whose removal preserves linearizability: pure ops, whole
+//! groups (see `Model::group`), ops that can be erased from all others (`Model::without`), ops that others can replace
+//! (`Model::effects_max`), and ops invoked after the culprit returned. The last is sound because linearizability is
+//! prefix-closed (Herlihy and Wing 1990, section 3).
 
 use std::time::Duration;
 
@@ -12,21 +12,21 @@ use super::subject::{Return, Subject};
 use crate::budget::{Budget, Spent};
 use crate::sort::SortByInts;
 
-/// Memory for one look at a candidate.
+/// The memory limit for checking one candidate.
 const MEMORY_BYTES: usize = 256 << 20;
-/// How long the second algorithm may look at what stays.
+/// The time limit for verifying the result with the second algorithm.
 const VERIFY_TIME: Duration = Duration::from_secs(5);
 
-/// Ops, by their positions, that are not linearizable.
+/// The positions of a non-linearizable subset of ops.
 pub(super) struct Shrunk {
     pub(super) ops: Vec<u32>,
-    /// The limit that was reached before nothing more could be left out.
+    /// The limit that stopped shrinking early, if any.
     pub(super) spent: Option<Spent>,
     pub(super) verified: bool,
 }
 
-/// Shrinks `ops`, of which `blame` is known, within `limits`, and has a second algorithm look at what is left, within
-/// those of `budget`. `None` if that finds it linearizable.
+/// Shrinks `ops` within `limits`, starting from `blame`, and verifies the result with a second algorithm within
+/// `budget`. Returns `None` if that algorithm finds the result linearizable.
 pub(super) fn shrink(ops: &dyn Subject, blame: &Blame, limits: &Budget, budget: &Budget) -> Option<Shrunk> {
     let end = ops.end_ns(blame.culprit).unwrap_or(u64::MAX);
     let is_in_time = |at: &u32| ops.start_ns(*at) <= end;
@@ -64,8 +64,8 @@ pub(super) fn shrink(ops: &dyn Subject, blame: &Blame, limits: &Budget, budget: 
 
 struct Shrinker<'a> {
     ops: &'a dyn Subject,
-    /// When the culprit returned, and the culprit: ops that returned later count as of unknown outcome, and of those that
-    /// returned at that moment the later ones, as when the culprit was found. So nothing can be shown without it.
+    /// The culprit's return time and position. Ops that returned later count as indeterminate, with ties broken by
+    /// position as in the search for the culprit. Every counterexample therefore includes the culprit.
     last: Return,
     kept: Vec<u32>,
     limits: Budget,
@@ -73,8 +73,8 @@ struct Shrinker<'a> {
 }
 
 impl Shrinker<'_> {
-    /// Leaves out what it can of the ops for which `unit` tells something: those of one group together, or each on
-    /// its own; in ever smaller bunches (Zeller and Hildebrandt's ddmin, TSE 2002).
+    /// Removes as many as possible of the ops that `unit` selects, by group or individually, in chunks of decreasing
+    /// size (Zeller and Hildebrandt's ddmin, TSE 2002).
     fn spare(&mut self, unit: &dyn Fn(u32) -> Option<Option<u32>>) {
         let mut units: Vec<(u64, u32)> = (self.kept.iter())
             .filter_map(|at| {
@@ -103,9 +103,8 @@ impl Shrinker<'_> {
         }
     }
 
-    /// Leaves out the ops of unknown outcome for which others can stand in that began before them (`Model::effects_max`). How many
-    /// that are depends on all others, so it comes last; and the rest need not be looked at again, since it is explained by no more
-    /// and no fewer orders.
+    /// Removes the indeterminate ops that earlier ones can replace (`Model::effects_max`). Their number depends on all
+    /// other ops, so this step runs last. The result needs no new check, because the same orders explain it.
     fn spare_idle(&mut self) {
         let mut idle: FxHashSet<u32> = FxHashSet::default();
         for (mut all, effects_max) in self.ops.interchangeable(&self.kept, self.last) {

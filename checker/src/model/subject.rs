@@ -10,7 +10,7 @@ use crate::budget::{Budget, Spent};
 /// The return of an op: its time and its position. Ops that return later, in that order, count as pending.
 pub(super) type Return = (u64, u32);
 
-/// Ops, given by their positions, and the model that judges them.
+/// Ops, identified by their positions, and the model that they are checked against.
 pub(super) trait Subject {
     /// The number of ops.
     fn count(&self) -> u32;
@@ -28,10 +28,10 @@ pub(super) trait Subject {
     fn refute(&self, budget: &Budget) -> Result<Option<Vec<u32>>, Spent>;
     /// Whether the ops are linearizable, by the independent depth-first search.
     fn second_opinion(&self, budget: &Budget) -> Result<bool, Spent>;
-    /// The `kept` ops as they stood at `last`.
+    /// The `kept` ops as of `last`.
     fn until(&self, kept: &[u32], last: Return) -> Box<dyn Subject + '_>;
-    /// The same, with the other ops that had been invoked by then forgotten where the model allows it. `kept` is in
-    /// ascending order.
+    /// Like `until`, but also erases the effects of the other ops invoked by then, if the model allows it. `kept` is
+    /// in ascending order.
     fn part(&self, kept: &[u32], last: Return) -> Box<dyn Subject + '_>;
     /// The `kept` ops that never returned, grouped by equality, each group with its [`Model::effects_max`].
     fn interchangeable(&self, kept: &[u32], last: Return) -> Vec<(Vec<u32>, usize)>;
@@ -40,7 +40,7 @@ pub(super) trait Subject {
 /// The [`Subject`] of a model.
 pub(super) struct Typed<'a, M: Model> {
     whole: &'a M,
-    /// Replaces `whole` where ops were forgotten.
+    /// Replaces `whole` if ops were erased.
     reduced: Option<M>,
     ops: std::borrow::Cow<'a, [TimedOp<M::Op>]>,
 }

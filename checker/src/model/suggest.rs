@@ -1,4 +1,4 @@
-//! Which model the calls of a history suggest: by the names of the functions, and the kinds of values.
+//! Infers the model of a history from its function names and value types.
 
 use rustc_hash::FxHashSet;
 
@@ -6,7 +6,7 @@ use super::lower::{BadCall, answer};
 use super::{BuiltIn, rules};
 use crate::call::{Call, Calls, Datum, short};
 
-/// What is known of workloads that no model judges, by a function that only they have.
+/// Advice for known workloads that have no model, keyed by a function that only that workload uses.
 const KNOWN: [(&str, &str); 2] = [
     (
         "read-init",
@@ -21,11 +21,11 @@ const KNOWN: [(&str, &str); 2] = [
     ),
 ];
 
-/// The model, or what to do where the calls suggest none.
+/// The inferred model, or advice if the calls do not suggest one.
 pub(super) fn model(calls: &Calls) -> Result<BuiltIn, String> {
     let mut functions: Vec<&str> = Vec::new();
     for call in &calls.calls {
-        // Readers share the names of functions, so comparing addresses is usually enough.
+        // Parsers intern function names, so comparing addresses is usually enough.
         if !functions.iter().any(|known| std::ptr::eq(*known, &*call.f)) && !functions.contains(&&*call.f) {
             functions.push(&call.f);
         }
@@ -66,7 +66,8 @@ pub(super) fn model(calls: &Calls) -> Result<BuiltIn, String> {
         });
     }
     if has(&["acquire", "release", "lock", "unlock"]) {
-        // Nobody knows the token before: what comes back as it was sent is none, nor is the number of the process, which owns it.
+        // A token is not known in advance, so a response that equals the argument is not a token. Neither is the
+        // process number, which identifies the owner.
         let gives_token = |call: &Call| {
             matches!(&*call.f, "acquire" | "lock")
                 && answer(call).is_some_and(|told| {
@@ -120,7 +121,7 @@ pub(super) fn model(calls: &Calls) -> Result<BuiltIn, String> {
     Err(format!("specify it with --model: {}", names.join(", ")))
 }
 
-/// Whether transactions are on lists: some append, or lists are read where nothing is written.
+/// Whether the transactions operate on lists: some of them append, or they read lists and never write.
 fn are_lists(calls: &Calls) -> bool {
     let has = |value: &Datum, is: &dyn Fn(&str, &Datum) -> bool| {
         let steps = value.elements().unwrap_or_default();
@@ -141,7 +142,7 @@ fn is_collection(value: &Datum) -> bool {
     value.elements().is_some() || matches!(value, Datum::Map(_))
 }
 
-/// A read that returned a collection, where only single values were written: it is of no register.
+/// A read that returned a collection although only single values were written, which rules out a register.
 fn read_of_singles(calls: &Calls) -> Option<(u32, &Call)> {
     let is_read = |call: &Call| answer(call).is_some_and(is_collection) && matches!(&*call.f, "read" | "r");
     let read = (0..).zip(&calls.calls).find(|(_, call)| is_read(call))?;
@@ -157,7 +158,7 @@ fn read_of_singles(calls: &Calls) -> Option<(u32, &Call)> {
     (!is_possible).then_some(read)
 }
 
-/// What is said of such a read.
+/// The error message for such a read.
 fn no_register(read: &Call) -> String {
     let returned = read.answer.as_ref().map_or(String::new(), ToString::to_string);
     format!(
@@ -168,7 +169,7 @@ fn no_register(read: &Call) -> String {
     )
 }
 
-/// Whether all reads returned collections of what was written one by one: then that went into a set.
+/// Whether all reads returned collections of individually written values, which indicates a set.
 fn are_sets(calls: &Calls) -> bool {
     let answers = || {
         calls
@@ -188,7 +189,7 @@ fn are_sets(calls: &Calls) -> bool {
     })
 }
 
-/// That registers are read as such.
+/// Rejects a register history in which a read returned a collection of individually written values.
 pub(super) fn refuse_collections(calls: &Calls) -> Result<(), BadCall> {
     match read_of_singles(calls) {
         Some((at, call)) => Err(BadCall::of(at, call, no_register(call))),

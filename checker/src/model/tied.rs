@@ -1,5 +1,5 @@
-//! Transactions on several keys: those that touch a key together tie it to the others. Keys that nothing ties together,
-//! directly or through others, are objects of their own.
+//! Splits transactions on several keys into independent objects. A transaction connects all keys that it accesses, and
+//! each connected component of keys is one object.
 
 use std::borrow::Cow;
 
@@ -11,12 +11,12 @@ use crate::call::{Call, Datum};
 
 /// A step of a transaction.
 pub(super) trait Step {
-    /// The key that it is about.
+    /// The key that the step accesses.
     fn key(&mut self) -> &mut u32;
 }
 
-/// The key of a step, within that of its transaction where `jepsen.independent` gave it one: then the others have keys of the
-/// same names.
+/// The key of a step, qualified by the transaction's `jepsen.independent` key if it has one, because independent
+/// transactions reuse the same key names.
 pub(super) fn within<'a>(call: &Call, key: &'a Datum) -> Cow<'a, Datum> {
     match &call.key {
         None => Cow::Borrowed(key),
@@ -24,17 +24,17 @@ pub(super) fn within<'a>(call: &Call, key: &'a Datum) -> Cow<'a, Datum> {
     }
 }
 
-/// The value of a transaction: as it completed, or as it was invoked where its completion has none.
+/// The value of a transaction: that of its completion, or that of its invocation if the completion has none.
 pub(super) fn whole(call: &Call) -> &Datum {
     let told = answer(call).filter(|value| **value != Datum::Nil);
     told.unwrap_or(&call.argument)
 }
 
-/// A step as it was told: the function, the key and the value.
+/// A step as recorded: the function, the key and the value.
 pub(super) type Told<'a> = (&'a str, Cow<'a, Datum>, &'a Datum);
 
-/// The steps of a transaction. Where the completion has no value, nobody knows what was
-/// read: then reads are left out, unless the invocation has what they returned, as Knossos completes histories.
+/// The steps of a transaction. If the completion has no value, the results of its reads are unknown and the reads are
+/// omitted. They are kept if the invocation contains their results, as in histories that Knossos has completed.
 pub(super) fn steps<'a>(call: &'a Call, expected: &str) -> Result<Vec<Told<'a>>, String> {
     let is_told = answer(call).is_some_and(|value| *value != Datum::Nil);
     let bad = || wrong_value(call, expected, whole(call));
@@ -52,14 +52,14 @@ pub(super) fn steps<'a>(call: &'a Call, expected: &str) -> Result<Vec<Told<'a>>,
     Ok(steps)
 }
 
-/// An object of several keys. Its ops name them by their position here.
+/// An object with several keys. Its ops refer to the keys by their position in `keys`.
 pub(super) struct Tied<S> {
     pub(super) keys: Vec<u32>,
     pub(super) ops: Vec<TimedOp<Vec<S>>>,
     pub(super) calls: Vec<u32>,
 }
 
-/// Splits transactions by what ties keys together. None of them is empty.
+/// Splits transactions by connected component of keys. No transaction may be empty.
 pub(super) fn split<S: Step + Clone>(object: Object<Vec<S>>) -> Vec<Tied<S>> {
     let mut parent: FxHashMap<u32, u32> = FxHashMap::default();
     for op in &object.ops {
@@ -100,7 +100,7 @@ pub(super) fn split<S: Step + Clone>(object: Object<Vec<S>>) -> Vec<Tied<S>> {
 
 fn root(parent: &mut FxHashMap<u32, u32>, mut key: u32) -> u32 {
     while let Some(above) = parent.get(&key).copied().filter(|above| *above != key) {
-        // Halve the way for those that come after.
+        // Path halving shortens later lookups.
         let top = parent.get(&above).copied().unwrap_or(above);
         parent.insert(key, top);
         key = above;
@@ -108,10 +108,10 @@ fn root(parent: &mut FxHashMap<u32, u32>, mut key: u32) -> u32 {
     key
 }
 
-/// So many keys are told of an object.
+/// The maximum number of keys in the label of an object.
 const KEYS_SHOWN: usize = 8;
 
-/// What an object of these keys is called: by the first of them, of which no other object has any.
+/// The label of an object: its first keys. It is unique because objects share no keys.
 pub(super) fn label(keys: &[u32], names: &Names) -> String {
     let shown: Vec<String> = keys
         .iter()

@@ -1,23 +1,23 @@
-//! The validator of linearizations: short, so that it can be checked by eye, and without a line in common with the
-//! algorithms that find them. Whoever trusts this page need not trust the rest of the crate when it says "valid".
+//! Validates linearizations. The code is short enough to review by hand and shares nothing with the algorithms that
+//! find linearizations. A valid verdict therefore depends on this module and the model, but not on the search.
 
 use std::collections::HashSet;
 
 use super::{Model, TimedOp};
 
-/// What is wrong with an order that claims to be a linearization.
+/// The reason why an order is not a linearization.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Flaw {
-    /// It names an op that is not in the history.
+    /// The order contains an op that is not in the history.
     #[error("there is no op {0}")]
     NoSuchOp(u32),
-    /// It names an op twice.
+    /// The order contains an op twice.
     #[error("op {0} appears twice")]
     Twice(u32),
-    /// It lacks an op that returned.
+    /// The order omits an op that returned.
     #[error("op {0} returned, but is omitted")]
     LeftOut(u32),
-    /// An op comes after one that was invoked only when it had returned.
+    /// An op is ordered after one that was invoked after it had returned.
     #[error("op {op} comes after op {after}, but had returned before that was invoked")]
     AgainstTime {
         /// The op.
@@ -25,21 +25,22 @@ pub enum Flaw {
         /// The op before it in the order.
         after: u32,
     },
-    /// The object would not have answered so.
+    /// The model would have returned a different response.
     #[error("the model's response differs from that of op {0}")]
     WrongAnswer(u32),
-    /// The order may be one, but after this op there are more states that the object may be in than are followed: a
-    /// linearization of ops whose answers nobody knows.
+    /// The order may be valid, but after this op the object has more possible states than the validator tracks.
+    /// This happens with ops whose responses are unknown.
     #[error("at op {0} the object had too many possible states to track")]
     TooManyStates(u32),
 }
 
-/// So many states are followed at most, where answers are unknown, and so many times one of several.
+/// The limits for ops with unknown responses: the number of states tracked, and the number of steps taken while
+/// there are several.
 const STATES_MAX: usize = 1 << 12;
 const STEPS_MAX: usize = 1 << 17;
 
 impl Flaw {
-    /// The same flaw, its ops renamed.
+    /// The same flaw with its ops renumbered.
     pub(crate) fn rename(self, name: impl Fn(u32) -> u32) -> Self {
         match self {
             Self::NoSuchOp(op) => Self::NoSuchOp(op),
@@ -55,14 +56,15 @@ impl Flaw {
     }
 }
 
-/// Whether `order`, positions in `ops`, is a linearization of them: it has every op that returned, none twice, none
-/// after an op that was invoked only later, and each as the model answers (Herlihy and Wing 1990, section 2).
+/// Checks that `order`, a list of positions in `ops`, is a linearization (Herlihy and Wing 1990, section 2). It
+/// must contain every op that returned, contain no op twice, respect real-time order, and match the model's
+/// responses.
 ///
 /// # Errors
 /// The first flaw found.
 pub fn validate<M: Model>(model: &M, ops: &[TimedOp<M::Op>], order: &[u32]) -> Result<(), Flaw> {
     let mut placed = vec![false; ops.len()];
-    // The op of the order so far that was invoked last.
+    // The most recently invoked op in the order so far.
     let mut latest: Option<u32> = None;
     let (mut states, mut followed) = (vec![model.initial()], 0);
     for at in order {

@@ -1,61 +1,63 @@
-//! Why a history has no linearization, in a sentence that a few of its ops bear out.
+//! Explains in one sentence, supported by a few ops, why a history has no linearization.
 //!
-//! Most violations come down to one question about the object, to which the op to blame saw the wrong answer: is 2 in the
-//! set, does the register hold 5? What an op does to the answer depends on the model ([`Change`]); that no order explains what
-//! was seen does not ([`Case::answer`]). Where nothing of the kind is found, the reason is told without a story.
+//! Most violations reduce to one question about the object for which the culprit observed the wrong answer: is 2 in the
+//! set, or does the register hold 5? The effect of an op on the answer depends on the model ([`Change`]), but the
+//! argument that no order explains the observation does not ([`Case::answer`]). If no such question is found, a generic
+//! reason is reported.
 
 use super::TimedOp;
 use crate::call::{Call, Calls, Datum, short};
 use crate::counterexample::gap;
 use crate::history::Outcome;
 
-/// So many questions are asked about one answer, such as that of elements that a set lacks: each looks at all ops.
+/// The maximum number of questions about one response, for example about the elements missing from a set. Each question
+/// scans all ops.
 pub(super) const QUESTIONS_MAX: usize = 16;
 
-/// The most characters of what a call did that a sentence tells.
+/// The maximum length of a call's description in a sentence, in characters.
 const DEED_CHARS: usize = 60;
 
-/// An object without a linearization, and what is known of that.
+/// A non-linearizable object and its counterexample.
 pub(super) struct Case<'a, O> {
     pub(super) calls: &'a Calls,
     /// All ops of the object.
     pub(super) ops: &'a [TimedOp<O>],
-    /// Where each op is among the calls.
+    /// The position of each op among the calls.
     pub(super) positions: &'a [u32],
     /// The op that cannot be explained.
     pub(super) culprit: u32,
-    /// The ops that show it, which people see.
+    /// The ops of the counterexample, which the report shows.
     pub(super) shown: &'a [u32],
 }
 
-/// What an op changes of the state of affairs that the culprit saw.
+/// The effect of an op on the condition that the culprit observed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Change {
     Nothing,
-    /// Brings it about, or may.
+    /// Establishes the condition, or may establish it.
     So,
-    /// Ends it.
+    /// Ends the condition.
     Not,
-    /// Needs it, and ends it, as the culprit does: two of a kind cannot share it.
+    /// Requires the condition and ends it, as the culprit does. Two such ops cannot rely on the same occurrence.
     Takes,
 }
 
-/// A state of affairs that the culprit saw.
+/// A condition that the culprit observed.
 pub(super) struct Question<'a, O> {
-    /// What it saw, as the beginning of a sentence: "process 1's read lacks 2".
+    /// The observation, as the start of a sentence: "process 1's read lacks 2".
     pub(super) saw: String,
-    /// What whoever brings that about did, after "nobody": "removed it". Empty where nobody can.
+    /// The action that establishes the condition, to follow "nobody": "removed it". Empty if no op can establish it.
     pub(super) made: String,
-    /// Whether it was so before all ops.
+    /// Whether the condition holds initially.
     pub(super) at_first: bool,
     pub(super) change: &'a dyn Fn(&O) -> Change,
-    /// Whether an op that changes nothing of it showed that it was not so.
+    /// Whether an op that does not affect the condition observed it to be false.
     pub(super) shows_not: &'a dyn Fn(&O) -> bool,
-    /// What such an op did, after "had", where its answer may be long: "found it".
+    /// What such an op did, to follow "had" if its response may be long: "found it".
     pub(super) showed: &'static str,
-    /// What an op did that ended it, where its text may be too long to tell: "appended it".
+    /// What an op did to end the condition, if its text may be too long to print: "appended it".
     pub(super) ended: &'static str,
-    /// Whether a call that failed would have brought it about.
+    /// Whether a failed call would have established the condition.
     pub(super) failed: &'a dyn Fn(&Call) -> bool,
 }
 
@@ -65,45 +67,45 @@ impl<O> Case<'_, O> {
         &self.ops[self.culprit as usize].op
     }
 
-    /// An op as it was called for.
+    /// The call of an op.
     pub(super) fn call(&self, op: u32) -> &Call {
         &self.calls.calls[self.positions[op as usize] as usize]
     }
 
-    /// "process 1".
+    /// The process of an op, such as "process 1".
     pub(super) fn who(&self, op: u32) -> String {
         format!("process {}", self.call(op).process)
     }
 
-    /// When the culprit returned: what began later explains nothing.
+    /// When the culprit returned. Ops that began later cannot explain it.
     pub(super) fn end_ns(&self) -> u64 {
         self.ops[self.culprit as usize].end_ns.unwrap_or(u64::MAX)
     }
 
-    /// The ops that others than the culprit had begun when it returned.
+    /// The other ops that had begun when the culprit returned.
     pub(super) fn others(&self) -> impl Iterator<Item = (u32, &TimedOp<O>)> {
         let by_then = |(at, op): &(u32, &TimedOp<O>)| *at != self.culprit && op.start_ns <= self.end_ns();
         (0..).zip(self.ops).filter(by_then)
     }
 
-    /// Those of the others that are shown.
+    /// The other ops that are in the counterexample.
     pub(super) fn shown(&self) -> impl Iterator<Item = (u32, &TimedOp<O>)> {
         self.others().filter(|(at, _)| self.shown.contains(at))
     }
 
-    /// Those of them that had returned before the culprit began.
+    /// The other ops in the counterexample that returned before the culprit began.
     pub(super) fn before(&self) -> impl Iterator<Item = (u32, &TimedOp<O>)> {
         let start_ns = self.ops[self.culprit as usize].start_ns;
         self.shown()
             .filter(move |(_, op)| op.end_ns.is_some_and(|end| end < start_ns))
     }
 
-    /// "process 0's add 2 had returned 1.0 ms before the read began", of an op that had.
+    /// Describes an op that preceded the culprit: "process 0's add 2 had returned 1.0 ms before the read began".
     pub(super) fn returned(&self, op: u32) -> String {
         format!("{} had returned {}", deed(self.call(op)), self.before_culprit(op))
     }
 
-    /// "1.0 ms before the read began", of an op that had returned by then.
+    /// Describes the gap between such an op and the culprit: "1.0 ms before the read began".
     fn before_culprit(&self, op: u32) -> String {
         let culprit = self.call(self.culprit);
         let gap = self.gap(self.ops[op as usize].end_ns.unwrap_or(0), culprit.invoked_ns);
@@ -114,11 +116,11 @@ impl<O> Case<'_, O> {
         gap(to_ns.saturating_sub(from_ns), self.calls.has_times)
     }
 
-    /// Why the culprit cannot have seen what it saw; `None` where this question does not tell.
+    /// Explains why the culprit's observation is impossible. Returns `None` if this question does not explain it.
     pub(super) fn answer(&self, question: &Question<'_, O>) -> Option<String> {
         let change = |op: &TimedOp<O>| (question.change)(&op.op);
         let Question { saw, made, .. } = question;
-        // When the last of those had ended that may have brought it about.
+        // The latest end of the ops that may have established the condition.
         let so = self.others().filter(|(_, op)| change(op) == Change::So);
         let last_so = so.map(|(_, op)| op.end_ns.unwrap_or(u64::MAX)).max();
         if last_so.is_none() && !question.at_first {
@@ -163,7 +165,7 @@ impl<O> Case<'_, O> {
         ))
     }
 
-    /// Why nothing can have brought it about, where no op that may have happened did by then.
+    /// Explains that nothing established the condition, if no op that may have taken effect did so in time.
     fn never(&self, question: &Question<'_, O>) -> String {
         let culprit = self.call(self.culprit);
         let is_of_object = |call: &&Call| call.key == culprit.key && call.invoked_ns <= self.end_ns();
@@ -189,19 +191,19 @@ impl<O> Case<'_, O> {
     }
 }
 
-/// "process 0's add 2", or "process 0's transaction" where that is long.
+/// Describes a call: "process 0's add 2", or "process 0's transaction" if the text is long.
 pub(super) fn deed(call: &Call) -> String {
     let text = call.to_string();
     let what = if is_long(call) { noun(call) } else { &text };
     format!("process {}'s {what}", call.process)
 }
 
-/// Whether a sentence has no room for all that a call did.
+/// Whether the text of a call is too long for a sentence.
 fn is_long(call: &Call) -> bool {
     call.to_string().chars().count() > DEED_CHARS
 }
 
-/// What a call is named by, after "the".
+/// The noun for a call, to follow "the".
 fn noun(call: &Call) -> &str {
     match &*call.f {
         "txn" => "transaction",

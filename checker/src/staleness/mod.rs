@@ -1,9 +1,9 @@
-//! How stale reads were: provable lower bounds, in versions and in time, in O(n log n).
+//! Measures read staleness: provable lower bounds in versions and in time, computed in O(n log n).
 //!
-//! After Golab, Li and Shah, "Analyzing consistency properties for fun and profit" (PODC 2011): a read is at
-//! least as stale as the oldest newer value that some op had *exhibited* (written or returned) when the read was
-//! invoked. Values are ordered by their versions where ops report them; else, where values are unique, by real
-//! time: a value is newer than another if its write was invoked after that other one had been exhibited.
+//! This follows Golab, Li and Shah, "Analyzing consistency properties for fun and profit" (PODC 2011). A read is
+//! at least as stale as the oldest newer value that some op had *exhibited* (written or returned) when the read
+//! was invoked. If ops report versions, values are ordered by version. Otherwise, unique values are ordered by
+//! real time: a value is newer than another if its write was invoked after the other value had been exhibited.
 
 mod summary;
 mod values;
@@ -20,7 +20,7 @@ use crate::linearizable::{Decision, decide};
 use crate::lower::{KeyOps, split};
 use crate::sort::SortByInts;
 
-/// What was found about one ok read.
+/// The staleness of one successful read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReadStaleness {
     /// The read.
@@ -29,37 +29,38 @@ pub struct ReadStaleness {
     pub read_mode: Option<ReadModeId>,
     /// The node that served it.
     pub served_by: Option<NodeName>,
-    /// When it was invoked, nanoseconds on the history's clock.
+    /// The invocation time, in nanoseconds on the history's clock.
     pub invoked_ns: u64,
-    /// How many newer values of its key had certainly been exhibited before it was invoked, at least.
+    /// A lower bound on the number of newer values of its key that were exhibited before its invocation.
     pub versions_behind: u64,
-    /// How long before its invocation the first of them had been exhibited, at least, in nanoseconds. 0 iff the
-    /// read is not provably stale.
+    /// A lower bound on the time from when the first of these values was exhibited to the invocation, in
+    /// nanoseconds. 0 if and only if the read is not provably stale.
     pub behind_ns: u64,
-    /// Whether it saw what it cannot have seen; then it is not called stale.
+    /// Set if the read returned an impossible value. Such a read does not count as stale.
     pub anomaly: Option<ReadAnomaly>,
 }
 
-/// A read of what was not there.
+/// A read of an impossible value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum ReadAnomaly {
-    /// A value whose every write was invoked after the read had returned.
+    /// Every write of the value was invoked after the read had returned.
     Future,
-    /// A value that nobody wrote, or only writes that definitely failed.
+    /// The value was never written, or all its writes definitely failed.
     Phantom,
 }
 
-/// What was found about all ok reads of a history.
+/// The staleness of all successful reads of a history.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Staleness {
-    /// The reads that could be judged, in the order of their invocation.
+    /// The reads that could be measured, in invocation order.
     pub reads: Vec<ReadStaleness>,
-    /// Ok reads that could not be judged: their key has values that were written twice, and no versions.
+    /// The number of successful reads that could not be measured, because their key has repeated values and no
+    /// versions.
     pub unjudged: u64,
 }
 
-/// Measures every ok read of `history`. Reads of all read modes and all writes are evidence of what was there: to
-/// measure one read mode by its own reads alone, pass [`History::for_read_mode`].
+/// Measures every successful read of `history`. All writes and the reads of all read modes count as evidence that
+/// a value existed. To measure one read mode against its own reads only, pass [`History::for_read_mode`].
 #[must_use]
 pub fn staleness(history: &History) -> Staleness {
     let ledger = Ledger::new(history);
@@ -71,7 +72,7 @@ pub fn staleness(history: &History) -> Staleness {
             let before = found.reads.len();
             versions::measure(&key, &mut found);
             let of_key = &mut found.reads[before..];
-            // A version that is out of order makes no read of a linearizable register stale.
+            // A read of a linearizable register is not stale, even if a version is out of order.
             if of_key.iter().any(ReadStaleness::is_stale) && is_linearizable(history, &positions) {
                 for read in of_key {
                     (read.versions_behind, read.behind_ns) = (0, 0);
@@ -87,11 +88,11 @@ pub fn staleness(history: &History) -> Staleness {
     found
 }
 
-/// How long a key may be searched whose values do not tell at once whether it is linearizable.
+/// The time limit for searching a key whose linearizability cannot be decided from its values alone.
 const SEARCH_TIME: Duration = Duration::from_secs(1);
 const SEARCH_BYTES: usize = 256 << 20;
 
-/// Whether these ops, all of one key, are certainly linearizable.
+/// Whether these ops, which all have the same key, are provably linearizable.
 fn is_linearizable(history: &History, positions: &[u32]) -> bool {
     let ops = positions.iter().map(|at| history.ops[*at as usize].clone());
     let part = History {
@@ -103,8 +104,8 @@ fn is_linearizable(history: &History, positions: &[u32]) -> bool {
     split(&part).iter().all(is_linearizable)
 }
 
-/// The most versions that any read among these ops, all of one key with unique values, is provably behind whatever
-/// the order of its writes was: by real time alone, not by versions.
+/// The maximum number of versions by which any of these reads is behind in every order of the writes. Uses real
+/// time only and ignores reported versions. The ops must have the same key and unique values.
 pub(crate) fn versions_behind_max(ledger: &Ledger<'_>, positions: &[u32]) -> u64 {
     let mut found = Staleness::default();
     values::measure(&KeyReads::new(ledger, positions), &mut found);
@@ -130,7 +131,7 @@ impl<'a> KeyReads<'a> {
         })
     }
 
-    /// Positions of the ok reads.
+    /// The positions of the successful reads.
     fn reads(&self) -> impl Iterator<Item = u32> {
         let is_read = |p: &u32| {
             let op = self.ledger.op(*p);

@@ -1,32 +1,32 @@
-//! Figures over many reads.
+//! Staleness statistics.
 
 use super::{ReadAnomaly, ReadStaleness, Staleness};
 
-/// How stale the reads of a history were, in a few figures. All are lower bounds.
+/// A summary of the staleness of a history's reads. All figures are lower bounds.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct StalenessSummary {
-    /// Reads judged.
+    /// Reads that were measured.
     pub reads: u64,
     /// Reads that were provably stale.
     pub stale_reads: u64,
     /// Stale reads per million reads.
     pub stale_per_million: f64,
-    /// Worst staleness, in versions of the key.
+    /// Maximum staleness, in versions of the key.
     pub versions_behind_max: u64,
     /// 99th percentile over all reads (nearest rank), in versions.
     pub versions_behind_p99: u64,
-    /// Worst staleness, in milliseconds.
+    /// Maximum staleness, in milliseconds.
     pub ms_behind_max: f64,
     /// 99th percentile over all reads (nearest rank), in milliseconds.
     pub ms_behind_p99: f64,
     /// Reads of a value whose write was invoked after they returned.
     pub future_reads: u64,
-    /// Reads of a value that nobody wrote.
+    /// Reads of a value that was never written.
     pub phantom_reads: u64,
 }
 
 impl ReadStaleness {
-    /// Whether newer values had certainly been exhibited before the read was invoked.
+    /// Whether a newer value had provably been exhibited before the read was invoked.
     #[must_use]
     pub fn is_stale(&self) -> bool {
         self.versions_behind > 0
@@ -40,13 +40,13 @@ impl ReadStaleness {
 }
 
 impl Staleness {
-    /// The figures over all reads.
+    /// Summarizes all reads.
     #[must_use]
     pub fn summary(&self) -> StalenessSummary {
         self.summary_of(|_| true)
     }
 
-    /// The figures over the reads for which `which` holds, such as those of one read mode.
+    /// Summarizes the reads that `which` selects, such as those of one read mode.
     #[must_use]
     pub fn summary_of(&self, which: impl Fn(&ReadStaleness) -> bool) -> StalenessSummary {
         let reads: Vec<&ReadStaleness> = self.reads.iter().filter(|read| which(read)).collect();
@@ -74,7 +74,7 @@ fn sorted(values: impl Iterator<Item = u64>) -> Vec<u64> {
     values
 }
 
-/// Nearest rank: the least value that 99 % of all do not exceed. 0 of none.
+/// The nearest-rank 99th percentile, or 0 for an empty list.
 fn percentile_99(sorted: &[u64]) -> u64 {
     let rank = (sorted.len() * 99).div_ceil(100);
     rank.checked_sub(1).map_or(0, |at| sorted[at])

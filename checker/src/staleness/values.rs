@@ -7,12 +7,12 @@ use crate::history::{Action, Outcome, Value};
 use crate::ledger::{observed, written};
 use crate::sort::SortByInts;
 
-/// When a value came, and when it was certainly there.
+/// The earliest time at which a value can have existed, and the time by which it certainly existed.
 #[derive(Clone, Copy)]
 struct Span {
     /// The invocation of its write.
     start: u64,
-    /// The first end of its write and of all that saw it; `u64::MAX` if there is none.
+    /// The earliest end among its write and the ops that observed it, or `u64::MAX` if there is none.
     first_end: u64,
 }
 
@@ -37,7 +37,8 @@ pub(super) fn measure(key: &KeyReads<'_>, found: &mut Staleness) {
             continue;
         }
         let seen = observed(read).flatten().and_then(|value| spans.get(&value));
-        // Every value is newer than nil. Of the others, those whose write came after this one was seen.
+        // Every value is newer than nil. Otherwise, a value is newer if its write began after this one was
+        // exhibited.
         let older = seen.map_or(0, |span| by_start.partition_point(|s| s.start <= span.first_end));
         let behind_ns = first_ends
             .get(older)
@@ -84,7 +85,7 @@ fn spans(key: &KeyReads<'_>) -> FxHashMap<Value, Span> {
     spans
 }
 
-/// How many of the spans from number `older` on ended before `before`?
+/// A query for the number of spans, starting at index `older`, that ended before `before`.
 struct Question {
     position: u32,
     older: usize,
@@ -92,8 +93,8 @@ struct Question {
     behind_ns: u64,
 }
 
-/// Answers all questions in O(n log n): spans enter a Fenwick tree over their place in the order of starts, in
-/// the order of their first ends.
+/// Answers all queries in O(n log n). Spans are inserted in order of `first_end` into a Fenwick tree that is
+/// indexed by start order.
 fn count(by_start: &[Span], mut questions: Vec<Question>) -> Vec<(Question, u64)> {
     let mut by_end: Vec<usize> = (0..by_start.len()).collect();
     by_end.sort_by_ints(|i| by_start[*i].first_end);

@@ -4,7 +4,7 @@ use super::{KeyReads, Staleness};
 use crate::ledger::observed;
 use crate::sort::SortByInts;
 
-/// A version that was certainly there at a moment.
+/// A version that certainly existed by a given time.
 struct Sighting {
     version: u64,
     end: u64,
@@ -40,7 +40,7 @@ pub(super) fn measure(key: &KeyReads<'_>, found: &mut Staleness) {
 fn sightings(key: &KeyReads<'_>) -> Vec<Sighting> {
     let ops = key.positions.iter().map(|p| (*p, key.ledger.op(*p)));
     ops.filter_map(|(position, op)| {
-        // An op that saw what was not there is no witness.
+        // An op that observed an impossible value is not evidence.
         if observed(op).is_some() && key.anomaly(position).is_some() {
             return None;
         }
@@ -53,7 +53,7 @@ fn sightings(key: &KeyReads<'_>) -> Vec<Sighting> {
     .collect()
 }
 
-/// Ascending.
+/// The distinct versions, in ascending order.
 fn distinct_versions(sightings: &[Sighting]) -> Vec<u64> {
     let mut versions: Vec<u64> = sightings.iter().map(|s| s.version).collect();
     versions.sort_unstable();
@@ -61,7 +61,7 @@ fn distinct_versions(sightings: &[Sighting]) -> Vec<u64> {
     versions
 }
 
-/// For each of `versions`, when it or a greater one was first certainly there.
+/// For each of `versions`, the earliest time by which it or a greater version certainly existed.
 fn first_ends(sightings: &[Sighting], versions: &[u64]) -> Vec<u64> {
     let mut ends = vec![u64::MAX; versions.len()];
     for sighting in sightings {
@@ -74,7 +74,7 @@ fn first_ends(sightings: &[Sighting], versions: &[u64]) -> Vec<u64> {
     ends
 }
 
-/// By end, each with the greatest version until then.
+/// The sightings sorted by end, each with the greatest version up to that time.
 fn greatest_by_end(mut sightings: Vec<Sighting>) -> Vec<Sighting> {
     sightings.sort_by_ints(|s| (s.end, s.version));
     let mut greatest = 0;

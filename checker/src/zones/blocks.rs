@@ -1,32 +1,32 @@
-//! Blocks: chains of values, each replaced by a cas with the next.
+//! Blocks: chains of values in which a cas replaces each value with the next.
 
 use super::clusters::{Clusters, NONE};
 use super::{MAX_WITNESSES, Violation};
 use crate::lower::{Effect, KeyOps, NEVER, NIL};
 
-/// All blocks of a key, and where each value is in them.
+/// All blocks of a key, and the position of each value in them.
 #[derive(Debug)]
 pub(super) struct Blocks {
     pub(super) blocks: Vec<Block>,
     /// Per value: its block, or [`NONE`].
     pub(super) block_of: Vec<u32>,
-    /// Per value: its place in the chain of its block.
+    /// Per value: its position in the chain of its block.
     pub(super) place: Vec<u32>,
 }
 
 /// A block as an interval. The ops that define it are positions in the key, [`NONE`] for the virtual write of nil.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Block {
-    /// The least finish, and whose it is.
+    /// The earliest finish, and the op that has it.
     pub(super) finish: u64,
     pub(super) finish_op: u32,
-    /// The greatest start, and whose it is.
+    /// The latest start, and the op that has it.
     pub(super) start: u64,
     pub(super) start_op: u32,
 }
 
 impl Blocks {
-    /// Builds all blocks. Violations of an inner order, and chains without a beginning, are reported.
+    /// Builds all blocks. Reports order violations within a block, and chains without a root.
     pub(super) fn new(key: &KeyOps, clusters: &Clusters, violations: &mut Vec<Violation>) -> Self {
         let values = key.values as usize;
         let mut blocks = Self {
@@ -43,8 +43,8 @@ impl Blocks {
             }
         }
         for value in 0..key.values {
-            // Every value has at most one cas from it by now, and each that is needed has a writer: what no root
-            // leads to is on a cycle.
+            // At this point every value has at most one cas from it, and each required value has a writer. A value
+            // that is unreachable from any root is therefore on a cycle.
             if clusters.needed[value as usize]
                 && blocks.block_of[value as usize] == NONE
                 && violations.len() < MAX_WITNESSES
@@ -88,7 +88,7 @@ impl Blocks {
     }
 }
 
-/// Goes through the chain: write, reads, cas, reads, cas, reads. No op may end before an op of an earlier group
+/// Traverses a chain: write, reads, cas, reads, cas, reads. No op may end before an op of an earlier group
 /// started.
 struct Sweep {
     block: Block,
@@ -108,12 +108,12 @@ impl Sweep {
         }
     }
 
-    /// The virtual write of nil, which ends before everything.
+    /// Adds the virtual write of nil, which ends before all ops.
     fn nil(&mut self) {
         self.block.finish = 0;
     }
 
-    /// A group of ops in any order, of which `first` ends first and `last` starts last.
+    /// Adds an unordered group of ops, of which `first` ends first and `last` starts last.
     fn group(&mut self, key: &KeyOps, first: u32, last: u32) {
         let (finish, start) = (key.ops[first as usize].end, key.ops[last as usize].start);
         if finish < self.block.start && self.violation.is_none() {

@@ -1,4 +1,5 @@
-//! Who wrote each value, who saw it, and which ops of unknown outcome must therefore have happened.
+//! The writer and the observers of each value, and the indeterminate ops that must therefore have taken
+//! effect.
 
 use super::{MAX_WITNESSES, Violation};
 use crate::lower::{Effect, KeyOps, NIL};
@@ -12,17 +13,17 @@ pub(super) struct Clusters {
     pub(super) writer: Vec<u32>,
     /// Whether the value was certainly in the register at some time. Nil always was.
     pub(super) needed: Vec<bool>,
-    /// The cas that certainly replaced the value; if there are several, one of them.
+    /// The cas that certainly replaced the value, or one of them if there are several.
     pub(super) next: Vec<u32>,
-    /// Of the reads of the value, the one that ended first.
+    /// The read of the value that ended first.
     pub(super) read_first_end: Vec<u32>,
-    /// Of the reads of the value, the one that started last.
+    /// The read of the value that started last.
     pub(super) read_last_start: Vec<u32>,
     violations: Vec<Violation>,
 }
 
 impl Clusters {
-    /// `None` where zones do not apply.
+    /// Returns `None` if the zone algorithm does not apply.
     pub(super) fn new(key: &KeyOps) -> Option<Self> {
         let values = key.values as usize;
         let mut clusters = Self {
@@ -67,7 +68,7 @@ impl Clusters {
                     if *first == NONE || op.end < key.ops[*first as usize].end {
                         *first = i;
                     }
-                    // Ops are in the order of their starts.
+                    // Ops are sorted by start time.
                     self.read_last_start[value as usize] = i;
                 }
                 Effect::Write(_) | Effect::Cas { .. } => {}
@@ -87,7 +88,7 @@ impl Clusters {
                 work.push(value);
             }
         }
-        // What a cas that must have happened replaced must have been there.
+        // If a cas took effect, the value that it replaced must have existed.
         while let Some(value) = work.pop() {
             let writer = self.writer[value as usize];
             if writer == NONE {

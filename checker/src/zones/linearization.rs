@@ -1,16 +1,17 @@
-//! The linearization of a key that zones find linearizable.
+//! Builds the linearization of a key that the zone algorithm has found linearizable.
 //!
-//! Blocks by the lesser end of their zones, `min(f, s)`, and those first that are no forward zones where two are equal,
-//! are in a topological order of all constraints. For let A have to come before B, so `f_A < s_B`, and B not before A,
-//! so `s_A <= f_B`. Where the lesser end of B is `s_B`, that of A is less, since `f_A` is. Else it is `f_B < s_B`, and B is
-//! forward; that of A is at most `s_A <= f_B`, and where it is equal it is `s_A <= f_A`, so that A is not forward.
+//! Sorting blocks by the lower end of their zones, `min(f, s)`, with forward zones last among ties, gives a topological
+//! order of all constraints. Proof: suppose that A must precede B, so `f_A < s_B`, and B need not precede A, so
+//! `s_A <= f_B`. If the lower end of B is `s_B`, the lower end of A is smaller, because `f_A` is. Otherwise it is
+//! `f_B < s_B`, and B is forward. The lower end of A is then at most `s_A <= f_B`. If the two are equal, then
+//! `s_A <= f_A`, so A is not forward.
 
 use super::blocks::Blocks;
 use super::clusters::{Clusters, NONE};
 use crate::lower::KeyOps;
 
-/// An order of the ops of `key`, by their positions, that is a linearization if there is one; `None` where zones do not
-/// apply. Ops of unknown outcome whose effect nobody saw are left out. Takes O(n log n).
+/// An order of the positions of `key`'s ops that is a linearization if one exists. Returns `None` if the zone algorithm
+/// does not apply. Indeterminate ops whose effect was not observed are omitted. Takes O(n log n).
 pub(crate) fn linearize(key: &KeyOps) -> Option<Vec<u32>> {
     let clusters = Clusters::new(key)?;
     let blocks = Blocks::new(key, &clusters, &mut Vec::new());
@@ -21,7 +22,7 @@ pub(crate) fn linearize(key: &KeyOps) -> Option<Vec<u32>> {
         let block = block_of(key, &clusters, &blocks, *op).unwrap_or(NONE);
         let zone = &blocks.blocks[block as usize];
         let effect = key.ops[*op as usize].effect;
-        // Within a block: value by value, and first of all the op that brings the value; the rest as they began.
+        // Within a block, order by value. The op that writes a value comes first, then the others by start time.
         let value = effect.writes().or(effect.observes()).unwrap_or(NONE);
         (
             zone.finish.min(zone.start),
@@ -35,7 +36,7 @@ pub(crate) fn linearize(key: &KeyOps) -> Option<Vec<u32>> {
     Some(order)
 }
 
-/// The block that an op belongs to; `None` for one that need not have happened.
+/// The block of an op, or `None` if the op need not have taken effect.
 fn block_of(key: &KeyOps, clusters: &Clusters, blocks: &Blocks, op: u32) -> Option<u32> {
     let effect = key.ops[op as usize].effect;
     let value = effect.writes().or(effect.observes())? as usize;

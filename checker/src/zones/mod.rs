@@ -1,21 +1,21 @@
-//! Zones: linearizability of a register whose values are all unique, in O(n log n).
+//! The zone algorithm: checks linearizability of a register with unique values in O(n log n).
 //!
-//! After Gibbons and Korach, "Testing shared memories" (SIAM J. Comput. 1997), section 3, extended by cas. Where
-//! every value is written once, a linearization holds each value for one stretch of time: the *cluster* of a
-//! value (its write and all ops that observe it) is contiguous. A successful cas from `a` to `b` ends the stretch
-//! of `a` and begins that of `b`, so it glues the cluster of `b` right after that of `a`. A maximal chain of
-//! glued clusters is a *block*; its inner order is given, and is checked by one sweep ([`blocks`]).
+//! This follows Gibbons and Korach, "Testing shared memories" (SIAM J. Comput. 1997), section 3, extended with
+//! cas. If every value is written once, a linearization holds each value for a single interval, so the *cluster*
+//! of a value (its write and all ops that observe it) is contiguous. A successful cas from `a` to `b` ends the
+//! interval of `a` and begins that of `b`, so the cluster of `b` directly follows that of `a`. A maximal chain of
+//! such clusters is a *block*. Its internal order is fixed and is checked in one pass ([`blocks`]).
 //!
-//! Block A must come before block B iff some op of A precedes some op of B: iff `f_A < s_B`, with `f` the least
-//! finish and `s` the greatest start of the block. Any cycle of such constraints contains a cycle of two: from
-//! `f_i < s_{i+1}` and no two-cycle, so `s_i <= f_{i+1}`, follows `f_i < s_{i+1} <= f_{i+2}`, and going on by
-//! twos around the cycle gives `f_i < f_i`. So pairs suffice, and they are found among intervals ([`order`]):
-//! a block is a *forward zone* `[f, s]` if `f < s`, else a *backward zone* `[s, f]`; there is a two-cycle iff two
-//! forward zones overlap or a backward zone lies inside a forward one.
+//! Block A must precede block B iff some op of A precedes some op of B, that is, iff `f_A < s_B`, where `f` is
+//! the earliest finish and `s` the latest start of a block. Any cycle of such constraints contains a two-cycle:
+//! if `f_i < s_{i+1}` and there is no two-cycle, so `s_i <= f_{i+1}`, then `f_i < s_{i+1} <= f_{i+2}`, and
+//! repeating this around the cycle gives `f_i < f_i`. It is therefore enough to check pairs, which is done with
+//! intervals ([`order`]). A block is a *forward zone* `[f, s]` if `f < s`, and otherwise a *backward zone*
+//! `[s, f]`. There is a two-cycle iff two forward zones overlap or a backward zone lies inside a forward one.
 //!
-//! Nil is a value that was written before everything. An op of unknown outcome counts iff its value was seen,
-//! directly or through further cas; then it must have happened, but its end bounds nothing. If it was not seen
-//! it is left out: nothing but a write can follow it.
+//! Nil is treated as a value that was written before all ops. An indeterminate op counts iff its value was
+//! observed, directly or through further cas. It must then have taken effect, but its end is unbounded. If its
+//! value was not observed, the op is omitted, because only a write could follow it.
 
 mod blocks;
 mod clusters;
@@ -29,39 +29,40 @@ pub(crate) use linearization::linearize;
 
 use crate::lower::KeyOps;
 
-/// Evidence is collected for so many violations of a key at most; the smallest is shown.
+/// The maximum number of violations per key for which evidence is collected. The smallest is reported.
 const MAX_WITNESSES: usize = 16;
 
-/// What zones say about a key.
+/// The result of the zone algorithm for a key.
 #[derive(Clone, Debug)]
 pub(crate) enum Answer {
-    /// Some value was written twice, or a failed compare asks what the register did not hold.
+    /// A value was written twice, or a failed cas requires that the register did not hold some value.
     NotApplicable,
     /// There is a linearization.
     Linearizable,
-    /// There is none: some sets of ops that are evidence of it, at least one.
+    /// There is no linearization. Contains at least one set of ops that proves it.
     Violations(Vec<Witness>),
 }
 
-/// Ops, by their position in their key, that admit no linearization whatever else happened.
+/// Ops that have no linearization, regardless of the other ops. They are identified by their positions in the
+/// key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Witness {
     /// In ascending order.
     pub(crate) ops: Vec<u32>,
-    /// Those cas among them of which only the effect counts, not what they expected: they are taken as writes.
+    /// The cas among them that count as plain writes, so that their expected values are ignored.
     pub(crate) as_writes: Vec<u32>,
 }
 
-/// A contradiction, by the positions of the ops that make it.
+/// A contradiction, with the positions of the ops involved.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Violation {
-    /// No register answers so.
+    /// No register can return this response.
     Never(u32),
-    /// It observes a value that nobody wrote.
+    /// The op observes a value that was never written.
     NoWriter(u32),
     /// Two successful cas from one value.
     TwoCas(u32, u32),
-    /// A chain of cas that has no beginning: this is one of them.
+    /// A member of a chain of cas that has no root.
     Cycle(u32),
     /// `later` comes after `earlier` in the chain of their block, but returned before that was invoked.
     Inner { earlier: u32, later: u32 },
@@ -75,7 +76,7 @@ pub(crate) fn check(key: &KeyOps) -> Answer {
         return Answer::NotApplicable;
     };
     let mut violations = clusters.violations();
-    // Blocks are only defined where chains are.
+    // Blocks are only defined if the chains are consistent.
     let blocks = if violations.is_empty() {
         let blocks = Blocks::new(key, &clusters, &mut violations);
         order::check(&blocks, &mut violations);

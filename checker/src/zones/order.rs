@@ -1,16 +1,16 @@
-//! The order of blocks: pairs that each must come before the other.
+//! Checks the order of blocks by finding pairs in which each must precede the other.
 
 use super::blocks::{Block, Blocks};
 use super::{MAX_WITNESSES, Violation};
 
-/// Reports two-cycles, at least one if there is any.
+/// Reports at least one two-cycle if any exist.
 pub(super) fn check(blocks: &Blocks, violations: &mut Vec<Violation>) {
     let (mut forward, backward): (Vec<Block>, Vec<Block>) =
         blocks.blocks.iter().partition(|b| b.finish < b.start);
     forward.sort_unstable_by_key(|b| (b.finish, b.start, b.finish_op));
     let disjoint = overlaps(&forward, violations);
-    // Where forward zones overlap, the last one that finishes before a backward zone starts need not be the one
-    // that reaches furthest; then `reach` finds that.
+    // If forward zones overlap, the last one that finishes before a backward zone starts may not be the one
+    // that extends furthest. `reach` then identifies that one.
     let reach = if disjoint { Vec::new() } else { furthest(&forward) };
     for zone in &backward {
         if violations.len() >= MAX_WITNESSES {
@@ -31,7 +31,7 @@ pub(super) fn check(blocks: &Blocks, violations: &mut Vec<Violation>) {
     }
 }
 
-/// Reports forward zones that overlap one before them; true if there are none.
+/// Reports forward zones that overlap an earlier one. Returns true if there are none.
 fn overlaps(forward: &[Block], violations: &mut Vec<Violation>) -> bool {
     let mut disjoint = true;
     let mut furthest: Option<&Block> = None;
@@ -52,7 +52,7 @@ fn overlaps(forward: &[Block], violations: &mut Vec<Violation>) -> bool {
     disjoint
 }
 
-/// For each zone, which of it and those before it starts its last op last.
+/// For each zone, the index of the zone with the latest start among it and its predecessors.
 fn furthest(forward: &[Block]) -> Vec<usize> {
     let mut best = 0;
     let mut reach = Vec::with_capacity(forward.len());

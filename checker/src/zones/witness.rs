@@ -1,8 +1,8 @@
-//! From a contradiction to the ops that prove it, and no more than a few others: each value that is seen comes
-//! with its write, each op of unknown outcome with an op that saw its effect.
+//! Collects the ops that prove a contradiction, with few extra ops. Each observed value is accompanied by its
+//! write, and each indeterminate op by an op that observed its effect.
 //!
-//! A chain is cut above the first value that matters: the cas that wrote it is taken as a plain write. That is
-//! sound, since a linearization of the history stays one when a cas forgets what it expected.
+//! A chain is cut before the first relevant value, and the cas that wrote that value counts as a plain write. This
+//! is sound because a linearization remains valid when the expected value of a cas is ignored.
 
 use super::blocks::Blocks;
 use super::clusters::{Clusters, NONE};
@@ -51,7 +51,7 @@ struct Collector<'a> {
     clusters: &'a Clusters,
     ops: Vec<u32>,
     as_writes: Vec<u32>,
-    /// Cas that count because of what they observed.
+    /// The cas that are included for the value that they observed.
     observers: Vec<u32>,
 }
 
@@ -60,7 +60,7 @@ impl Collector<'_> {
         self.key.ops[op as usize].effect
     }
 
-    /// The value by which an op belongs to its block.
+    /// The value that determines the block of an op.
     fn value(&self, op: u32) -> u32 {
         let effect = self.effect(op);
         effect
@@ -69,7 +69,7 @@ impl Collector<'_> {
             .expect("ops of blocks have values")
     }
 
-    /// An op, and who saw its effect.
+    /// Adds an op and, if it is indeterminate, an op that observed its effect.
     fn add_seen(&mut self, op: u32) {
         self.ops.push(op);
         if self.key.ops[op as usize].is_optional() {
@@ -77,10 +77,10 @@ impl Collector<'_> {
         }
     }
 
-    /// An op that shows that the value was in the register: a read of it, or else the cas that replaced it, and
-    /// who saw the effect of that, if need be.
+    /// Adds an op that shows that the value was in the register: a read of it, or else the cas that replaced it
+    /// and, if necessary, an observer of that cas.
     fn add_observer(&mut self, mut value: u32) {
-        // A chain that leads back to its start ends here; its other ops are then added by `add_cycle`.
+        // A cyclic chain ends here. `add_cycle` then adds its other ops.
         for _ in 0..self.key.values {
             let read = self.clusters.read_first_end[value as usize];
             if read != NONE {
@@ -100,7 +100,7 @@ impl Collector<'_> {
         }
     }
 
-    /// The write of the value at which the evidence begins.
+    /// Adds the write of the first value in the evidence.
     fn add_top(&mut self, value: u32) {
         let writer = self.clusters.writer[value as usize];
         if value == NIL || writer == NONE {
@@ -112,7 +112,7 @@ impl Collector<'_> {
         }
     }
 
-    /// These ops of one block, and the stretch of its chain from the first of their values to the last.
+    /// Adds these ops of one block, and the part of its chain from their first value to their last.
     fn add_stretch(&mut self, blocks: &Blocks, seeds: &[u32]) {
         let seeds: Vec<u32> = seeds.iter().copied().filter(|op| *op != NONE).collect();
         let place = |value: u32| blocks.place[value as usize];
@@ -157,7 +157,7 @@ impl Collector<'_> {
         self.ops.dedup();
         self.as_writes.sort_unstable();
         self.as_writes.dedup();
-        // Chains that lead back into themselves have no top: there an observer may be the write of the first value.
+        // A cyclic chain has no root, so an observer may also be the write of the first value.
         self.as_writes.retain(|op| !self.observers.contains(op));
         Witness {
             ops: self.ops,

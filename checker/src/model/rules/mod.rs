@@ -1,9 +1,10 @@
-//! Rules over a whole history, for what is no object that answers one call after the other, or promises less: that all ids differ,
-//! that no money is made, that what was acknowledged is there in the end. Each is the rule of the tool whose workload it
-//! is, as far as the history alone can tell; where it cannot, the verdict is unknown and says why.
+//! Rules over a whole history, for workloads that are not sequential objects or that promise less than linearizability.
+//! Examples: all IDs are distinct, the total balance is constant, acknowledged writes are present at the end. Each rule
+//! follows the tool that defines the workload, as far as the history alone can decide it. Otherwise the verdict is
+//! unknown and includes the reason.
 //!
-//! A rule is one function of the history ([`Rule`]), which puts what it finds into [`Findings`]. It takes O(n log n) of the
-//! length of the history, so that none needs a search.
+//! A rule is a function of the history ([`Rule`]) that records its results in [`Findings`]. Rules take O(n log n) time
+//! in the length of the history, except for [`check_sequential`], which searches.
 
 mod adya;
 mod bank;
@@ -46,49 +47,49 @@ use crate::call::{Calls, Datum, Marks};
 use crate::consistency::Consistency;
 use crate::linearizable::Options;
 
-/// What a rule found on a history. Calls are given by their positions.
+/// The result of checking a history against a rule. Calls are identified by their positions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RuleReport {
     /// The verdict.
     pub verdict: RuleVerdict,
-    /// How many objects the history has.
+    /// The number of objects in the history.
     pub objects: usize,
-    /// What was counted, by name, in the order in which it is told: what was acknowledged, and then what went wrong of each kind.
+    /// Named counts in display order: the acknowledged operations, then each kind of anomaly.
     pub counts: Vec<(&'static str, u64)>,
-    /// Why a valid history says less than it seems to, a sentence each.
+    /// Limitations of a valid verdict, one sentence each.
     pub warnings: Vec<String>,
 }
 
-/// A verdict by a rule.
+/// The verdict of a rule.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RuleVerdict {
     /// The rule holds.
     Valid,
-    /// It does not, and this shows it.
+    /// The rule is violated.
     Invalid(Box<Violation>),
-    /// The history does not tell, or a limit was reached: why.
+    /// The history is inconclusive, or a limit was reached. Contains the reason.
     Unknown(String),
 }
 
-/// What breaks a rule.
+/// A violation of a rule.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
-    /// Its kind, by the name under which it is counted.
+    /// The kind of violation, which is also the name of its count.
     pub kind: &'static str,
-    /// The calls that show it.
+    /// The calls that demonstrate it.
     pub counterexample: CallsCounterexample,
-    /// The model that allows it, where the ops do not tell which of the two was promised.
+    /// A model that allows it, if the operations do not show which of the two models was promised.
     pub allowed_by: Option<BuiltIn>,
 }
 
-/// What a rule looks at, and with which means.
+/// The input of a rule and its budget.
 pub(super) struct Whole<'a> {
     pub(super) calls: &'a Calls,
     pub(super) marks: &'a Marks,
     pub(super) budget: Budget,
 }
 
-/// Why a rule came to no end.
+/// The reason why a rule did not finish.
 pub(super) enum Stop {
     Bad(BadCall),
     Spent(Spent),
@@ -109,10 +110,11 @@ impl From<Spent> for Stop {
 /// A rule.
 pub(super) type Rule = fn(&Whole<'_>) -> Result<RuleReport, Stop>;
 
-/// Judges `calls` by the rule of `model`, within the limits of `options`; `marks` are what their file says beyond them.
+/// Checks `calls` against the rule of `model`, within the limits of `options`. `marks` holds the additional information
+/// from the history file.
 ///
 /// # Errors
-/// If a call is none of the model's, or the model has no rule: see [`BuiltIn::has_rule`].
+/// If a call is not an operation of the model, or the model has no rule: see [`BuiltIn::has_rule`].
 pub fn check_rule(
     calls: &Calls,
     marks: &Marks,
@@ -127,12 +129,14 @@ pub fn check_rule(
     )
 }
 
-/// Judges whether what was acknowledged is there in the end, whenever it came: eventual consistency, as far as a history can
-/// tell. The reads that count are those that `marks` say are final; where there are none, the last of each process, and what
-/// these lack makes no violation, as it may yet have come.
+/// Checks that acknowledged updates are present in the final state, regardless of when they took effect. This is
+/// eventual consistency, as far as a history can show it.
+///
+/// The check uses the reads that `marks` identifies as final. If there are none, it uses the last read of each process.
+/// An update missing from such a read is not a violation, because it may have arrived later.
 ///
 /// # Errors
-/// If a call is none of the model's, or the model has no such rule: see [`BuiltIn::is_eventual`].
+/// If a call is not an operation of the model, or the model has no such rule: see [`BuiltIn::is_eventual`].
 pub fn check_eventual(
     calls: &Calls,
     marks: &Marks,
@@ -153,7 +157,7 @@ pub fn check_eventual(
 /// the other values show a violation.
 ///
 /// # Errors
-/// If a call is not one of a register.
+/// If a call is not a register operation.
 pub fn check_sessions(calls: &Calls, model: Consistency, options: &Options) -> Result<RuleReport, BadCall> {
     run(
         calls,
@@ -167,14 +171,14 @@ pub fn check_sessions(calls: &Calls, model: Consistency, options: &Options) -> R
 /// rules, this one searches.
 ///
 /// # Errors
-/// If a call is not one of a register.
+/// If a call is not a register operation.
 pub fn check_sequential(calls: &Calls, options: &Options) -> Result<RuleReport, BadCall> {
     let rule = |whole: &Whole<'_>| interleaving::check(whole, options.shrink_time_limit);
     run(calls, &Marks::default(), &rule, options)
 }
 
-/// The number that a name stands for: JSON has only strings as keys of maps. Where the number prints as another text, as that of
-/// `01` does, the name is none.
+/// Converts a string key to the number that it represents, because JSON only allows strings as map keys. Returns `None`
+/// if the number would print differently, as with `01`.
 fn numbered(name: &Datum) -> Option<Datum> {
     let Datum::Str(text) = name else { return None };
     let number: i64 = text.parse().ok()?;
@@ -217,7 +221,8 @@ fn run(
     }
 }
 
-/// The verdict of a rule as one on calls, which has no orders to show, and no reason where the history does not tell.
+/// Converts a rule's verdict to a [`CallReport`], which then has no linearizations and no reason for an unknown
+/// verdict.
 pub(super) fn as_calls(report: RuleReport) -> CallReport {
     let RuleReport { verdict, objects, .. } = report;
     let verdict = match verdict {

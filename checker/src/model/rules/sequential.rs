@@ -1,5 +1,6 @@
-//! The rule of Jepsen's and elle-cli's `sequential` test. A `write k` inserts the subkeys of `k` one after the other, and a `read k`
-//! looks them up in the opposite order and returns `[k [results]]`. Once it has found one, it must find all the rest.
+//! The rule of Jepsen's and elle-cli's `sequential` test. A `write k` inserts the subkeys of `k` in order. A `read k`
+//! looks them up in reverse order and returns `[k [results]]`. Once it has found one subkey, it must find all remaining
+//! ones.
 
 use super::{Example, Findings, RuleReport, Stop, Whole};
 use crate::call::Datum;

@@ -1,7 +1,8 @@
 //! The session guarantees (Terry et al., PDIS 1994) on registers without versions.
 //!
-//! Where each value is written once, a read identifies its write, and each guarantee says that some writes come before others.
-//! The guarantees hold if one order of the writes satisfies all of that, with each cas directly after the write that it expected.
+//! If each value is written once, a read identifies its write, and each guarantee requires some writes to precede
+//! others. The guarantees hold if one order of the writes satisfies all these constraints, with each cas directly after
+//! the write that it expected.
 
 use rustc_hash::FxHashMap;
 
@@ -23,7 +24,8 @@ const KINDS: [&str; 4] = [
 /// A reason names at most this many steps of a cycle.
 const STEPS_SHOWN: usize = 6;
 
-/// A write comes before another, because a process did `earlier` before `later`. Both are calls.
+/// A constraint that one write precedes another, because a process performed the call `earlier` before the call
+/// `later`.
 #[derive(Clone, Copy)]
 struct Edge {
     to: usize,
@@ -31,7 +33,8 @@ struct Edge {
     later: usize,
 }
 
-/// What a call did. A write is known by its call, and the initial value of a key by a number after those.
+/// The effect of a call. A write is identified by its call, and the initial value of a key by a number after the last
+/// call.
 #[derive(Clone, Copy, Default)]
 struct Did {
     key: usize,
@@ -65,7 +68,8 @@ pub(super) fn check(whole: &Whole<'_>, model: Consistency) -> Result<RuleReport,
         }
     }
     order.chain();
-    // By process and key, its last read and its writes. By process, the writes that its next write must follow, each with its call.
+    // Per process and key, the last read and the writes. Per process, the writes that its next write must follow, each
+    // with its call.
     let mut last = FxHashMap::<_, (Option<usize>, Vec<usize>)>::default();
     let mut before_write: FxHashMap<&Datum, Vec<(usize, usize)>> = FxHashMap::default();
     let orders_writes = model.implies(Consistency::MonotonicWrites);
@@ -138,7 +142,7 @@ pub(super) fn check(whole: &Whole<'_>, model: Consistency) -> Result<RuleReport,
                     }
                 }
                 *read = Some(at);
-                // What follows the write that was read follows those before it as well.
+                // Anything that follows the write that was read also follows the writes before it.
                 if model.implies(Consistency::MonotonicReads) {
                     wrote.clear();
                 } else if wrote.contains(&seen) {
@@ -172,7 +176,7 @@ pub(super) fn check(whole: &Whole<'_>, model: Consistency) -> Result<RuleReport,
     Ok(findings.report(parts.len()))
 }
 
-/// Finds the write that each op of a key saw, and the ops of unknown outcome that therefore took effect.
+/// Finds the write that each op of a key observed, and the indeterminate ops that therefore took effect.
 fn identify(
     whole: &Whole<'_>,
     key: usize,
@@ -243,7 +247,7 @@ fn identify(
     }
 }
 
-/// What must come before what, among the writes and the initial values.
+/// The ordering constraints among the writes and the initial values.
 struct Order<'a> {
     did: &'a [Did],
     edges: Vec<Vec<Edge>>,
@@ -273,7 +277,7 @@ impl<'a> Order<'a> {
             .map_or_else(|| node - self.did.len(), |did| did.key)
     }
 
-    /// Links the chains of cas, and puts that of each initial value before all others of its key.
+    /// Links the chains of cas, and orders the chain of each initial value before all other chains of its key.
     fn chain(&mut self) {
         let is_first = |node: &usize| {
             self.did
@@ -311,7 +315,8 @@ impl<'a> Order<'a> {
         }
     }
 
-    /// Nothing of the same key comes within a chain of cas, so an edge between two chains orders them as wholes.
+    /// Adds an edge. No write of the same key can fall inside a chain of cas, so an edge between two chains orders the
+    /// whole chains.
     fn link(&mut self, mut from: usize, mut edge: Edge) {
         if self.key(from) != self.key(edge.to) {
             self.spans_keys = true;
@@ -322,7 +327,7 @@ impl<'a> Order<'a> {
         self.count += 1;
     }
 
-    /// Whether an order was found that keeps the chains together, or else a cycle.
+    /// Returns whether an order was found that keeps the chains contiguous, or a cycle as the error.
     fn sort(&self) -> Result<bool, Vec<Edge>> {
         let mut waiting = vec![0_u32; self.edges.len()];
         self.edges.iter().flatten().for_each(|edge| waiting[edge.to] += 1);
@@ -341,7 +346,7 @@ impl<'a> Order<'a> {
                 free.extend((waiting[edge.to] == 0).then_some(edge.to));
             }
         }
-        // Each node that is left has an edge from another one, so following these backward ends in a cycle.
+        // Each remaining node has an edge from another one, so following these edges backward leads to a cycle.
         let mut from = vec![None; waiting.len()];
         for node in (0..waiting.len()).filter(|node| waiting[*node] > 0) {
             self.edges[node]

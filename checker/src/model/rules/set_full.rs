@@ -1,8 +1,9 @@
-//! Jepsen's `set-full`: the fate of each element of a set that is read throughout the history.
+//! Jepsen's `set-full`: classifies each element of a set that is read throughout the history.
 //!
-//! An element is *known* once its addition or a read of it has returned. It is *stable* if the last read to begin has it, and
-//! *stale* if, in addition, a read that began after it was known lacks it. It is *lost* if the last read lacks it although it
-//! began after the element was known, and otherwise *never read*. Stale elements are counted, but are no violation.
+//! An element is *known* once its addition or a read of it has returned. It is *stable* if the last read to begin
+//! contains it, and *stale* if, in addition, it is missing from a read that began after it was known. It is *lost* if
+//! the last read began after it was known but does not contain it, and otherwise *never read*. Stale elements are
+//! counted, but are not a violation.
 
 use rustc_hash::FxHashMap;
 
@@ -13,7 +14,8 @@ use crate::model::set::{Op, Set, doubled};
 use crate::model::why::{deed, value};
 use crate::sort::SortByInts;
 
-/// The figures for the time from when an element is known until no more read lacks it, with their percentiles.
+/// The names and percentiles of the stable latency: the time from when an element is known until it is no longer
+/// missing from any read.
 const LATENCIES: [(&str, usize); 4] = [
     ("stable-latency-p50-ms", 50),
     ("stable-latency-p95-ms", 95),
@@ -132,7 +134,8 @@ fn judge(
         }
     }
     reads.sort_by_ints(|(at, _)| part.ops[*at].start_ns);
-    // From the last read backward, an element stays open only while the reads have it, which bounds the work by their size.
+    // Going backward from the last read, an element stays open only while the reads contain it. This bounds the work by
+    // the size of the reads.
     for (turn, (at, all)) in reads.iter().rev().enumerate() {
         whole.budget.spend_steps(1 + open.len(), 0)?;
         for number in open.extract_if(.., |number| all.binary_search(number).is_err()) {

@@ -1,5 +1,5 @@
-//! Ids that differ: `generate` returns another each time, to whomever. It is the rule of Jepsen's `unique-ids` and of
-//! Maelstrom's workload of that name.
+//! Unique IDs: `generate` never returns the same ID twice, to any process. This is the rule of the `unique-ids`
+//! workloads of Jepsen and Maelstrom.
 
 use rustc_hash::FxHashMap;
 
@@ -8,16 +8,16 @@ use crate::call::{Call, Datum};
 use crate::model::lower::{BadCall, answer, no_such};
 use crate::model::why::value;
 
-/// So many calls are shown that returned one id.
+/// The maximum number of calls shown for one duplicate ID.
 const SHOWN_MAX: usize = 8;
 
-/// What an op takes at most: an entry of the table of ids.
+/// An upper bound on the memory per op: one entry in the table of IDs.
 const BYTES_PER_OP: usize = 64;
 
 pub(in crate::model) fn check(whole: &Whole<'_>) -> Result<RuleReport, Stop> {
     let calls = &whole.calls.calls;
     let mut findings = Findings::new(&["generated"], &["duplicated"]);
-    // Per id how often it came.
+    // The number of occurrences of each ID.
     let mut times: FxHashMap<&Datum, u32> = FxHashMap::default();
     for (at, call) in (0..).zip(calls) {
         whole.budget.spend(at as usize * BYTES_PER_OP)?;
@@ -29,7 +29,7 @@ pub(in crate::model) fn check(whole: &Whole<'_>) -> Result<RuleReport, Stop> {
     let most = times.values().copied().max().unwrap_or(0);
     if most > 1 {
         let of = |call: &Call| id(call).ok().flatten().map_or(0, |id| times[id]);
-        // The id that came most often, and the first of those.
+        // The first of the most frequent IDs.
         let first = calls
             .iter()
             .find(|call| of(call) == most)
@@ -52,7 +52,7 @@ pub(in crate::model) fn check(whole: &Whole<'_>) -> Result<RuleReport, Stop> {
             let reason = format!("{} was generated {most} times: for {who}", value(first));
             Example::new(shown.into_iter().map(|(at, _)| at).collect::<Vec<_>>(), reason)
         });
-        // Each id counts once, however often it came.
+        // Each ID counts once, regardless of how often it occurred.
         for _ in 1..times.values().filter(|times| **times > 1).count() {
             findings.found("duplicated", || unreachable!("there is an example"));
         }
@@ -60,7 +60,7 @@ pub(in crate::model) fn check(whole: &Whole<'_>) -> Result<RuleReport, Stop> {
     Ok(findings.report(1))
 }
 
-/// The id that a call returned, if it did.
+/// The ID that a call returned, if any.
 fn id(call: &Call) -> Result<Option<&Datum>, String> {
     if &*call.f != "generate" {
         return Err(no_such("unique-ids", call, "generate"));

@@ -1,6 +1,8 @@
-//! Changes that are watched: `put [nil key value]` completes with the revision of the change in the place of nil, and `watch from` with
-//! the changes `[revision key value]` from that revision on, as far as the watcher was told them. The rule is what etcd promises of
-//! its watches: ordered, unique, atomic, reliable and resumable. That a watcher is told of a change soon is promised by nobody.
+//! Watches on changes. `put [nil key value]` completes with the revision of the change in place of nil. `watch from`
+//! completes with the changes `[revision key value]` that the watcher received, starting at that revision.
+//!
+//! The rule checks etcd's watch guarantees: ordered, unique, atomic, reliable and resumable. Timely delivery is not
+//! guaranteed and is not checked.
 
 use rustc_hash::FxHashMap;
 
@@ -13,7 +15,7 @@ use crate::model::lower::{BadCall, answer, int, no_such, wrong_value};
 /// A change: the revision, the key and the value.
 type Change = (i64, i64, i64);
 
-/// What a change takes at most: entries of three tables.
+/// An upper bound on the memory per change: entries in three tables.
 const BYTES_PER_CHANGE: usize = 160;
 
 pub(in crate::model) fn check(whole: &Whole<'_>) -> Result<RuleReport, Stop> {
@@ -66,20 +68,20 @@ pub(in crate::model) fn check(whole: &Whole<'_>) -> Result<RuleReport, Stop> {
     Ok(findings.report(1))
 }
 
-/// What the history tells of changes.
+/// The information about changes in the history.
 #[derive(Default)]
 struct Watched {
-    /// How often each value may have been put under its key, and when that was first asked for.
+    /// How often each value may have been put under its key, and when the first such put was invoked.
     asked: FxHashMap<(i64, i64), (usize, u64)>,
-    /// The puts of unknown outcome.
+    /// The indeterminate puts.
     unknown: Vec<((i64, i64), u32)>,
-    /// The changes that somebody was told of, by revision and key, each with its value and the first call that tells it.
+    /// The reported changes by revision and key, each with its value and the first call that reported it.
     known: FxHashMap<(i64, i64), (i64, u32)>,
-    /// Those that contradict one that was known.
+    /// The changes that contradict a known change.
     others: Vec<(Change, u32)>,
-    /// The revisions that puts were told.
+    /// The revisions that puts returned.
     given: Vec<Given>,
-    /// What watchers were told, and from which revision on.
+    /// The changes that each watcher received, with its start revision.
     answers: Vec<(u32, i64, Vec<Change>)>,
 }
 
@@ -148,14 +150,14 @@ impl Watched {
             .then_some(greatest)
     }
 
-    /// The revisions of all changes, in order; one that has several comes as often.
+    /// The revisions of all changes, in order. A revision appears once for each of its changes.
     fn revisions(&self) -> Vec<i64> {
         let mut revisions: Vec<i64> = self.known.keys().map(|(revision, _)| *revision).collect();
         revisions.sort();
         revisions
     }
 
-    /// Whether all who were told of a change were told the same, and whether somebody asked for it, once.
+    /// Checks that all reports of a change agree, and that no put took effect more often than it was requested.
     fn compare_sources(&self, whole: &Whole<'_>, findings: &mut Findings) {
         let text = |at: u32| format!("process {}", whole.calls.calls[at as usize].process);
         for ((revision, key, value), at) in &self.others {
@@ -181,7 +183,7 @@ impl Watched {
             let (before, last, first) = times.get(&(key, value)).copied().unwrap_or((0, 0, at));
             times.insert((key, value), (before + 1, revision, at));
             let asked = self.asked.get(&(key, value)).map_or(0, |(times, _)| *times);
-            // What nobody asked for at all is found where it is told.
+            // A change that was never requested is detected when its watch is checked.
             if before >= asked.max(1) {
                 findings.found("repeated-change", || {
                     let reason = format!(
@@ -195,7 +197,7 @@ impl Watched {
         }
     }
 
-    /// The revisions of puts that had no answer, as far as watchers were told what they had put.
+    /// Infers the revisions of puts without a response from the changes that watchers received.
     fn learn_unanswered(&mut self, calls: &[Call]) {
         let revisions: FxHashMap<(i64, i64), i64> = self
             .known
@@ -210,7 +212,8 @@ impl Watched {
         }
     }
 
-    /// Whether a watcher was told all changes from the revision on that it asked for, to the last one that it was told, in their order.
+    /// Checks that a watcher received all changes in order, from its start revision to the last revision that it
+    /// received.
     fn judge(
         &self,
         whole: &Whole<'_>,
@@ -273,7 +276,7 @@ impl Watched {
         }
     }
 
-    /// The first change that a watcher lacks of those between two revisions.
+    /// The first change between two revisions that a watcher missed.
     fn missed(&self, who: &str, at: u32, (from, last): (i64, i64), told: &[(i64, i64)]) -> Example {
         let lacks = |(change, _): &(&(i64, i64), _)| {
             (from..=last).contains(&change.0) && told.binary_search(change).is_err()
