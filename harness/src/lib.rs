@@ -1,8 +1,17 @@
 //! Splitbrain as a library: extend the `splitbrain` program, or start runs from your own tests.
 //!
-//! A program that calls [`main`] has every command of `splitbrain`, for its own systems, drivers, workloads, checkers and faults as
-//! well as the built-in ones. [`Run`] starts a run of any such program and returns its results. `examples/extension` in the
-//! repository shows both.
+//! A program that calls [`main`] has every command of `splitbrain`, for its own systems, drivers, workloads, checkers
+//! and faults as well as the built-in ones. [`Run`] starts a run of any such program and returns its results.
+//! `examples/extension` in the repository shows both.
+//!
+//! ```no_run
+//! use splitbrain::Run;
+//! use splitbrain::results::RunVerdict;
+//!
+//! let run = Run::new("splitbrain", "raft").with("nemesis", "partition").execute()?;
+//! assert_eq!(run.results.verdict, RunVerdict::Pass, "{}", run.results.reason);
+//! # Ok::<(), splitbrain::Failure>(())
+//! ```
 
 pub mod cli;
 mod test_run;

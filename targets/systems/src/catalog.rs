@@ -1,4 +1,4 @@
-//! The system files that come with the program.
+//! The system files that are embedded in the executable.
 
 use crate::file::{SystemFile, SystemFileError};
 
@@ -8,17 +8,17 @@ macro_rules! files {
     };
 }
 
-/// The name and the text of each system of the catalog.
+/// The name and text of each system file in the catalog.
 pub const CATALOG: &[(&str, &str)] = files! {
     "catalog": "valkey-sentinel" "valkey-cluster" "mongodb" "patroni" "seaweedfs" "minio" "rabbitmq" "consul"
 };
 
-/// A file from which to start for each driver that no system of the catalog introduces as well.
+/// The name and text of each starter: a template system file for a driver.
 pub const STARTERS: &[(&str, &str)] = files! {
     "starters": "resp" "s3" "amqp" "http" "postgres" "mysql" "etcd" "zookeeper" "nats" "command" "json-lines"
 };
 
-/// The programs that come with a starter: its name, and the name and the text of each file.
+/// The programs that accompany a starter, as starter name, file name and file text.
 pub const CLIENT_FILES: &[(&str, &str, &str)] = &[
     ("command", "client.py", include_str!("../starters/client.py")),
     ("command", "splitbrain.py", PYTHON_HELPER),
@@ -31,7 +31,8 @@ const PYTHON_HELPER: &str = include_str!("../starters/splitbrain.py");
 /// The JSON Schema of system files.
 pub const SCHEMA: &str = include_str!("../system.schema.json");
 
-/// The system of the catalog that is called `NAME` or `NAME@VERSION`.
+/// Parses the catalog's system file for `NAME` or `NAME@VERSION`. Returns `None` if the catalog has no such
+/// system.
 #[must_use]
 pub fn catalog_file(name: &str) -> Option<Result<SystemFile, SystemFileError>> {
     let (base, version) = name

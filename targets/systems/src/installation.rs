@@ -1,29 +1,29 @@
-//! What systems have in common that are programs of their own, installed by somebody else.
+//! Shared support for external systems, which are installed separately from Splitbrain.
 
 use std::ops::RangeInclusive;
 use std::path::Path;
 
-/// The setting by which a run names a program of its own, instead of the installed one.
+/// The option that selects an executable to use instead of the installed one.
 pub const PROGRAM: &str = "binary";
 
-/// Something that a system needs and this machine lacks.
+/// A requirement of a system that is missing on this machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Missing {
-    /// What is missing, a clause.
+    /// What is missing, as a clause.
     pub problem: String,
     /// The command that fixes it.
     pub mend: String,
-    /// Another way, if there is one, as a clause that follows.
+    /// An alternative fix, if there is one, as a clause that follows the command.
     pub or: Option<String>,
 }
 
-/// A setting of a foreign system that a run may choose: a whole number.
+/// An integer option of an external system.
 pub(crate) struct ForeignOption {
-    /// The system's own name of it.
+    /// The system's own name for the option.
     pub(crate) name: &'static str,
-    /// What it is unless said otherwise.
+    /// The default value.
     default: u64,
-    /// What it may be.
+    /// The allowed values.
     range: RangeInclusive<u64>,
 }
 
@@ -32,20 +32,20 @@ pub(crate) const fn option(name: &'static str, default: u64, range: RangeInclusi
 }
 
 impl ForeignOption {
-    /// The value among `options`, else the default.
+    /// The value in `options`, or the default.
     pub(crate) fn value(&self, options: &[(String, String)]) -> String {
         let chosen = options.iter().find(|(name, _)| name == self.name);
         chosen.map_or_else(|| self.default.to_string(), |(_, value)| value.clone())
     }
 }
 
-/// All of them with their values.
+/// All known options with their effective values.
 pub(crate) fn settings(known: &[ForeignOption], chosen: &[(String, String)]) -> Vec<(&'static str, String)> {
     let with_value = |option: &ForeignOption| (option.name, option.value(chosen));
     known.iter().map(with_value).collect()
 }
 
-/// Whether `system` has this setting and can take this value.
+/// Checks that `system` has this option and accepts this value.
 pub(crate) fn check_option(
     system: &str,
     known: &[ForeignOption],
@@ -77,14 +77,14 @@ pub(crate) fn check_option(
     }
 }
 
-/// Whether some folder of the `PATH` has this program.
+/// Whether a directory in `PATH` contains this program.
 #[must_use]
 pub fn is_in_path(program: &str) -> bool {
     let folders = std::env::var_os("PATH").unwrap_or_default();
     std::env::split_paths(&folders).any(|folder| folder.join(program).is_file())
 }
 
-/// What is missing if no folder of the `PATH` has this program.
+/// Reports the program as missing if it is not in `PATH`.
 pub(crate) fn find_program(program: &str, system: &str, package: &str) -> Option<Missing> {
     (!is_in_path(program)).then(|| Missing {
         problem: format!("{system} needs the program {program}, which was not found in PATH"),
@@ -93,7 +93,7 @@ pub(crate) fn find_program(program: &str, system: &str, package: &str) -> Option
     })
 }
 
-/// How to get a system of which versions can be fetched for a run alone.
+/// The advice to download a version of the system instead of installing it.
 pub(crate) fn or_fetch(system: &str) -> Option<String> {
     Some(format!(
         "or fetch it without installing anything: splitbrain run {system}@newest"

@@ -1,7 +1,15 @@
 //! Descriptions of systems under test: how to start a node, which driver its clients use, and what each read mode claims.
 //!
-//! Some systems are part of Splitbrain, such as [`Raft`]. Others are installed servers, such as [`Etcd`]. A [`SystemFile`]
-//! describes any other. This crate knows nothing of sandboxes, faults or checkers: a claim is only a name here.
+//! Some systems are bundled with Splitbrain, such as [`Raft`]. Others are installed servers, such as [`Etcd`]. A
+//! [`SystemFile`] describes any other system. This crate does not depend on sandboxes, faults or checkers, so a claim
+//! is only a name here.
+//!
+//! ```
+//! use splitbrain_systems::systems;
+//!
+//! let raft = systems().iter().find(|system| system.name() == "raft").unwrap();
+//! assert_eq!(raft.read_modes()[0].claim, "linearizable");
+//! ```
 
 mod bundled;
 mod catalog;
@@ -21,10 +29,10 @@ pub use installation::{Missing, PROGRAM, is_in_path};
 pub use released::{Release, Released, Source, newest_carried, released, version_numbers};
 pub use system::*;
 
-/// The released name of [`MembershipChanges`].
+/// An alias of [`MembershipChanges`], kept for compatibility.
 pub use system::MembershipChanges as ComingAndGoing;
 
-/// The built-in systems, in the order in which they are listed.
+/// The built-in systems, in display order.
 #[must_use]
 pub fn systems() -> &'static [&'static dyn System] {
     &[

@@ -1,7 +1,7 @@
-//! Released versions of systems that are programs of their own: `etcd@3.4.16`.
+//! Released versions of external systems, such as `etcd@3.4.16`.
 //!
-//! Where a version comes from is described here; the harness fetches it, into a folder of its own, and installs nothing. From
-//! then on it is a system like any other, with a name that tells the version.
+//! This module describes where to get each version. The harness downloads it into a separate directory and installs
+//! nothing. It is then used like any other system, under a name that includes the version.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -15,14 +15,14 @@ use crate::systems;
 /// A released version, and where to get it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Release {
-    /// Its number, as its makers write it.
+    /// The upstream version number.
     pub version: &'static str,
-    /// Who carries it.
+    /// Where to download it.
     pub source: Source,
 }
 
 impl Release {
-    /// Whether its package has the same number, so that later versions are to be had in the same way.
+    /// Whether its package has the same version number, so that later versions can be downloaded in the same way.
     fn is_carried_by_number(&self) -> bool {
         match self.source {
             Source::Python { version, .. } => version == self.version,
@@ -31,8 +31,9 @@ impl Release {
         }
     }
 
-    /// A version that came out after this program was written, from where this one comes. What is new from the ground up may have to be
-    /// started in another way, and is left out.
+    /// Describes a later version, which this build does not list, with the same source as this one. Returns `None`
+    /// unless `version` is a later number with the same major version and the same number of components. A new major
+    /// version may need a different start command.
     #[must_use]
     pub fn later(&self, version: &str) -> Option<Self> {
         let (own, wanted) = (version_numbers(self.version), version_numbers(version));
@@ -40,7 +41,7 @@ impl Release {
         if !is_number || wanted.len() != own.len() || wanted[0] != own[0] || wanted <= own {
             return None;
         }
-        // What names a version outlives all runs, and there are few.
+        // Leak the strings: they are few, and are needed until the process exits.
         let with_it = |text: &str| -> &'static str { String::leak(text.replace(self.version, version)) };
         let source = match self.source {
             Source::Python {
@@ -63,20 +64,20 @@ impl Release {
     }
 }
 
-/// The numbers of a version, by which versions are compared.
+/// The numeric components of a version, for comparing versions.
 #[must_use]
 pub fn version_numbers(version: &str) -> Vec<u32> {
     version.split('.').filter_map(|part| part.parse().ok()).collect()
 }
 
-/// The newest known version whose package also brings later ones.
+/// The newest known release whose package also provides later versions.
 #[must_use]
 pub fn newest_carried(releases: &'static [Release]) -> Option<&'static Release> {
     let carried = releases.iter().filter(|release| release.is_carried_by_number());
     carried.max_by_key(|release| version_numbers(release.version))
 }
 
-/// The version that is wanted: one that is known, or one that came out later.
+/// Finds the requested version among the known releases, or derives it as a later one.
 fn find(releases: &'static [Release], version: &str) -> Option<&'static Release> {
     let known = releases.iter().find(|release| release.version == version);
     known.or_else(|| {
@@ -85,37 +86,37 @@ fn find(releases: &'static [Release], version: &str) -> Option<&'static Release>
     })
 }
 
-/// Who carries a released program.
+/// The source of a released program.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Source {
-    /// conda-forge, in a package of this name and the same version.
+    /// The conda-forge package with this name and the same version.
     Conda(&'static str),
-    /// conda-forge, in a package of the same version that must stay as it was installed, with all that it needs.
+    /// A conda-forge package with the same version that must be kept as installed, with all its dependencies.
     CondaWhole {
         /// The package.
         package: &'static str,
-        /// The program in it.
+        /// The name of its executable.
         program: &'static str,
     },
     /// The Python Package Index.
     Python {
         /// The package.
         package: &'static str,
-        /// Its own version.
+        /// The version of the package.
         version: &'static str,
-        /// The file or folder of the program in it.
+        /// The path of the program's file or directory in the package.
         within: &'static str,
         /// Name prefixes of the files to unpack from that directory; empty if it is a single program.
         needed: &'static [&'static str],
     },
-    /// The packages of a Debian or Ubuntu of its time.
+    /// The package archive of a Debian or Ubuntu release that shipped this version.
     Debian {
         /// The package.
         package: &'static str,
-        /// The program in it.
+        /// The path of the executable in the package.
         within: &'static str,
     },
-    /// Nobody alone: it runs only where it is installed, by this package.
+    /// No standalone download: this version runs only where its package is installed.
     Installed {
         /// The package.
         package: &'static str,
@@ -123,7 +124,7 @@ pub enum Source {
 }
 
 impl Source {
-    /// Where the program lies in what was unpacked.
+    /// The path of the program, relative to the unpacked directory.
     #[must_use]
     pub fn within(&self) -> PathBuf {
         match self {
@@ -134,25 +135,26 @@ impl Source {
     }
 }
 
-/// A system in one of its released versions.
+/// A specific released version of a system.
 pub struct Released {
-    /// With its version: `etcd@3.4.16`.
+    /// The name with the version, such as `etcd@3.4.16`.
     name: &'static str,
     summary: &'static str,
     of: &'static dyn System,
-    /// What was released, and where to get it.
+    /// The release and its source.
     pub release: &'static Release,
-    /// The folder that it is unpacked into.
+    /// The directory that it is unpacked into.
     pub folder: PathBuf,
     program: PathBuf,
 }
 
 static KNOWN: RwLock<Vec<&'static Released>> = RwLock::new(Vec::new());
 
-/// The system that `name` means with a version behind an `@`; nothing if it has none. Versions lie in folders of `cache`.
+/// Resolves a name of the form `SYSTEM@VERSION`. Returns `None` if `name` has no `@`. Each version is stored in a
+/// subdirectory of `cache`.
 ///
 /// # Errors
-/// A sentence if there is no such system, or no such version of it to be had.
+/// A message, if the system is unknown or the version is not available.
 pub fn released(name: &str, cache: &Path) -> Result<Option<&'static dyn System>, String> {
     let Some((system, version)) = name.split_once('@') else {
         return Ok(None);
@@ -182,7 +184,7 @@ pub fn released(name: &str, cache: &Path) -> Result<Option<&'static dyn System>,
         ));
     };
     let folder = cache.join(format!("{system}-{version}"));
-    // What names a version outlives all runs, and there are few.
+    // Leak the description: there are few, and they are needed until the process exits.
     let released: &'static Released = Box::leak(Box::new(Released {
         name: String::leak(name.to_owned()),
         summary: String::leak(format!("{system} {version}, downloaded on first use")),
@@ -199,19 +201,19 @@ pub fn released(name: &str, cache: &Path) -> Result<Option<&'static dyn System>,
 }
 
 impl Released {
-    /// Whether it has been fetched.
+    /// Whether it has been downloaded.
     #[must_use]
     pub fn is_there(&self) -> bool {
         self.program.exists()
     }
 
-    /// The system, as it is installed on this machine.
+    /// The same system in the version that is installed on this machine.
     #[must_use]
     pub fn installed(&self) -> &'static dyn System {
         self.of
     }
 
-    /// The program that was fetched. Without one the installed version is meant, which is the same.
+    /// The downloaded program. `None` selects the installed one, which then has the same version.
     fn program(&self) -> Option<&Path> {
         self.is_there().then_some(self.program.as_path())
     }

@@ -1,4 +1,4 @@
-//! What a system must tell of itself.
+//! The [`System`] trait and the types that describe a system.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -14,33 +14,34 @@ use crate::file::SystemFile;
 use crate::installation::Missing;
 use crate::released::{Release, Released};
 
-/// The port for clients, on every node.
+/// The client port of every node.
 pub const CLIENT_PORT: u16 = 7000;
-/// The port for other nodes, on every node.
+/// The peer port of every node.
 pub const PEER_PORT: u16 = 7001;
-/// The port of the services that Maelstrom provides, which are on no node.
+/// The port of Maelstrom's services, which do not run on a node.
 pub const SERVICES_PORT: u16 = 7002;
 
-/// The workload that every system is taken to serve that says nothing else.
+/// The workload that a system supports by default.
 pub const REGISTER: &str = "register";
 
-/// A system under test: a description, which starts no process and holds no connection.
+/// A system under test. This is only a description: it starts no processes and holds no connections.
 ///
-/// The first four methods are required. Whatever else differs from the defaults goes into [`properties`](Self::properties).
+/// The first four methods are required. Override [`properties`](Self::properties) for anything else that differs from
+/// the defaults.
 pub trait System: Send + Sync {
     /// Its name on the command line and in reports.
     fn name(&self) -> &'static str;
 
-    /// What it is, in one line.
+    /// A one-line description.
     fn summary(&self) -> &'static str;
 
-    /// The ways in which it serves reads, the strongest claim first.
+    /// Its read modes, with the strongest claim first.
     fn read_modes(&self) -> &'static [ReadModeInfo];
 
     /// The command that runs one node in the foreground until SIGTERM.
     fn node_command(&self, spec: &NodeSpec<'_>) -> Command;
 
-    /// Its driver, workloads and abilities.
+    /// Its driver, workloads and capabilities.
     fn properties(&self) -> Properties<'_> {
         Properties::DEFAULT
     }
@@ -48,15 +49,16 @@ pub trait System: Send + Sync {
     /// Checks one `--option`.
     ///
     /// # Errors
-    /// What is wrong, and which options exist.
+    /// A message that names the problem and the available options.
     fn check_option(&self, _name: &str, _value: &str) -> Result<(), String> {
         Err(format!("{} has no options; omit --option", self.name()))
     }
 
-    /// Checks that the options fit each other and the number of voters. Returns notes for the user.
+    /// Checks that the options are consistent with each other and with the number of voters. Returns notes for the
+    /// user.
     ///
     /// # Errors
-    /// The contradiction, and what to change.
+    /// A message that names the conflict and what to change.
     fn check_cluster(
         &self,
         _voters: u16,
@@ -65,8 +67,8 @@ pub trait System: Send + Sync {
         Ok(Vec::new())
     }
 
-    // Systems that were written before `properties` override the following methods, so the harness must read these properties
-    // through them.
+    // An implementation may override the following methods instead of `properties`, so the harness must read these
+    // properties through them.
 
     /// Returns [`Properties::mutants`].
     fn mutants(&self) -> &'static [MutantInfo] {
@@ -100,7 +102,7 @@ pub trait System: Send + Sync {
     }
 }
 
-/// What a system can do. Start from [`Properties::DEFAULT`] with `..`, because new fields may be added.
+/// The capabilities of a system. Start from [`Properties::DEFAULT`] with `..`, because new fields may be added.
 #[derive(Clone, Copy)]
 pub struct Properties<'a> {
     /// The protocol that its clients use.
@@ -109,7 +111,7 @@ pub struct Properties<'a> {
     pub workloads: Option<&'a [&'a str]>,
     /// The scope of the versions in its responses: `all-keys`, `per-key` or `none`; `None` if that is unknown.
     pub versions: Option<&'a str>,
-    /// What it calls the number of a leader's reign: `term`, `epoch` or `ballot`.
+    /// Its name for a period of leadership: `term`, `epoch` or `ballot`.
     pub era: &'static str,
     /// Whether its nodes report a leader. If not, a fault that targets the leader selects any node.
     pub has_leader: bool,
@@ -118,7 +120,7 @@ pub struct Properties<'a> {
     /// Whether a client keeps its session when it reconnects: it sends the highest version that it has seen, and a node that is
     /// behind rejects it.
     pub has_sessions: bool,
-    /// Whether it supports nodes without a vote.
+    /// Whether it supports non-voting nodes.
     pub has_observers: bool,
     /// Whether it is only eventually consistent. Workloads other than registers are then checked for what Maelstrom requires.
     pub is_eventual: bool,
@@ -134,11 +136,11 @@ pub struct Properties<'a> {
     pub clocks: Clocks,
     /// The option that sets the clock drift, in parts per million, which its read modes tolerate.
     pub clock_drift_option: Option<&'static str>,
-    /// Why its data cannot be on a fault-injecting disk, if that is so.
+    /// The reason, if any, why its data cannot be on a fault-injecting disk.
     pub needs_real_disks: Option<&'static str>,
     /// How many voters a write needs.
     pub write_quorum: WriteQuorum,
-    /// How many of so many voters may be Byzantine.
+    /// The maximum number of Byzantine nodes, given the number of voters.
     pub byzantine_nodes_max: fn(usize) -> usize,
     /// The claim of a read mode in workloads that cannot check its own claim: an isolation level, or the workload's own rule.
     pub fallback_claim: fn(&ReadModeInfo) -> Option<&'static str>,
@@ -159,9 +161,9 @@ pub struct Properties<'a> {
     pub release: Option<&'a Released>,
     /// What it replicates, if it is part of Splitbrain. Only such a system can be simulated.
     pub bundled: Option<Service>,
-    /// The numbers of voters from which a simulation draws.
+    /// The voter counts from which a simulation chooses.
     pub simulated_voters: &'static [u16],
-    /// The deliberate bugs that it can be run with.
+    /// The planted bugs that it can be run with.
     pub mutants: &'static [MutantInfo],
 }
 
@@ -230,7 +232,7 @@ pub enum Service {
 
 /// The server program of a system. In each method, `program` is a path that replaces the installed one.
 pub trait Program {
-    /// What this machine lacks to run it.
+    /// What is missing on this machine to run it, if anything.
     fn missing(&self, _program: Option<&Path>) -> Option<Missing> {
         None
     }
@@ -255,88 +257,88 @@ struct NoProgram;
 
 impl Program for NoProgram {}
 
-/// How large a cluster and its load are.
+/// The size of a cluster and its load.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ClusterSize {
-    /// The nodes with a vote.
+    /// The number of voting nodes.
     pub voters: u16,
-    /// The clients of each node and read mode.
+    /// The number of clients per node and read mode.
     pub clients: usize,
 }
 
-/// How the clocks of a system's nodes can be bent.
+/// How the clocks of a system's nodes can be skewed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Clocks {
-    /// They take orders, see [`NodeSpec::clock_control`].
+    /// The nodes accept clock commands: see [`NodeSpec::clock_control`].
     Orders,
-    /// By a library that is loaded before all others, and answers for the kernel what time it is.
+    /// A preloaded library intercepts the calls that read the time.
     Preload,
-    /// Not at all, for this reason.
+    /// They cannot be skewed, for this reason.
     Fixed(&'static str),
 }
 
-/// Which nodes of a system can come and go while it runs.
+/// Which nodes can join and leave a running cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MembershipChanges {
     /// The voting members.
     Voters,
-    /// The observers. Who votes never changes.
+    /// Only the observers. The set of voters is fixed.
     Observers,
-    /// None, for this reason.
+    /// No nodes, for this reason.
     Nobody(&'static str),
 }
 
-/// A way in which a system serves reads.
+/// A read mode: a way in which a system serves reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReadModeInfo {
     /// Its name on the command line, in requests and in reports.
     pub name: &'static str,
-    /// The consistency model that it claims, by the checker's name of it.
+    /// The consistency model that it claims, as the checker names it.
     pub claim: &'static str,
-    /// The claim with its conditions, in words.
+    /// The guarantee and its conditions, as text for users.
     pub promise: &'static str,
     /// How a read is served.
     pub how: &'static str,
-    /// Which nodes its clients ask.
+    /// The nodes to which its clients send requests.
     pub asked: Asked,
-    /// Whether it claims that only while the nodes' clocks run at about the same rate, and never jump.
+    /// Whether the claim holds only while the nodes' clocks run at about the same rate and do not jump.
     pub trusts_clocks: bool,
 }
 
-/// Which nodes the clients of a read mode ask.
+/// The nodes to which the clients of a read mode send requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Asked {
     /// The voting members.
     Voters,
-    /// The observers: without any, there is no such mode.
+    /// The observers. The mode is unavailable in a cluster without observers.
     Observers,
 }
 
-/// A planted bug, and how it is best caught.
+/// A planted bug, and how to detect it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MutantInfo {
-    /// Its name, without the system's.
+    /// Its name, without the system prefix.
     pub name: &'static str,
-    /// The rule that it breaks, with its place in the paper.
+    /// The rule that it violates, with a reference to the paper.
     pub breaks: &'static str,
     /// The anomaly to expect.
     pub anomaly: &'static str,
-    /// Where it shows within a reasonable time.
+    /// Where it can be detected in a reasonable time.
     pub venue: Venue,
-    /// The faults that expose it there, as `--nemesis` takes them.
+    /// The faults that expose it there, in the syntax of `--nemesis`.
     pub nemesis: &'static str,
-    /// Further options that make its window wide enough, written `--name=value`: of `splitbrain run`, or of `splitbrain simulate` where
-    /// that is its venue.
+    /// Additional options that make it likely to occur, as `--name=value`. They are options of `splitbrain run`, or of
+    /// `splitbrain simulate` if the venue is the simulator.
     pub args: &'static [&'static str],
 }
 
 impl MutantInfo {
-    /// A planted bug that the workload sees whose promise it breaks, without a fault.
+    /// A planted bug that a workload detects without any fault.
     pub(crate) const fn seen_by<M>(planted: &Planted<M>, workload: &'static [&'static str]) -> Self {
         Self::of(planted, Venue::Processes, "none", workload)
     }
 
-    /// A planted bug with the way to catch it.
+    /// A planted bug with the venue, faults and options that detect it.
     pub(crate) const fn of<M>(
         planted: &Planted<M>,
         venue: Venue,
@@ -354,28 +356,28 @@ impl MutantInfo {
     }
 }
 
-/// Where a planted bug is looked for.
+/// Where to test for a planted bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Venue {
     /// In a cluster of real processes.
     Processes,
-    /// In the simulator, because real processes seldom hit its window.
+    /// In the simulator, because real processes rarely trigger it.
     Simulator,
 }
 
-/// Where one node listens.
+/// The addresses on which a node listens.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NodeAddrs {
     /// The node.
     pub id: NodeId,
-    /// For clients.
+    /// The address for clients.
     pub client: SocketAddr,
-    /// For other nodes.
+    /// The address for other nodes.
     pub peer: SocketAddr,
 }
 
 impl NodeAddrs {
-    /// A node that has an address of its own, with the usual ports.
+    /// The addresses of a node that has its own IP address and uses the standard ports.
     #[must_use]
     pub fn at(id: NodeId, ip: IpAddr) -> Self {
         Self {
@@ -385,7 +387,7 @@ impl NodeAddrs {
         }
     }
 
-    /// Where a driver reaches the node.
+    /// The endpoint at which a driver connects to the node.
     #[must_use]
     pub fn endpoint(&self, timeout: Duration) -> Endpoint {
         Endpoint {
@@ -396,40 +398,40 @@ impl NodeAddrs {
     }
 }
 
-/// All that it takes to start one node.
+/// The parameters for starting one node.
 #[derive(Clone, Copy, Debug)]
 pub struct NodeSpec<'a> {
-    /// The `splitbrain` program, which carries the bundled nodes.
+    /// The `splitbrain` executable, which contains the bundled systems.
     pub binary: &'a Path,
     /// Which of `nodes` to start.
     pub id: NodeId,
-    /// Every node that may ever take part, this one included.
+    /// Every node that may ever join the cluster, including this one.
     pub nodes: &'a [NodeAddrs],
     /// The voting members of a new cluster.
     pub members: &'a [NodeId],
-    /// Its members without a vote. Nodes that are neither wait to be added.
+    /// Its non-voting members. A node that is in neither list waits to be added.
     pub observers: &'a [NodeId],
-    /// This node's directory for what must survive a restart. The node must create it.
+    /// The directory for this node's persistent data. The node must create it.
     pub data: &'a Path,
-    /// The seed of the cluster; nodes and restarts draw different numbers from the same seed.
+    /// The seed of the cluster. Each node and each restart derives different random numbers from it.
     pub seed: u64,
-    /// The planted bug, by the system's name of it.
+    /// The name of the planted bug to enable.
     pub mutant: Option<&'a str>,
-    /// Settings of the system, as it knows them.
+    /// The system's options, as names and values.
     pub options: &'a [(String, String)],
-    /// The least severe events to log: `error`, `warn`, `info`, `debug` or `trace`.
+    /// The minimum log level: `error`, `warn`, `info`, `debug` or `trace`.
     pub log: &'a str,
-    /// The socket at which the node takes orders that bend its clock: `show`, `jump MICROS`, `rate FACTOR`, each
-    /// answered by the microseconds that it shows.
+    /// The socket on which the node accepts clock commands: `show`, `jump MICROS` and `rate FACTOR`. It responds to
+    /// each with its clock reading in microseconds.
     pub clock_control: Option<&'a Path>,
-    /// Where the services are that Maelstrom provides, for the programs that were written for it.
+    /// The address of Maelstrom's services, for programs written for Maelstrom.
     pub services: Option<SocketAddr>,
-    /// The system's own program, where it is not the installed one.
+    /// The executable to use instead of the installed one.
     pub program: Option<&'a Path>,
 }
 
 impl NodeSpec<'_> {
-    /// Where the node to start listens.
+    /// The addresses of the node to start.
     ///
     /// # Panics
     /// If it is not among `nodes`.

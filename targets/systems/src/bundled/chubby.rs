@@ -8,7 +8,7 @@ use super::command::bundled_command;
 use super::object_mutants::and_of_objects;
 use crate::system::{Asked, MembershipChanges, MutantInfo, NodeSpec, Properties, ReadModeInfo, System};
 
-/// The lock service with its files, which every node caches for its clients.
+/// A lock service with files, which every node caches for its clients.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Chubby;
 

@@ -1,16 +1,17 @@
-//! How the planted bugs of Chubby are best caught.
+//! The faults and options that detect Chubby's planted bugs.
 
 use splitbrain_chubby::Mutant;
 
 use crate::system::{MutantInfo, Venue};
 
 const CACHED: &[&str] = &["--read-mode=cached"];
-/// A node is cut off along with its master, and a majority goes on.
+/// With five nodes, a node can be partitioned together with its master while a majority continues.
 const CACHED_OF_FIVE: &[&str] = &["--read-mode=cached", "--nodes=5"];
 const MASTER: &[&str] = &["--read-mode=master"];
-/// The simulator has no way to ask for no fault at all. This one strikes nobody: the members of a cell are fixed.
+/// The simulator requires at least one fault. This one has no effect, because the membership of a cell is fixed.
 const HARMLESS: &str = "reconfigure";
-/// What no sequencer guards. The clean system is held to the same, and keeps it where nothing fails but the clients.
+/// A lock without sequencers. The unmodified system is checked against the same claim, and satisfies it if only
+/// clients fail.
 const UNFENCED: &[&str] = &["--workload=unfenced-lock", "--claim=own-rule"];
 
 const fn simulator(mutant: Mutant, nemesis: &'static str, args: &'static [&'static str]) -> MutantInfo {

@@ -6,7 +6,8 @@ use splitbrain_consensus::NodeId;
 
 use crate::system::NodeSpec;
 
-/// The command of a bundled system: the hidden subcommand of the harness's own program.
+/// Builds the command for a node of a bundled system: the hidden `node` subcommand of the harness's own
+/// executable.
 pub(super) fn bundled_command(protocol: &str, spec: &NodeSpec<'_>) -> Command {
     let mut command = Command::new(spec.binary);
     let list = |nodes: &[NodeId]| {

@@ -1,4 +1,4 @@
-//! The bundled atomic commitment: two systems, which differ in their phases and in what they can promise.
+//! The bundled atomic commit protocols: two systems that differ in their phases and their guarantees.
 
 use std::process::Command;
 
@@ -6,7 +6,7 @@ use super::command::bundled_command;
 use super::commit_mutants::{OF_THREE_PHASES, OF_TWO_PHASES};
 use crate::system::{Asked, MembershipChanges, MutantInfo, NodeSpec, Properties, ReadModeInfo, System};
 
-/// A system whose transactions are over objects that each live on one node.
+/// A system with transactions over objects that are each stored on one node.
 #[derive(Clone, Copy, Debug)]
 pub struct AtomicCommit {
     name: &'static str,
@@ -46,8 +46,8 @@ pub const TWO_PHASE: AtomicCommit = AtomicCommit {
 
 /// Three-phase commit.
 ///
-/// A write that was acknowledged may be gone, and others go on as if it had never been. So versions do not order what clients were told, and
-/// nothing is claimed of them.
+/// An acknowledged write may be lost, and later operations proceed without it. Versions therefore do not order the
+/// responses, and no claim is made about them.
 pub const THREE_PHASE: AtomicCommit = AtomicCommit {
     name: "3pc",
     summary: "three-phase commit: non-blocking, but not atomic under a network partition",
@@ -97,15 +97,16 @@ impl System for AtomicCommit {
         Properties {
             versions: Some(self.versions),
             has_leader: false,
-            // An object is locked while its transaction goes to the disk twice, and some workloads have only one.
+            // An object stays locked while its transaction writes to disk twice, and some workloads have only one
+            // object.
             rate_max: RATE_MAX,
             membership: MembershipChanges::Nobody(
                 "each object is stored on one node, and the membership is fixed",
             ),
             mutants: self.mutants,
-            // Where reads are not claimed to be linearizable, transactions still see only what was committed.
+            // Transactions see only committed data, even if reads are not claimed to be linearizable.
             fallback_claim: |_| Some("read-committed"),
-            // Each object lies on one node alone, so a transaction over several may need all nodes.
+            // Each object is stored on a single node, so a transaction over several objects may need all nodes.
             write_quorum: |voters, spans_objects, _| spans_objects.then_some(voters.into()),
             ..Properties::BUNDLED
         }
@@ -122,5 +123,5 @@ impl System for AtomicCommit {
     }
 }
 
-/// Ops a second that even a single object can take.
+/// The rate that even a single object can sustain, in operations per second.
 const RATE_MAX: f64 = 100.0;

@@ -1,20 +1,20 @@
-//! How the planted bugs of atomic commitment are best caught.
+//! The faults and options that detect the planted bugs of the atomic commit protocols.
 
 use splitbrain_commit::Mutant;
 
 use crate::system::{MutantInfo, Venue};
 
-/// Many writes are on their way whenever a node is cut off, which is often.
+/// Frequent partitions, each with many writes in flight.
 const MANY_WRITES: &[&str] = &[
     "--concurrency=200",
     "--fault-time=300ms-1s",
     "--fault-gap=200ms-500ms",
 ];
-/// Clients meet at every key.
+/// High contention on every key.
 const FEW_KEYS: &[&str] = &["--keys=3"];
-/// Transfers are between accounts on two nodes, and half of one is missing money.
+/// Transfers span accounts on two nodes, so a partial transfer changes the total.
 const BANK: &[&str] = &["--workload=bank"];
-/// Without partitions 3PC is as good as 2PC, and held to the same.
+/// Without partitions, 3PC has the guarantees of 2PC and is checked against the same claim.
 const AS_TWO_PHASES: &[&str] = &["--read-mode=locked", "--claim=linearizable"];
 
 const fn processes(mutant: Mutant, nemesis: &'static str, args: &'static [&'static str]) -> MutantInfo {

@@ -1,4 +1,4 @@
-//! The bundled store without a leader.
+//! The bundled gossip store.
 
 use std::process::Command;
 
@@ -6,7 +6,7 @@ use super::command::bundled_command;
 use super::gossip_mutants::MUTANTS;
 use crate::system::{Asked, MembershipChanges, NodeSpec, Properties, REGISTER, ReadModeInfo, System};
 
-/// Replicas that all take writes, and tell each other by gossip.
+/// Leaderless replicas that all accept writes and propagate them by gossip.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Gossip;
 
@@ -45,7 +45,8 @@ impl System for Gossip {
                 "unique-ids",
                 "echo",
             ]),
-            // Timestamps are later within a key, but who has seen one of another key need not have seen all before it.
+            // Timestamps increase within a key, but seeing a timestamp on one key does not imply seeing all earlier
+            // writes to other keys.
             versions: Some("per-key"),
             has_leader: false,
             has_cas: false,

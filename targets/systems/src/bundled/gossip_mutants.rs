@@ -1,5 +1,5 @@
-//! How the planted bugs of the store without a leader are best caught: all in the simulator. There a run is over in some milliseconds, though
-//! the nodes have ten seconds to tell each other everything before a set or a counter is read for the last time.
+//! The faults and options that detect the planted bugs of the gossip store. All use the simulator, where a run takes
+//! milliseconds although the nodes have ten seconds to converge before the final read of a set or counter.
 
 use splitbrain_gossip::Mutant;
 

@@ -1,4 +1,4 @@
-//! `kv`: etcd's data model on the bundled Raft, for the clients of the real etcd.
+//! `kv`: etcd's data model on the bundled Raft, tested with the etcd driver.
 
 use std::process::Command;
 
@@ -9,7 +9,7 @@ use super::command::bundled_command;
 use crate::external::Etcd;
 use crate::system::{MembershipChanges, MutantInfo, NodeSpec, Properties, ReadModeInfo, Service, System};
 
-/// The service of etcd, as a part of this program.
+/// A bundled implementation of etcd's service.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Kv;
 
@@ -30,7 +30,7 @@ impl System for Kv {
         "etcd's keys, transactions, leases and watches on the bundled Raft, over its JSON gateway"
     }
 
-    /// Those of the real one: the bundled Raft serves each in the same way.
+    /// The read modes of etcd, each of which the bundled Raft serves in the same way.
     fn read_modes(&self) -> &'static [ReadModeInfo] {
         Etcd.read_modes()
     }
@@ -39,7 +39,7 @@ impl System for Kv {
         Properties {
             driver: &etcd::Etcd,
             workloads: Etcd.properties().workloads,
-            // That of etcd, so that both are asked for the same.
+            // Use etcd's rate, so that both systems get the same load.
             rate_max: Etcd.properties().rate_max,
             membership: MembershipChanges::Nobody("it does not implement etcd's membership API"),
             mutants: MUTANTS,

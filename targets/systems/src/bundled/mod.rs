@@ -1,4 +1,4 @@
-//! The systems that are part of Splitbrain.
+//! The systems that are bundled with Splitbrain.
 
 mod chubby;
 mod chubby_mutants;

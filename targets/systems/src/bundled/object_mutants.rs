@@ -1,4 +1,4 @@
-//! How the bugs planted into the replicated objects are best caught: each by the workload whose promise it breaks. No fault is needed.
+//! The workloads that detect the planted bugs of the replicated objects. No fault is needed.
 
 use splitbrain_service::Mutant;
 
@@ -10,7 +10,7 @@ const MUTANTS: &[MutantInfo] = &[
     MutantInfo::seen_by(Mutant::OffsetAfterMessage.info(), &["--workload=log"]),
     MutantInfo::seen_by(Mutant::DequeueRemovesAnother.info(), &["--workload=queue"]),
     MutantInfo::seen_by(Mutant::TxnMissesLast.info(), &["--workload=list-append"]),
-    // Levels are judged without a search, which takes long where nothing explains what is found.
+    // Isolation levels are checked without a search, which would be slow on a history that has no valid order.
     MutantInfo::seen_by(
         Mutant::GreatestWriteWins.info(),
         &["--workload=rw-register", "--claim=strict-serializable"],
@@ -22,7 +22,7 @@ const MUTANTS: &[MutantInfo] = &[
     MutantInfo::seen_by(Mutant::IdsInTenBits.info(), &["--workload=unique-ids"]),
 ];
 
-/// The planted bugs of a bundled system: those of its protocol, and those of the objects.
+/// The planted bugs of a bundled system: those of its protocol and those of the objects.
 pub(crate) fn and_of_objects(of_protocol: &[MutantInfo]) -> Vec<MutantInfo> {
     [of_protocol, MUTANTS].concat()
 }

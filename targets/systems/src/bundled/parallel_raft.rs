@@ -8,7 +8,7 @@ use super::object_mutants::and_of_objects;
 use super::parallel_raft_mutants::MUTANTS;
 use crate::system::{Asked, MembershipChanges, MutantInfo, NodeSpec, Properties, ReadModeInfo, System};
 
-/// Raft that commits and applies out of order, with three ways to serve a read.
+/// A Raft variant that commits and applies entries out of order, with three read modes.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ParallelRaft;
 
@@ -58,7 +58,8 @@ impl System for ParallelRaft {
     fn properties(&self) -> Properties<'_> {
         static ALL: LazyLock<Vec<MutantInfo>> = LazyLock::new(|| and_of_objects(MUTANTS));
         Properties {
-            // The versions are places in one log, but a node may show a later one and lack an earlier one of another key.
+            // Versions are positions in one log, but a node may expose a later entry before an earlier entry for
+            // another key.
             versions: Some("per-key"),
             membership: MembershipChanges::Nobody("its membership is fixed when the cluster starts"),
             mutants: &ALL,

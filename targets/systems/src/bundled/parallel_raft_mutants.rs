@@ -1,10 +1,10 @@
-//! How the planted bugs of ParallelRaft are best caught.
+//! The faults and options that detect ParallelRaft's planted bugs.
 
 use splitbrain_parallel_raft::Mutant;
 
 use crate::system::{MutantInfo, Venue};
 
-/// Where two nodes decide, what befalls one of them shows.
+/// With a quorum of two, a fault on a single node is visible.
 const THREE_NODES: &[&str] = &["--nodes=3"];
 
 const fn simulator(mutant: Mutant, nemesis: &'static str) -> MutantInfo {

@@ -8,7 +8,7 @@ use super::object_mutants::and_of_objects;
 use super::paxos_mutants::MUTANTS;
 use crate::system::{Asked, MembershipChanges, MutantInfo, NodeSpec, Properties, ReadModeInfo, System};
 
-/// Multi-Paxos with two ways to serve a read.
+/// Multi-Paxos, with two read modes.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Paxos;
 

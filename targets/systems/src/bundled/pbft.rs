@@ -11,7 +11,7 @@ use super::object_mutants::and_of_objects;
 use super::pbft_mutants::MUTANTS;
 use crate::system::{Asked, MembershipChanges, MutantInfo, NodeSpec, Properties, ReadModeInfo, System};
 
-/// Nodes that agree although some of them lie, with three ways to serve a read.
+/// A consensus protocol that tolerates Byzantine nodes, with three read modes.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Pbft;
 

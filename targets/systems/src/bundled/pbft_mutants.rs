@@ -1,10 +1,10 @@
-//! How the planted bugs of Practical Byzantine Fault Tolerance are best caught.
+//! The faults and options that detect the planted bugs of Practical Byzantine Fault Tolerance.
 
 use splitbrain_pbft::Mutant;
 
 use crate::system::{MutantInfo, Venue};
 
-/// The fewest that bear a traitor: each of them counts.
+/// The smallest cluster that tolerates a Byzantine node, so that every node matters.
 const FOUR_NODES: &[&str] = &["--nodes=4"];
 
 const fn simulator(mutant: Mutant, nemesis: &'static str) -> MutantInfo {

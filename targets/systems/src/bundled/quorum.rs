@@ -1,4 +1,4 @@
-//! The bundled stores without a leader.
+//! The bundled leaderless quorum stores.
 
 use std::collections::BTreeMap;
 use std::process::Command;
@@ -11,19 +11,19 @@ use crate::system::{
     Asked, MembershipChanges, MutantInfo, NodeSpec, Properties, REGISTER, ReadModeInfo, System, WriteQuorum,
 };
 
-/// Registers that every node reads and writes for its clients.
+/// Replicated registers for which any node coordinates reads and writes.
 #[derive(Clone, Copy, Debug)]
 pub struct Leaderless {
     name: &'static str,
     summary: &'static str,
     read_modes: &'static [ReadModeInfo],
     mutants: &'static [MutantInfo],
-    /// The settings where nobody chooses others.
+    /// The default options.
     defaults: fn() -> Options,
     write_quorum: WriteQuorum,
 }
 
-/// Whoever is asked asks R and W of the N replicas.
+/// A quorum store: the coordinator reads from R and writes to W of the N replicas.
 pub const QUORUM: Leaderless = Leaderless {
     name: "quorum",
     summary: "leaderless registers, as in Dynamo: reads use R of N replicas, writes use W; three read modes",
@@ -33,7 +33,7 @@ pub const QUORUM: Leaderless = Leaderless {
     write_quorum: |voters, _, options| write_quorum(Options::default(), voters, options),
 };
 
-/// The same, where writes go to all replicas and reads to one.
+/// Write all, read one: a quorum store that writes to all replicas and reads from one.
 pub const WARO: Leaderless = Leaderless {
     name: "waro",
     summary: "write all, read one: the same registers with W = N and R = 1",
@@ -81,7 +81,7 @@ const READ_MODES_OF_WARO: &[ReadModeInfo] = &[ReadModeInfo {
     trusts_clocks: false,
 }];
 
-/// The settings, in a cluster of so many nodes.
+/// The options and quorum sizes for a cluster with this many voters.
 fn resolve(
     mut options: Options,
     voters: u16,

@@ -1,4 +1,4 @@
-//! How the planted bugs of the stores without a leader are best caught.
+//! The faults that detect the planted bugs of the quorum stores.
 
 use splitbrain_quorum::Mutant;
 
@@ -18,7 +18,7 @@ pub(crate) const MUTANTS: &[MutantInfo] = &[
     simulator(Mutant::AckBeforeSync, "kill"),
 ];
 
-/// Those that break what writing all and reading one promises.
+/// The bugs that violate the guarantees of write all, read one.
 pub(crate) const MUTANTS_OF_WARO: &[MutantInfo] = &[
     simulator(Mutant::AckBeforeQuorum, "partition"),
     simulator(Mutant::OlderReplacesNewer, "partition"),

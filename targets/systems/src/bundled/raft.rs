@@ -8,7 +8,7 @@ use super::object_mutants::and_of_objects;
 use super::raft_mutants::MUTANTS;
 use crate::system::{Asked, MembershipChanges, MutantInfo, NodeSpec, Properties, ReadModeInfo, System};
 
-/// Raft with six ways to serve a read.
+/// Raft, with six read modes.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Raft;
 

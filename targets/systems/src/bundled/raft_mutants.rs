@@ -1,30 +1,30 @@
-//! How Raft's planted bugs are best caught.
+//! The faults and options that detect Raft's planted bugs.
 
 use splitbrain_raft::Mutant;
 
 use crate::system::{MutantInfo, Venue};
 
-/// Snapshots every few entries, so that restarts and slow followers meet them; and many keys, so that what is lost
-/// is not overwritten at once.
+/// Frequent snapshots, so that restarted nodes and slow followers use them. Many keys, so that lost data is not
+/// overwritten immediately.
 const FREQUENT_SNAPSHOTS: &[&str] = &[
     "--option=snapshot-threshold-entries=200",
     "--option=snapshot-trailing-entries=20",
     "--keys=1000",
 ];
-/// Many elections, held while somebody still lags behind; and many keys, so that a lost write stays lost for a while.
+/// Many elections while a node still lags. Many keys, so that a lost write is not overwritten immediately.
 const SHORT_FAULTS: &[&str] = &["--fault-time=300ms-1s", "--fault-gap=100ms-400ms", "--keys=1000"];
-/// One power failure after the other, among as few servers as can be, so that most of them lose power at once; and many
-/// keys, so that a lost write stays lost for a while.
+/// Frequent power failures in the smallest cluster, so that a majority loses power at once. Many keys, so that a lost
+/// write is not overwritten immediately.
 const SHORT_POWER_FAILURES: &[&str] = &[
     "--nodes=3",
     "--fault-time=300ms-1s",
     "--fault-gap=100ms-400ms",
     "--keys=1000",
 ];
-/// A follower that was cut off gets the entries that it lacks, and no snapshot instead; and many keys, so that what
-/// it keeps of its own is not overwritten at once.
+/// A partitioned follower catches up from the log instead of a snapshot. Many keys, so that its stale entries are not
+/// overwritten immediately.
 const NO_SNAPSHOTS: &[&str] = &["--option=snapshot-threshold-entries=4000000000", "--keys=1000"];
-/// Most clients read by a read index, and few write: a new leader stays without an entry of its own for a while.
+/// Mostly read-index reads and few writes, so that a new leader has no entry from its own term for some time.
 const MOSTLY_READ_INDEX: &[&str] = &[
     "--read-mode=read-index,follower-read-index",
     "--concurrency=60",

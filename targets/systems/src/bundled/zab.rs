@@ -8,7 +8,7 @@ use super::object_mutants::and_of_objects;
 use super::zab_mutants::MUTANTS;
 use crate::system::{Asked, MembershipChanges, MutantInfo, NodeSpec, Properties, ReadModeInfo, System};
 
-/// ZAB, the broadcast of ZooKeeper, with its ways to serve a read.
+/// ZAB, the atomic broadcast protocol of ZooKeeper.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Zab;
 

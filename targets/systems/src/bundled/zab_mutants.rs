@@ -1,41 +1,40 @@
-//! How ZAB's planted bugs are best caught.
+//! The faults and options that detect ZAB's planted bugs.
 
 use splitbrain_zab::Mutant;
 
 use crate::system::{MutantInfo, Venue};
 
-/// Each server has many clients whose writes are open when it is cut off; every cas tells what it found; and a server that was
-/// cut off is told what to delete, and gets no snapshot instead.
+/// Each server has many pending writes when it is partitioned, and every cas reports the value that it found. A server
+/// that rejoins is told to truncate its log instead of receiving a snapshot.
 const MANY_CLIENTS: &[&str] = &[
     "--option=snapshot-threshold-txns=4000000000",
     "--keys=1000",
     "--concurrency=120",
     "--mix=read=40,write=30,cas=30",
 ];
-/// With three servers, what befalls two of them at once leaves the third to choose.
+/// With three servers, a fault on two of them lets the third decide the outcome.
 const THREE_SERVERS: &[&str] = &["--nodes=3"];
-/// Local reads leave the log to writes, and show what a server lacks that was brought no snapshot.
+/// Local reads add no log entries, and expose the writes that a server missed when it caught up without a snapshot.
 const LOCAL_READS: &[&str] = &[
     "--option=snapshot-threshold-txns=4000000000",
     "--read-mode=local",
     "--keys=100",
 ];
-/// A lost write stays lost for a while.
+/// Many keys, so that a lost write is not overwritten immediately.
 const MANY_KEYS: &[&str] = &["--keys=1000"];
-/// Snapshots every few transactions, so that slow followers meet them; and many keys, so that what is lost is not
-/// overwritten at once.
+/// Frequent snapshots, so that slow followers use them. Many keys, so that lost data is not overwritten immediately.
 const FREQUENT_SNAPSHOTS: &[&str] = &[
     "--option=snapshot-threshold-txns=200",
     "--option=snapshot-trailing-txns=20",
     "--keys=1000",
 ];
-/// Without a change of leader `sync-local` reads are linearizable.
+/// Without a leader change, `sync-local` reads are linearizable.
 const STRICT_SYNC: &[&str] = &["--read-mode=sync-local", "--claim=linearizable"];
 
-/// One election after the other, among as few servers as can be.
+/// Frequent elections in the smallest cluster.
 const SHORT_KILLS: &[&str] = &["--nodes=3", "--fault-time=200ms-800ms", "--fault-gap=200ms-500ms"];
 
-/// Clients take their sessions from one server to the next.
+/// Clients move their sessions between servers.
 const MOVING_CLIENTS: &[&str] = &["--move-every=200ms"];
 
 const fn processes(mutant: Mutant, nemesis: &'static str, args: &'static [&'static str]) -> MutantInfo {
@@ -54,9 +53,10 @@ pub(crate) const MUTANTS: &[MutantInfo] = &[
     processes(Mutant::VotesByMyid, "partition,kill,pause", THREE_SERVERS),
     processes(Mutant::CommitWithoutQuorum, "partition", MANY_KEYS),
     processes(Mutant::CommitsOutOfOrder, "partition", &[]),
-    // Real processes whose power fails catch it in 8 of 10 attempts.
+    // With real processes and power failures, 8 of 10 attempts detect it.
     simulator(Mutant::AckBeforeSync, "kill"),
-    // Real processes catch it in 2 of 3 attempts: a leader seldom keeps an observer, and no other voter, on its side.
+    // With real processes, 2 of 3 attempts detect it: a partition rarely leaves the leader with an observer and no
+    // other voter.
     simulator(Mutant::ObserversCounted, "partition"),
     processes(Mutant::DiffSkipsOne, "partition,kill", LOCAL_READS),
     processes(Mutant::SnapLosesProposals, "partition", FREQUENT_SNAPSHOTS),

@@ -1,4 +1,4 @@
-//! `znodes`: ZooKeeper's tree on the bundled ZAB, for the clients of the real ZooKeeper.
+//! `znodes`: ZooKeeper's data model on the bundled ZAB, tested with the ZooKeeper driver.
 
 use std::process::Command;
 
@@ -9,7 +9,7 @@ use super::command::bundled_command;
 use crate::external::ZooKeeper;
 use crate::system::{MembershipChanges, MutantInfo, NodeSpec, Properties, ReadModeInfo, Service, System};
 
-/// The service of ZooKeeper, as a part of this program.
+/// A bundled implementation of ZooKeeper's service.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Znodes;
 
@@ -31,7 +31,7 @@ impl System for Znodes {
         "ZooKeeper's tree, sessions and watches on the bundled ZAB, over its binary protocol"
     }
 
-    /// Those of the real one: the bundled ZAB serves each in the same way.
+    /// The read modes of ZooKeeper, each of which the bundled ZAB serves in the same way.
     fn read_modes(&self) -> &'static [ReadModeInfo] {
         ZooKeeper.read_modes()
     }
@@ -43,7 +43,7 @@ impl System for Znodes {
             era: "epoch",
             has_sessions: true,
             has_observers: true,
-            // That of ZooKeeper, so that both are asked for the same.
+            // Use ZooKeeper's rate, so that both systems get the same load.
             rate_max: ZooKeeper.properties().rate_max,
             membership: MembershipChanges::Nobody("it does not implement ZooKeeper's reconfig command"),
             mutants: MUTANTS,
