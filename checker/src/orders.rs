@@ -102,7 +102,7 @@ mod tests {
     use crate::testing::cases;
     use crate::testing::generate::{Choices, Shape, linearizable, wild};
 
-    /// What the op demands of the register before it, if anything.
+    /// The value that the op requires the register to hold, if any.
     fn seen(op: &Op) -> Option<Option<Value>> {
         match (op.action, op.outcome) {
             (Action::Cas { from, .. }, Outcome::Ok | Outcome::Info) => Some(Some(from)),
@@ -111,7 +111,7 @@ mod tests {
         }
     }
 
-    /// Whether the order keeps to real time, and each op answers as a register does: by the letter, without the search.
+    /// Checks directly, without the search, that the order respects real time and register semantics.
     fn is_legal(history: &History, order: &[u32]) -> bool {
         let op = |at: usize| &history.ops[order[at] as usize];
         (0..order.len()).all(|at| {

@@ -209,7 +209,7 @@ mod tests {
         }
     }
 
-    /// What makes evidence against a part evidence against the whole.
+    /// The reduction preserves linearizability, so a violation in a part is also one in the whole history.
     #[test]
     fn a_linearizable_history_can_spare_its_past() {
         let (mut cut, mut spared) = (0_u64, 0_u64);

@@ -198,7 +198,7 @@ mod tests {
             assert_eq!(number(&word).is_ok(), !word.contains('/'), "{word}");
             assert!(number(&word.replacen('7', "77", 1)).is_err(), "{word}");
         }
-        // In base ten nothing is turned into anything.
+        // Decimal numbers need no conversion.
         assert!(number(&digits.repeat(100)).is_ok());
         assert_eq!(number("6/-4").unwrap().to_string(), "6/-4");
         assert_eq!(number("-6/4").unwrap().to_string(), "-3/2");

@@ -149,8 +149,8 @@ mod tests {
     use crate::testing::generate::{Choices, Shape, linearizable};
     use crate::testing::{cases, show};
 
-    /// The rules are sound: whatever they admit holds in a linearization, where there is one. Steps are tried at random,
-    /// each on what was admitted before.
+    /// The rules are sound: every step that they accept holds in a linearization, if one exists. Steps are generated at
+    /// random, each based on those accepted before.
     #[test]
     fn every_step_that_is_admitted_holds_in_a_linearization() {
         const RELATIONS: [Relation; 5] = [
@@ -202,7 +202,7 @@ mod tests {
                                 .map(|most| choices.below(most as u64 + 1) as u32),
                         );
                     }
-                    // By chance alone reasons would seldom fit.
+                    // Purely random premises would rarely match.
                     let reason = |number: Option<&u32>| number.map(|n| &proof.steps[*n as usize]);
                     match (reason(step.because.first()), reason(step.because.last())) {
                         (Some(first), _) if which == 4 => step.before = first.before,

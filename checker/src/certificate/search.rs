@@ -64,7 +64,7 @@ mod tests {
     use super::{Searched, search};
     use crate::model::{Model, TimedOp};
 
-    /// A counter, which may be added to at will, and read.
+    /// A counter with additions of any amount, and reads.
     struct Sum;
 
     #[derive(Clone, PartialEq, Eq, Hash)]
@@ -92,7 +92,7 @@ mod tests {
     #[test]
     fn a_search_ends_by_an_answer_or_at_its_bound() {
         let op = |op, start_ns, end_ns| TimedOp { op, start_ns, end_ns };
-        // Sixteen ops of unknown outcome, any of which may have happened: 2^16 sums, none of them the one seen.
+        // Sixteen indeterminate ops allow 2^16 sums, none of which is the observed one.
         let adds = (0..16).map(|bit| op(Op::Add(2 << bit), 0, None));
         let mut ops: Vec<TimedOp<Op>> = adds.collect();
         ops.push(op(Op::Read(1), 5, Some(9)));
@@ -100,7 +100,7 @@ mod tests {
         assert_eq!(search(&Sum, &ops, usize::MAX), Searched::None);
         ops[16].op = Op::Read(6);
         assert_eq!(search(&Sum, &ops, usize::MAX), Searched::Found);
-        // What is added only after the read has returned cannot be what it saw.
+        // A read cannot observe an addition that began after it returned.
         ops[0].start_ns = 10;
         assert_eq!(search(&Sum, &ops, usize::MAX), Searched::None);
     }

@@ -158,7 +158,7 @@ mod tests {
 
     #[test]
     fn text_in_utf16_is_read_wherever_it_is_cut() {
-        // Characters of two units, at even and at odd places of every chunk.
+        // Surrogate pairs at even and odd offsets of every chunk.
         for text in [
             "{:a \"😀\"}".repeat(20_000),
             format!("{{:ab {}", "😀".repeat(40_000)),

@@ -274,7 +274,7 @@ mod tests {
         format!("{:?}", fields.event())
     }
 
-    /// What the reader of that notation makes of the op that a text begins with, and where it ends.
+    /// Parses the first op of a text with the general parser for the notation. Also returns the op's end position.
     fn read(text: &str, notation: Notation) -> Option<(String, usize)> {
         let (value, end) = match notation {
             Notation::Edn => {
@@ -302,12 +302,12 @@ mod tests {
         }
     }
 
-    /// Whatever the text: what is understood here is what the other readers understand.
+    /// For any text that this parser accepts, the general parsers return the same result.
     #[test]
     fn what_is_understood_is_what_the_other_readers_say() {
         let mut seed = 11_u64;
         let mut random = |n: usize| {
-            // Knuth's generator: any will do.
+            // Knuth's generator. Any generator would work.
             seed = seed
                 .wrapping_mul(6_364_136_223_846_793_005)
                 .wrapping_add(1_442_695_040_888_963_407);

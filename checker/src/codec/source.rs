@@ -148,7 +148,7 @@ mod tests {
     use super::Source;
     use crate::history::Problem;
 
-    /// Gives a byte at a time.
+    /// A reader that returns one byte at a time.
     struct Slow<'a>(&'a [u8]);
 
     impl Read for Slow<'_> {

@@ -271,8 +271,8 @@ mod tests {
         wing_gong::is_linearizable(key, &Budget::new(None, usize::MAX)) == Ok(true)
     }
 
-    /// What makes evidence against a part evidence against the whole: no step turns a linearizable history into
-    /// one that is not.
+    /// No shrinking step makes a linearizable history non-linearizable, so a violation in the result is also one in the
+    /// original.
     #[test]
     fn a_linearizable_history_can_spare_whatever_shrinking_leaves_out() {
         let mut steps = 0_u64;

@@ -273,7 +273,7 @@ mod tests {
     use super::{FencedLock, Lock, Op};
     use crate::linearizable::Options;
 
-    /// One op after the other; those of unknown outcome are acquisitions without a token.
+    /// Checks the ops as a sequential history. Acquisitions without a token are indeterminate.
     fn holds(model: &impl Model<Op = Op>, ops: &[Op]) -> bool {
         let timed = (0..).zip(ops).map(|(at, op)| TimedOp {
             op: *op,

@@ -38,7 +38,7 @@
 //!     }
 //! }
 //!
-//! // Written and then read, one after the other; the second write was still under way.
+//! // Two writes and a read. The second write is still in progress.
 //! let op = |op, start_ns, end_ns| TimedOp { op, start_ns, end_ns };
 //! let mut ops = vec![
 //!     op(Op::Write(7), 0, Some(10)),

@@ -361,7 +361,7 @@ mod tests {
     use crate::testing::cases;
     use crate::testing::generate::Choices;
 
-    /// Each op takes effect at some moment of its interval. Then some intervals are exchanged or cut.
+    /// Each op takes effect at some point in its interval. Some intervals are then swapped or truncated.
     fn sample<D: Discipline>(choices: &mut Choices, clients: u64, count: usize) -> Vec<TimedOp<Op>> {
         let (mut held, mut now): (Vec<u32>, u64) = (Vec::new(), 0);
         let mut ops: Vec<TimedOp<Op>> = Vec::new();
@@ -435,13 +435,13 @@ mod tests {
             let clients = 1 + choices.below(4);
             let count = 4 + choices.below(if seed % 4 == 0 { 80 } else { 16 }) as usize;
             let mut ops = sample::<D>(&mut choices, clients, count);
-            // As histories are. Of two ops that return at one moment the later one is to blame.
+            // Sort as in a real history. Of two ops that return at the same time, the later one is the culprit.
             ops.sort_by_key(|op| op.start_ns);
             let endless = Budget::new(None, usize::MAX);
             let Ok(Some(found)) = queue.shortcut(&ops, &endless) else {
                 continue;
             };
-            // Removals of unknown values can be too much for the search.
+            // Removals of unknown values can exceed the search's budget.
             let Ok(searched) = by_search(&queue, &ops, &Budget::new(None, 1 << 18), false) else {
                 continue;
             };
@@ -478,7 +478,7 @@ mod tests {
         );
     }
 
-    /// Ops of unknown outcome leave a queue in any of millions of states. One linearization is enough.
+    /// Indeterminate ops leave a queue in any of millions of states, but one linearization is enough.
     #[test]
     fn a_linearization_at_hand_is_found_among_millions() {
         let queue: Queue<First> = Queue {
@@ -503,8 +503,8 @@ mod tests {
         assert_eq!(Typed::new(&queue, &ops).refute(&budget), Ok(None));
     }
 
-    /// What a counterexample leaves out could not have helped: with all removals of unknown elements back in, still no order
-    /// explains it.
+    /// A counterexample omits nothing that could explain it: it remains non-linearizable with all removals of unknown
+    /// elements restored.
     fn needs_no_more<D: Discipline>() {
         let queue: Queue<D> = Queue {
             names: Symbols::new().names(),

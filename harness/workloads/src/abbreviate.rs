@@ -152,7 +152,7 @@ mod tests {
 
     use super::*;
 
-    /// The calls of a history, one a line of EDN.
+    /// Parses a history with one EDN event per line.
     fn calls(history: &str) -> Vec<Call> {
         let read = codec::read_from(history.as_bytes(), Some(Format::JepsenEdn), "history.edn").unwrap();
         match read.content {

@@ -218,7 +218,7 @@ mod tests {
     use super::*;
     use crate::Weights;
 
-    /// Runs the generator against a perfect register store that answers at once.
+    /// Runs the generator against a correct register store that responds immediately.
     fn drive(mix: Mix, seed: u64, requests: usize) -> Vec<(Request, Outcome)> {
         let mut generator = Register::new(mix, seed);
         let mut store: BTreeMap<Key, Value> = BTreeMap::new();
@@ -293,7 +293,7 @@ mod tests {
             *per_key.entry(request.key).or_default() += 1;
         }
         assert!(per_key.values().all(|&n| n <= 40));
-        // All but the three live keys are spent.
+        // All keys except the three live ones have reached their limit.
         assert!(per_key.values().filter(|&&n| n < 40).count() <= 3);
         assert!(per_key.len() >= 3_000 / 40);
     }
@@ -346,7 +346,7 @@ mod tests {
         let mut generator = Register::new(mix, 1);
         let request = generator.request(false);
         assert!(matches!(request.action, Action::Write { .. }));
-        // From then on there is a key to compare, whichever would have been its turn.
+        // The next cas uses the key with a known value, regardless of the key distribution.
         let completion = Completion {
             request,
             outcome: Outcome::Ok,

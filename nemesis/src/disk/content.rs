@@ -86,7 +86,7 @@ mod tests {
         assert_eq!(content.parts().collect::<Vec<_>>(), [(1 << 30, &b"end"[..])]);
     }
 
-    /// Around the ends of pages.
+    /// Offsets near page boundaries.
     fn place() -> impl Strategy<Value = usize> {
         (0..4_usize, 0..5_usize).prop_map(|(page, beside)| (page * PAGE + beside).saturating_sub(2))
     }

@@ -195,7 +195,7 @@ mod tests {
             1 => vec![Node(9)],
             _ => vec![Node(2)],
         };
-        // The patience is never used up.
+        // This returns before the timeout.
         let found = wait_for_leaders(&primaries, &Node::range(3), Duration::from_secs(600));
         assert_eq!(found, [Node(2)]);
     }
@@ -213,7 +213,7 @@ mod tests {
     fn waiting_for_a_leader_ends_where_none_comes() {
         let nobody = || Vec::new();
         assert!(wait_for_leaders(&nobody, &Node::range(3), Duration::from_millis(1)).is_empty());
-        // There is nobody who could come to lead.
+        // With no members, no node can become the leader.
         assert!(wait_for_leaders(&nobody, &[], Duration::from_secs(600)).is_empty());
     }
 

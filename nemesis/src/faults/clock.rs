@@ -416,7 +416,8 @@ pub(super) fn control(arena: Arena<'_>, node: Node) -> Result<ClockControl, Faul
 mod tests {
     use super::*;
 
-    /// Whether a bend is proven by readings of what the clock has gained: milliseconds after it, microseconds.
+    /// Whether the readings prove the skew. Each is the time since the skew in milliseconds, and the clock's gain in
+    /// microseconds.
     fn proven(bend: Bend, gains: &[(u64, i64)]) -> bool {
         let origin = Instant::now();
         let reading = |after_ms: u64, gained_us: i64| {

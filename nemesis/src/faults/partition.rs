@@ -327,7 +327,7 @@ mod tests {
                 };
                 let grudge = scheduled.drawn_grudge(&nodes, &primaries);
                 prop_assert_eq!(scheduled.grudge(&nodes, &grudge.struck(&nodes)), grudge.clone());
-                // Also where it struck somebody else, because the others were no members.
+                // This also holds if the fault was redirected because its targets were not members.
                 let members = nodes.iter().filter(|node| absent & (1 << node.index()) == 0);
                 let members: Vec<Node> = members.copied().collect();
                 if let Some(member) = instead(&grudge, &nodes, &members, seed) {

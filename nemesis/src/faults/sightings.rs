@@ -226,7 +226,8 @@ mod tests {
         Duration::from_millis(time)
     }
 
-    /// `times` of datagrams in the order of their arrival, by number and milliseconds.
+    /// The observations for `sent` datagrams. `arrivals` has their numbers and delays in milliseconds, in arrival
+    /// order.
     fn seen(sent: u64, arrivals: &[(u64, u64)]) -> Seen {
         let log: Vec<Arrival> = arrivals
             .iter()

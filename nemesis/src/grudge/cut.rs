@@ -224,7 +224,7 @@ mod tests {
         }
     }
 
-    /// A random grudge is not always the same, nor always all or nothing.
+    /// Random grudges vary in the number of links that they block.
     #[test]
     fn random_grudges_differ_in_density() {
         let nodes = Node::range(5);

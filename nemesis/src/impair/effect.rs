@@ -191,7 +191,7 @@ mod tests {
         Applied::new(effect, &[PEER.into()], rng::from_seed(1))
     }
 
-    /// The delays of so many packets that come a millisecond after each other.
+    /// The delays of `count` packets that arrive one millisecond apart.
     fn releases(effect: Effect, count: u64) -> Vec<(Duration, Decision)> {
         let (start, mut effects) = (Instant::now(), [applied(effect)]);
         (0..count)

@@ -230,7 +230,7 @@ mod tests {
             (21, of(1, 21, false)),
         ]);
         assert_eq!(belonging(7, &all, |_, _| false), [5, 9, 20]);
-        // One that has left the group and lost its parent is still in the node's namespace.
+        // An orphan that has left the group is still in the node's namespace.
         assert_eq!(belonging(7, &all, |pid, _| pid == 21), [5, 9, 20, 21]);
     }
 }

@@ -218,7 +218,7 @@ mod tests {
 
     use super::*;
 
-    /// What a program shows that runs all the while, less what is right, in seconds.
+    /// The offset of a running program's clock from the real time, in seconds.
     fn wrong_by(lines: &mut impl Iterator<Item = io::Result<String>>) -> f64 {
         let shown: f64 = lines.next().unwrap().unwrap().parse().unwrap();
         let right = std::time::SystemTime::now()
@@ -248,13 +248,13 @@ mod tests {
             .unwrap()
             .gained_since(&before);
         assert!(ahead.least_us <= 3.6e9 && ahead.most_us >= 3.6e9, "{ahead:?}");
-        // What it had printed before is still on its way.
+        // Earlier output is still in the pipe.
         assert!((0..1000).any(|_| wrong_by(&mut lines) > 3000.0));
         clock.order(ClockOrder::Jump(-3_600_000_000)).unwrap();
         assert!((0..1000).any(|_| wrong_by(&mut lines) < 600.0));
         child.kill().unwrap();
         child.wait().unwrap();
-        // A program that is killed leaves these behind; in a run they are the sandbox's, and gone with it.
+        // A killed program leaves these files behind. In a run, they are removed with the sandbox.
         for object in ["faketime_shm_", "sem.faketime_sem_"] {
             fs::remove_file(format!("/dev/shm/{object}{}", child.id())).unwrap();
         }
@@ -265,7 +265,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("clock");
         let clock = PreloadedClock::new("/nowhere".into(), file.clone()).unwrap();
-        // No process runs that could be read; the orders are carried out all the same.
+        // There is no process to read the clock from, but the commands still take effect.
         clock.order(ClockOrder::Jump(-500_000)).unwrap_err();
         clock.order(ClockOrder::Rate(1.08)).unwrap_err();
         assert_ne!(fs::read_to_string(&file).unwrap(), "+0.000000");

@@ -249,7 +249,7 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig { cases: 200, ..ProptestConfig::default() })]
 
-        /// Whatever is put together can be played.
+        /// Every generated or combined schedule is valid.
         #[test]
         fn every_schedule_is_valid(
             seed in 0u64..1_000_000,

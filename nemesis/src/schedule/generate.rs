@@ -462,7 +462,7 @@ mod tests {
         ));
     }
 
-    /// Whether faults of this kind stop processes, so that they give way to others where too few would be left.
+    /// Whether faults of this kind stop processes, so that they yield to other faults if too few nodes would remain.
     fn schedule_stops(kind: FaultKind, count: usize) -> bool {
         kind.variants(count)
             .iter()
@@ -578,7 +578,7 @@ mod tests {
 
         #[test]
         fn each_bag_holds_every_variant_and_the_first_opens_on_the_leader(seed: u64) {
-            // Those of partitions come in rounds.
+            // Partition variants are scheduled in rounds.
             for kind in FaultKind::ALL.into_iter().filter(|kind| *kind != FaultKind::Partition) {
                 let mut variants = kind.variants(5);
                 variants.retain(|variant| !variant.must_be_asked_for());

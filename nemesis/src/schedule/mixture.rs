@@ -155,7 +155,7 @@ mod tests {
         Schedule::generate_mixed(seed, &KINDS, limit_ms, &intervals, 5, mixture)
     }
 
-    /// The most faults that are in force at once.
+    /// The maximum number of faults that are active at once.
     fn most_at_once(schedule: &Schedule) -> usize {
         let in_force = |at_ms: u64| {
             let is = |fault: &&super::super::ScheduledFault| (fault.start_ms..fault.stop_ms).contains(&at_ms);

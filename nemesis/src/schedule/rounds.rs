@@ -275,7 +275,7 @@ mod tests {
     }
 
     proptest! {
-        /// Whatever other faults there are.
+        /// This holds regardless of the other fault kinds.
         #[test]
         fn every_run_opens_with_the_leader_isolated_and_nothing_else(
             seed: u64, time_limit_ms in 20_000..120_000_u64,
@@ -295,7 +295,7 @@ mod tests {
             }
         }
 
-        /// But for the process that is struck while a partition heals, one fault is over before the next begins.
+        /// Faults do not overlap, except for the process fault that is injected while a partition heals.
         #[test]
         fn rounds_do_not_run_into_each_other(seed: u64, time_limit_ms in 20_000..300_000_u64) {
             let faults = schedule(seed, &KINDS, time_limit_ms);

@@ -181,7 +181,7 @@ mod tests {
     use crate::testing::brute_force::is_linearizable;
     use crate::testing::generate::{Choices, Shape, linearizable};
 
-    /// The ops of a register that Knossos finds in a file: by the order of events alone, with the rules that it insists on.
+    /// Parses register ops as Knossos does: by event order alone, and with the same validity rules.
     fn as_knossos_reads(text: &str) -> Vec<Op> {
         let value = |datum: &Datum| match datum {
             Datum::Str(name) if &**name == UNWRITTEN => Value(-1),
@@ -264,7 +264,7 @@ mod tests {
             };
             let mut history = linearizable(&mut choices, shape);
             for op in &mut history.ops {
-                // What a register that forgets would answer.
+                // Simulate a register that loses its value.
                 if op.observed.is_some() && choices.percent(15) {
                     op.observed = Some(None);
                 }
@@ -273,7 +273,7 @@ mod tests {
             let mut text = Vec::new();
             export_calls(&parts[0].calls, Format::JepsenEdn, &mut text).unwrap();
             let read = as_knossos_reads(&String::from_utf8(text).unwrap());
-            // That a cas failed is no answer there.
+            // The exported format draws no conclusion from a failed cas.
             history.ops.retain(|op| op.outcome != Outcome::Fail);
             let expected = is_linearizable(&history.ops);
             assert_eq!(is_linearizable(&read), expected, "seed {seed}: {history:?}");

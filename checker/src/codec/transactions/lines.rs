@@ -79,7 +79,7 @@ mod tests {
 
     use super::for_each_part;
 
-    /// Numbers, one a line.
+    /// Sums the input, which has one number per line.
     fn sum(mut input: impl Read) -> Option<(u64, u64)> {
         let parse = |text: &[u8]| {
             let lines = std::str::from_utf8(text).ok()?.lines();

@@ -157,7 +157,7 @@ mod tests {
 
     use super::*;
 
-    /// A frame from n1 to n2 with so many bytes of payload, of which only the heads are there.
+    /// The headers of a frame from n1 to n2 with `payload` bytes of payload.
     fn frame(flags: u8, payload: u16) -> Vec<u8> {
         let mut frame = vec![0; 14 + 20 + 20];
         frame[KIND..IP].copy_from_slice(&0x0800_u16.to_be_bytes());
