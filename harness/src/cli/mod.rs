@@ -105,7 +105,7 @@ enum Command {
     /// Run a cluster under load and faults, and check its history
     #[command(help_template = RUN_HELP, after_help = VARIABLES)]
     Run(Box<RunArgs>),
-    /// Search for violations with coverage-guided fault schedules
+    /// Search for violations with generated fault schedules
     #[command(after_help = HUNTING)]
     Hunt(Box<HuntArgs>),
     /// Compare systems and read modes under the same load and faults
