@@ -76,6 +76,14 @@ Examples:
 
 {all-args}{after-help}";
 
+const MORE_HELP: &str = "`splitbrain run --help` lists all options.";
+
+/// Keeps `run -h` within one screen.
+fn shorten_help(option: clap::Arg) -> clap::Arg {
+    let is_common = matches!(option.get_help_heading(), None | Some("Common options"));
+    option.hide_short_help(!is_common)
+}
+
 const VARIABLES: &str = "\
 Options other than --json and --junit can also be set by an environment variable (SPLITBRAIN_TIME_LIMIT=30s) or in the \
 --config file (time-limit = \"30s\"). The command line overrides the environment, which overrides the file. The variables \
@@ -103,7 +111,7 @@ did not reproduce, 4 harness or host failure, 130 and 143 interrupted while meas
 #[derive(Debug, Subcommand)]
 enum Command {
     /// Run a cluster under load and faults, and check its history
-    #[command(help_template = RUN_HELP, after_help = VARIABLES)]
+    #[command(help_template = RUN_HELP, after_help = MORE_HELP, after_long_help = VARIABLES, mut_args = shorten_help)]
     Run(Box<RunArgs>),
     /// Search for violations with generated fault schedules
     #[command(after_help = HUNTING)]
@@ -369,6 +377,20 @@ mod tests {
     #[test]
     fn the_definitions_are_consistent() {
         Cli::command().debug_assert();
+        let mut run = Cli::command()
+            .find_subcommand("run")
+            .unwrap()
+            .clone()
+            .term_width(80);
+        let (short, long) = (run.render_help().to_string(), run.render_long_help().to_string());
+        assert!(
+            short.lines().count() <= 40 && short.contains("--nemesis <") && !short.contains("--op-timeout"),
+            "{short}"
+        );
+        assert!(
+            long.contains("--op-timeout") && long.contains("SPLITBRAIN_TIME_LIMIT"),
+            "{long}"
+        );
     }
 
     #[test]

@@ -156,7 +156,7 @@ fn reference() -> String {
                 .map(|(name, _)| format!("`{}`", name[1..].split([' ', '`']).next().unwrap()));
             text += &paragraphs(&format!("Shared options: {}.", Vec::from_iter(flags).join(", ")));
         }
-        if let Some(more) = command.get_after_help() {
+        if let Some(more) = command.get_after_long_help().or(command.get_after_help()) {
             text += &paragraphs(&more.to_string());
         }
     }
