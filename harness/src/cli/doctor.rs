@@ -12,7 +12,7 @@ use crate::config::registry::registry;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::options::RunOptions;
-use crate::output::{self, Table};
+use crate::output;
 
 /// The arguments of `doctor`.
 #[derive(Args, Debug)]
@@ -209,7 +209,7 @@ fn text(findings: &Findings) -> String {
             findings.checks.len() - 1
         ),
     };
-    let mut text = format!("{heading}\n\n{}", table(&findings.checks, "✗"));
+    let mut text = format!("{heading}\n\n{}", summary(&findings.checks, "✗"));
     // What several faults lack is said once.
     let mut mends: Vec<(&str, Vec<&str>)> = Vec::new();
     for check in &findings.checks {
@@ -225,7 +225,7 @@ fn text(findings: &Findings) -> String {
         let heading = output::wrap(&format!("To enable {}:", names.join(", ")), output::width());
         text += &format!("\n{heading}\n  {mend}\n");
     }
-    text += &format!("\nContainer images:\n\n{}", table(&findings.images, "–"));
+    text += &format!("\nContainer images:\n{}", summary(&findings.images, "–"));
     for Check { name, mend, .. } in &findings.images {
         text.extend(
             mend.as_ref()
@@ -233,8 +233,8 @@ fn text(findings: &Findings) -> String {
         );
     }
     text += &format!(
-        "\nOther systems that splitbrain can run:\n\n{}",
-        table(&findings.systems, "–")
+        "\nOther systems that splitbrain can run:\n{}",
+        summary(&findings.systems, "–")
     );
     for check in &findings.systems {
         if let Some(mend) = check
@@ -248,18 +248,25 @@ fn text(findings: &Findings) -> String {
     text
 }
 
-/// A row for each check, with `missing` before what is not possible.
-fn table(checks: &[Check], missing: &str) -> String {
-    let mut table = Table::new().text("").text("what").text("found");
+/// Lists the names of what works, and gives the reason for the rest, marked with `missing`.
+fn summary(checks: &[Check], missing: &str) -> String {
+    let mut groups: Vec<(Option<&str>, Vec<&str>)> = vec![(None, Vec::new())];
     for check in checks {
-        let glyph = if check.possible { "✓" } else { missing };
-        table.row(vec![
-            glyph.to_owned(),
-            check.name.to_owned(),
-            check.reason.clone(),
-        ]);
+        let problem = (!check.possible).then_some(check.reason.as_str());
+        match groups.iter_mut().find(|(known, _)| *known == problem) {
+            Some((_, names)) => names.push(check.name),
+            None => groups.push((problem, vec![check.name])),
+        }
     }
-    table.render(output::width())
+    groups.retain(|(_, names)| !names.is_empty());
+    let line = |(problem, names): (Option<&str>, Vec<&str>)| match problem {
+        None => format!("✓ {}", names.join(", ")),
+        Some(problem) => format!("{missing} {}: {problem}", names.join(", ")),
+    };
+    groups
+        .into_iter()
+        .map(|group| output::paragraph(&line(group), 0, output::width()))
+        .collect()
 }
 
 #[cfg(test)]
@@ -328,6 +335,10 @@ mod tests {
         let text = text(&findings);
         assert!(
             text.starts_with("12 of 27 faults are possible on this machine, as an unprivileged user.\n"),
+            "{text}"
+        );
+        assert!(
+            text.contains("✓ sandbox, kill, pause,") && text.matches('✗').count() == 2,
             "{text}"
         );
         let mended = |mend: &str| text.matches(mend).count();
