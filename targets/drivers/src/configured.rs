@@ -178,6 +178,10 @@ impl Driver for Configured {
         self.leaders.is_some() || self.plain.routes_requests()
     }
 
+    fn connects_to_leader(&self) -> bool {
+        self.leaders.is_some()
+    }
+
     fn has_sessions(&self) -> bool {
         self.plain.has_sessions()
     }

@@ -173,6 +173,11 @@ pub trait Driver: Send + Sync {
         false
     }
 
+    /// Whether its clients connect only to the leader, and never to a follower.
+    fn connects_to_leader(&self) -> bool {
+        false
+    }
+
     /// Whether the first call on each connection must be `Connect`, which opens or resumes a session.
     fn has_sessions(&self) -> bool {
         false

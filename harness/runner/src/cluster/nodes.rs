@@ -97,8 +97,7 @@ impl Cluster {
             true => Vec::new(),
             false => Node::range(count - file.map_or(0, |file| file.group_nodes(true))),
         };
-        let properties = test.system()?.properties();
-        let follow_leader = properties.has_leader && properties.driver.routes_requests();
+        let follow_leader = test.system()?.properties().driver.connects_to_leader();
         let network = network.with_clients(&reach::nodes_with_clients(test, follow_leader), &polled);
         let all = Node::range(count + file.map_or(0, |file| file.group_nodes(false)));
         // A file system of our own costs time: where no fault needs it, the nodes use the host's.
