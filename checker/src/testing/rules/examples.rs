@@ -91,6 +91,9 @@ fn the_final_polls_must_return_what_earlier_ones_did() {
     assert_eq!(kafka(&[&read, &poll(2, "1 [[0 :a]]"), &end]), "unknown");
     assert_eq!(kafka(&[&read, &end]), "unknown");
     assert_eq!(kafka(&[&read, &end, &whole]), "valid");
+    let failed = op(0, "send", "[[:send 2 :c]]", "fail", "[[:send 2 :c]]");
+    assert_eq!(kafka(&[&read, &end, &failed]), "unknown");
+    assert!(report(BuiltIn::Kafka, &[&read]).warnings[0].contains("not checked"));
 }
 
 #[test]

@@ -12,7 +12,7 @@ use crate::model::rules::Findings;
 /// Doubts a history whose final polls did not return a message that earlier polls did. An empty poll does not prove that a log ends.
 pub(super) fn check(whole: &Whole<'_>, all: &[Vec<Step<'_>>], logs: &mut Logs<'_>, findings: &mut Findings) {
     let mut starts_ns: FxHashMap<u32, u64> = FxHashMap::default();
-    for assign in finished_rewinds(whole, all) {
+    for assign in finished_rewinds(whole, all, findings) {
         for log in assign.argument.elements().unwrap_or_default() {
             let start_ns = starts_ns.entry(logs.number(&name(log))).or_insert(u64::MAX);
             *start_ns = assign.invoked_ns.min(*start_ns);
@@ -37,9 +37,11 @@ pub(super) fn check(whole: &Whole<'_>, all: &[Vec<Step<'_>>], logs: &mut Logs<'_
 }
 
 /// The seeks to the beginning, after the last send, whose consumer then polled until it received nothing.
-fn finished_rewinds<'a>(whole: &Whole<'a>, all: &[Vec<Step<'_>>]) -> Vec<&'a Call> {
+fn finished_rewinds<'a>(whole: &Whole<'a>, all: &[Vec<Step<'_>>], findings: &mut Findings) -> Vec<&'a Call> {
     let calls = || whole.calls.calls.iter().zip(all);
-    let sends = calls().filter(|(_, steps)| steps.iter().any(|step| matches!(step, Step::Send { .. })));
+    let sends = calls().filter(|(call, steps)| {
+        call.outcome != Outcome::Fail && steps.iter().any(|step| matches!(step, Step::Send { .. }))
+    });
     let last_send_ns = sends
         .map(|(call, _)| call.end_ns().unwrap_or(call.invoked_ns))
         .max();
@@ -56,6 +58,9 @@ fn finished_rewinds<'a>(whole: &Whole<'a>, all: &[Vec<Step<'_>>]) -> Vec<&'a Cal
             }
             _ => {}
         }
+    }
+    if finished.is_empty() && !rewinds.is_empty() {
+        findings.warn("the loss of messages that had been polled was not checked, because no final poll reached the end of a log");
     }
     finished
 }
