@@ -172,6 +172,14 @@ fn the_sends_of_an_indeterminate_transaction_keep_their_order() {
     let txn = info(5, "txn", "[[:send 1 :a] [:send 1 :b]]");
     assert_eq!(kafka(&[&txn, &poll(1, "1 [[0 :a] [1 :b]]")]), "valid");
     assert_eq!(kafka(&[&txn, &poll(1, "1 [[0 :b] [1 :a]]")]), "reordered");
+    let half = op(
+        5,
+        "txn",
+        "[[:send 1 :a] [:send 1 :b]]",
+        "info",
+        "[[:send 1 [1 :a]] [:send 1 :b]]",
+    );
+    assert_eq!(kafka(&[&half, &poll(1, "1 [[0 :b] [1 :a]]")]), "reordered");
 }
 
 #[test]

@@ -153,7 +153,7 @@ pub(super) fn find_reordered_sends<'a>(
             let Step::Send {
                 log,
                 message,
-                offset: None,
+                offset: reported,
             } = step
             else {
                 continue;
@@ -162,16 +162,21 @@ pub(super) fn find_reordered_sends<'a>(
             let Some((later, offset)) = sent_once.and_then(|it| Some((it, it.offset?))) else {
                 continue;
             };
-            if let Some((earlier, before)) = latest.insert(later.log, (later, offset))
+            if let Some((earlier, before, was_reported)) =
+                latest.insert(later.log, (later, offset, reported.is_some()))
                 && offset < before
+                && !(was_reported && reported.is_some())
             {
                 findings.found("reordered", || {
                     let (first, second) = (logs.describe(earlier), logs.describe(later));
                     let reason = format!(
-                        "{} sent {first} before {second}, but polls returned them at offsets {before} and {offset}",
+                        "{} sent {first} before {second}, but they are at offsets {before} and {offset}",
                         who(call)
                     );
-                    let ops: Vec<u32> = [Some(at), earlier.polled, later.polled].into_iter().flatten().collect();
+                    let ops: Vec<u32> = [Some(at), earlier.polled, later.polled]
+                        .into_iter()
+                        .flatten()
+                        .collect();
                     Example::new(ops, reason)
                 });
             }
