@@ -1,6 +1,7 @@
 //! Logs to which messages are sent, and from which every client reads them in order: Maelstrom's `kafka`.
 
 use std::collections::{BTreeMap, HashMap};
+use std::time::Duration;
 
 use serde_json::{Map, Value, json};
 use splitbrain_checker::call::Call;
@@ -19,6 +20,8 @@ pub const LOG: Operations = Operations {
             places: HashMap::new(),
             messages: Vec::new(),
             is_final: false,
+            final_rounds: HashMap::new(),
+            pauses: false,
         })
     },
     model: Model::BuiltIn(BuiltIn::Kafka),
@@ -96,6 +99,10 @@ pub(super) fn is_at_end(completion: &Value) -> bool {
 /// A replay tracks the messages up to this number, which bounds the memory that an edited history can take.
 const REPLAYED_MAX: u64 = 1 << 27;
 
+/// The final polls begin again this often while messages are missing.
+const FINAL_REPEATS_MAX: u32 = 3;
+const FINAL_REPEAT_PAUSE: Duration = Duration::from_millis(200);
+
 struct Logs {
     random: Random,
     mix: Mix,
@@ -105,6 +112,10 @@ struct Logs {
     messages: Vec<[bool; 2]>,
     /// Whether the final polls have begun. Only these show that a message survived.
     is_final: bool,
+    /// How often each thread has repeated its final polls.
+    final_rounds: HashMap<Thread, u32>,
+    /// Whether the next `assign` begins such a repetition.
+    pauses: bool,
 }
 
 impl Logs {
@@ -184,7 +195,19 @@ impl OpGenerator for Logs {
         let Some(before) = before else {
             return Some(self.assign(thread));
         };
-        (!is_at_end(before)).then(|| self.poll(thread))
+        if !is_at_end(before) {
+            return Some(self.poll(thread));
+        }
+        // An empty poll does not prove that the logs end there.
+        let rounds = self.final_rounds.entry(thread).or_default();
+        *rounds += 1;
+        let repeats = *rounds <= FINAL_REPEATS_MAX && self.unread().is_some();
+        self.pauses |= repeats;
+        repeats.then(|| self.assign(thread))
+    }
+
+    fn takes(&mut self, _op: &Op) -> Duration {
+        FINAL_REPEAT_PAUSE * u32::from(std::mem::take(&mut self.pauses))
     }
 
     fn unread(&self) -> Option<String> {
@@ -237,6 +260,10 @@ mod tests {
         logs.complete(thread, &poll, polled.as_object().unwrap()).unwrap();
         logs.last(thread, None);
         assert!(logs.unread().is_some());
+        assert_eq!(
+            logs.last(thread, Some(&json!([["poll", {}]]))).unwrap().f,
+            "assign"
+        );
         logs.complete(thread, &poll, polled.as_object().unwrap()).unwrap();
         assert_eq!(logs.unread(), None);
     }
