@@ -19,6 +19,7 @@ pub const WATCH: Operations = Operations {
             next: 0,
             places: HashMap::new(),
             greatest: 0,
+            finally_delivered: 0,
         })
     },
     model: Model::BuiltIn(BuiltIn::Watch),
@@ -45,6 +46,8 @@ struct Watch {
     places: HashMap<Thread, i64>,
     /// The greatest revision that a writer was told.
     greatest: i64,
+    /// The greatest revision that a final watch returned.
+    finally_delivered: i64,
 }
 
 impl Watch {
@@ -98,8 +101,20 @@ impl OpGenerator for Watch {
         let last = events.as_array().and_then(|events| events.last()?[0].as_i64());
         if let Some(last) = last {
             self.places.insert(thread, last.saturating_add(1));
+            if op.mark == Some(Mark::Final) {
+                self.finally_delivered = self.finally_delivered.max(last);
+            }
         }
         Ok(events.clone())
+    }
+
+    fn unread(&self) -> Option<String> {
+        (self.finally_delivered < self.greatest).then(|| {
+            format!(
+                "no final watch returned the acknowledged revision {}",
+                self.greatest
+            )
+        })
     }
 
     /// Watches until it has received the last acknowledged change. It requests that one again, to show that it survived.
