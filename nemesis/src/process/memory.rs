@@ -53,12 +53,14 @@ impl Limit {
 
     fn of(pid: u32) -> io::Result<Self> {
         let read = |name| fs::read(format!("/proc/{pid}/{name}"));
-        let status = Status::from_read(String::from_utf8_lossy(&read("status")?).as_bytes());
-        let limits = Limits::from_read(&read("limits")?[..]);
-        let (Ok(Some(mapped_kb)), Ok(limits)) = (status.map(|status| status.vmdata), limits) else {
-            // A zombie has no memory.
+        let (status, limits) = (read("status")?, read("limits")?);
+        let status =
+            Status::from_read(String::from_utf8_lossy(&status).as_bytes()).map_err(io::Error::other)?;
+        // A zombie has no memory, and a process that is being reaped has no limits.
+        let Some(mapped_kb) = status.vmdata.filter(|_| !limits.is_empty()) else {
             return Err(io::ErrorKind::UnexpectedEof.into());
         };
+        let limits = Limits::from_read(&limits[..]).map_err(io::Error::other)?;
         let data = limits.max_data_size;
         let [limit, limit_max] = [data.soft_limit, data.hard_limit].map(|limit| match limit {
             LimitValue::Unlimited => None,
