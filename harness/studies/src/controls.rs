@@ -140,7 +140,13 @@ fn apply(
         ));
     }
     let Stored { results, folder } = execute(Some(control), test, options, store)?;
-    let (reaction, reason) = reaction(control, &results, &baseline.results);
+    let (reaction, mut reason) = reaction(control, &results, &baseline.results);
+    if reaction == Reaction::Inconclusive && baseline.results.verdict == RunVerdict::Unknown {
+        reason += &format!(
+            ". The healthy cluster had no verdict either: {}",
+            baseline.results.reason
+        );
+    }
     if reaction == Reaction::Noticed {
         let _ = fs::remove_dir_all(&folder);
     }
