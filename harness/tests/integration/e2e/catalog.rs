@@ -27,10 +27,10 @@ mod exclusive {
             let workspace = Workspace::with_faults(&["kill one 1s 2s"]);
             let trigger = format!("at = {{ event = 'now', target = '{target}' }}");
             workspace.write("faults.toml", &(workspace.read("faults.toml") + &trigger));
-            let mix = if *system == "rabbitmq" {
-                ""
-            } else {
-                "--mix read=1,write=1,cas=1"
+            // A pass needs ten successful operations of each kind, and the default mix has few compare-and-sets.
+            let mix = match *system {
+                "rabbitmq" | "patroni" => "",
+                _ => "--mix read=1,write=1,cas=1",
             };
             let options = "--schedule faults.toml --rate 100 --time-limit 6s --seed 1";
             workspace.expect(&format!("run {system} {options} {mix}"), 0);

@@ -25,7 +25,7 @@ mod exclusive {
 
     /// The server that the starter of `command` leaves to the user. It keeps each key in a file.
     const SERVER: &str = "
-import http.server, os, pathlib
+import http.server, os, pathlib, uuid
 class Handler(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
         file = pathlib.Path(self.path[4:])
@@ -33,12 +33,13 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.end_headers()
         self.wfile.write(file.read_bytes() if file.exists() else b'')
     def do_PUT(self):
-        pathlib.Path('new').write_bytes(self.rfile.read(int(self.headers['Content-Length'])))
-        os.rename('new', self.path[4:])
+        new = uuid.uuid4().hex
+        pathlib.Path(new).write_bytes(self.rfile.read(int(self.headers['Content-Length'])))
+        os.rename(new, self.path[4:])
         self.send_response(200)
         self.end_headers()
 http.server.HTTPServer.request_queue_size = 128
-http.server.HTTPServer(('', 9000), Handler).serve_forever()
+http.server.ThreadingHTTPServer(('', 9000), Handler).serve_forever()
 ";
 
     #[test]
