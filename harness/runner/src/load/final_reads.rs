@@ -182,7 +182,15 @@ async fn finish(
             (progressed, ending) = (Instant::now(), Ending::Unfinished);
         }
         match outcome {
-            Outcome::Ok if key.is_none() => previous = response.value.ok(),
+            Outcome::Ok if key.is_none() => {
+                let value = response.value.ok();
+                // The client is waiting for something that may never arrive, so more time would not help.
+                if value.is_some() && value == previous {
+                    ending = Ending::Stalled;
+                    time::sleep(PAUSE).await;
+                }
+                previous = value;
+            }
             Outcome::Ok => {}
             Outcome::Fail | Outcome::Info => time::sleep(PAUSE).await,
         }
