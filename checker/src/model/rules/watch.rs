@@ -283,9 +283,14 @@ impl Watched {
         };
         let missed = self.known.iter().filter(lacks).min_by_key(|(change, _)| **change);
         let ((revision, key), (value, first)) = missed.expect("it was told fewer than there are");
-        let reason = format!(
-            "{who} received revision {last} but never revision {revision}, which put {value} under {key}"
-        );
+        let reason = match told.iter().any(|(received, _)| received == revision) {
+            true => {
+                format!("{who} received revision {revision} without its change that put {value} under {key}")
+            }
+            false => format!(
+                "{who} received revision {last} but never revision {revision}, which put {value} under {key}"
+            ),
+        };
         Example::new([*first, at], reason)
     }
 }
