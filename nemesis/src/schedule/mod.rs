@@ -257,7 +257,7 @@ pub enum ScheduleError {
     #[error("a weight is given for {0}, which is not among the requested faults")]
     WeightOfNoFault(FaultKind),
     /// The cluster is too small for every variant of a fault type.
-    #[error("{kind} is impossible in a cluster of {nodes} nodes")]
+    #[error("{kind} is impossible in a cluster of {nodes} nodes; use more nodes, or omit it")]
     TooFewNodes {
         /// The fault type.
         kind: FaultKind,

@@ -133,13 +133,17 @@ fn inside(tests: &[Test], json: bool) -> Result<Exit> {
             .own_system
             .as_ref()
             .map_or(test.system.clone(), |file| file.reference());
+        let faults = match test.all_nodes().len() {
+            1 => "kill,pause",
+            _ => "partition,kill,pause",
+        };
         output::print(&match logs {
             Some(logs) => format!(
                 "✗ Correct the problems above. The logs of the nodes are in\n  {}\n",
                 logs.join("nodes").display()
             ),
             None => format!(
-                "✓ Everything works. Next, inject faults:\n  splitbrain run {} --nemesis partition,kill,pause\n",
+                "✓ Everything works. Next, inject faults:\n  splitbrain run {} --nemesis {faults}\n",
                 shlex::try_quote(&system).unwrap_or_default()
             ),
         });
