@@ -318,6 +318,10 @@ impl Stage<'_> {
             );
             looked = self.final_reads(view, clients, keys, after).await;
             after.unread = load.generator().unread();
+            // The final reads may have stalled while they waited for these writes.
+            if let Some(missing) = after.final_reads.as_mut().filter(|missing| !missing.is_empty()) {
+                missing.extend(after.unread.clone());
+            }
         }
         // A cluster that has not recovered is what these commands are meant to find.
         if is_whole(after) && after.recovery.is_some() {
