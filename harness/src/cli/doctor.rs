@@ -210,18 +210,11 @@ fn text(findings: &Findings) -> String {
         ),
     };
     let mut text = format!("{heading}\n\n{}", summary(&findings.checks, "✗"));
-    // What several faults lack is said once.
-    let mut mends: Vec<(&str, Vec<&str>)> = Vec::new();
-    for check in &findings.checks {
-        let Some(mend) = check.mend.as_deref() else {
-            continue;
-        };
-        match mends.iter_mut().find(|(known, _)| *known == mend) {
-            Some((_, names)) => names.push(check.name),
-            None => mends.push((mend, vec![check.name])),
-        }
-    }
-    for (mend, names) in mends {
+    let fixes = findings
+        .checks
+        .iter()
+        .filter_map(|check| Some((check.mend.as_deref()?, check.name)));
+    for (mend, names) in grouped(fixes) {
         let heading = output::wrap(&format!("To enable {}:", names.join(", ")), output::width());
         text += &format!("\n{heading}\n  {mend}\n");
     }
@@ -250,23 +243,28 @@ fn text(findings: &Findings) -> String {
 
 /// Lists the names of what works, and gives the reason for the rest, marked with `missing`.
 fn summary(checks: &[Check], missing: &str) -> String {
-    let mut groups: Vec<(Option<&str>, Vec<&str>)> = vec![(None, Vec::new())];
-    for check in checks {
-        let problem = (!check.possible).then_some(check.reason.as_str());
-        match groups.iter_mut().find(|(known, _)| *known == problem) {
-            Some((_, names)) => names.push(check.name),
-            None => groups.push((problem, vec![check.name])),
+    let (working, failing): (Vec<&Check>, Vec<&Check>) = checks.iter().partition(|check| check.possible);
+    let names: Vec<&str> = working.iter().map(|check| check.name).collect();
+    let mut lines = Vec::from_iter((!names.is_empty()).then(|| format!("✓ {}", names.join(", "))));
+    for (problem, names) in grouped(failing.iter().map(|check| (check.reason.as_str(), check.name))) {
+        lines.push(format!("{missing} {}: {problem}", names.join(", ")));
+    }
+    lines
+        .iter()
+        .map(|line| output::paragraph(line, 0, output::width()))
+        .collect()
+}
+
+/// Groups names by the text that they share, in the order of first appearance.
+fn grouped<'a>(pairs: impl Iterator<Item = (&'a str, &'a str)>) -> Vec<(&'a str, Vec<&'a str>)> {
+    let mut groups: Vec<(&str, Vec<&str>)> = Vec::new();
+    for (text, name) in pairs {
+        match groups.iter_mut().find(|(known, _)| *known == text) {
+            Some((_, names)) => names.push(name),
+            None => groups.push((text, vec![name])),
         }
     }
-    groups.retain(|(_, names)| !names.is_empty());
-    let line = |(problem, names): (Option<&str>, Vec<&str>)| match problem {
-        None => format!("✓ {}", names.join(", ")),
-        Some(problem) => format!("{missing} {}: {problem}", names.join(", ")),
-    };
     groups
-        .into_iter()
-        .map(|group| output::paragraph(&line(group), 0, output::width()))
-        .collect()
 }
 
 #[cfg(test)]
