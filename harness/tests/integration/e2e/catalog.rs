@@ -88,6 +88,15 @@ mod exclusive {
     }
 
     #[test]
+    #[ignore = "needs conda-forge; run make test-systems"]
+    fn minio_is_linearizable_without_faults() {
+        Workspace::new().expect(
+            "run minio --rate 150 --mix read=1,write=1,cas=1 --time-limit 5s --seed 1",
+            0,
+        );
+    }
+
+    #[test]
     #[ignore = "needs etcd, ZooKeeper, NATS and MariaDB; run make test-systems"]
     fn the_starters_of_installed_servers_work() {
         for driver in ["etcd", "zookeeper", "nats", "mysql"] {
