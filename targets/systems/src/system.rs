@@ -328,7 +328,7 @@ pub struct MutantInfo {
     /// The faults that expose it there, in the syntax of `--nemesis`.
     pub nemesis: &'static str,
     /// Additional options that make it likely to occur, as `--name=value`. They are options of `splitbrain run`, or of
-    /// `splitbrain simulate` if the venue is the simulator.
+    /// `splitbrain simulate` if it runs in the simulator.
     pub args: &'static [&'static str],
 }
 
@@ -338,7 +338,7 @@ impl MutantInfo {
         Self::of(planted, Venue::Processes, "none", workload)
     }
 
-    /// A planted bug with the venue, faults and options that detect it.
+    /// A planted bug with the execution mode, faults and options that detect it.
     pub(crate) const fn of<M>(
         planted: &Planted<M>,
         venue: Venue,
