@@ -74,9 +74,7 @@ pub fn atomicity(history: &History, options: &Options) -> Atomicity {
     let ledger = Ledger::new(history);
     let keys = split(history);
     let keys: Vec<(Key<'_>, DeltaAtomicity, KAtomicity)> = keys
-        .iter()
-        .collect::<Vec<_>>()
-        .into_par_iter()
+        .par_iter()
         .map(|ops| {
             let is_read = |position: u32| history.ops[position as usize].action == Action::Read;
             let stale = ops.ops.iter().map(|op| is_read(op.op)).collect();
