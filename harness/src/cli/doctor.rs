@@ -218,7 +218,15 @@ fn text(findings: &Findings) -> String {
         let heading = output::wrap(&format!("To enable {}:", names.join(", ")), output::width());
         text += &format!("\n{heading}\n  {mend}\n");
     }
-    text += &format!("\nContainer images:\n{}", summary(&findings.images, "–"));
+    text += "\nContainer images:\n";
+    for check in &findings.images {
+        let glyph = if check.possible { "✓" } else { "–" };
+        text += &output::paragraph(
+            &format!("{glyph} {}: {}", check.name, check.reason),
+            0,
+            output::width(),
+        );
+    }
     for Check { name, mend, .. } in &findings.images {
         text.extend(
             mend.as_ref()
