@@ -1,20 +1,21 @@
 //! The driver for MySQL and MariaDB.
 
 mod replication;
-mod wire;
 
 use std::io;
 use std::net::SocketAddr;
 
 use async_trait::async_trait;
+use mysql_async::prelude::Queryable as _;
+use mysql_async::{Conn, Error, OptsBuilder, Params, Row};
 use splitbrain_consensus::{NodeId, Role};
 use tokio::time::timeout;
 
 use self::replication::{LOG_BIN, READ_ONLY, REPLICATION, Replication};
-use self::wire::{Client, Error, Login, Row, Statement};
 use super::transaction::{Session, Trouble, complete};
 use super::{ALL_WORKLOADS, Account, CHECK_ACCOUNT, SINGLE_ROW, isolation_level};
 use crate::call::{Call, Completion};
+use crate::client::RESPONSE_BYTES_MAX;
 use crate::driver::{Connection, Driver, Endpoint, ReadMode};
 use crate::settings::{SettingError, Settings};
 use crate::status::{NodeStatus, StatusError};
@@ -172,9 +173,7 @@ impl Driver for MySql {
 /// A connection to one server.
 #[derive(Debug)]
 pub(super) struct MariaDbConn {
-    conn: Client,
-    /// The statements that are prepared on the server.
-    prepared: Vec<(&'static str, Statement)>,
+    conn: Conn,
     /// The level that the session has, by the server's name of it.
     level: Option<&'static str>,
     /// Whether its server first catches up with the others of its cluster.
@@ -185,27 +184,32 @@ pub(super) struct MariaDbConn {
     usable: bool,
 }
 
-async fn open(account: &Account, uses_database: bool, addr: SocketAddr) -> io::Result<Client> {
+async fn open(account: &Account, uses_database: bool, addr: SocketAddr) -> io::Result<Conn> {
     /// Access is denied to the database, the user or the host; the host or the account is blocked; or the password has expired.
     const DENIED: [u16; 9] = [1044, 1045, 1129, 1130, 1698, 1862, 3118, 4150, 4151];
-    let login = Login {
-        user: &account.user,
-        password: account.password.as_deref(),
-        database: uses_database.then_some(&account.database),
-    };
-    Client::connect(addr, login).await.map_err(|error| match &error {
-        Error::Server { code, .. } if DENIED.contains(code) => io::Error::new(
+    let options = OptsBuilder::default()
+        .ip_or_hostname(addr.ip().to_string())
+        .tcp_port(addr.port())
+        .user(Some(&*account.user))
+        .pass(account.password.as_deref())
+        .db_name(uses_database.then_some(&*account.database))
+        // The library would switch to the server's Unix socket, which bypasses the network faults.
+        .prefer_socket(false)
+        // Otherwise each login queries these. Only pools use the second.
+        .max_allowed_packet(Some(RESPONSE_BYTES_MAX))
+        .wait_timeout(Some(0));
+    Conn::new(options).await.map_err(|error| match &error {
+        Error::Server(denial) if DENIED.contains(&denial.code) => io::Error::new(
             io::ErrorKind::PermissionDenied,
-            format!("{error}; {CHECK_ACCOUNT}"),
+            format!("{denial}; {CHECK_ACCOUNT}"),
         ),
-        Error::Unsupported(_) => io::Error::new(io::ErrorKind::PermissionDenied, error),
         _ => io::Error::other(error),
     })
 }
 
 fn trouble(error: &Error) -> Trouble {
     match error {
-        Error::Server { code, message, .. } => {
+        Error::Server(mysql_async::ServerError { code, message, .. }) => {
             let text = format!("{message} ({code})");
             match code {
                 code if CONFLICTS.contains(code) => Trouble::Conflict(text),
@@ -220,7 +224,6 @@ impl MariaDbConn {
     async fn connect(account: &Account, to: Endpoint) -> io::Result<Self> {
         Ok(Self {
             conn: timeout(to.timeout, open(account, true, to.addr)).await??,
-            prepared: Vec::new(),
             level: None,
             is_synced: false,
             prepares_each: false,
@@ -231,8 +234,8 @@ impl MariaDbConn {
 
     async fn order(&mut self, statement: &str) -> Result<(), Trouble> {
         transcript::sent(|| statement.to_owned());
-        let done = self.conn.query(statement).await;
-        done.map(drop).map_err(|error| trouble(&error))
+        let done = self.conn.query_drop(statement).await;
+        done.map_err(|error| trouble(&error))
     }
 
     /// Lets the server catch up with the others of its cluster before each statement, or not.
@@ -255,32 +258,21 @@ impl MariaDbConn {
     /// prepared, and then answers its `COMMIT` with success: so this comes before the transaction.
     async fn prepare_all(&mut self) -> Result<(), Trouble> {
         for statement in [READ, WRITE, APPEND] {
-            self.prepare(statement).await.map_err(|error| trouble(&error))?;
+            self.conn.prep(statement).await.map_err(|error| trouble(&error))?;
         }
         Ok(())
     }
 
-    /// Prepares a statement, unless it is already prepared.
-    async fn prepare(&mut self, sql: &'static str) -> Result<Statement, Error> {
-        if let Some((_, statement)) = self.prepared.iter().find(|(known, _)| *known == sql) {
-            return Ok(*statement);
-        }
-        let statement = self.conn.prepare(sql).await?;
-        self.prepared.push((sql, statement));
-        Ok(statement)
-    }
-
-    /// Executes a statement, and returns the first column of its first row.
-    async fn execute(&mut self, sql: &'static str, values: &[&str]) -> Result<Option<String>, Trouble> {
+    /// Executes a statement, and returns the first column of its first row. The library caches prepared statements.
+    async fn execute(&mut self, sql: &'static str, values: Params) -> Result<Option<String>, Trouble> {
         transcript::sent(|| format!("{sql} with {values:?}"));
         let done = async {
-            let statement = self.prepare(sql).await?;
-            let response = self.conn.execute(statement, values).await?;
+            let statement = self.conn.prep(sql).await?;
+            let row: Option<Row> = self.conn.exec_first(&statement, values).await?;
             if self.prepares_each {
-                self.prepared.retain(|(known, _)| *known != sql);
                 self.conn.close(statement).await?;
             }
-            Ok(response.rows.into_iter().flatten().next().flatten())
+            Ok(row.and_then(|row| texts(&row).into_iter().next().flatten()))
         };
         done.await.map_err(|error| trouble(&error))
     }
@@ -318,15 +310,15 @@ impl Session for MariaDbConn {
     }
 
     async fn read(&mut self, name: &str) -> Result<Option<String>, Trouble> {
-        self.execute(READ, &[name]).await
+        self.execute(READ, (name,).into()).await
     }
 
     async fn write(&mut self, name: &str, text: &str) -> Result<(), Trouble> {
-        self.execute(WRITE, &[name, text]).await.map(drop)
+        self.execute(WRITE, (name, text).into()).await.map(drop)
     }
 
     async fn append(&mut self, name: &str, text: &str) -> Result<(), Trouble> {
-        self.execute(APPEND, &[name, text]).await.map(drop)
+        self.execute(APPEND, (name, text).into()).await.map(drop)
     }
 
     /// A server that loses its cluster meanwhile may call that a conflict, though the others have committed.
@@ -348,22 +340,30 @@ async fn query(
     uses_database: bool,
     at: Endpoint,
     statements: &[&str],
-) -> Result<Vec<Row>, StatusError> {
+) -> Result<Vec<Vec<Option<String>>>, StatusError> {
     let opened = timeout(at.timeout, open(account, uses_database, at.addr))
         .await
         .map_err(|_| StatusError::login_timed_out())?;
     let (mut client, mut rows) = (opened.map_err(StatusError::of_login)?, Vec::new());
     for sql in statements {
-        let response = timeout(at.timeout, client.query(sql)).await;
+        let response = timeout(at.timeout, client.query::<Row, _>(*sql)).await;
         let response = response.map_err(|_| StatusError::NoAnswer("the request timed out".to_owned()))?;
         match response {
-            Ok(response) => rows.extend(response.rows),
+            Ok(response) => rows.extend(response.iter().map(texts)),
             // A compatible server need not implement these.
-            Err(Error::Server { .. }) if [LOG_BIN, REPLICATION].contains(sql) => {}
+            Err(Error::Server(_)) if [LOG_BIN, REPLICATION].contains(sql) => {}
             Err(error) => return Err(StatusError::NoAnswer(error.to_string())),
         }
     }
     Ok(rows)
+}
+
+/// The columns of a row as text. `NULL` is `None`.
+fn texts(row: &Row) -> Vec<Option<String>> {
+    let bytes = (0..row.len()).map(|column| row.get_opt::<Vec<u8>, _>(column)?.ok());
+    bytes
+        .map(|bytes| Some(String::from_utf8_lossy(&bytes?).into_owned()))
+        .collect()
 }
 
 #[cfg(test)]

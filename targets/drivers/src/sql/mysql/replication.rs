@@ -1,6 +1,6 @@
 //! The role of a server, from variables that every account may read.
 
-use super::wire::Row;
+type Row = Vec<Option<String>>;
 
 /// These statements return rows of a name and a value.
 pub(super) const READ_ONLY: &str = "SELECT 'read_only', @@read_only";

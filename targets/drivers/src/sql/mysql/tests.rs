@@ -89,7 +89,9 @@ async fn heard(read_mode: &str) -> String {
     client.read("a").await.unwrap();
     client.commit().await.unwrap();
     drop(client);
-    server.join().unwrap().join(" ")
+    // The library closes the connection in a task of its own.
+    let heard = tokio::task::spawn_blocking(|| server.join().unwrap());
+    heard.await.unwrap().join(" ")
 }
 
 #[tokio::test]
