@@ -10,7 +10,7 @@ use splitbrain_service::objects::{Content, Kind, Step};
 use splitbrain_service::wire::ErrorCode;
 use tokio::time::{Instant, timeout_at};
 
-use super::bson::UUID;
+use super::document::UUID;
 use super::wire::Link;
 use super::{COLLECTION, Config, SECONDARY};
 use crate::client::{
@@ -36,7 +36,7 @@ pub(super) struct MongoClient {
 
 impl MongoClient {
     pub(super) fn new(config: Arc<Config>, at: Endpoint, client: &str) -> Self {
-        let id: Vec<u8> = client.bytes().chain(std::iter::repeat(0)).take(16).collect();
+        let id = format!("{client:\0<16.16}");
         Self {
             config,
             at,

@@ -1,7 +1,7 @@
 //! The driver for MongoDB: a replica set, a router or a single server.
 
-mod bson;
 mod client;
+mod document;
 #[cfg(test)]
 mod tests;
 mod wire;

@@ -22,12 +22,10 @@ async fn serve(mut stream: TcpStream, response: Value, commands: Arc<Mutex<Vec<V
         commands
             .lock()
             .unwrap()
-            .extend(bson::decode(&body).filter(|command| command.get("isMaster").is_none()));
+            .extend(document::decode(&body).filter(|command| command.get("isMaster").is_none()));
         let (mut message, fields) = (prefix.to_vec(), response.as_object().unwrap());
-        bson::encode(
-            &mut message,
-            &mut fields.iter().map(|(name, value)| (name.as_str(), value)),
-        );
+        let document = document::of(fields.iter().map(|(name, value)| (name.as_str(), value)));
+        document.to_writer(&mut message).unwrap();
         let length = message.len() as u32;
         message[..4].copy_from_slice(&length.to_le_bytes());
         stream.write_all(&message).await.unwrap();

@@ -1,4 +1,5 @@
-//! Commands in `OP_MSG` messages, and the outcome of their errors.
+//! Commands in `OP_MSG` messages, and the outcome of their errors. The official client retries writes and follows failovers
+//! without reporting either, so only its BSON crate is used.
 
 use std::net::SocketAddr;
 
@@ -7,7 +8,7 @@ use splitbrain_service::wire::ErrorCode;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::TcpStream;
 
-use super::bson;
+use super::document;
 use crate::client::{RESPONSE_BYTES_MAX, UNAUTHORIZED, broken, dial, malformed, unavailable};
 use crate::optimistic::Lost;
 use crate::transcript;
@@ -50,10 +51,9 @@ impl Link {
             .flatten()
             .filter(|(key, _)| *key != name);
         let others = others.map(|(key, value)| (key.as_str(), value));
-        bson::encode(
-            &mut message,
-            &mut [(name, &fields[name])].into_iter().chain(others),
-        );
+        let command = document::of([(name, &fields[name])].into_iter().chain(others));
+        (command.to_writer(&mut message))
+            .map_err(|error| malformed(format!("the command {name} cannot be encoded: {error}")))?;
         let length = message.len() as u32;
         message[..4].copy_from_slice(&length.to_le_bytes());
         message[12..16].copy_from_slice(&OP_MSG.to_le_bytes());
@@ -73,7 +73,7 @@ impl Link {
         }
         message.resize(length - PREFIX_BYTES, 0);
         self.stream.read_exact(&mut message).await.map_err(broken)?;
-        let response = bson::decode(&message).ok_or_else(invalid)?;
+        let response = document::decode(&message).ok_or_else(invalid)?;
         transcript::received(|| without_metadata(&response).to_string());
         Ok(response)
     }
