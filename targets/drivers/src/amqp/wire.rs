@@ -1,4 +1,4 @@
-//! The frames of AMQP 0-9-1, on one channel.
+//! The frames of AMQP 0-9-1, on one channel. With `amq-protocol`, the methods that the driver uses take as many lines.
 
 use std::net::SocketAddr;
 

@@ -1,4 +1,5 @@
-//! NATS's own protocol, as far as clients of a stream need it: lines, and payloads of a length that their line tells.
+//! The NATS client protocol: lines, some of which give the length of a payload that follows. `async-nats` reconnects and resends
+//! buffered messages without reporting it, and its parser is private.
 
 /// What a server says.
 #[derive(Clone, Debug, PartialEq, Eq)]

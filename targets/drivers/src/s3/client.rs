@@ -8,6 +8,7 @@ use std::time::SystemTime;
 use async_trait::async_trait;
 use hyper::Method;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use serde::Deserialize;
 use splitbrain_consensus::Version;
 use splitbrain_service::objects::{Content, Kind, Objects, Step};
 use splitbrain_service::wire::ErrorCode;
@@ -33,26 +34,48 @@ pub(super) struct S3Client {
     http: HttpClient,
 }
 
-/// The text of each XML element with this name.
-fn elements<'a>(xml: &'a str, name: &str) -> Vec<&'a str> {
-    let tag = format!("<{name}>");
-    xml.split(&tag)
-        .skip(1)
-        .filter_map(|rest| Some(rest.split_once('<')?.0))
-        .collect()
+/// The body of an error response.
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Problem {
+    code: String,
+    #[serde(default)]
+    message: String,
+}
+
+/// One page of a response to ListObjectsV2.
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Listing {
+    is_truncated: bool,
+    #[serde(default)]
+    contents: Vec<Listed>,
+    #[serde(default)]
+    next_continuation_token: String,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Listed {
+    key: String,
+}
+
+fn problem(response: &Response) -> Option<Problem> {
+    quick_xml::de::from_str(&response.body).ok()
 }
 
 fn has_code(response: &Response, code: &str) -> bool {
-    elements(&response.body, "Code").first() == Some(&code)
+    problem(response).is_some_and(|problem| problem.code == code)
 }
 
 /// The response, unless it is an error.
 fn accepted(response: Response) -> Result<Response, Lost> {
-    let first = |name| elements(&response.body, name).first().copied();
-    let text = match (first("Code"), first("Message")) {
-        _ if response.is_success() => return Ok(response),
-        (Some(code), message) => format!("HTTP {} {code}: {}", response.status, message.unwrap_or_default()),
-        (None, _) => response.describe(),
+    if response.is_success() {
+        return Ok(response);
+    }
+    let text = match problem(&response) {
+        Some(Problem { code, message }) => format!("HTTP {} {code}: {message}", response.status),
+        None => response.describe(),
     };
     Err(match response.status {
         403 => (
@@ -171,19 +194,19 @@ impl S3Client {
         loop {
             let query = format!("?{token}list-type=2&prefix={ELEMENT}");
             let response = accepted(self.send(Method::GET, &query, None, String::new()).await?)?;
-            if !response.body.contains("<ListBucketResult") {
-                return Err(malformed(format!(
-                    "{} is not an S3 listing; check `driver` and `port`",
+            let listing: Listing = quick_xml::de::from_str(&response.body).map_err(|error| {
+                malformed(format!(
+                    "{} is not an S3 listing ({error}); check `driver` and `port`",
                     response.describe()
-                )));
-            }
-            for key in elements(&response.body, "Key") {
+                ))
+            })?;
+            for Listed { key } in &listing.contents {
                 all.push(integer(key.trim_start_matches(ELEMENT))?);
             }
-            if elements(&response.body, "IsTruncated") != ["true"] {
+            if !listing.is_truncated {
                 return Ok(all);
             }
-            let next = elements(&response.body, "NextContinuationToken").concat();
+            let next = listing.next_continuation_token;
             if next.is_empty() {
                 return Err(malformed("a truncated listing has no continuation token"));
             }

@@ -1,5 +1,5 @@
 //! The few records of ZooKeeper's binary protocol that are needed here (`zookeeper.jute` of its source): big-endian, and
-//! each text and buffer after its length.
+//! each text and buffer after its length. The client libraries move a session to another server without reporting it.
 
 use splitbrain_consensus::Version;
 

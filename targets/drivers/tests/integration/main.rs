@@ -139,11 +139,18 @@ async fn only_declared_http_errors_are_definite() {
 #[tokio::test]
 async fn s3_distinguishes_a_missing_key_from_other_errors() {
     let client = json!({"driver": "s3"});
-    let (no_key, no_bucket) = ("404 <Code>NoSuchKey</Code>", "404 <Code>NoSuchBucket</Code>");
+    let (no_key, no_bucket) = (
+        "404 <Error><Code>NoSuchKey</Code></Error>",
+        "404 <Error><Code>NoSuchBucket</Code></Error>",
+    );
     for (body, responses, outcome) in [
         (READ, &[no_key][..], Outcome::Ok),
         (READ, &[no_bucket], Outcome::Fail),
-        (WRITE, &["503 <Code>SlowDown</Code>"], Outcome::Info),
+        (
+            WRITE,
+            &["503 <Error><Code>SlowDown</Code></Error>"],
+            Outcome::Info,
+        ),
         (WRITE, &["412"], Outcome::Info),
         (CAS, &["200 etag: a\r\n5", "412"], Outcome::Fail),
         (CAS, &["200 etag: a\r\n5", "500"], Outcome::Info),
