@@ -93,6 +93,11 @@ const MANUAL: &[Bundled] = bundled! {
     "examples/primary-copy/system.toml"
     "examples/quorum/node.py"
     "examples/quorum/system.toml"
+    "examples/tls/etcd.toml"
+    "examples/tls/mongodb.toml"
+    "examples/tls/mysql.toml"
+    "examples/tls/postgresql.toml"
+    "examples/tls/valkey.toml"
     "schedules/idle-leader.toml"
     "schedules/stopped-clock.toml"
 };

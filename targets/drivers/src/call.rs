@@ -8,6 +8,9 @@ use std::time::Duration;
 
 use splitbrain_service::wire::{ErrorCode, Outcome, Reply, ReplyBody, RequestBody, Served, outcome_of};
 
+use crate::client::UNAUTHORIZED;
+use crate::secrets::redact;
+
 /// One request and its time limit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Call<'a> {
@@ -66,11 +69,16 @@ impl Completion {
     /// The completion of a call without a response.
     #[must_use]
     pub fn without_reply(code: ErrorCode, is_read: bool, text: String) -> Self {
+        let code = if code == UNAUTHORIZED {
+            ErrorCode::ABORT
+        } else {
+            code
+        };
         Self {
             outcome: outcome_of(code, is_read),
             reply: None,
             error: Some(code),
-            text,
+            text: redact(&text).into_owned(),
             is_unreadable: false,
         }
     }
@@ -79,7 +87,9 @@ impl Completion {
     #[must_use]
     pub fn of(reply: Reply, is_read: bool) -> Self {
         let (outcome, error, text) = match &reply.body {
-            ReplyBody::Error { code, text, .. } => (outcome_of(*code, is_read), Some(*code), text.clone()),
+            ReplyBody::Error { code, text, .. } => {
+                (outcome_of(*code, is_read), Some(*code), redact(text).into_owned())
+            }
             _ => (Outcome::Ok, None, String::new()),
         };
         Self {

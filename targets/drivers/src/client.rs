@@ -9,17 +9,18 @@ use splitbrain_consensus::{NodeId, Version};
 use splitbrain_service::forms;
 use splitbrain_service::objects::{Content, Step};
 use splitbrain_service::wire::{ErrorCode, Reply, ReplyBody, RequestBody, Served};
-use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::call::{Call, Completion};
+use crate::connector::{Connector, rejection};
 use crate::driver::Connection;
 use crate::optimistic::{Lost, without_effect};
 use crate::status::StatusError;
+use crate::stream::Stream;
 
 /// Marks a response that does not follow the protocol. It ends the run with an error, and never reaches a history.
 pub(crate) const MALFORMED: ErrorCode = ErrorCode(u16::MAX - 1);
-/// Marks credentials that the server does not accept.
+/// Marks credentials or TLS settings that the server does not accept.
 pub(crate) const UNAUTHORIZED: ErrorCode = ErrorCode(u16::MAX - 2);
 /// The size limit of a response.
 pub(crate) const RESPONSE_BYTES_MAX: usize = 64 << 20;
@@ -71,7 +72,15 @@ pub(crate) fn malformed(text: impl Into<String>) -> Lost {
 /// A connection failed while a request may have been in flight.
 #[expect(clippy::needless_pass_by_value, reason = "it is an argument of `map_err`")]
 pub(crate) fn broken(error: io::Error) -> Lost {
-    (ErrorCode::CRASH, format!("the connection failed: {error}"))
+    failure(&error)
+}
+
+/// The same for the error of a library.
+pub(crate) fn failure(error: &(dyn std::error::Error + 'static)) -> Lost {
+    match rejection(error) {
+        Some(text) => (UNAUTHORIZED, text),
+        None => (ErrorCode::CRASH, format!("the connection failed: {error}")),
+    }
 }
 
 /// Nothing was sent, or the server rejected the request before it executed it.
@@ -79,16 +88,19 @@ pub(crate) fn unavailable(text: impl std::fmt::Display) -> Lost {
     (ErrorCode::TEMPORARILY_UNAVAILABLE, text.to_string())
 }
 
-pub(crate) async fn dial(addr: SocketAddr) -> Result<TcpStream, Lost> {
-    let failed = |error| {
-        (
+pub(crate) async fn dial(connector: &Connector, addr: SocketAddr) -> Result<Stream, Lost> {
+    let connected = connector.connect(addr).await;
+    connected.map_err(|error| unreachable(addr, &error))
+}
+
+pub(crate) fn unreachable(addr: SocketAddr, error: &io::Error) -> Lost {
+    match rejection(error) {
+        Some(text) => (UNAUTHORIZED, text),
+        None => (
             ErrorCode::NODE_NOT_FOUND,
             format!("cannot connect to {addr}: {error}"),
-        )
-    };
-    let stream = TcpStream::connect(addr).await.map_err(failed)?;
-    stream.set_nodelay(true).map_err(failed)?;
-    Ok(stream)
+        ),
+    }
 }
 
 /// Awaits the part of an operation that precedes its write. However that fails, the operation has no effect.
@@ -107,10 +119,15 @@ pub(crate) async fn within<T>(
     work: impl Future<Output = Result<T, Lost>>,
 ) -> Result<T, StatusError> {
     match timeout(limit, work).await {
-        Ok(Ok(result)) => Ok(result),
-        Ok(Err((MALFORMED | UNAUTHORIZED, text))) => Err(StatusError::Rejected(text)),
-        Ok(Err((_, text))) => Err(StatusError::NoAnswer(text)),
+        Ok(result) => result.map_err(no_status),
         Err(_) => Err(StatusError::NoAnswer("the request timed out".to_owned())),
+    }
+}
+
+pub(crate) fn no_status((code, text): Lost) -> StatusError {
+    match code {
+        MALFORMED | UNAUTHORIZED => StatusError::Rejected(text),
+        _ => StatusError::NoAnswer(text),
     }
 }
 
@@ -195,7 +212,6 @@ impl Connection for Calls {
                 is_unreadable: true,
                 ..call.error(ErrorCode::CRASH, text)
             },
-            Err((UNAUTHORIZED, text)) => call.error(ErrorCode::ABORT, text),
             Err((code, text)) => call.error(code, text),
         }
     }

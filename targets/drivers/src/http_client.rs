@@ -9,23 +9,35 @@ use hyper::client::conn::http1::{self, SendRequest};
 use hyper::header::{CONTENT_LENGTH, HOST};
 use hyper::{HeaderMap, Method};
 use hyper_util::rt::TokioIo;
-use splitbrain_service::wire::ErrorCode;
-use tokio::net::TcpStream;
 
-use crate::client::{RESPONSE_BYTES_MAX, malformed};
+use crate::client::{RESPONSE_BYTES_MAX, UNAUTHORIZED, failure, malformed, unreachable};
+use crate::connector::Connector;
 use crate::optimistic::Lost;
-use crate::transcript;
+use crate::{tls, transcript};
+
+/// How Go, nginx and Apache, with the status 400, respond to plain HTTP on a TLS port.
+const NEEDS_TLS: [&str; 3] = ["to an HTTPS server", "to HTTPS port", "use the HTTPS scheme"];
 
 /// Opens a connection.
-pub(crate) async fn open(addr: SocketAddr) -> io::Result<SendRequest<Full<Bytes>>> {
-    let stream = TcpStream::connect(addr).await?;
-    stream.set_nodelay(true)?;
+pub(crate) async fn open(connector: &Connector, addr: SocketAddr) -> io::Result<SendRequest<Full<Bytes>>> {
+    let stream = connector.connect(addr).await?;
     let (sender, connection) = http1::handshake(TokioIo::new(stream))
         .await
         .map_err(io::Error::other)?;
     // The task ends with the connection, and the sender learns of its errors.
     tokio::spawn(connection);
     Ok(sender)
+}
+
+/// Fails if a response says that the request should have used TLS.
+pub(crate) fn check_tls(status: u16, body: &str) -> Result<(), Lost> {
+    match status == 400 && NEEDS_TLS.iter().any(|text| body.contains(text)) {
+        true => Err((
+            UNAUTHORIZED,
+            format!("the server accepts only HTTPS; {}", tls::ENABLE),
+        )),
+        false => Ok(()),
+    }
 }
 
 #[derive(Clone, Debug, Default)]
@@ -77,12 +89,16 @@ impl Response {
 
     /// The status and the beginning of the body.
     pub(crate) fn describe(&self) -> String {
+        let advice = match self.status {
+            401 => "; check the credentials in [client]",
+            _ => "",
+        };
         let text = format!(
             "HTTP {} {}",
             self.status,
             transcript::excerpt(self.body.as_bytes())
         );
-        text.trim_end().to_owned()
+        text.trim_end().to_owned() + advice
     }
 }
 
@@ -90,12 +106,17 @@ impl Response {
 #[derive(Debug)]
 pub(crate) struct HttpClient {
     pub(crate) addr: SocketAddr,
+    connector: Connector,
     sender: Option<SendRequest<Full<Bytes>>>,
 }
 
 impl HttpClient {
-    pub(crate) fn new(addr: SocketAddr) -> Self {
-        Self { addr, sender: None }
+    pub(crate) fn new(connector: &Connector, addr: SocketAddr) -> Self {
+        Self {
+            addr,
+            connector: connector.clone(),
+            sender: None,
+        }
     }
 
     /// Sends a request once.
@@ -110,31 +131,25 @@ impl HttpClient {
         {
             sender = None;
         }
-        let unreachable = |error| {
-            (
-                ErrorCode::NODE_NOT_FOUND,
-                format!("cannot connect to {addr}: {error}"),
-            )
-        };
         let mut sender = match sender {
             Some(sender) => sender,
-            None => open(addr).await.map_err(unreachable)?,
+            None => open(&self.connector, addr)
+                .await
+                .map_err(|error| unreachable(addr, &error))?,
         };
         transcript::sent(|| format!("{addr} {} {} {}", request.method, request.target, request.body));
-        let failed =
-            |error: &dyn std::fmt::Display| (ErrorCode::CRASH, format!("the connection failed: {error}"));
         let response = sender
             .send_request(built)
             .await
             .map_err(|error| match error.is_parse() {
                 true => malformed(format!(
-                    "{addr} does not speak HTTP/1 without TLS ({error}); check `driver` and `port`"
+                    "{addr} does not speak HTTP/1 ({error}); check `driver`, `port` and `tls`"
                 )),
-                false => failed(&error),
+                false => failure(&error),
             });
         let (head, body) = response?.into_parts();
         let body = Limited::new(body, RESPONSE_BYTES_MAX).collect().await;
-        let body = body.map_err(|error| failed(&error))?.to_bytes();
+        let body = body.map_err(|error| failure(&*error))?.to_bytes();
         self.sender = Some(sender);
         let response = Response {
             status: head.status.as_u16(),
@@ -142,6 +157,7 @@ impl HttpClient {
             body: String::from_utf8_lossy(&body).into_owned(),
         };
         transcript::received(|| response.describe());
+        check_tls(response.status, &response.body)?;
         Ok(response)
     }
 }

@@ -11,13 +11,15 @@ use splitbrain_service::wire::{
     ErrorCode, LineBuffer, Outcome, Reply, ReplyBody, Request, RequestBody, decode_other_reply, decode_reply,
     encode_request,
 };
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
+use tokio::io::AsyncReadExt as _;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::call::{Call, Completion};
+use crate::connector::Connector;
 use crate::driver::{Action, Connection, Driver, Endpoint};
+use crate::settings::{SettingError, Settings};
 use crate::status::{NodeStatus, StatusError};
+use crate::stream::Stream;
 use crate::transcript;
 
 /// The longest answer that is read. That of a register takes some hundred bytes, that of a set may be long.
@@ -42,10 +44,41 @@ impl Driver for JsonLines {
         "json-lines"
     }
 
+    fn configure(&self, settings: &Settings<'_>) -> Result<Option<Box<dyn Driver>>, SettingError> {
+        settings.table.only(&["tls"])?;
+        // Without TLS there is no probe for it, which a small program would take for a malformed request.
+        let connector = Some(Connector::new(settings)?).filter(|connector| connector.tls().is_some());
+        Ok(connector.map(|connector| Box::new(Over(connector)) as Box<dyn Driver>))
+    }
+
     async fn connect(&self, to: Endpoint, client: &str) -> io::Result<Box<dyn Connection>> {
-        Ok(Box::new(
-            ClientConn::connect(to.addr, to.node, client, to.timeout).await?,
-        ))
+        Over(Connector::PLAIN).connect(to, client).await
+    }
+
+    async fn status(&self, of: Endpoint) -> Result<NodeStatus, StatusError> {
+        Over(Connector::PLAIN).status(of).await
+    }
+
+    async fn act(&self, name: &str, at: Endpoint, leader: Endpoint) -> Result<String, StatusError> {
+        Over(Connector::PLAIN).act(name, at, leader).await
+    }
+
+    async fn leaderless_status(&self, of: Endpoint) -> Result<NodeStatus, StatusError> {
+        Over(Connector::PLAIN).leaderless_status(of).await
+    }
+}
+
+/// The driver with its connector.
+struct Over(Connector);
+
+#[async_trait]
+impl Driver for Over {
+    fn name(&self) -> &'static str {
+        JsonLines.name()
+    }
+
+    async fn connect(&self, to: Endpoint, client: &str) -> io::Result<Box<dyn Connection>> {
+        Ok(Box::new(ClientConn::open(&self.0, to, client.to_owned()).await?))
     }
 
     async fn status(&self, of: Endpoint) -> Result<NodeStatus, StatusError> {
@@ -53,10 +86,10 @@ impl Driver for JsonLines {
     }
 
     async fn act(&self, _name: &str, at: Endpoint, leader: Endpoint) -> Result<String, StatusError> {
-        ask(
-            leader.addr,
-            leader.node,
-            RequestBody::TransferLeadership { target: at.node },
+        let transfer = RequestBody::TransferLeadership { target: at.node };
+        succeed(
+            &mut *self.connect(leader, "admin").await?,
+            transfer,
             leader.timeout,
         )
         .await?;
@@ -128,7 +161,7 @@ pub(crate) fn decode_response(line: &[u8], body: &RequestBody<'_>, msg_id: u64) 
 /// its number and passed over when it comes.
 #[derive(Debug)]
 pub struct ClientConn {
-    stream: TcpStream,
+    stream: Stream,
     src: String,
     dest: String,
     last_msg_id: u64,
@@ -149,12 +182,19 @@ impl ClientConn {
         src: impl Into<String>,
         within: Duration,
     ) -> io::Result<Self> {
-        let stream = timeout(within, TcpStream::connect(addr)).await??;
-        stream.set_nodelay(true)?;
+        let to = Endpoint {
+            node: dest,
+            addr,
+            timeout: within,
+        };
+        Self::open(&Connector::PLAIN, to, src.into()).await
+    }
+
+    async fn open(connector: &Connector, to: Endpoint, src: String) -> io::Result<Self> {
         Ok(Self {
-            stream,
-            src: src.into(),
-            dest: dest.to_string(),
+            stream: timeout(to.timeout, connector.connect(to.addr)).await??,
+            src,
+            dest: to.node.to_string(),
             last_msg_id: 0,
             line: Vec::with_capacity(256),
             received: LineBuffer::new(ANSWER_BYTES_MAX),
@@ -165,9 +205,13 @@ impl ClientConn {
     /// Whether the node is known to have closed the connection, as when it was killed between two calls. What is
     /// found out before the request leaves keeps its op from being `info`.
     fn is_closed(&mut self) -> bool {
-        match self.stream.try_read_buf(self.received.spare()) {
-            Ok(count) => count == 0,
-            Err(error) => error.kind() != io::ErrorKind::WouldBlock,
+        let mut bytes = [0; 256];
+        match self.stream.read_ready(&mut bytes) {
+            Some(Ok(count @ 1..)) => {
+                self.received.spare().extend_from_slice(&bytes[..count]);
+                false
+            }
+            end => end.is_some(),
         }
     }
 
@@ -182,7 +226,7 @@ impl ClientConn {
         self.line.clear();
         encode_request(&mut self.line, &request);
         transcript::sent(|| transcript::excerpt(&self.line));
-        self.stream.write_all(&self.line).await
+        self.stream.send(&self.line).await
     }
 
     /// The answer to the last request. Cancel safe: bytes received stay in the buffer.
@@ -227,7 +271,9 @@ impl Connection for ClientConn {
                     Err((ErrorCode::TIMEOUT, "no response before the timeout".to_owned()))
                 }
                 Ok(Err(error)) => {
-                    is_unreadable = error.kind() == io::ErrorKind::InvalidData;
+                    // TLS reports a corrupted record as invalid data too, but that is no response.
+                    let is_tls = error.get_ref().is_some_and(|cause| cause.is::<rustls::Error>());
+                    is_unreadable = error.kind() == io::ErrorKind::InvalidData && !is_tls;
                     let text = match is_unreadable {
                         true => error.to_string(),
                         false => format!("the connection was lost: {error}"),
@@ -378,8 +424,19 @@ async fn ask(
     body: RequestBody<'_>,
     within: Duration,
 ) -> Result<ReplyBody, StatusError> {
-    let mut conn = ClientConn::connect(addr, node, "admin", within).await?;
-    let timeout = within;
+    succeed(
+        &mut ClientConn::connect(addr, node, "admin", within).await?,
+        body,
+        within,
+    )
+    .await
+}
+
+async fn succeed(
+    conn: &mut dyn Connection,
+    body: RequestBody<'_>,
+    timeout: Duration,
+) -> Result<ReplyBody, StatusError> {
     let completion = conn.call(&Call { body, timeout }).await;
     match (completion.outcome, completion.reply) {
         (Outcome::Ok, Some(reply)) => Ok(reply.body),
@@ -432,7 +489,7 @@ mod tests {
         let within = Duration::from_secs(60);
         let mut conn = ClientConn::connect(addr, NodeId(1), "c1", within).await.unwrap();
         drop(listener.accept().await.unwrap());
-        conn.stream.readable().await.unwrap();
+        assert_eq!(conn.stream.read(&mut [0]).await.unwrap(), 0);
         let body = RequestBody::Write { key: 1, value: 5 };
         let completion = conn
             .call(&Call {

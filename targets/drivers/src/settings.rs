@@ -245,6 +245,24 @@ impl<'a> Table<'a> {
         self.text(key)?.map(parse).transpose()
     }
 
+    /// A boolean, which may be a template.
+    pub(crate) fn flag(&self, key: &str) -> Result<Option<bool>, SettingError> {
+        let parse = |text: String| {
+            let message = format!("`{key}` is `{text}`; give true or false");
+            text.to_lowercase().parse().map_err(|_| self.error(key, message))
+        };
+        self.text(key)?.map(parse).transpose()
+    }
+
+    /// The keys `user` and `password`, unless there is no user.
+    pub(crate) fn login(&self) -> Result<Option<(String, String)>, SettingError> {
+        let password = self.text_or("password", "")?;
+        match self.text("user")?.filter(|user| !user.is_empty()) {
+            None if !password.is_empty() => Err(self.error("password", "`password` needs `user`; add it")),
+            user => Ok(user.map(|user| (user, password))),
+        }
+    }
+
     /// A nested table.
     ///
     /// # Errors

@@ -5,6 +5,8 @@ use std::io;
 use splitbrain_consensus::{CatchUp, Incarnation, NodeId, Role, Version};
 use splitbrain_service::wire::Digest;
 
+use crate::connector::rejection;
+
 /// The status that a node reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NodeStatus {
@@ -65,7 +67,7 @@ impl NodeStatus {
 pub enum StatusError {
     /// There is no connection.
     #[error("cannot connect: {0}")]
-    Unreachable(#[from] io::Error),
+    Unreachable(#[source] io::Error),
     /// There is no response, or it contains no status.
     #[error("{0}")]
     NoAnswer(String),
@@ -74,18 +76,16 @@ pub enum StatusError {
     Rejected(String),
 }
 
+impl From<io::Error> for StatusError {
+    fn from(error: io::Error) -> Self {
+        rejection(&error).map_or(Self::Unreachable(error), Self::Rejected)
+    }
+}
+
 impl StatusError {
     pub(crate) fn login_timed_out() -> Self {
         Self::NoAnswer(
             "the login timed out; the server may be unreachable or speak another protocol".to_owned(),
         )
-    }
-
-    /// The error for a failed login, in which `PermissionDenied` means that the server rejects the account.
-    pub(crate) fn of_login(error: io::Error) -> Self {
-        match error.kind() {
-            io::ErrorKind::PermissionDenied => Self::Rejected(error.to_string()),
-            _ => Self::Unreachable(error),
-        }
     }
 }

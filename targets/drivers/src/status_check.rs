@@ -7,8 +7,10 @@ use std::time::Duration;
 use serde_json::Value;
 use splitbrain_consensus::Role;
 
-use crate::client::{malformed, unavailable, within};
+use crate::client::{UNAUTHORIZED, malformed, unavailable, within};
+use crate::connector::Connector;
 use crate::driver::Endpoint;
+use crate::http::authorization;
 use crate::http::mapping::{Declared, Received, Selector, as_integer};
 use crate::http_client::{HttpClient, Response};
 use crate::optimistic::Lost;
@@ -33,7 +35,12 @@ pub(crate) struct StatusCheck {
 
 #[derive(Debug)]
 enum Source {
-    Request(Declared, Option<u16>),
+    Request {
+        request: Declared,
+        port: Option<u16>,
+        connector: Connector,
+        authorization: Option<(String, String)>,
+    },
     Command(Program),
 }
 
@@ -50,11 +57,21 @@ impl StatusCheck {
                 Source::Command(table.command("command", host, settings.dir)?)
             }
             None => {
-                let keys = ["port", "command", "role", "leader", "term"];
-                Source::Request(
-                    Declared::read(table, &keys, &settings.table, &variables)?,
-                    table.number("port")?,
-                )
+                let keys = ["port", "tls", "command", "role", "leader", "term"];
+                let (client, port) = (&settings.table, table.number("port")?);
+                // Another port is often a plain one for monitoring.
+                let inherits_tls =
+                    port.is_none() && table.raw("tls").is_none() || table.flag("tls") == Ok(Some(true));
+                let is_http = client.text("driver")?.is_some_and(|driver| driver == "http");
+                Source::Request {
+                    request: Declared::read(table, &keys, client, &variables)?,
+                    port,
+                    connector: match Connector::new(settings)? {
+                        shared if inherits_tls && shared.tls().is_some() => shared,
+                        _ => Connector::read(table, settings)?,
+                    },
+                    authorization: if is_http { authorization(client)? } else { None },
+                }
             }
         };
         let (role, leader) = (Selector::read(table, "role", &variables)?, table.text("leader")?);
@@ -79,7 +96,7 @@ impl StatusCheck {
 
     pub(crate) async fn run(&self, of: Endpoint) -> Result<NodeStatus, StatusError> {
         let timeout = match self.source {
-            Source::Request(..) => of.timeout,
+            Source::Request { .. } => of.timeout,
             Source::Command(_) => COMMAND_TIMEOUT,
         };
         within(timeout, async { self.interpret(self.fetch(of.addr).await?) }).await
@@ -87,9 +104,16 @@ impl StatusCheck {
 
     async fn fetch(&self, addr: SocketAddr) -> Result<Response, Lost> {
         let program = match &self.source {
-            Source::Request(request, port) => {
-                let mut client = HttpClient::new(SocketAddr::new(addr.ip(), port.unwrap_or(addr.port())));
-                return client.send(&request.render(&self.variables)?).await;
+            Source::Request {
+                request,
+                port,
+                connector,
+                authorization,
+            } => {
+                let mut request = request.render(&self.variables)?;
+                request.headers.extend(authorization.clone());
+                let addr = SocketAddr::new(addr.ip(), port.unwrap_or(addr.port()));
+                return HttpClient::new(connector, addr).send(&request).await;
             }
             Source::Command(program) => program,
         };
@@ -128,6 +152,7 @@ impl StatusCheck {
             (Some((_, Some(role))), Some(leader)) => {
                 leader.parse::<Value>().is_ok_and(|leader| leader == role)
             }
+            _ if response.status == 401 => return Err((UNAUTHORIZED, response.describe())),
             _ if !response.is_success() => return Err(unavailable(response.describe())),
             (Some((role, _)), _) => {
                 return Err(malformed(format!(

@@ -7,9 +7,14 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use minijinja::syntax::SyntaxConfig;
 use minijinja::value::ValueKind;
-use minijinja::{Environment, Error, ErrorKind, UndefinedBehavior, Value};
+use minijinja::{Environment, Error, ErrorKind, State, UndefinedBehavior, Value};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value as Json;
+
+use crate::secrets;
+
+/// The variable that is set while secrets may be missing. No template can name it.
+const SECRETS_OPTIONAL: &str = "secrets optional";
 
 static ENVIRONMENT: LazyLock<Environment<'static>> = LazyLock::new(|| {
     let mut environment = Environment::new();
@@ -17,13 +22,33 @@ static ENVIRONMENT: LazyLock<Environment<'static>> = LazyLock::new(|| {
     environment.set_syntax(syntax.expect("the delimiters are the default ones"));
     environment.set_undefined_behavior(UndefinedBehavior::Strict);
     environment.add_filter("each", each);
-    environment.add_filter("b64encode", |value: Value| STANDARD.encode(value.to_string()));
+    environment.add_filter("b64encode", |value: Value| {
+        let text = value.to_string();
+        secrets::derived(&text, STANDARD.encode(&text))
+    });
     environment.add_filter("b64decode", b64decode);
     environment.add_filter("urlencode", |value: Value| {
-        utf8_percent_encode(&value.to_string(), NON_ALPHANUMERIC).to_string()
+        let text = value.to_string();
+        secrets::derived(&text, utf8_percent_encode(&text, NON_ALPHANUMERIC).to_string())
     });
+    environment.add_function("secret", secret);
     environment
 });
+
+/// The value of an environment variable that must not be stored or printed.
+fn secret(state: &State<'_, '_>, name: &str) -> Result<String, Error> {
+    match std::env::var(name) {
+        Ok(value) if !value.is_empty() => {
+            secrets::add(&value);
+            Ok(value)
+        }
+        _ if state.lookup(SECRETS_OPTIONAL).is_some_and(|flag| flag.is_true()) => Ok(name.to_owned()),
+        _ => {
+            let problem = format!("the environment variable {name} is not set; run `export {name}=VALUE`");
+            Err(Error::new(ErrorKind::MissingArgument, problem).with_source(std::env::VarError::NotPresent))
+        }
+    }
+}
 
 /// Formats each node of a list: `nodes | each("{name}={ip}:2380")`.
 fn each(nodes: &Value, pattern: &str) -> Result<Value, Error> {
@@ -67,6 +92,11 @@ impl Variables {
     /// Sets a variable.
     pub fn set(&mut self, name: &str, value: &Json) {
         self.0.insert(name.into(), from_json(value));
+    }
+
+    /// Lets `secret` return a placeholder if its variable is not set. A stored run must open without the secrets that it used.
+    pub fn allow_missing_secrets(&mut self) {
+        self.set(SECRETS_OPTIONAL, &true.into());
     }
 
     /// The elements of a variable, if it is a list.
@@ -158,7 +188,8 @@ impl Variables {
             self.0.contains_key(&name.into()) || ENVIRONMENT.globals().any(|(global, _)| global == name)
         };
         let unknown = used.into_iter().filter(|name| !is_known(name)).min()?;
-        let known: Vec<&str> = self.0.keys().filter_map(Value::as_str).collect();
+        let known = self.0.keys().filter_map(Value::as_str);
+        let known: Vec<&str> = known.filter(|name| *name != SECRETS_OPTIONAL).collect();
         Some(format!(
             "unknown variable `{unknown}`; use one of {}",
             known.join(", ")
@@ -170,7 +201,9 @@ impl Variables {
             .detail()
             .map(|detail| format!(": {detail}"))
             .unwrap_or_default();
+        let is_unset = std::error::Error::source(error).is_some_and(|cause| cause.is::<std::env::VarError>());
         let message = match error.kind() {
+            _ if is_unset => error.detail().unwrap_or_default().to_owned(),
             ErrorKind::SyntaxError => format!(
                 "template syntax error{detail}; correct it, or enclose literal text in {{% raw %}} and {{% endraw %}}"
             ),
@@ -258,6 +291,7 @@ mod tests {
             ("{{ nodes[0].port }}", 1, "check the names of fields"),
             ("a\nb\n{% if %}", 3, "syntax error"),
             ("{{ nodes | each('ip') }}", 1, "must contain {name}"),
+            ("{{ secret('NOT_SET') }}", 1, "run `export NOT_SET=VALUE`"),
         ] {
             let error = variables().render(template).unwrap_err();
             assert!(

@@ -2,6 +2,8 @@
 
 use std::cell::RefCell;
 
+use crate::secrets::redact;
+
 tokio::task_local! {
     static LINES: RefCell<Vec<String>>;
 }
@@ -25,14 +27,19 @@ pub(crate) async fn unless_ok<T, E>(work: impl Future<Output = Result<T, E>>) ->
     result
 }
 
+/// Awaits `work`, which sends or receives credentials, and keeps it out of the transcript.
+pub(crate) async fn omitted<T>(work: impl Future<Output = T>) -> T {
+    record(work).await.0
+}
+
 /// Notes a request. `text` is called only while a transcript is recorded.
 pub fn sent(text: impl FnOnce() -> String) {
-    let _ = LINES.try_with(|lines| lines.borrow_mut().push(format!("> {}", text())));
+    let _ = LINES.try_with(|lines| lines.borrow_mut().push(format!("> {}", redact(&text()))));
 }
 
 /// Notes a response.
 pub fn received(text: impl FnOnce() -> String) {
-    let _ = LINES.try_with(|lines| lines.borrow_mut().push(format!("< {}", text())));
+    let _ = LINES.try_with(|lines| lines.borrow_mut().push(format!("< {}", redact(&text()))));
 }
 
 /// The beginning of a response, on one line, for an error message.

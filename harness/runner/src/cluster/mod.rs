@@ -1,5 +1,6 @@
 //! The cluster of a run: its processes, and what its nodes report about themselves.
 
+mod certificates;
 pub(crate) mod command;
 pub(crate) mod container;
 pub(crate) mod convergence;

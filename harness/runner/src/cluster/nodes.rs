@@ -21,7 +21,7 @@ use splitbrain_systems::{
     CLIENT_PORT, Clocks, NodeAddrs, NodePlan, NodeSpec, Phase, Plan, Site, System, SystemFile, Task,
 };
 
-use super::{container, exec, host_names, maelstrom, reach, restarts, sdk, supervisor};
+use super::{certificates, container, exec, host_names, maelstrom, reach, restarts, sdk, supervisor};
 use crate::config::catalog;
 use crate::config::test_file::Test;
 use crate::config::upgrade::{check_programs, upgraded};
@@ -128,6 +128,7 @@ impl Cluster {
             for (id, node) in (1..).map(NodeId).zip(&plan.nodes) {
                 supervisor::prepare(id, node).map_err(|error| host("preparing a node", &error))?;
             }
+            certificates::create(&plan.nodes).map_err(|error| host("creating certificates", &error))?;
             set_up = (!plan.nodes.is_empty()).then_some(plan.after_start);
             plans = plan.nodes;
             port = match set_up {

@@ -1,13 +1,14 @@
 //! The readiness checks of a supervised process. None blocks for long, so that the supervisor still notices a crash.
 
 use std::fs::File;
-use std::io::{self, Read as _, Seek as _, Write as _};
+use std::io::{self, Read, Seek as _, Write};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpStream};
 use std::path::PathBuf;
 use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
+use splitbrain_drivers::tls;
 use splitbrain_systems::{NodePlan, Task};
 
 const CHECK_TIMEOUT: Duration = Duration::from_secs(1);
@@ -57,12 +58,22 @@ pub(crate) fn cannot_start(program: &str, error: &io::Error) -> io::Error {
     ))
 }
 
-fn http_status(mut stream: TcpStream, path: &str) -> io::Result<String> {
+/// `target` is a path, or one after `https://` and any host name.
+fn http_status(stream: TcpStream, target: &str) -> io::Result<String> {
     stream.set_read_timeout(Some(CHECK_TIMEOUT))?;
-    let request = format!(
-        "GET {path} HTTP/1.1\r\nHost: {}\r\nConnection: close\r\n\r\n",
-        stream.peer_addr()?
-    );
+    let addr = stream.peer_addr()?;
+    match target.strip_prefix("https://") {
+        Some(rest) => get(
+            tls::unverified(stream)?,
+            addr,
+            rest.find('/').map_or("/", |at| &rest[at..]),
+        ),
+        None => get(stream, addr, target),
+    }
+}
+
+fn get(mut stream: impl Read + Write, addr: SocketAddr, path: &str) -> io::Result<String> {
+    let request = format!("GET {path} HTTP/1.1\r\nHost: {addr}\r\nConnection: close\r\n\r\n");
     stream.write_all(request.as_bytes())?;
     let mut line = *b"HTTP/1.1 200";
     stream.read_exact(&mut line)?;

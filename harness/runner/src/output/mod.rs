@@ -13,6 +13,8 @@ use std::io::{self, IsTerminal, Write as _};
 use std::os::fd::AsFd;
 use std::sync::{Mutex, PoisonError};
 
+use splitbrain_drivers::secrets::redact;
+
 pub(crate) use escape::is_unprintable;
 pub use escape::{markdown_block, markdown_code, markdown_text, printable};
 pub use prose::{breaks, broken, counterexample};
@@ -65,7 +67,7 @@ pub fn note(text: &str) {
 pub fn note_styled(text: &str) {
     let width = width_of(&io::stderr());
     let mut out = anstream::stderr().lock();
-    let _ = writeln!(out, "{}", fitted(text, width));
+    let _ = writeln!(out, "{}", fitted(&redact(text), width));
 }
 
 /// The same, but only the first time: what is resolved again and again need be told once.

@@ -27,7 +27,7 @@ use crate::report::messages::{Journals, Summary};
 use crate::report::responders::Scene;
 use crate::report::scenario::scenario;
 use crate::report::write;
-use crate::store::RunFolder;
+use crate::store::{RunFolder, secrets};
 use crate::verdict::decision::{self, Stakes};
 use crate::verdict::evidence::{self, CLIENTS_MOVED, FAILOVER, Observed};
 use crate::verdict::{reach, suite};
@@ -230,6 +230,7 @@ pub(super) fn conclude(
     if let (Some(found), None) = (&mut results.counterexample, test.ops()) {
         found.answered = Scene::new(test, &results.era, history, &results.faults, &nemesis).describe(found);
     }
+    let mut results = secrets::redacted_results(results);
     let mut written = vec![
         // The schedule and the time limit may have been adapted since the file was first written.
         RunFolder::write(&folder.test_json(), test.to_json().as_bytes()),

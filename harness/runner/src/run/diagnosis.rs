@@ -8,6 +8,7 @@ use std::process::ExitCode;
 
 use serde_json::json;
 use splitbrain_checker::history::VersionScope;
+use splitbrain_drivers::secrets::redact;
 use splitbrain_drivers::transcript;
 use splitbrain_nemesis::sandbox::Entered;
 use tokio::runtime;
@@ -26,7 +27,7 @@ use crate::exit::Exit;
 use crate::failure::{Failure, Result, host};
 use crate::load::response::interpret;
 use crate::load::{NodeSession, SessionSetup};
-use crate::store::RunFolder;
+use crate::store::{RunFolder, secrets};
 use crate::workload::Thread;
 use crate::{fetch, output};
 
@@ -93,7 +94,7 @@ fn inside(tests: &[Test], json: bool) -> Result<Exit> {
         .enable_all()
         .build();
     let runtime = runtime.map_err(|error| host("starting the runtime", &error))?;
-    let (sections, interrupted) = runtime.block_on(async {
+    let (mut sections, interrupted) = runtime.block_on(async {
         let (mut stage, _recorder) = record::stage(test, &folder)?;
         let mut interrupted = stage.interrupted.clone();
         let sections = tokio::select! {
@@ -104,6 +105,13 @@ fn inside(tests: &[Test], json: bool) -> Result<Exit> {
         stage.cluster.kill().1?;
         Ok::<_, Failure>((sections?, *interrupted.borrow()))
     })?;
+    secrets::erase(&folder).map_err(|error| host("removing secrets from the logs", &error))?;
+    for exchange in sections.iter_mut().flat_map(|(_, exchanges)| exchanges) {
+        let (Ok(result) | Err(result)) = &mut exchange.result;
+        for text in exchange.transcript.iter_mut().chain([result]) {
+            *text = redact(text).into_owned();
+        }
+    }
     let is_healthy = sections
         .iter()
         .flat_map(|(_, exchanges)| exchanges)

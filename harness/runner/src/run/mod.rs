@@ -192,7 +192,7 @@ fn inside(test: &Test, json: bool, junit: Option<&Junit<'_>>) -> Result<Exit> {
     let dropped = limits.finish();
     let recorded = recorded.inspect_err(|failure| {
         // There is nothing to judge; the files still say why. Ignore a second failure.
-        let results = abandoned(test, failure);
+        let results = store::secrets::redacted_results(abandoned(test, failure));
         let _ = crate::report::write::write_results(&folder, &results);
         let _ = junit.map(|junit| junit.write(&results));
     })?;

@@ -21,7 +21,7 @@ use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::fetch;
 use crate::history::{Clock, Encoding, NemesisLog, Recorder, Tally};
-use crate::store::RunFolder;
+use crate::store::{RunFolder, secrets};
 use crate::suite::Suite;
 use crate::verdict::early::Early;
 
@@ -104,6 +104,11 @@ pub(super) async fn record(test: &Test, folder: &RunFolder) -> Result<Recorded> 
     let teardown = teardown.elapsed();
     if let Err(failure) = killed.and_then(|()| cluster.keep_data()) {
         after.troubles.push(failure.to_string());
+    }
+    if let Err(error) = secrets::erase(folder) {
+        after.troubles.push(format!(
+            "secrets cannot be removed from the run's files: {error}; delete the run"
+        ));
     }
     after.troubles.extend(
         log.failure()

@@ -25,6 +25,7 @@ mod sessions;
 mod shrink;
 mod suites;
 mod system_files;
+mod tls;
 mod triggers;
 mod tutorial;
 mod workload_runs;

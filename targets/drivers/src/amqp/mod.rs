@@ -13,6 +13,7 @@ use splitbrain_service::objects::{Content, Kind, Step};
 use splitbrain_service::wire::ErrorCode;
 
 use crate::client::{Calls, Client, Context, integer, unavailable, unsupported, within};
+use crate::connector::Connector;
 use crate::driver::{Connection, Driver, Endpoint, ReadMode, not_configured};
 use crate::optimistic::{Lost, without_effect};
 use crate::settings::{SettingError, Settings};
@@ -51,6 +52,7 @@ pub const AMQP: Amqp = Amqp(None);
 
 #[derive(Debug)]
 struct Config {
+    connector: Connector,
     user: String,
     password: String,
     vhost: String,
@@ -65,7 +67,7 @@ fn arguments() -> Arguments {
 
 impl Config {
     async fn log_in(&self, addr: SocketAddr) -> Result<Link, Lost> {
-        let mut link = Link::open(addr).await?;
+        let mut link = Link::open(&self.connector, addr).await?;
         link.expect(&[START]).await?;
         // Without this capability, RabbitMQ closes the connection without saying that the password is wrong.
         let capabilities =
@@ -173,8 +175,9 @@ impl Driver for Amqp {
 
     fn configure(&self, settings: &Settings<'_>) -> Result<Option<Box<dyn Driver>>, SettingError> {
         let table = &settings.table;
-        table.only(&["user", "password", "vhost", "queue", "arguments"])?;
+        table.only(&["user", "password", "vhost", "queue", "arguments", "tls"])?;
         Ok(Some(Box::new(Self(Some(Arc::new(Config {
+            connector: Connector::new(settings)?,
             user: table.text_or("user", "guest")?,
             password: table.text_or("password", "guest")?,
             vhost: table.text_or("vhost", "/")?,
@@ -298,10 +301,13 @@ mod tests {
     /// The outcome of a dequeue to which the broker responds with these bytes, and then nothing more.
     async fn dequeue(response: &[u8], timeout: Duration) -> Outcome {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let link = Link::open(listener.local_addr().unwrap()).await.unwrap();
+        let link = Link::open(&Connector::PLAIN, listener.local_addr().unwrap())
+            .await
+            .unwrap();
         let (mut broker, _) = listener.accept().await.unwrap();
         broker.write_all(response).await.unwrap();
         let config = Arc::new(Config {
+            connector: Connector::PLAIN,
             user: String::new(),
             password: String::new(),
             vhost: String::new(),

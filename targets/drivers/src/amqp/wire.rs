@@ -4,11 +4,12 @@ use std::net::SocketAddr;
 
 use serde_json::{Map, Value};
 use splitbrain_service::wire::ErrorCode;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, BufReader};
-use tokio::net::TcpStream;
+use tokio::io::{AsyncReadExt as _, BufReader};
 
 use crate::client::{UNAUTHORIZED, broken, dial, malformed};
+use crate::connector::Connector;
 use crate::optimistic::Lost;
+use crate::stream::Stream;
 use crate::transcript;
 
 /// The frame size that the client asks for. Its messages are a few bytes.
@@ -69,7 +70,7 @@ impl Arguments {
 /// A connection to one broker.
 pub(super) struct Link {
     addr: SocketAddr,
-    stream: BufReader<TcpStream>,
+    stream: BufReader<Stream>,
     /// Frames that are not sent yet.
     pending: Vec<u8>,
     /// Whether the broker has closed the channel or the connection.
@@ -77,10 +78,10 @@ pub(super) struct Link {
 }
 
 impl Link {
-    pub(super) async fn open(addr: SocketAddr) -> Result<Self, Lost> {
+    pub(super) async fn open(connector: &Connector, addr: SocketAddr) -> Result<Self, Lost> {
         Ok(Self {
             addr,
-            stream: BufReader::new(dial(addr).await?),
+            stream: BufReader::new(dial(connector, addr).await?),
             pending: b"AMQP\x00\x00\x09\x01".to_vec(),
             is_closed: false,
         })
@@ -123,7 +124,7 @@ impl Link {
 
     pub(super) async fn flush(&mut self) -> Result<(), Lost> {
         let pending = std::mem::take(&mut self.pending);
-        self.stream.write_all(&pending).await.map_err(broken)
+        self.stream.get_mut().send(&pending).await.map_err(broken)
     }
 
     fn invalid(&self) -> Lost {

@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 use splitbrain_consensus::Role;
-use tokio::time::Instant;
 
+use super::access::Access;
 use super::client::EtcdConn;
 use super::gateway::{Answer, Post};
 use crate::driver::{Action, Endpoint};
@@ -28,16 +28,22 @@ pub const ACTIONS: &[Action] = &[
     },
 ];
 
-async fn post(to: Endpoint, path: &'static str, body: Value) -> Result<Answer, StatusError> {
-    let mut conn = EtcdConn::connect(to.addr, to.node, to.timeout).await?;
-    conn.deadline = Instant::now() + to.timeout;
+async fn post(access: &Access, to: Endpoint, path: &'static str, body: Value) -> Result<Answer, StatusError> {
+    let mut conn = EtcdConn::connect(access, to).await?;
     conn.ask(Post { path, body })
         .await
         .map_err(|(_, text)| StatusError::NoAnswer(text))
 }
 
-pub(super) async fn act(name: &str, at: Endpoint, leader: Endpoint) -> Result<String, StatusError> {
-    let header = post(at, "/v3/maintenance/status", json!({})).await?.header;
+pub(super) async fn act(
+    access: &Access,
+    name: &str,
+    at: Endpoint,
+    leader: Endpoint,
+) -> Result<String, StatusError> {
+    let header = post(access, at, "/v3/maintenance/status", json!({}))
+        .await?
+        .header;
     let (to, path, body, result) = match name {
         COMPACT => {
             let revision = header.revision.to_string();
@@ -65,5 +71,5 @@ pub(super) async fn act(name: &str, at: Endpoint, leader: Endpoint) -> Result<St
             )
         }
     };
-    post(to, path, body).await.map(|_| result)
+    post(access, to, path, body).await.map(|_| result)
 }

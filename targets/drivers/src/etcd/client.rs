@@ -2,23 +2,25 @@
 
 use std::io;
 use std::net::SocketAddr;
-use std::time::Duration;
 
 use async_trait::async_trait;
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::body::Bytes;
 use hyper::client::conn::http1::SendRequest;
-use hyper::header::HOST;
+use hyper::header::{AUTHORIZATION, HOST};
+use serde_json::json;
 use splitbrain_consensus::{CatchUp, NodeId, Role, Version};
 use splitbrain_service::wire::{Era, ErrorCode, Reply, ReplyBody, RequestBody, Served};
 use tokio::time::{Instant, timeout, timeout_at};
 
-use super::gateway::{self, Answer, Post};
+use super::access::{Access, Token};
+use super::gateway::{self, Answer, EXPIRED, Post};
 use super::watch::Watch;
 use crate::call::{Call, Completion};
-use crate::driver::Connection;
-use crate::http_client::open;
-use crate::optimistic::Lost;
+use crate::client::{UNAUTHORIZED, failure, no_status};
+use crate::driver::{Connection, Endpoint};
+use crate::http_client::{check_tls, open};
+use crate::optimistic::{Lost, without_effect};
 use crate::status::{NodeStatus, StatusError};
 use crate::transcript;
 
@@ -29,6 +31,10 @@ pub(super) const ANSWER_BYTES_MAX: usize = 16 << 20;
 #[derive(Debug)]
 pub(super) struct EtcdConn {
     sender: SendRequest<Full<Bytes>>,
+    pub(super) access: Access,
+    shared_token: Token,
+    /// The token that its requests carry.
+    token: Option<String>,
     pub(super) addr: SocketAddr,
     dest: NodeId,
     usable: bool,
@@ -40,25 +46,52 @@ pub(super) struct EtcdConn {
     pub(super) watch: Option<Watch>,
 }
 
-pub(super) fn request(addr: SocketAddr, post: &Post) -> hyper::Request<Full<Bytes>> {
-    hyper::Request::post(post.path)
-        .header(HOST, addr.to_string())
-        .body(Full::new(Bytes::from(post.body.to_string())))
-        .expect("a path and an address make a request")
-}
-
 impl EtcdConn {
-    pub(crate) async fn connect(addr: SocketAddr, dest: NodeId, within: Duration) -> io::Result<Self> {
-        let sender = timeout(within, open(addr)).await??;
+    /// Connects. The timeout of the endpoint then applies again, until a call sets another deadline.
+    pub(super) async fn connect(access: &Access, to: Endpoint) -> io::Result<Self> {
+        let shared_token = access.token(to.node);
+        let token = shared_token.try_lock().ok().and_then(|token| token.clone());
         Ok(Self {
-            sender,
-            addr,
-            dest,
+            sender: timeout(to.timeout, open(&access.connector, to.addr)).await??,
+            access: access.clone(),
+            shared_token,
+            token,
+            addr: to.addr,
+            dest: to.node,
             usable: true,
-            deadline: Instant::now(),
+            deadline: Instant::now() + to.timeout,
             term: 0,
             watch: None,
         })
+    }
+
+    pub(super) fn request(&self, post: &Post) -> hyper::Request<Full<Bytes>> {
+        let mut request = hyper::Request::post(post.path).header(HOST, self.addr.to_string());
+        if let Some(token) = self
+            .token
+            .as_ref()
+            .and_then(|token| token.parse::<hyper::header::HeaderValue>().ok())
+        {
+            request = request.header(AUTHORIZATION, token);
+        }
+        let body = Full::new(Bytes::from(post.body.to_string()));
+        request.body(body).expect("a path and an address make a request")
+    }
+
+    /// Replaces the token, by logging in unless another client already has.
+    async fn log_in(&mut self, (user, password): (String, String)) -> Result<(), Lost> {
+        let shared = timeout_at(self.deadline, self.shared_token.clone().lock_owned()).await;
+        let mut shared = shared.map_err(|_| (ErrorCode::TIMEOUT, "the login timed out".to_owned()))?;
+        if shared.is_none() || *shared == self.token {
+            (*shared, self.token) = (None, None);
+            let post = Post {
+                path: "/v3/auth/authenticate",
+                body: json!({"name": user, "password": password}),
+            };
+            *shared = Some(transcript::omitted(self.post(&post)).await?.token);
+        }
+        self.token.clone_from(&shared);
+        Ok(())
     }
 
     async fn register(&mut self, body: &RequestBody<'_>) -> Result<ReplyBody, Lost> {
@@ -70,8 +103,22 @@ impl EtcdConn {
         answer.reply(body).map_err(|text| (ErrorCode::CRASH, text))
     }
 
-    /// Posts and awaits the answer. Only what is lost before the request could leave is certain to have had no effect.
+    /// Sends a request, and logs in if necessary. A member forgets its tokens when it restarts. It checks the token before it proposes
+    /// a request, so one that it rejected can be sent again.
     pub(super) async fn ask(&mut self, post: Post) -> Result<Answer, Lost> {
+        let mut result = self.post(&post).await;
+        if let (Err((EXPIRED, _)), Some(login)) = (&result, &self.access.login) {
+            self.log_in(login.clone()).await.map_err(without_effect)?;
+            result = self.post(&post).await;
+        }
+        result.map_err(|(code, text)| match code {
+            EXPIRED => (UNAUTHORIZED, format!("{text}; {}", gateway::CHECK_ACCOUNT)),
+            _ => (code, text),
+        })
+    }
+
+    /// Sends a request once. Only an error before it was sent is certain to have had no effect.
+    async fn post(&mut self, post: &Post) -> Result<Answer, Lost> {
         let deadline = self.deadline;
         let was_usable = std::mem::replace(&mut self.usable, false);
         let is_ready = was_usable && matches!(timeout_at(deadline, self.sender.ready()).await, Ok(Ok(())));
@@ -80,7 +127,7 @@ impl EtcdConn {
             return Err((ErrorCode::NODE_NOT_FOUND, text));
         }
         transcript::sent(|| format!("{} POST {} {}", self.addr, post.path, post.body));
-        let request = request(self.addr, &post);
+        let request = self.request(post);
         let answered = timeout_at(deadline, async {
             let response = self.sender.send_request(request).await?;
             let status = response.status();
@@ -91,12 +138,13 @@ impl EtcdConn {
         });
         let (status, body) = match answered.await {
             Err(_) => return Err((ErrorCode::TIMEOUT, "the request timed out".to_owned())),
-            Ok(Err(error)) => return Err((ErrorCode::CRASH, format!("the connection failed: {error}"))),
+            Ok(Err(error)) => return Err(failure(&*error)),
             Ok(Ok(answered)) => answered,
         };
         self.usable = true;
         transcript::received(|| format!("HTTP {} {}", status.as_u16(), transcript::excerpt(&body)));
         if !status.is_success() {
+            check_tls(status.as_u16(), &String::from_utf8_lossy(&body))?;
             return Err(gateway::failure(status.as_u16(), &body));
         }
         let answer: Answer = serde_json::from_slice(&body)
@@ -139,20 +187,36 @@ impl Connection for EtcdConn {
     }
 }
 
-/// Asks a member where it stands. Which node it follows is told by a number of etcd's own, and so left out.
-pub(crate) async fn status(
-    addr: SocketAddr,
-    node: NodeId,
-    within: Duration,
-) -> Result<NodeStatus, StatusError> {
-    let mut conn = EtcdConn::connect(addr, node, within).await?;
-    conn.deadline = Instant::now() + within;
+/// Reads a key, to find out whether the cluster accepts the account. Without one, only a rejection is an error.
+pub(super) async fn check_access(access: &Access, at: Endpoint) -> Result<(), StatusError> {
+    let read = async {
+        let mut conn = EtcdConn::connect(access, at).await?;
+        if let Some(login) = access.login.clone() {
+            conn.log_in(login).await.map_err(no_status)?;
+        }
+        let body = json!({"key": gateway::text("r0"), "serializable": true});
+        conn.ask(Post {
+            path: "/v3/kv/range",
+            body,
+        })
+        .await
+        .map_err(no_status)
+    };
+    match read.await {
+        Err(error) if access.login.is_some() || matches!(error, StatusError::Rejected(_)) => Err(error),
+        _ => Ok(()),
+    }
+}
+
+/// Asks a member for its status. It names its leader by an internal ID, so that is left out.
+pub(super) async fn status(access: &Access, of: Endpoint) -> Result<NodeStatus, StatusError> {
+    let (mut conn, node) = (EtcdConn::connect(access, of).await?, of.node);
     let answer = conn.ask(gateway::status()).await;
     let answer = answer.map_err(|(code, text)| match code {
         ErrorCode::NOT_SUPPORTED => StatusError::Rejected(format!(
             "{text}; the etcd driver needs the JSON gateway at /v3, so use etcd 3.4 or later with --enable-grpc-gateway=true"
         )),
-        _ => StatusError::NoAnswer(text),
+        _ => no_status((code, text)),
     })?;
     let role = match answer.leader {
         0 => Role::Candidate,

@@ -9,6 +9,11 @@ use splitbrain_consensus::Version;
 use splitbrain_service::wire::{ErrorCode, ReplyBody, RequestBody};
 
 use super::SERIALIZABLE;
+use crate::client::UNAUTHORIZED;
+
+/// Marks a request that was rejected because it has no valid token.
+pub(super) const EXPIRED: ErrorCode = ErrorCode(u16::MAX - 3);
+pub(super) const CHECK_ACCOUNT: &str = "check `user` and `password` in [client]";
 
 /// A request: where to post what.
 #[derive(Clone, Debug, PartialEq)]
@@ -88,6 +93,9 @@ pub(super) struct Answer {
     pub(super) succeeded: bool,
     #[serde(default)]
     responses: Vec<Inner>,
+    /// The token that a login returned.
+    #[serde(default)]
+    pub(super) token: String,
     /// The lease that was granted.
     #[serde(default, rename = "ID", deserialize_with = "number")]
     pub(super) lease: u64,
@@ -236,6 +244,15 @@ pub(super) fn failure(status: u16, body: &[u8]) -> (ErrorCode, String) {
         |problem: Problem| problem.message,
     );
     let code = match status {
+        401 => EXPIRED,
+        400 if message.ends_with("user name is empty")
+            || message.ends_with("revision of auth store is old") =>
+        {
+            EXPIRED
+        }
+        400 | 403 | 412 if status == 403 || message.contains("authentication") => {
+            return (UNAUTHORIZED, format!("HTTP {status}: {message}; {CHECK_ACCOUNT}"));
+        }
         400 => ErrorCode::MALFORMED_REQUEST,
         404 => ErrorCode::NOT_SUPPORTED,
         _ => ErrorCode::CRASH,

@@ -1,5 +1,6 @@
 //! The driver for etcd's v3 API, through its JSON gateway.
 
+mod access;
 mod actions;
 mod client;
 mod gateway;
@@ -13,7 +14,9 @@ use std::io;
 use async_trait::async_trait;
 
 use crate::driver::{Action, Connection, Driver, Endpoint, ReadMode};
+use crate::settings::{SettingError, Settings};
 use crate::status::{NodeStatus, StatusError};
+use access::Access;
 pub use actions::ACTIONS;
 use client::EtcdConn;
 
@@ -73,8 +76,12 @@ impl Driver for Etcd {
         }
     }
 
-    async fn connect(&self, to: Endpoint, _client: &str) -> io::Result<Box<dyn Connection>> {
-        Ok(Box::new(EtcdConn::connect(to.addr, to.node, to.timeout).await?))
+    fn configure(&self, settings: &Settings<'_>) -> Result<Option<Box<dyn Driver>>, SettingError> {
+        Ok(Some(Box::new(Access::read(settings)?)))
+    }
+
+    async fn connect(&self, to: Endpoint, client: &str) -> io::Result<Box<dyn Connection>> {
+        Access::default().connect(to, client).await
     }
 
     fn actions(&self) -> &'static [Action] {
@@ -82,10 +89,37 @@ impl Driver for Etcd {
     }
 
     async fn act(&self, name: &str, at: Endpoint, leader: Endpoint) -> Result<String, StatusError> {
-        actions::act(name, at, leader).await
+        Access::default().act(name, at, leader).await
     }
 
     async fn status(&self, of: Endpoint) -> Result<NodeStatus, StatusError> {
-        client::status(of.addr, of.node, of.timeout).await
+        Access::default().status(of).await
+    }
+}
+
+#[async_trait]
+impl Driver for Access {
+    fn name(&self) -> &'static str {
+        Etcd.name()
+    }
+
+    fn workloads(&self) -> &[&'static str] {
+        WORKLOADS
+    }
+
+    async fn connect(&self, to: Endpoint, _client: &str) -> io::Result<Box<dyn Connection>> {
+        Ok(Box::new(EtcdConn::connect(self, to).await?))
+    }
+
+    async fn act(&self, name: &str, at: Endpoint, leader: Endpoint) -> Result<String, StatusError> {
+        actions::act(self, name, at, leader).await
+    }
+
+    async fn status(&self, of: Endpoint) -> Result<NodeStatus, StatusError> {
+        client::status(self, of).await
+    }
+
+    async fn prepare(&self, at: Endpoint) -> Result<(), StatusError> {
+        client::check_access(self, at).await
     }
 }

@@ -13,7 +13,7 @@ use splitbrain_service::objects::Content;
 use splitbrain_service::wire::{ErrorCode, LineBuffer, ReplyBody};
 use tokio::time::{Instant, timeout_at};
 
-use super::client::{ANSWER_BYTES_MAX, EtcdConn, request};
+use super::client::{ANSWER_BYTES_MAX, EtcdConn};
 use super::gateway::{KeyValue, Post, number, text};
 use crate::http_client::open;
 use crate::optimistic::Lost;
@@ -92,16 +92,25 @@ impl EtcdConn {
         Ok(ReplyBody::Other(answer.into_iter().collect()))
     }
 
-    async fn open_watch(&self, from: u64) -> Result<Watch, Lost> {
+    async fn open_watch(&mut self, from: u64) -> Result<Watch, Lost> {
         let [first, end] = WATCHED.map(text);
+        if self.access.login.is_some() {
+            // A watch does not say that its token has expired, so a read renews it first.
+            let body = json!({ "key": first, "serializable": true });
+            self.ask(Post {
+                path: "/v3/kv/range",
+                body,
+            })
+            .await?;
+        }
         let create = json!({ "key": first, "range_end": end, "start_revision": from.to_string() });
         let post = Post {
             path: "/v3/watch",
             body: json!({ "create_request": create }),
         };
         let opened = async {
-            let mut sender = open(self.addr).await?;
-            let answer = sender.send_request(request(self.addr, &post)).await;
+            let mut sender = open(&self.access.connector, self.addr).await?;
+            let answer = sender.send_request(self.request(&post)).await;
             Ok((answer.map_err(io::Error::other)?, sender))
         };
         let opened: io::Result<_> = timeout_at(self.deadline, opened)

@@ -30,14 +30,15 @@ pub(super) struct DeclaredClient {
 impl DeclaredClient {
     pub(super) fn new(config: Arc<Config>, at: Endpoint) -> Self {
         Self {
+            own: HttpClient::new(&config.connector, at.addr),
             config,
             at,
-            own: HttpClient::new(at.addr),
             other: None,
         }
     }
 
     async fn send(&mut self, mut request: Request) -> Result<Response, Lost> {
+        request.headers.extend(self.config.authorization.clone());
         let mut client = &mut self.own;
         for _ in 0..=REDIRECTS_MAX {
             let (response, mut addr) = (client.send(&request).await?, client.addr);
@@ -48,7 +49,12 @@ impl DeclaredClient {
                 return Ok(response);
             };
             if let Some(host) = location.host() {
-                let address = format!("{host}:{}", location.port_u16().unwrap_or(80));
+                let default = if location.scheme_str() == Some("https") {
+                    443
+                } else {
+                    80
+                };
+                let address = format!("{host}:{}", location.port_u16().unwrap_or(default));
                 addr = self.config.hosts.resolve(&address).map_err(unavailable)?.1;
             }
             request.target = location
@@ -56,7 +62,9 @@ impl DeclaredClient {
                 .map_or("/", |target| target.as_str())
                 .to_owned();
             self.other.take_if(|other| other.addr != addr);
-            client = self.other.get_or_insert_with(|| HttpClient::new(addr));
+            client = self
+                .other
+                .get_or_insert_with(|| HttpClient::new(&self.config.connector, addr));
         }
         Err(unavailable("too many redirects"))
     }

@@ -8,11 +8,15 @@ use std::io;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use splitbrain_consensus::Role;
 
 use crate::client::{Calls, within};
+use crate::connector::Connector;
 use crate::driver::{Connection, Driver, Endpoint, not_configured};
 use crate::http_client::{HttpClient, Request};
+use crate::secrets;
 use crate::settings::{Hosts, SettingError, Settings, Table};
 use crate::status::{NodeStatus, StatusError};
 use client::DeclaredClient;
@@ -53,6 +57,8 @@ pub const HTTP: Http = Http(None);
 #[derive(Debug)]
 struct Config {
     hosts: Hosts,
+    connector: Connector,
+    authorization: Option<(String, String)>,
     operations: BTreeMap<&'static str, Operation>,
     workloads: Vec<&'static str>,
     /// The read mode of the read before a cas.
@@ -113,6 +119,19 @@ impl Operation {
     }
 }
 
+/// The header for `user` and `password`, or for `token`.
+pub(crate) fn authorization(table: &Table<'_>) -> Result<Option<(String, String)>, SettingError> {
+    let value = match (table.login()?, table.text("token")?) {
+        (Some(_), Some(_)) => return Err(table.error("token", "set either `user` or `token`, not both")),
+        (Some((user, password)), None) => {
+            let encoded = secrets::derived(&password, STANDARD.encode(format!("{user}:{password}")));
+            Some(format!("Basic {encoded}"))
+        }
+        (None, token) => token.map(|token| format!("Bearer {token}")),
+    };
+    Ok(value.map(|value| ("authorization".to_owned(), value)))
+}
+
 #[async_trait]
 impl Driver for Http {
     fn name(&self) -> &'static str {
@@ -152,7 +171,13 @@ impl Driver for Http {
 
     fn configure(&self, settings: &Settings<'_>) -> Result<Option<Box<dyn Driver>>, SettingError> {
         let table = &settings.table;
-        table.only(&[&OPERATIONS.map(|(key, ..)| key)[..], &["headers", "definite"]].concat())?;
+        table.only(
+            &[
+                &OPERATIONS.map(|(key, ..)| key)[..],
+                &["headers", "definite", "tls", "user", "password", "token"],
+            ]
+            .concat(),
+        )?;
         let mut operations: BTreeMap<&str, Operation> = BTreeMap::new();
         for (key, names, keys) in OPERATIONS {
             let has_version =
@@ -172,6 +197,8 @@ impl Driver for Http {
         }
         Ok(Some(Box::new(Self(Some(Arc::new(Config {
             hosts: settings.hosts.clone(),
+            connector: Connector::new(settings)?,
+            authorization: authorization(table)?,
             operations,
             workloads,
             first_read_mode: settings.read_modes.first().cloned().unwrap_or_default(),
@@ -189,7 +216,11 @@ impl Driver for Http {
             target: "/".to_owned(),
             ..Request::default()
         };
-        within(of.timeout, HttpClient::new(of.addr).send(&request)).await?;
+        let connector = self
+            .0
+            .as_ref()
+            .map_or(Connector::PLAIN, |config| config.connector.clone());
+        within(of.timeout, HttpClient::new(&connector, of.addr).send(&request)).await?;
         Ok(NodeStatus::new(Role::Follower, 1))
     }
 }

@@ -50,7 +50,7 @@ impl MongoClient {
     async fn local(&mut self) -> Result<&mut Link, Lost> {
         let link = match self.local.take() {
             Some(link) => link,
-            None => Link::open(self.at.addr).await?,
+            None => self.config.open(self.at.addr).await?,
         };
         Ok(self.local.insert(link))
     }
@@ -79,7 +79,7 @@ impl MongoClient {
             Some(link) if link.addr == addr => link,
             _ => {
                 // A paused server accepts connections. A write to it would have an unknown outcome.
-                let mut link = Link::open(addr).await?;
+                let mut link = config.open(addr).await?;
                 link.hello().await?;
                 link
             }

@@ -2,6 +2,7 @@
 
 mod client;
 mod document;
+mod scram;
 #[cfg(test)]
 mod tests;
 mod wire;
@@ -16,11 +17,14 @@ use serde_json::{Map, Value, json};
 use splitbrain_consensus::{NodeId, Role};
 
 use crate::client::{Calls, unavailable, within};
+use crate::connector::Connector;
 use crate::driver::{Action, Connection, Driver, Endpoint, ReadMode, not_configured};
-use crate::optimistic::Lost;
+use crate::optimistic::{Lost, without_effect};
 use crate::settings::{Hosts, SettingError, Settings, scalar};
 use crate::status::{NodeStatus, StatusError};
+use crate::transcript;
 use client::MongoClient;
+use scram::Account;
 use wire::{Link, accepted};
 
 const COLLECTION: &str = "objects";
@@ -51,6 +55,8 @@ pub const MONGODB: MongoDb = MongoDb(None);
 #[derive(Debug)]
 struct Config {
     hosts: Hosts,
+    connector: Connector,
+    account: Option<Account>,
     database: String,
     write_concern: Value,
     /// The `settings` of a new replica set.
@@ -66,6 +72,17 @@ impl MongoDb {
 }
 
 impl Config {
+    /// Connects to a server and authenticates.
+    async fn open(&self, addr: SocketAddr) -> Result<Link, Lost> {
+        let mut link = Link::open(&self.connector, addr).await?;
+        if let Some(account) = &self.account {
+            transcript::unless_ok(account.log_in(&mut link))
+                .await
+                .map_err(without_effect)?;
+        }
+        Ok(link)
+    }
+
     /// The primary, according to the server at `at`.
     async fn locate(&self, link: &mut Link, at: Endpoint) -> Result<(NodeId, SocketAddr), Lost> {
         let hello = link.hello().await?;
@@ -78,7 +95,7 @@ impl Config {
 
     /// Initiates the replica set if it has no configuration, and creates the collection once there is a primary.
     async fn prepare(&self, at: Endpoint) -> Result<(), Lost> {
-        let mut link = Link::open(at.addr).await?;
+        let mut link = self.open(at.addr).await?;
         let hello = link.hello().await?;
         if hello["isreplicaset"] == true && hello.get("setName").is_none() && at.node == NodeId(1) {
             let options = link
@@ -102,7 +119,7 @@ impl Config {
         }
         let (_, primary) = self.locate(&mut link, at).await?;
         let create = json!({"create": COLLECTION, "$db": self.database, "writeConcern": {"w": "majority"}});
-        let response = Link::open(primary).await?.run("create", &create).await?;
+        let response = self.open(primary).await?.run("create", &create).await?;
         match response["code"].as_i64() {
             Some(NAMESPACE_EXISTS) => Ok(()),
             _ => accepted(response).map(drop),
@@ -169,7 +186,15 @@ impl Driver for MongoDb {
 
     fn configure(&self, settings: &Settings<'_>) -> Result<Option<Box<dyn Driver>>, SettingError> {
         let table = &settings.table;
-        table.only(&["database", "write-concern", "replica-set"])?;
+        table.only(&[
+            "database",
+            "write-concern",
+            "replica-set",
+            "user",
+            "password",
+            "auth-database",
+            "tls",
+        ])?;
         let w = scalar(table.text_or("write-concern", "majority")?);
         if w == 0 {
             return Err(table.error(
@@ -177,7 +202,10 @@ impl Driver for MongoDb {
                 "with w=0, a response says nothing about the outcome of a write, so none can be checked; use 1 or \"majority\"",
             ));
         }
+        let auth_database = table.text_or("auth-database", "admin")?;
         Ok(Some(Box::new(Self(Some(Arc::new(Config {
+            connector: Connector::new(settings)?,
+            account: table.login()?.map(|login| Account::new(login, auth_database)),
             hosts: settings.hosts.clone(),
             database: table.text_or("database", "splitbrain")?,
             write_concern: json!({"w": w}),
@@ -195,7 +223,15 @@ impl Driver for MongoDb {
     }
 
     async fn status(&self, of: Endpoint) -> Result<NodeStatus, StatusError> {
-        let hello = within(of.timeout, async { Link::open(of.addr).await?.hello().await }).await?;
+        // This command needs no login.
+        let connector = self
+            .0
+            .as_ref()
+            .map_or(Connector::PLAIN, |config| config.connector.clone());
+        let hello = within(of.timeout, async {
+            Link::open(&connector, of.addr).await?.hello().await
+        })
+        .await?;
         let role = match hello.get("primary") {
             _ if hello["ismaster"] == true => Role::Leader,
             Some(_) if hello["secondary"] == true => Role::Follower,
@@ -228,8 +264,9 @@ impl Driver for MongoDb {
             ),
             _ => ("fsync", json!({"fsync": 1, "$db": "admin"})),
         };
+        let config = self.config()?;
         within(at.timeout, async {
-            Link::open(at.addr).await?.succeed(command, &fields).await
+            config.open(at.addr).await?.succeed(command, &fields).await
         })
         .await?;
         Ok(format!("{} executed {command}", at.node))

@@ -46,6 +46,8 @@ async fn call(body: RequestBody<'_>, replica_set: Option<&str>) -> (Outcome, Vec
     });
     let driver = MongoDb(Some(Arc::new(Config {
         hosts: Hosts(Vec::new()),
+        connector: Connector::PLAIN,
+        account: None,
         database: "test".to_owned(),
         write_concern: json!({"w": 1}),
         replica_set: Map::new(),

@@ -5,12 +5,13 @@ use std::net::SocketAddr;
 
 use serde_json::{Map, Value, json};
 use splitbrain_service::wire::ErrorCode;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, BufReader};
-use tokio::net::TcpStream;
+use tokio::io::{AsyncReadExt as _, BufReader};
 
 use super::document;
 use crate::client::{RESPONSE_BYTES_MAX, UNAUTHORIZED, broken, dial, malformed, unavailable};
+use crate::connector::Connector;
 use crate::optimistic::Lost;
+use crate::stream::Stream;
 use crate::transcript;
 
 const OP_MSG: u32 = 2013;
@@ -26,16 +27,16 @@ const NOT_WRITABLE_PRIMARY: i64 = 10_107;
 #[derive(Debug)]
 pub(super) struct Link {
     pub(super) addr: SocketAddr,
-    stream: BufReader<TcpStream>,
+    stream: BufReader<Stream>,
     /// Whether the server is neither a member of a replica set nor a router, according to `hello`.
     pub(super) is_standalone: bool,
 }
 
 impl Link {
-    pub(super) async fn open(addr: SocketAddr) -> Result<Self, Lost> {
+    pub(super) async fn open(connector: &Connector, addr: SocketAddr) -> Result<Self, Lost> {
         Ok(Self {
             addr,
-            stream: BufReader::new(dial(addr).await?),
+            stream: BufReader::new(dial(connector, addr).await?),
             is_standalone: false,
         })
     }
@@ -57,7 +58,7 @@ impl Link {
         let length = message.len() as u32;
         message[..4].copy_from_slice(&length.to_le_bytes());
         message[12..16].copy_from_slice(&OP_MSG.to_le_bytes());
-        self.stream.write_all(&message).await.map_err(broken)?;
+        self.stream.get_mut().send(&message).await.map_err(broken)?;
 
         let mut prefix = [0; PREFIX_BYTES];
         self.stream.read_exact(&mut prefix).await.map_err(broken)?;
@@ -133,7 +134,7 @@ pub(super) fn accepted(response: Value) -> Result<Value, Lost> {
         Some(WRITE_CONFLICT | DUPLICATE_KEY) => (ErrorCode::TXN_CONFLICT, text),
         Some(UNAUTHORIZED_CODE) => (
             UNAUTHORIZED,
-            format!("{text}; the mongodb driver does not authenticate, so start the server without --auth"),
+            format!("{text}; set `user` and `password` in [client] to an account with that privilege"),
         ),
         _ => (ErrorCode::CRASH, text),
     })

@@ -8,16 +8,17 @@ use serde::Deserialize;
 use serde_json::json;
 use splitbrain_consensus::NodeId;
 use splitbrain_service::wire::{ErrorCode, Reply, RequestBody, Served};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpStream;
+use tokio::io::AsyncReadExt as _;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::wire::{Said, next};
 use super::{CLUSTER, Nats};
 use crate::call::{Call, Completion};
+use crate::connector::{dial, rejected};
 use crate::driver::{Connection, Endpoint};
 use crate::optimistic::Lost;
-use crate::transcript;
+use crate::stream::Stream;
+use crate::{tls, transcript};
 
 /// Whoever connects subscribes to all that is below it, and to no more.
 const INBOX: &str = "_INBOX.splitbrain";
@@ -29,12 +30,16 @@ struct Info {
     client_id: u64,
     #[serde(default)]
     cluster: String,
+    #[serde(default)]
+    tls_required: bool,
+    #[serde(default)]
+    tls_available: bool,
 }
 
 /// A connection to one server.
 #[derive(Debug)]
 pub(super) struct NatsConn {
-    stream: TcpStream,
+    stream: Stream,
     received: Vec<u8>,
     /// No other client of the cluster has it.
     inbox: String,
@@ -55,11 +60,27 @@ impl NatsConn {
     }
 
     async fn open(driver: &Nats, addr: SocketAddr, dest: NodeId) -> io::Result<Self> {
-        let stream = TcpStream::connect(addr).await?;
-        stream.set_nodelay(true)?;
+        let (mut socket, mut received) = (dial(addr).await?, Vec::new());
+        // The server sends INFO before the TLS handshake.
+        let info: Info = loop {
+            match next(&mut received).map_err(io::Error::other)? {
+                Some(Said::Info(info)) => break serde_json::from_str(&info)?,
+                None if socket.read_buf(&mut received).await? > 0 => {}
+                _ => return Err(io::Error::other("the server did not send INFO")),
+            }
+        };
+        match driver.connector.tls() {
+            None if info.tls_required => {
+                return Err(rejected(format!("{addr} accepts only TLS; {}", tls::ENABLE)));
+            }
+            Some(_) if !info.tls_required && !info.tls_available => {
+                return Err(rejected(format!("{addr} does not offer TLS; {}", tls::DISABLE)));
+            }
+            _ => {}
+        }
         let mut conn = Self {
-            stream,
-            received: Vec::new(),
+            stream: driver.connector.secure(socket).await?,
+            received,
             inbox: String::new(),
             asked: 0,
             usable: true,
@@ -68,10 +89,6 @@ impl NatsConn {
             replicas: 1,
             deadline: Instant::now(),
         };
-        let Said::Info(info) = conn.hear().await? else {
-            return Err(io::Error::other("the server did not send INFO"));
-        };
-        let info: Info = serde_json::from_str(&info)?;
         let replicas = info
             .cluster
             .strip_prefix(CLUSTER)
@@ -85,11 +102,19 @@ impl NatsConn {
         if let Some((user, password)) = &driver.login {
             (options["user"], options["pass"]) = (json!(user), json!(password));
         }
+        if let Some(token) = &driver.token {
+            options["auth_token"] = json!(token);
+        }
         let hello = format!("CONNECT {options}\r\nSUB {}.* 1\r\nPING\r\n", conn.inbox);
         conn.say(hello.as_bytes()).await?;
         loop {
             match conn.hear().await? {
                 Said::Pong => return Ok(conn),
+                Said::Trouble(text) if text.eq_ignore_ascii_case("Authorization Violation") => {
+                    return Err(rejected(format!(
+                        "{text}; check `user` and `password`, or `token`, in [client]"
+                    )));
+                }
                 Said::Trouble(text) => return Err(io::Error::other(text)),
                 _ => {}
             }
@@ -175,7 +200,7 @@ impl NatsConn {
 
     async fn say(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.is_said = false;
-        self.stream.write_all(bytes).await?;
+        self.stream.send(bytes).await?;
         self.is_said = true;
         Ok(())
     }

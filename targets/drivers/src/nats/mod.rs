@@ -10,6 +10,7 @@ use std::io;
 use async_trait::async_trait;
 use splitbrain_consensus::Role;
 
+use crate::connector::Connector;
 use crate::driver::{Connection, Driver, Endpoint, ReadMode};
 use crate::settings::{SettingError, Settings};
 use crate::status::{NodeStatus, StatusError};
@@ -26,18 +27,25 @@ pub const REPLICAS_MAX: usize = 5;
 /// The driver for NATS JetStream.
 #[derive(Clone, Debug)]
 pub struct Nats {
+    connector: Connector,
+    /// The connector for the monitoring endpoint.
+    monitor: Connector,
     monitor_port: u16,
     /// The number of replicas of the stream, unless the name of the cluster gives it.
     replicas: Option<usize>,
     /// The user and the password.
     login: Option<(String, String)>,
+    token: Option<String>,
 }
 
 /// The driver with the settings of the built-in system.
 pub static NATS: Nats = Nats {
+    connector: Connector::PLAIN,
+    monitor: Connector::PLAIN,
     monitor_port: MONITOR_PORT,
     replicas: None,
     login: None,
+    token: None,
 };
 
 #[async_trait]
@@ -70,10 +78,25 @@ impl Driver for Nats {
 
     fn configure(&self, settings: &Settings<'_>) -> Result<Option<Box<dyn Driver>>, SettingError> {
         let table = &settings.table;
-        table.only(&["monitor-port", "replicas", "user", "password"])?;
+        table.only(&[
+            "monitor-port",
+            "monitor-tls",
+            "replicas",
+            "user",
+            "password",
+            "token",
+            "tls",
+        ])?;
         let all = settings.hosts.with_clients().count().min(REPLICAS_MAX);
         let password = table.text_or("password", "")?;
+        let connector = Connector::new(settings)?;
         Ok(Some(Box::new(Self {
+            monitor: match table.flag("monitor-tls")? {
+                Some(true) => connector.clone(),
+                _ => Connector::PLAIN,
+            },
+            connector,
+            token: table.text("token")?,
             monitor_port: table.number("monitor-port")?.unwrap_or(8222),
             replicas: Some(table.number("replicas")?.map_or(all, usize::from)),
             login: table.text("user")?.map(|user| (user, password)),

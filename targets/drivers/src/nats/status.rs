@@ -71,7 +71,7 @@ impl Group {
 pub(crate) async fn status(driver: &Nats, of: Endpoint) -> Result<NodeStatus, StatusError> {
     let told = timeout(
         of.timeout,
-        groups(SocketAddr::new(of.addr.ip(), driver.monitor_port)),
+        groups(driver, SocketAddr::new(of.addr.ip(), driver.monitor_port)),
     );
     let groups = told.await.map_err(io::Error::from)??;
     match groups.as_ref().and_then(of_stream) {
@@ -87,8 +87,8 @@ fn of_stream(groups: &Groups) -> Option<&Group> {
 }
 
 /// The groups that a server belongs to; `None` where it has no such page, as before version 2.10.
-async fn groups(addr: SocketAddr) -> io::Result<Option<Groups>> {
-    let mut sender = open(addr).await?;
+async fn groups(driver: &Nats, addr: SocketAddr) -> io::Result<Option<Groups>> {
+    let mut sender = open(&driver.monitor, addr).await?;
     let request = hyper::Request::get(GROUPS)
         .header(HOST, addr.to_string())
         .body(Full::new(Bytes::new()))

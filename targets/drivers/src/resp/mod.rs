@@ -14,9 +14,10 @@ use splitbrain_consensus::NodeId;
 use splitbrain_service::wire::ErrorCode;
 
 use crate::client::{Calls, UNAUTHORIZED, unavailable, within};
+use crate::connector::Connector;
 use crate::driver::{Connection, Driver, Endpoint, ReadMode};
 use crate::optimistic::Lost;
-use crate::settings::{Hosts, SettingError, Settings};
+use crate::settings::{Hosts, SettingError, Settings, Table};
 use crate::status::{NodeStatus, StatusError};
 use client::RespClient;
 use topology::Report;
@@ -53,15 +54,31 @@ pub const RESP: Resp = Resp(None);
 #[derive(Debug)]
 struct Config {
     hosts: Hosts,
-    user: Option<String>,
-    password: Option<String>,
+    connector: Connector,
+    account: Account,
     sentinel: Option<Sentinel>,
     /// How many replicas must acknowledge a write.
     wait: u16,
 }
 
 #[derive(Debug)]
+struct Account {
+    user: Option<String>,
+    password: Option<String>,
+}
+
+impl Account {
+    fn read(table: &Table<'_>) -> Result<Self, SettingError> {
+        Ok(Self {
+            user: table.text("user")?,
+            password: table.text("password")?.filter(|password| !password.is_empty()),
+        })
+    }
+}
+
+#[derive(Debug)]
 struct Sentinel {
+    account: Account,
     master: String,
     /// The Sentinel that the clients of each node ask.
     addrs: BTreeMap<NodeId, SocketAddr>,
@@ -124,10 +141,10 @@ impl Driver for Resp {
 
     fn configure(&self, settings: &Settings<'_>) -> Result<Option<Box<dyn Driver>>, SettingError> {
         let table = &settings.table;
-        table.only(&["user", "password", "sentinel", "wait"])?;
+        table.only(&["user", "password", "sentinel", "wait", "tls"])?;
         let mut sentinel = None;
         if let Some(table) = table.table("sentinel")? {
-            table.only(&["master", "port", "host"])?;
+            table.only(&["master", "port", "host", "user", "password"])?;
             let port = table.number("port")?.unwrap_or(26379);
             let mut addrs = BTreeMap::new();
             for host in settings.hosts.with_clients() {
@@ -135,12 +152,16 @@ impl Driver for Resp {
                 addrs.insert(host.id, SocketAddr::new(ip, port));
             }
             let master = table.text_or("master", "mymaster")?;
-            sentinel = Some(Sentinel { master, addrs });
+            sentinel = Some(Sentinel {
+                account: Account::read(&table)?,
+                master,
+                addrs,
+            });
         }
         Ok(Some(Box::new(Self(Some(Arc::new(Config {
             hosts: settings.hosts.clone(),
-            user: table.text("user")?,
-            password: table.text("password")?.filter(|password| !password.is_empty()),
+            connector: Connector::new(settings)?,
+            account: Account::read(table)?,
             sentinel,
             wait: table.number("wait")?.unwrap_or(0),
         }))))))

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use splitbrain_consensus::{NodeId, Role};
 
 use super::wire::{Frame, Link, command};
-use super::{Config, TAG, accepted};
+use super::{Account, Config, TAG, accepted};
 use crate::client::{UNAUTHORIZED, malformed, unavailable};
 use crate::driver::Endpoint;
 use crate::optimistic::Lost;
@@ -82,8 +82,12 @@ impl Report {
 impl Config {
     /// Connects to a server and authenticates.
     pub(super) async fn open(&self, addr: SocketAddr) -> Result<Link, Lost> {
-        let mut link = Link::open(addr).await?;
-        let auth = match (&self.user, &self.password) {
+        self.log_in(&self.account, addr).await
+    }
+
+    async fn log_in(&self, account: &Account, addr: SocketAddr) -> Result<Link, Lost> {
+        let mut link = Link::open(&self.connector, addr).await?;
+        let auth = match (&account.user, &account.password) {
             (Some(user), Some(password)) => command(&[&"AUTH", user, password]),
             (None, Some(password)) => command(&[&"AUTH", password]),
             (_, None) => return Ok(link),
@@ -103,7 +107,7 @@ impl Config {
     /// Connects to the server that the clients of a node ask for the primary: its Sentinel, or else the node itself.
     pub(super) async fn open_directory(&self, at: Endpoint) -> Result<Link, Lost> {
         match &self.sentinel {
-            Some(sentinel) => Link::open(sentinel.addrs[&at.node]).await,
+            Some(sentinel) => self.log_in(&sentinel.account, sentinel.addrs[&at.node]).await,
             None => self.open(at.addr).await,
         }
     }
@@ -148,7 +152,14 @@ impl Config {
         let addrs: BTreeSet<SocketAddr> = sentinel.addrs.values().copied().collect();
         for addr in &addrs {
             let request = command(&[&"SENTINEL", &"master", &sentinel.master]);
-            let Frame::Array(fields) = Link::open(*addr).await?.ask(request).await? else {
+            let response = self.log_in(&sentinel.account, *addr).await?.ask(request).await?;
+            if matches!(&response, Frame::Error(text) if text.starts_with("NOAUTH")) {
+                let text = format!(
+                    "the Sentinel at {addr} requires a login; set `password` of `sentinel` in [client]"
+                );
+                return Err((UNAUTHORIZED, text));
+            }
+            let Frame::Array(fields) = response else {
                 return Err(unknown_master(&sentinel.master));
             };
             let count = |name: &str| {

@@ -4,11 +4,12 @@ use std::fmt;
 use std::io::Write as _;
 use std::net::SocketAddr;
 
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpStream;
+use tokio::io::AsyncReadExt as _;
 
 use crate::client::{RESPONSE_BYTES_MAX, broken, dial, malformed};
+use crate::connector::Connector;
 use crate::optimistic::Lost;
+use crate::stream::Stream;
 use crate::transcript;
 
 /// How deeply arrays may be nested.
@@ -90,16 +91,16 @@ pub(super) fn command(words: &[&(dyn fmt::Display + Sync)]) -> Command {
 #[derive(Debug)]
 pub(super) struct Link {
     pub(super) addr: SocketAddr,
-    stream: TcpStream,
+    stream: Stream,
     received: Vec<u8>,
     has_responded: bool,
 }
 
 impl Link {
-    pub(super) async fn open(addr: SocketAddr) -> Result<Self, Lost> {
+    pub(super) async fn open(connector: &Connector, addr: SocketAddr) -> Result<Self, Lost> {
         Ok(Self {
             addr,
-            stream: dial(addr).await?,
+            stream: dial(connector, addr).await?,
             received: Vec::new(),
             has_responded: false,
         })
@@ -118,7 +119,7 @@ impl Link {
                 let _ = write!(request, "${}\r\n{word}\r\n", word.len());
             }
         }
-        self.stream.write_all(&request).await.map_err(broken)?;
+        self.stream.send(&request).await.map_err(broken)?;
         let mut frames = Vec::with_capacity(commands.len());
         while frames.len() < commands.len() {
             let frame = self.receive().await?;
@@ -166,6 +167,8 @@ impl Link {
 
 #[cfg(test)]
 mod tests {
+    use tokio::io::AsyncWriteExt as _;
+
     use super::*;
 
     #[test]
@@ -187,7 +190,9 @@ mod tests {
     #[tokio::test]
     async fn protected_mode_is_reported_although_the_server_responds_only_once() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let mut link = Link::open(listener.local_addr().unwrap()).await.unwrap();
+        let mut link = Link::open(&Connector::PLAIN, listener.local_addr().unwrap())
+            .await
+            .unwrap();
         let (mut server, _) = listener.accept().await.unwrap();
         server
             .write_all(b"-DENIED Redis is running in protected mode\r\n")

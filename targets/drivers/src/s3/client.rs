@@ -89,8 +89,8 @@ fn accepted(response: Response) -> Result<Response, Lost> {
 impl S3Client {
     pub(super) fn new(config: Arc<Config>, addr: SocketAddr) -> Self {
         Self {
+            http: HttpClient::new(&config.connector, addr),
             config,
-            http: HttpClient::new(addr),
         }
     }
 

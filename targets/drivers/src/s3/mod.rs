@@ -11,6 +11,7 @@ use async_trait::async_trait;
 use splitbrain_consensus::Role;
 
 use crate::client::{Calls, within};
+use crate::connector::Connector;
 use crate::driver::{Connection, Driver, Endpoint, ReadMode, not_configured};
 use crate::settings::{SettingError, Settings};
 use crate::status::{NodeStatus, StatusError};
@@ -26,6 +27,7 @@ pub const DRIVER: S3 = S3(None);
 
 #[derive(Debug)]
 struct Config {
+    connector: Connector,
     bucket: String,
     credentials: Option<Credentials>,
     /// Whether the store implements conditional PUT, which is probed when the cluster is prepared.
@@ -91,12 +93,13 @@ impl Driver for S3 {
 
     fn configure(&self, settings: &Settings<'_>) -> Result<Option<Box<dyn Driver>>, SettingError> {
         let table = &settings.table;
-        table.only(&["bucket", "access-key", "secret-key", "region"])?;
+        table.only(&["bucket", "access-key", "secret-key", "token", "region", "tls"])?;
         let credentials = match (table.text("access-key")?, table.text("secret-key")?) {
             (None, None) => None,
             (Some(access_key), Some(secret_key)) => Some(Credentials {
                 access_key,
                 secret_key,
+                token: table.text("token")?,
                 region: table.text_or("region", "us-east-1")?,
             }),
             _ => return Err(table.error("driver", "set both `access-key` and `secret-key`, or neither")),
@@ -113,6 +116,7 @@ impl Driver for S3 {
             ));
         }
         Ok(Some(Box::new(Self(Some(Arc::new(Config {
+            connector: Connector::new(settings)?,
             bucket,
             credentials,
             has_conditions: AtomicBool::new(true),

@@ -10,6 +10,8 @@ use crate::http_client::Request;
 pub(super) struct Credentials {
     pub(super) access_key: String,
     pub(super) secret_key: String,
+    /// The session token of temporary credentials.
+    pub(super) token: Option<String>,
     pub(super) region: String,
 }
 
@@ -39,6 +41,11 @@ impl Credentials {
         request
             .headers
             .extend(added.map(|(name, value)| (name.to_owned(), value.to_owned())));
+        let token = self
+            .token
+            .clone()
+            .map(|token| ("x-amz-security-token".to_owned(), token));
+        request.headers.extend(token);
         request.headers.sort();
         let (mut headers, mut names) = (String::new(), Vec::new());
         for (name, value) in &request.headers {

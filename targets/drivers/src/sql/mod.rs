@@ -6,8 +6,9 @@ mod transaction;
 
 use std::borrow::Cow;
 
+use crate::connector::Connector;
 use crate::driver::ReadMode;
-use crate::settings::{SettingError, Table};
+use crate::settings::{SettingError, Settings};
 
 /// The workloads whose transactions span several rows.
 pub const WORKLOADS: &[&str] = &["list-append", "rw-register", "bank"];
@@ -41,6 +42,7 @@ const fn isolation_level(name: &'static str, claim: &'static str, how: &'static 
 /// The account and the database that clients use.
 #[derive(Clone, Debug)]
 struct Account {
+    connector: Connector,
     user: Cow<'static, str>,
     password: Option<String>,
     database: Cow<'static, str>,
@@ -49,15 +51,18 @@ struct Account {
 impl Account {
     const fn new(user: &'static str, database: &'static str) -> Self {
         Self {
+            connector: Connector::PLAIN,
             user: Cow::Borrowed(user),
             password: None,
             database: Cow::Borrowed(database),
         }
     }
 
-    fn read(table: &Table<'_>, user: &str, database: &str) -> Result<Self, SettingError> {
-        table.only(&["user", "password", "database"])?;
+    fn read(settings: &Settings<'_>, user: &str, database: &str) -> Result<Self, SettingError> {
+        let table = &settings.table;
+        table.only(&["user", "password", "database", "tls"])?;
         Ok(Self {
+            connector: Connector::new(settings)?,
             user: table.text_or("user", user)?.into(),
             password: table.text("password")?,
             database: table.text_or("database", database)?.into(),
@@ -66,4 +71,4 @@ impl Account {
 }
 
 /// The advice for a server that rejects the account.
-const CHECK_ACCOUNT: &str = "check `user`, `password` and `database` in [client]";
+const CHECK_ACCOUNT: &str = "check `user`, `password`, `database` and `tls` in [client]";

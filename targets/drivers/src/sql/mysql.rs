@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 
 use async_trait::async_trait;
 use mysql_async::prelude::Queryable as _;
-use mysql_async::{Conn, Error, OptsBuilder, Params, Row};
+use mysql_async::{ClientIdentity, Conn, DriverError, Error, OptsBuilder, Params, Row, SslOpts};
 use splitbrain_consensus::{NodeId, Role};
 use tokio::time::timeout;
 
@@ -16,9 +16,11 @@ use super::transaction::{Session, Trouble, complete};
 use super::{ALL_WORKLOADS, Account, CHECK_ACCOUNT, SINGLE_ROW, isolation_level};
 use crate::call::{Call, Completion};
 use crate::client::RESPONSE_BYTES_MAX;
+use crate::connector::{io_errors, rejected};
 use crate::driver::{Connection, Driver, Endpoint, ReadMode};
 use crate::settings::{SettingError, Settings};
 use crate::status::{NodeStatus, StatusError};
+use crate::tls::{self, Tls};
 use crate::transcript;
 
 const READ: &str = "SELECT held FROM objects WHERE name = ?";
@@ -112,7 +114,7 @@ impl Driver for MySql {
 
     fn configure(&self, settings: &Settings<'_>) -> Result<Option<Box<dyn Driver>>, SettingError> {
         Ok(Some(Box::new(Self {
-            account: Account::read(&settings.table, "root", DATABASE)?,
+            account: Account::read(settings, "root", DATABASE)?,
             creates_schema: true,
         })))
     }
@@ -184,10 +186,30 @@ pub(super) struct MariaDbConn {
     usable: bool,
 }
 
+/// The handshake is in the middle of the login, so the library performs it, with the settings of the shared connector.
+fn ssl_options(tls: &Tls, addr: SocketAddr) -> io::Result<SslOpts> {
+    // This names a file that cannot be used.
+    tls.config()?;
+    let ca = tls
+        .ca
+        .clone()
+        .or(tls.throwaway_ca.clone().filter(|ca| ca.exists()));
+    let identity = tls.identity.clone();
+    Ok(SslOpts::default()
+        .with_root_certs(ca.into_iter().map(Into::into).collect())
+        .with_disable_built_in_roots(tls.ca.is_some())
+        .with_client_identity(identity.map(|(cert, key)| ClientIdentity::new(cert.into(), key.into())))
+        .with_danger_tls_hostname_override(Some(tls.name_of(addr.ip()).to_str().into_owned()))
+        .with_danger_accept_invalid_certs(!tls.verifies))
+}
+
 async fn open(account: &Account, uses_database: bool, addr: SocketAddr) -> io::Result<Conn> {
     /// Access is denied to the database, the user or the host; the host or the account is blocked; or the password has expired.
     const DENIED: [u16; 9] = [1044, 1045, 1129, 1130, 1698, 1862, 3118, 4150, 4151];
+    const INSECURE_TRANSPORT: u16 = 3159;
+    let tls = account.connector.tls().map(|tls| ssl_options(tls, addr));
     let options = OptsBuilder::default()
+        .ssl_opts(tls.transpose()?)
         .ip_or_hostname(addr.ip().to_string())
         .tcp_port(addr.port())
         .user(Some(&*account.user))
@@ -199,11 +221,18 @@ async fn open(account: &Account, uses_database: bool, addr: SocketAddr) -> io::R
         .max_allowed_packet(Some(RESPONSE_BYTES_MAX))
         .wait_timeout(Some(0));
     Conn::new(options).await.map_err(|error| match &error {
-        Error::Server(denial) if DENIED.contains(&denial.code) => io::Error::new(
-            io::ErrorKind::PermissionDenied,
-            format!("{denial}; {CHECK_ACCOUNT}"),
-        ),
-        _ => io::Error::other(error),
+        Error::Server(denial) if DENIED.contains(&denial.code) => rejected(format!("{denial}; {CHECK_ACCOUNT}")),
+        Error::Server(denial) if denial.code == INSECURE_TRANSPORT => rejected(format!("{denial}; {}", tls::ENABLE)),
+        Error::Driver(DriverError::NoClientSslFlagFromServer) => {
+            rejected(format!("{addr} does not offer TLS; give it a certificate, or {}", tls::DISABLE))
+        }
+        Error::Driver(DriverError::UnknownAuthPlugin { name }) => rejected(format!(
+            "the authentication plugin {name} is not supported; use an account with caching_sha2_password or mysql_native_password"
+        )),
+        _ => {
+            let explained = io_errors(&error).find_map(tls::explain);
+            explained.map_or_else(|| io::Error::other(error), rejected)
+        }
     })
 }
 
@@ -344,7 +373,7 @@ async fn query(
     let opened = timeout(at.timeout, open(account, uses_database, at.addr))
         .await
         .map_err(|_| StatusError::login_timed_out())?;
-    let (mut client, mut rows) = (opened.map_err(StatusError::of_login)?, Vec::new());
+    let (mut client, mut rows) = (opened?, Vec::new());
     for sql in statements {
         let response = timeout(at.timeout, client.query::<Row, _>(*sql)).await;
         let response = response.map_err(|_| StatusError::NoAnswer("the request timed out".to_owned()))?;

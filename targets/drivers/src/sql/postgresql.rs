@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 
 use async_trait::async_trait;
 use splitbrain_consensus::{CatchUp, NodeId, Role, Version};
-use tokio::net::TcpStream;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tokio_postgres::error::SqlState;
@@ -15,10 +15,11 @@ use tokio_postgres::{Client, Config, Error, NoTls, SimpleQueryMessage, Statement
 use super::transaction::{Session, Trouble, complete};
 use super::{ALL_WORKLOADS, Account, CHECK_ACCOUNT, SINGLE_ROW, isolation_level};
 use crate::call::{Call, Completion};
+use crate::connector::{dial, rejected, rejection};
 use crate::driver::{Connection, Driver, Endpoint, ReadMode};
 use crate::settings::{SettingError, Settings};
 use crate::status::{NodeStatus, StatusError};
-use crate::transcript;
+use crate::{tls, transcript};
 
 /// How the codes begin of transactions that were undone for another's sake.
 const ROLLED_BACK: &str = "40";
@@ -91,7 +92,7 @@ impl Driver for Postgres {
 
     fn configure(&self, settings: &Settings<'_>) -> Result<Option<Box<dyn Driver>>, SettingError> {
         Ok(Some(Box::new(Self {
-            account: Account::read(&settings.table, "postgres", DATABASE)?,
+            account: Account::read(settings, "postgres", DATABASE)?,
             standby: Role::Follower,
         })))
     }
@@ -142,8 +143,23 @@ impl fmt::Debug for PostgreSqlConn {
 
 /// Logs in. Whoever drops what is returned closes the connection at once.
 async fn open(account: &Account, addr: SocketAddr) -> io::Result<(Client, JoinSet<()>)> {
-    let stream = TcpStream::connect(addr).await?;
-    stream.set_nodelay(true)?;
+    const SSL_REQUEST: [u8; 8] = [0, 0, 0, 8, 4, 210, 22, 47];
+    let mut socket = dial(addr).await?;
+    if account.connector.tls().is_some() {
+        socket.write_all(&SSL_REQUEST).await?;
+        match socket.read_u8().await? {
+            b'S' => {}
+            b'N' => {
+                return Err(rejected(format!(
+                    "{addr} does not offer TLS; set `ssl = on` there, or {}",
+                    tls::DISABLE
+                )));
+            }
+            _ => return Err(io::Error::other("the server did not accept the request for TLS")),
+        }
+    }
+    // The library does not know that the stream may be secure.
+    let stream = account.connector.secure(socket).await?;
     let mut config = Config::new();
     config
         .user(&*account.user)
@@ -164,11 +180,8 @@ async fn open(account: &Account, addr: SocketAddr) -> io::Result<(Client, JoinSe
 fn refused(error: &Error) -> io::Error {
     // Class 28 is an invalid authorization, and 3D an unknown database.
     match error.code().and_then(|code| code.code().get(..2)) {
-        Some("28" | "3D") => io::Error::new(
-            io::ErrorKind::PermissionDenied,
-            format!("{}; {CHECK_ACCOUNT}", told(error)),
-        ),
-        _ => io::Error::other(told(error)),
+        Some("28" | "3D") => rejected(format!("{}; {CHECK_ACCOUNT}", told(error))),
+        _ => rejection(error).map_or_else(|| io::Error::other(told(error)), rejected),
     }
 }
 
@@ -278,7 +291,7 @@ async fn query(account: &Account, at: Endpoint, sql: &str) -> Result<Vec<SimpleQ
     let opened = timeout(at.timeout, open(account, at.addr))
         .await
         .map_err(|_| StatusError::login_timed_out())?;
-    let (client, _carrier) = opened.map_err(StatusError::of_login)?;
+    let (client, _carrier) = opened?;
     let response = timeout(at.timeout, client.simple_query(sql)).await;
     let response = response.map_err(|_| StatusError::NoAnswer("the request timed out".to_owned()))?;
     response.map_err(|error| StatusError::NoAnswer(told(&error)))

@@ -7,24 +7,24 @@
 
 use std::io;
 use std::net::SocketAddr;
-use std::time::Duration;
 
 use async_trait::async_trait;
 use splitbrain_consensus::{NodeId, Version};
 use splitbrain_service::wire::{Era, ErrorCode, Reply, ReplyBody, RequestBody, Served};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpStream;
+use tokio::io::AsyncReadExt as _;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::jute::{
-    ANY_VERSION, BAD_VERSION, CHECK, CREATE2, Frame, GET_DATA, MULTI, NO_NODE, NODE_EXISTS, PERSISTENT,
-    Reader, SET_DATA, SYNC, Stat,
+    ANY_VERSION, AUTH, AUTH_XID, BAD_VERSION, CHECK, CREATE2, Frame, GET_DATA, MULTI, NO_NODE, NODE_EXISTS,
+    PERSISTENT, REJECTIONS, Reader, SET_DATA, SYNC, Stat,
 };
 use super::status::epoch;
-use super::{QUORUM, SESSION_TIMEOUT_MS, SYNC_LOCAL};
+use super::{Access, QUORUM, SESSION_TIMEOUT_MS, SYNC_LOCAL};
 use crate::call::{Call, Completion};
-use crate::driver::Connection;
+use crate::client::UNAUTHORIZED;
+use crate::driver::{Connection, Endpoint};
 use crate::optimistic::{Lost, without_effect};
+use crate::stream::Stream;
 
 /// The longest answer that is read. That of a register takes some hundred bytes, that of a set may be long.
 const ANSWER_BYTES_MAX: i32 = 16 << 20;
@@ -34,7 +34,8 @@ const CREATE_TRIES: usize = 3;
 /// A connection to one server.
 #[derive(Debug)]
 pub(super) struct ZooKeeperConn {
-    stream: TcpStream,
+    stream: Stream,
+    pub(super) access: Access,
     pub(super) addr: SocketAddr,
     pub(super) dest: NodeId,
     last_xid: i32,
@@ -65,7 +66,13 @@ impl Answer {
 }
 
 pub(super) fn refusal(error: i32) -> Lost {
-    broke(format!("ZooKeeper error {error}"))
+    match REJECTIONS.contains(&error) {
+        true => (
+            UNAUTHORIZED,
+            format!("ZooKeeper denied access (error {error}); check `user` and `password` in [client]"),
+        ),
+        false => broke(format!("ZooKeeper error {error}")),
+    }
 }
 
 pub(super) fn broke(text: impl Into<String>) -> Lost {
@@ -87,24 +94,22 @@ fn value(data: &[u8]) -> Result<i64, Lost> {
 }
 
 impl ZooKeeperConn {
-    pub(crate) async fn connect(addr: SocketAddr, dest: NodeId, within: Duration) -> io::Result<Self> {
-        let stream = timeout(within, TcpStream::connect(addr)).await??;
-        stream.set_nodelay(true)?;
+    pub(super) async fn connect(access: &Access, to: Endpoint) -> io::Result<Self> {
         Ok(Self {
-            stream,
-            addr,
-            dest,
+            stream: timeout(to.timeout, access.connector.connect(to.addr)).await??,
+            access: access.clone(),
+            addr: to.addr,
+            dest: to.node,
             last_xid: 0,
             zxid: 0,
             usable: true,
-            deadline: Instant::now(),
+            deadline: Instant::now() + to.timeout,
         })
     }
 
     /// Whether the server is known to have closed the connection, or says something that nobody asked for.
-    fn is_closed(&self) -> bool {
-        let mut byte = [0];
-        !matches!(self.stream.try_read(&mut byte), Err(error) if error.kind() == io::ErrorKind::WouldBlock)
+    fn is_closed(&mut self) -> bool {
+        self.stream.read_ready(&mut [0]).is_some()
     }
 
     async fn carry_out(&mut self, body: &RequestBody<'_>) -> Result<ReplyBody, Lost> {
@@ -137,10 +142,22 @@ impl ZooKeeperConn {
         let answer = self.receive().await?;
         let mut reader = Reader(&answer);
         let (_protocol, timeout_ms) = (reader.int(), reader.int());
-        match timeout_ms {
-            Some(1..) => Ok(ReplyBody::ConnectOk),
-            _ => Err(broke("the session was refused")),
+        if timeout_ms < Some(1) {
+            return Err(broke("the session was refused"));
         }
+        if let Some(digest) = &self.access.digest {
+            let frame = Frame::request(AUTH_XID, AUTH).int(0).text("digest").text(digest);
+            let answer = self.exchange(AUTH_XID, frame).await?;
+            if answer.error != 0 {
+                return Err(answer.refusal());
+            }
+        }
+        Ok(ReplyBody::ConnectOk)
+    }
+
+    /// Whether only its own account may access the znodes that it creates.
+    pub(super) fn is_private(&self) -> bool {
+        self.access.digest.is_some()
     }
 
     /// Lets the server catch up, as far as the read mode promises; without one, with all that was ever answered.
@@ -188,9 +205,10 @@ impl ZooKeeperConn {
 
     /// Makes a node that stays. `None` where there is one already.
     pub(super) async fn create(&mut self, path: &str, data: &str) -> Result<Option<Version>, Lost> {
+        let is_private = self.is_private();
         let answer = self
             .ask(CREATE2, |frame| {
-                frame.text(path).text(data).open_to_all().int(PERSISTENT)
+                frame.text(path).text(data).acl(is_private).int(PERSISTENT)
             })
             .await?;
         match answer.error {
@@ -244,7 +262,11 @@ impl ZooKeeperConn {
     ) -> Result<Answer, Lost> {
         self.last_xid += 1;
         let xid = self.last_xid;
-        self.send(fill(Frame::request(xid, operation))).await?;
+        self.exchange(xid, fill(Frame::request(xid, operation))).await
+    }
+
+    async fn exchange(&mut self, xid: i32, request: Frame) -> Result<Answer, Lost> {
+        self.send(request).await?;
         let frame = self.receive().await?;
         let mut reader = Reader(&frame);
         let header = (reader.int(), reader.long(), reader.int());
@@ -264,7 +286,7 @@ impl ZooKeeperConn {
     }
 
     async fn send(&mut self, frame: Frame) -> Result<(), Lost> {
-        match timeout_at(self.deadline, self.stream.write_all(&frame.bytes())).await {
+        match timeout_at(self.deadline, self.stream.send(&frame.bytes())).await {
             Ok(sent) => sent.map_err(|error| broke(format!("the connection failed: {error}"))),
             Err(_) => Err(late()),
         }

@@ -13,6 +13,9 @@ pub(super) const CHECK: i32 = 13;
 pub(super) const MULTI: i32 = 14;
 pub(super) const CREATE2: i32 = 15;
 pub(super) const MULTI_READ: i32 = 22;
+pub(super) const AUTH: i32 = 100;
+/// The number of every `AUTH` request.
+pub(super) const AUTH_XID: i32 = -4;
 pub(super) const CLOSE_SESSION: i32 = -11;
 /// What a step of several answers that failed, or was not tried as another failed.
 pub(super) const ERROR: i32 = -1;
@@ -21,6 +24,8 @@ pub(super) const ERROR: i32 = -1;
 pub(super) const NO_NODE: i32 = -101;
 pub(super) const BAD_VERSION: i32 = -103;
 pub(super) const NODE_EXISTS: i32 = -110;
+/// An ACL denies access, a login failed, or the server requires one. The request was not executed.
+pub(super) const REJECTIONS: [i32; 3] = [-102, -115, -124];
 
 /// What kind of node is made, by the numbers in `CreateMode`.
 pub(super) const PERSISTENT: i32 = 0;
@@ -87,13 +92,15 @@ impl Frame {
         self.int(-1).byte(1).int(-1)
     }
 
-    /// That everybody may do everything.
-    pub(super) fn open_to_all(self) -> Self {
+    /// An ACL that grants everything to the client's own account, or to everybody.
+    pub(super) fn acl(self, is_private: bool) -> Self {
         const ALL_PERMISSIONS: i32 = 31;
-        self.int(1)
-            .int(ALL_PERMISSIONS)
-            .buffer(b"world")
-            .buffer(b"anyone")
+        let (scheme, id) = if is_private {
+            ("auth", "")
+        } else {
+            ("world", "anyone")
+        };
+        self.int(1).int(ALL_PERMISSIONS).text(scheme).text(id)
     }
 
     /// The bytes to send.

@@ -1,8 +1,6 @@
 //! ZooKeeper's recipe for a lock: whoever asks for it makes a numbered node that lasts as long as its session, and who has the lowest
 //! number holds it.
 
-use std::time::Duration;
-
 use serde_json::{Map, Value};
 use splitbrain_consensus::Version;
 use splitbrain_service::forms::{Form, integer};
@@ -12,6 +10,7 @@ use tokio::time::Instant;
 
 use super::client::{ZooKeeperConn, broke};
 use super::jute::{CLOSE_SESSION, EPHEMERAL_SEQUENTIAL};
+use crate::driver::Endpoint;
 use crate::optimistic::{Lost, without_effect};
 
 /// The node below which those of a lock are.
@@ -68,8 +67,12 @@ impl ZooKeeperConn {
 
     /// Another session with the same server.
     async fn session(&self, timeout_ms: i32) -> Result<Self, Lost> {
-        let within: Duration = self.deadline.saturating_duration_since(Instant::now());
-        let session = Self::connect(self.addr, self.dest, within).await;
+        let to = Endpoint {
+            node: self.dest,
+            addr: self.addr,
+            timeout: self.deadline.saturating_duration_since(Instant::now()),
+        };
+        let session = Self::connect(&self.access, to).await;
         let mut session = session.map_err(|error| broke(format!("cannot connect: {error}")))?;
         session.deadline = self.deadline;
         session.begin(Version(0), timeout_ms).await?;

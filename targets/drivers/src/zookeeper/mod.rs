@@ -10,8 +10,12 @@ mod status;
 use std::io;
 
 use async_trait::async_trait;
+use splitbrain_consensus::Version;
 
+use crate::client::no_status;
+use crate::connector::Connector;
 use crate::driver::{Connection, Driver, Endpoint, ReadMode};
+use crate::settings::{SettingError, Settings};
 use crate::status::{NodeStatus, StatusError};
 use client::ZooKeeperConn;
 
@@ -75,17 +79,65 @@ impl Driver for ZooKeeper {
         }
     }
 
-    async fn connect(&self, to: Endpoint, _client: &str) -> io::Result<Box<dyn Connection>> {
-        Ok(Box::new(
-            ZooKeeperConn::connect(to.addr, to.node, to.timeout).await?,
-        ))
+    fn configure(&self, settings: &Settings<'_>) -> Result<Option<Box<dyn Driver>>, SettingError> {
+        settings.table.only(&["user", "password", "tls"])?;
+        Ok(Some(Box::new(Access {
+            connector: Connector::new(settings)?,
+            digest: settings
+                .table
+                .login()?
+                .map(|(user, password)| format!("{user}:{password}")),
+        })))
+    }
+
+    async fn connect(&self, to: Endpoint, client: &str) -> io::Result<Box<dyn Connection>> {
+        Access::default().connect(to, client).await
     }
 
     async fn status(&self, of: Endpoint) -> Result<NodeStatus, StatusError> {
-        status::status(of.addr, of.node, of.timeout).await
+        Access::default().status(of).await
     }
 
     fn has_sessions(&self) -> bool {
         true
+    }
+}
+
+/// The driver with its settings.
+#[derive(Clone, Debug, Default)]
+struct Access {
+    connector: Connector,
+    /// The credentials of the scheme `digest`.
+    digest: Option<String>,
+}
+
+#[async_trait]
+impl Driver for Access {
+    fn name(&self) -> &'static str {
+        ZooKeeper.name()
+    }
+
+    fn workloads(&self) -> &[&'static str] {
+        WORKLOADS
+    }
+
+    async fn connect(&self, to: Endpoint, _client: &str) -> io::Result<Box<dyn Connection>> {
+        Ok(Box::new(ZooKeeperConn::connect(self, to).await?))
+    }
+
+    async fn status(&self, of: Endpoint) -> Result<NodeStatus, StatusError> {
+        status::status(&self.connector, of).await
+    }
+
+    /// A server accepts any digest, so only a write shows whether its ACLs accept the account.
+    async fn prepare(&self, at: Endpoint) -> Result<(), StatusError> {
+        if self.digest.is_some() {
+            let mut conn = ZooKeeperConn::connect(self, at).await?;
+            conn.begin(Version(0), SESSION_TIMEOUT_MS)
+                .await
+                .map_err(no_status)?;
+            conn.write("/login", "").await.map_err(no_status)?;
+        }
+        Ok(())
     }
 }

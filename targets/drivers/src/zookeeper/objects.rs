@@ -100,11 +100,12 @@ impl Store for Nodes<'_> {
         before: &[Held<Option<i32>>],
         after: &[Content],
     ) -> Result<bool, Lost> {
+        let is_private = self.0.is_private();
         let step = |frame: Frame, ((object, held), after): ((&Object, &Held<Option<i32>>), &Content)| {
             let (path, data) = (path(object), encode(after));
             let make = |frame: Frame| {
                 let frame = frame.step(CREATE2).text(&path).text(&data);
-                frame.open_to_all().int(PERSISTENT)
+                frame.acl(is_private).int(PERSISTENT)
             };
             match held.version {
                 Some(version) if held.content == *after => frame.step(CHECK).text(&path).int(version),
@@ -144,6 +145,7 @@ fn is_done(answer: &Answer) -> Result<bool, Lost> {
     errors.retain(|error| !NOT_TO_BLAME.contains(error));
     match errors.as_slice() {
         [NO_NODE | BAD_VERSION | NODE_EXISTS] => Ok(false),
+        [error] => Err(refusal(*error)),
         _ => Err(broke(format!("ZooKeeper errors {errors:?}"))),
     }
 }

@@ -91,11 +91,11 @@ impl ZooKeeperConn {
         data: &str,
         kind: i32,
     ) -> Result<String, Lost> {
-        let path = format!("{above}/{name}");
+        let (path, is_private) = (format!("{above}/{name}"), self.is_private());
         loop {
             let answer = self
                 .ask(CREATE2, |frame| {
-                    frame.text(&path).text(data).open_to_all().int(kind)
+                    frame.text(&path).text(data).acl(is_private).int(kind)
                 })
                 .await?;
             match answer.error {

@@ -1,14 +1,13 @@
 //! Where a ZooKeeper server stands, by its own account.
 
 use std::io;
-use std::net::SocketAddr;
-use std::time::Duration;
 
 use splitbrain_consensus::{CatchUp, NodeId, Role, Version};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpStream;
+use tokio::io::AsyncReadExt as _;
 use tokio::time::timeout;
 
+use crate::connector::Connector;
+use crate::driver::Endpoint;
 use crate::status::{NodeStatus, StatusError};
 
 /// The upper half of a zxid.
@@ -17,17 +16,14 @@ pub(super) fn epoch(zxid: i64) -> u64 {
 }
 
 /// Asks a server where it stands, by its command of four letters for that.
-pub(crate) async fn status(
-    addr: SocketAddr,
-    node: NodeId,
-    within: Duration,
-) -> Result<NodeStatus, StatusError> {
-    let mut stream = timeout(within, TcpStream::connect(addr))
+pub(super) async fn status(connector: &Connector, of: Endpoint) -> Result<NodeStatus, StatusError> {
+    let (node, within) = (of.node, of.timeout);
+    let mut stream = timeout(within, connector.connect(of.addr))
         .await
         .map_err(io::Error::from)??;
     let mut text = String::new();
     let answered = timeout(within, async {
-        stream.write_all(b"srvr").await?;
+        stream.send(b"srvr").await?;
         stream.read_to_string(&mut text).await
     });
     answered.await.map_err(io::Error::from)??;

@@ -1,5 +1,7 @@
 //! The outcome that drivers report for scripted responses, and that they never send a write twice.
 
+mod tls;
+
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
@@ -50,9 +52,9 @@ async fn serve(responses: Vec<String>) -> (SocketAddr, Arc<Mutex<Vec<String>>>) 
     (addr, requests)
 }
 
-/// Makes one call, and returns its completion and the requests that the server received.
-async fn call(client: &Value, body: RequestBody<'_>, responses: Vec<String>) -> (Completion, Vec<String>) {
-    let ((addr, requests), variables) = (serve(responses).await, Variables::default());
+/// The driver for a `[client]` table, and its only node.
+fn configure(client: &Value, addr: SocketAddr) -> (Configured, Endpoint) {
+    let variables = Variables::default();
     let (node, timeout) = (NodeId(1), Duration::from_secs(60));
     let settings = Settings {
         table: Table::client(client.as_object().unwrap(), &variables),
@@ -72,11 +74,17 @@ async fn call(client: &Value, body: RequestBody<'_>, responses: Vec<String>) -> 
         .iter()
         .find(|driver| client["driver"] == driver.name())
         .unwrap();
-    let driver = Configured::new(*plain, &settings).unwrap();
-    let mut connection = driver
-        .connect(Endpoint { node, addr, timeout }, "c1")
-        .await
-        .unwrap();
+    (
+        Configured::new(*plain, &settings).unwrap(),
+        Endpoint { node, addr, timeout },
+    )
+}
+
+/// Makes one call, and returns its completion and the requests that the server received.
+async fn call(client: &Value, body: RequestBody<'_>, responses: Vec<String>) -> (Completion, Vec<String>) {
+    let (addr, requests) = serve(responses).await;
+    let (driver, at) = configure(client, addr);
+    let (mut connection, timeout) = (driver.connect(at, "c1").await.unwrap(), at.timeout);
     let completion = connection.call(&Call { body, timeout }).await;
     (completion, requests.lock().unwrap().clone())
 }

@@ -4,6 +4,7 @@
 //! templates are rendered into a [`Plan`] for each run.
 
 mod actions;
+mod certificates;
 mod check;
 mod containers;
 mod location;
@@ -23,6 +24,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 pub use actions::FileAction;
+pub use certificates::Certificates;
 pub(crate) use check::TAKEN;
 pub use containers::{CONDITIONS, Container, ENGINE_SOCKETS, Volume};
 pub(crate) use containers::{dependency_cycle, is_name};

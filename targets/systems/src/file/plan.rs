@@ -12,13 +12,16 @@ use splitbrain_drivers::template::Variables;
 use splitbrain_drivers::{Configured, Driver};
 
 use super::containers::resolve_dependencies;
-use super::{Container, Install, Phase, Ready, Strings, SystemFile, When};
+use super::{Certificates, Container, Install, Phase, Ready, Strings, SystemFile, When};
 
 /// The variables that every template has. An option of such a name would be hidden.
 const VARIABLES: [&str; 16] = [
     "node", "ip", "id", "index", "data", "tmp", "group", "count", "nodes", "peers", "groups", "options",
     "dir", "seed", "version", "prefix",
 ];
+
+/// The directory of a run that never starts.
+const NO_RUN: &str = "/";
 
 /// The variables that describe a node, each with its field in the lists of nodes.
 pub(super) const NODE_FIELDS: [(&str, &str); 5] = [
@@ -64,7 +67,7 @@ impl<'a> Site<'a> {
             seed: 0,
             ip: |node| IpAddr::from([10, 77, 0, node.0 as u8]),
             data: &|node| Path::new("/data").join(node.to_string()),
-            logs: Path::new("/"),
+            logs: Path::new(NO_RUN),
             prefix,
         }
     }
@@ -399,6 +402,9 @@ impl SystemFile {
             }
             variables.set(&name.replace(['-', '.'], "_"), &value.as_str().into());
         }
+        if site.logs == Path::new(NO_RUN) {
+            variables.allow_missing_secrets();
+        }
         variables.set("options", &json!(options));
         variables.set("count", &site.nodes.into());
         variables.set("seed", &site.seed.into());
@@ -446,6 +452,10 @@ impl SystemFile {
                 variables.set(name, &own[0][field]);
             }
             variables.set("peers", &json!(peers));
+            // Released files may have an option of this name.
+            if !self.options.contains_key("certs") {
+                variables.set("certs", &json!(Certificates::of(id)));
+            }
             variables.set("group", &json!(group));
             variables.set("tmp", &state_dir(id).join("tmp").to_string_lossy().into());
             let mut host = Host {

@@ -1,0 +1,100 @@
+//! Removes the secrets that templates read from the environment from what a run stores.
+
+use std::fs::{self, OpenOptions};
+use std::io;
+use std::os::unix::fs::FileExt as _;
+use std::path::Path;
+
+use memchr::memmem;
+use serde_json::Value;
+use splitbrain_drivers::secrets::{known, redact};
+use splitbrain_reports::results::Results;
+
+use super::RunFolder;
+
+const CHUNK_BYTES: usize = 1 << 20;
+
+/// Overwrites each secret in the files that nodes and commands wrote. They must have exited.
+pub(crate) fn erase(run: &RunFolder) -> io::Result<()> {
+    let secrets = known();
+    if secrets.is_empty() {
+        return Ok(());
+    }
+    for entry in fs::read_dir(run.path())? {
+        let path = entry?.path();
+        if path.is_dir() || path.extension().is_some_and(|extension| extension == "log") {
+            overwrite(&path, &secrets)?;
+        }
+    }
+    let mut faults = String::new();
+    for line in fs::read_to_string(run.nemesis())?.lines() {
+        faults += &(redacted(serde_json::from_str(line)?).to_string() + "\n");
+    }
+    fs::write(run.nemesis(), faults)
+}
+
+/// The results without secrets. They quote commands and logs.
+pub(crate) fn redacted_results(results: Results) -> Results {
+    if known().is_empty() {
+        return results;
+    }
+    let document = redacted(serde_json::to_value(results).expect("results are plain data"));
+    serde_json::from_value(document).expect("only free text has changed")
+}
+
+/// Redacts the sentences and log lines in a document. Names stay as they are, because a weak secret may equal one.
+fn redacted(value: Value) -> Value {
+    match value {
+        Value::String(text) if text.contains([' ', '=']) => redact(&text).into(),
+        Value::Array(elements) => elements.into_iter().map(redacted).collect(),
+        Value::Object(fields) => fields
+            .into_iter()
+            .map(|(name, value)| (name, redacted(value)))
+            .collect(),
+        other => other,
+    }
+}
+
+/// Keeps the length of each file, and follows no link.
+fn overwrite(path: &Path, secrets: &[String]) -> io::Result<()> {
+    let metadata = path.symlink_metadata()?;
+    if metadata.is_dir() {
+        return fs::read_dir(path)?.try_for_each(|entry| overwrite(&entry?.path(), secrets));
+    }
+    if !metadata.is_file() {
+        return Ok(());
+    }
+    // The user is root in the sandbox, so this also opens read-only files.
+    let file = OpenOptions::new().read(true).write(true).open(path)?;
+    let overlap = secrets.iter().map(String::len).max().unwrap_or(0);
+    for start in (0..metadata.len()).step_by(CHUNK_BYTES) {
+        let mut chunk = vec![0; (CHUNK_BYTES + overlap).min((metadata.len() - start) as usize)];
+        file.read_exact_at(&mut chunk, start)?;
+        for secret in secrets {
+            for at in memmem::find_iter(&chunk, secret) {
+                file.write_all_at(&vec![b'*'; secret.len()], start + at as u64)?;
+            }
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_secret_is_overwritten_across_chunks_and_links_are_not_followed() {
+        let (dir, outside) = (
+            tempfile::tempdir().unwrap(),
+            tempfile::NamedTempFile::new().unwrap(),
+        );
+        let (file, filler) = (dir.path().join("data"), "x".repeat(CHUNK_BYTES - 3));
+        fs::write(&file, format!("{filler}hunter2 hunter2")).unwrap();
+        fs::write(&outside, "hunter2").unwrap();
+        std::os::unix::fs::symlink(&outside, dir.path().join("link")).unwrap();
+        overwrite(dir.path(), &["hunter2".to_owned()]).unwrap();
+        assert!(fs::read_to_string(file).unwrap() == filler + "******* *******");
+        assert_eq!(fs::read_to_string(outside).unwrap(), "hunter2");
+    }
+}

@@ -1,0 +1,154 @@
+//! Opens the connections of all network drivers, with or without TLS.
+//!
+//! A server usually just closes a connection that has the wrong one of the two. Until a port has responded for the first time, the
+//! connector therefore looks for that mistake. Afterwards, such a failure is the effect of a fault.
+
+use std::collections::BTreeMap;
+use std::error::Error;
+use std::io;
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+use tokio_rustls::TlsConnector;
+
+use crate::settings::{SettingError, Settings, Table};
+use crate::stream::Stream;
+use crate::tls::{self, Tls};
+
+/// The time limit of a handshake with a port that has never responded. It is below that of the status request which explains a
+/// failed start.
+const FIRST_HANDSHAKE: Duration = Duration::from_millis(900);
+/// After this many plain connections without a response, the connector tries a handshake.
+const SILENT_MAX: u32 = 3;
+
+/// An error that only another configuration can correct. The server executed no request.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+struct Rejection(String);
+
+/// The error for credentials or TLS settings that do not fit the server. `text` has the cause and the fix.
+pub(crate) fn rejected(text: impl Into<String>) -> io::Error {
+    io::Error::new(io::ErrorKind::PermissionDenied, Rejection(text.into()))
+}
+
+/// The I/O errors among an error and its causes.
+pub(crate) fn io_errors<'a>(error: &'a (dyn Error + 'static)) -> impl Iterator<Item = &'a io::Error> {
+    std::iter::successors(Some(error), |error| (*error).source()).filter_map(|error| error.downcast_ref())
+}
+
+/// The text of the [`rejected`] error that caused this one, if any did.
+pub(crate) fn rejection(error: &(dyn Error + 'static)) -> Option<String> {
+    io_errors(error).find_map(|error| Some(error.get_ref()?.downcast_ref::<Rejection>()?.0.clone()))
+}
+
+/// What is known about a port number, at all nodes together.
+#[derive(Debug, Default)]
+pub(crate) struct Port {
+    pub(crate) has_responded: AtomicBool,
+    /// The connections that sent a request and ended without a response.
+    pub(crate) silent: AtomicU32,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Connector {
+    tls: Option<Arc<Tls>>,
+    /// `None` if the driver has no settings that could be wrong.
+    ports: Option<Arc<Mutex<BTreeMap<u16, Arc<Port>>>>>,
+}
+
+impl Connector {
+    pub(crate) const PLAIN: Self = Self {
+        tls: None,
+        ports: None,
+    };
+
+    /// The connector for the `[client]` table.
+    pub(crate) fn new(settings: &Settings<'_>) -> Result<Self, SettingError> {
+        Self::read(&settings.table, settings)
+    }
+
+    /// The connector for another table that may have the key `tls`.
+    pub(crate) fn read(table: &Table<'_>, settings: &Settings<'_>) -> Result<Self, SettingError> {
+        Ok(Self {
+            tls: Tls::read(table, settings)?.map(Arc::new),
+            ports: Some(Arc::default()),
+        })
+    }
+
+    pub(crate) fn tls(&self) -> Option<&Tls> {
+        self.tls.as_deref()
+    }
+
+    /// Connects, for a protocol that begins with the TLS handshake if there is one.
+    pub(crate) async fn connect(&self, addr: SocketAddr) -> io::Result<Stream> {
+        if self.tls.is_some() {
+            return self.secure(dial(addr).await?).await;
+        }
+        let port = self.new_port(addr);
+        if let Some(port) = &port
+            && port.silent.load(Ordering::Relaxed) >= SILENT_MAX
+        {
+            if speaks_tls(addr).await {
+                return Err(rejected(format!("{addr} accepts only TLS; {}", tls::ENABLE)));
+            }
+            port.silent.store(0, Ordering::Relaxed);
+        }
+        Ok(Stream::plain(dial(addr).await?, port))
+    }
+
+    /// Performs the handshake on an open connection, unless TLS is off.
+    pub(crate) async fn secure(&self, socket: TcpStream) -> io::Result<Stream> {
+        let Some(tls) = &self.tls else {
+            return Ok(Stream::plain(socket, None));
+        };
+        let addr = socket.peer_addr()?;
+        let handshake = TlsConnector::from(tls.config()?).connect(tls.name_of(addr.ip()), socket);
+        let port = self.new_port(addr);
+        let secured = match port {
+            Some(_) => timeout(FIRST_HANDSHAKE, handshake)
+                .await
+                .unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())),
+            None => handshake.await,
+        };
+        match secured {
+            Ok(stream) => {
+                port.inspect(|port| port.has_responded.store(true, Ordering::Relaxed));
+                Ok(Stream::secure(stream))
+            }
+            Err(error) => Err(match (tls::explain(&error), port) {
+                (Some(text), _) => rejected(text),
+                (None, Some(_)) => rejected(format!("{addr} does not speak TLS ({error}); {}", tls::DISABLE)),
+                (None, None) => error,
+            }),
+        }
+    }
+
+    /// The port of this address, if it has never responded.
+    fn new_port(&self, addr: SocketAddr) -> Option<Arc<Port>> {
+        let mut ports = self
+            .ports
+            .as_ref()?
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        let port = ports.entry(addr.port()).or_default();
+        (!port.has_responded.load(Ordering::Relaxed)).then(|| Arc::clone(port))
+    }
+}
+
+/// Opens a TCP connection.
+pub(crate) async fn dial(addr: SocketAddr) -> io::Result<TcpStream> {
+    let socket = TcpStream::connect(addr).await?;
+    socket.set_nodelay(true)?;
+    Ok(socket)
+}
+
+async fn speaks_tls(addr: SocketAddr) -> bool {
+    let connector = TlsConnector::from(Arc::clone(&tls::UNVERIFIED));
+    let handshake = async { connector.connect(addr.ip().into(), dial(addr).await?).await };
+    let result = timeout(FIRST_HANDSHAKE, handshake).await;
+    result.is_ok_and(|result| result.err().is_none_or(|error| tls::explain(&error).is_some()))
+}

@@ -1,0 +1,139 @@
+//! TLS and tokens, against small servers.
+
+use std::sync::atomic::{AtomicU32, Ordering};
+
+use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
+use rustls::pki_types::PrivateKeyDer;
+use splitbrain_drivers::StatusError;
+use tokio::io::{AsyncRead, AsyncWrite};
+
+use super::*;
+
+/// Responds to each HTTP request as `respond` says.
+async fn respond_on(
+    mut stream: impl AsyncRead + AsyncWrite + Unpin,
+    respond: &(dyn Fn(&str) -> String + Sync),
+) {
+    let mut buffer = [0; 4096];
+    while let Ok(count @ 1..) = stream.read(&mut buffer).await {
+        let response = http(&[&respond(&String::from_utf8_lossy(&buffer[..count]))]).concat();
+        let _ = stream
+            .write_all(response.as_bytes())
+            .await
+            .and(stream.flush().await);
+    }
+}
+
+/// An HTTPS server whose certificate for `n1` expires in this year, and the file of its authority.
+async fn secure_server(year: i32) -> (SocketAddr, tempfile::NamedTempFile) {
+    let mut authority = CertificateParams::default();
+    authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    let ca = CertifiedIssuer::self_signed(authority, KeyPair::generate().unwrap()).unwrap();
+    let (key, mut node) = (
+        KeyPair::generate().unwrap(),
+        CertificateParams::new(["n1".to_owned()]).unwrap(),
+    );
+    node.not_after = rcgen::date_time_ymd(year, 1, 1);
+    let chain = vec![node.signed_by(&key, &ca).unwrap().der().clone()];
+    let key = PrivateKeyDer::try_from(key.serialize_der()).unwrap();
+    let config =
+        rustls::ServerConfig::builder_with_provider(rustls::crypto::aws_lc_rs::default_provider().into())
+            .with_safe_default_protocol_versions()
+            .unwrap()
+            .with_no_client_auth()
+            .with_single_cert(chain, key);
+    let acceptor = tokio_rustls::TlsAcceptor::from(Arc::new(config.unwrap()));
+    let (listener, file) = (
+        TcpListener::bind("127.0.0.1:0").await.unwrap(),
+        tempfile::NamedTempFile::new().unwrap(),
+    );
+    std::fs::write(&file, ca.pem()).unwrap();
+    let addr = listener.local_addr().unwrap();
+    tokio::spawn(async move {
+        while let Ok((stream, _)) = listener.accept().await {
+            if let Ok(stream) = acceptor.accept(stream).await {
+                tokio::spawn(respond_on(stream, &|_| "200 {}".to_owned()));
+            }
+        }
+    });
+    (addr, file)
+}
+
+/// The cause with which the status request of an etcd client is rejected, if it is.
+async fn rejection(addr: SocketAddr, tls: Value) -> Option<String> {
+    let (driver, at) = configure(&json!({"driver": "etcd", "tls": tls}), addr);
+    match driver.status(at).await {
+        Ok(_) => None,
+        Err(StatusError::Rejected(cause)) => Some(cause),
+        Err(other) => panic!("{other}"),
+    }
+}
+
+#[tokio::test]
+async fn certificates_are_verified_unless_the_file_opts_out() {
+    let ((addr, ca), (expired, expired_ca)) = (secure_server(3000).await, secure_server(2001).await);
+    assert_eq!(rejection(addr, json!({"ca": ca.path()})).await, None);
+    assert_eq!(rejection(expired, json!({"verify": false})).await, None);
+    for (addr, tls, cause) in [
+        (addr, json!(true), "its issuer is not trusted; set `tls.ca`"),
+        (
+            addr,
+            json!({"ca": expired_ca.path()}),
+            "its issuer is not trusted",
+        ),
+        (
+            addr,
+            json!({"ca": ca.path(), "server-name": "other"}),
+            "set `tls.server-name`",
+        ),
+        (addr, json!({"ca": "/no/such/file"}), "cannot use /no/such/file"),
+        (expired, json!({"ca": expired_ca.path()}), "it has expired"),
+        (addr, json!(false), "set `tls = true`"),
+        (serve(http(&["400"])).await.0, json!(true), "remove `tls`"),
+    ] {
+        let found = rejection(addr, tls).await.unwrap();
+        assert!(found.contains(cause), "{found}");
+    }
+}
+
+#[tokio::test]
+async fn an_etcd_client_logs_in_again_and_writes_once() {
+    static VALID: AtomicU32 = AtomicU32::new(1);
+    static WRITES: AtomicU32 = AtomicU32::new(0);
+    fn respond(request: &str) -> String {
+        let token = format!("token{}", VALID.load(Ordering::Relaxed));
+        match request.contains("/v3/auth/authenticate") {
+            true if request.contains("right") => format!(r#"200 {{"token": "{token}"}}"#),
+            true => r#"400 {"message": "etcdserver: authentication failed"}"#.to_owned(),
+            false if request.contains(&token) => {
+                WRITES.fetch_add(1, Ordering::Relaxed);
+                "200 {}".to_owned()
+            }
+            false => r#"401 {"message": "etcdserver: invalid auth token"}"#.to_owned(),
+        }
+    }
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let addr = listener.local_addr().unwrap();
+    tokio::spawn(async move {
+        while let Ok((stream, _)) = listener.accept().await {
+            tokio::spawn(respond_on(stream, &respond));
+        }
+    });
+    for (password, outcome) in [("right", Outcome::Ok), ("wrong", Outcome::Fail)] {
+        let (driver, at) = configure(
+            &json!({"driver": "etcd", "user": "root", "password": password}),
+            addr,
+        );
+        let mut connection = driver.connect(at, "c1").await.unwrap();
+        for _ in 0..2 {
+            let call = Call {
+                body: WRITE,
+                timeout: at.timeout,
+            };
+            assert_eq!(connection.call(&call).await.outcome, outcome);
+            // The member restarts.
+            VALID.fetch_add(1, Ordering::Relaxed);
+        }
+        assert_eq!(WRITES.load(Ordering::Relaxed), 2);
+    }
+}
