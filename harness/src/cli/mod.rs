@@ -235,6 +235,8 @@ struct RunArgs {
     named: Option<String>,
     #[command(flatten)]
     options: RunOptions,
+    #[command(flatten)]
+    extra: config::ExtraRunOptions,
     /// Read options from a TOML file; flags and environment variables take precedence
     #[arg(
         long,
@@ -347,10 +349,16 @@ fn run_command(args: RunArgs) -> Result<ExitCode> {
         }
         options.system = Some(system);
     }
+    let mut extra = args.extra;
     if let Some(path) = &args.config {
-        options = options.or(RunOptions::from_file(path)?);
+        let (of_file, extra_of_file) = RunOptions::from_file_with_extra(path)?;
+        (options, extra) = (options.or(of_file), extra.or(&extra_of_file));
     }
-    run::run(&config::resolve(options)?, args.json, args.junit.as_deref())
+    run::run(
+        &config::resolve_with(options, &extra)?,
+        args.json,
+        args.junit.as_deref(),
+    )
 }
 
 /// The manual pages of the program and of each of its commands, one after the other.

@@ -97,13 +97,15 @@ fn workload(test: &Test) -> &str {
 
 /// Runs the test with a control, or for as long on a healthy cluster.
 fn execute(control: Option<Control>, test: &Test, options: &RunOptions, store: &Path) -> Result<Stored> {
-    let resolved = config::resolve(RunOptions {
+    let mut extra = config::ExtraRunOptions::default();
+    extra.control = control;
+    let options = RunOptions {
         workload: Some(test.workload.clone()).filter(|_| !test.is_driverless()),
-        control,
         time_limit: control.is_none().then_some(control::TIME_LIMIT),
         store: Some(store.to_owned()),
         ..options.clone()
-    })?;
+    };
+    let resolved = config::resolve_with(options, &extra)?;
     let mut command = this_program()?;
     command.args(["run", "--json"]);
     command.args(rerun::words(&resolved, true));

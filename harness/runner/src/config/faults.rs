@@ -9,6 +9,7 @@ use splitbrain_systems::System;
 
 use super::actions::name_actions;
 use super::catalog::{self, ChosenFaults};
+use super::control::Control;
 use super::defaults::TIME_LIMIT_DEFAULT;
 use super::node_names::NodeNames;
 use super::options::RunOptions;
@@ -41,6 +42,7 @@ const FAILOVER_WAIT_MIN: Duration = Duration::from_secs(3);
 /// The fault types, and the schedule if it comes from a file. A generated one is added by [`complete`].
 pub(super) fn faults(
     options: &RunOptions,
+    control: Option<Control>,
     system: &dyn System,
     seed: u64,
     time_limit: Span,
@@ -51,7 +53,7 @@ pub(super) fn faults(
         || options.timing.is_some()
         || options.fault_overlap.is_some()
         || options.fault_weights.is_some();
-    if let Some(control) = options.control {
+    if let Some(control) = control {
         let schedule = control.schedule();
         if !options.nemesis.is_empty()
             || options.schedule.is_some()

@@ -10,6 +10,7 @@ pub mod compose;
 pub mod control;
 pub mod defaults;
 mod disks;
+mod extra_options;
 pub mod fault_weights;
 mod faults;
 mod levels;
@@ -26,8 +27,11 @@ mod unused;
 pub(crate) mod upgrade;
 
 pub use byzantine::{unpromised, unpromised_by, without_trust_in_nodes};
+pub use extra_options::ExtraRunOptions;
 pub use faults::{Generated, drawn, generate, has_long_fault};
 pub use levels::one_level;
-pub use resolve::{draw_seed, plain_name, resolve, usual_op_timeout, usual_rate, voids_trust_in_clocks};
+pub use resolve::{
+    draw_seed, plain_name, resolve, resolve_with, usual_op_timeout, usual_rate, voids_trust_in_clocks,
+};
 pub use suite::SUITE;
 pub use unused::hidden;

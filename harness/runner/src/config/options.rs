@@ -10,16 +10,18 @@ use clap::builder::BoolishValueParser;
 use clap::{Args, Command, FromArgMatches as _};
 use serde::Deserialize;
 use splitbrain_systems::input_file::{self, CONFIG_MIB_MAX};
+use toml::de::DeTable;
 
 use super::availability::Availability;
 use super::completion;
-use super::control::Control;
+use super::extra_options::ExtraRunOptions;
 use super::fault_weights::FaultWeights;
 use crate::failure::{Failure, Result};
 use crate::units::{Concurrency, Span, SpanRange, Timing};
 use crate::workload::{KeyDistribution, Spacing, Weights};
 
-/// What may be said about a run. `None` and an empty list mean: not said.
+/// The options of a run. `None` and an empty list mean that an option is not set.
+// Programs construct this struct, so new options belong in `ExtraRunOptions`.
 #[derive(Args, Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct RunOptions {
@@ -229,19 +231,6 @@ pub struct RunOptions {
         help_heading = "Load"
     )]
     pub move_every: Option<Span>,
-    /// Send only reads to the nodes that a fault targets, so that an isolated leader stays idle (register workload)
-    #[arg(
-        long,
-        value_name = "true|false",
-        env = "SPLITBRAIN_WRITES_AVOID_FAULTS",
-        hide_env = true,
-        num_args = 0..=1,
-        require_equals = true,
-        default_missing_value = "true",
-        value_parser = BoolishValueParser::new(),
-        help_heading = "Load"
-    )]
-    pub writes_avoid_faults: Option<bool>,
     /// Request timeout; an operation that times out has an unknown outcome [default: 500ms]
     #[arg(
         long,
@@ -350,9 +339,6 @@ pub struct RunOptions {
         help_heading = "Common options"
     )]
     pub time_limit: Option<Span>,
-    /// Break the cluster on purpose, as `doctor --controls` does
-    #[arg(long, hide = true)]
-    pub control: Option<Control>,
     /// Stop at the first violation instead of at the time limit
     #[arg(
         long,
@@ -423,6 +409,14 @@ impl RunOptions {
     /// # Errors
     /// If the file cannot be read or holds something else; with line and column.
     pub fn from_file(path: &Path) -> Result<Self> {
+        Self::from_file_with_extra(path).map(|(options, _)| options)
+    }
+
+    /// The options in a TOML file, including the extra ones.
+    ///
+    /// # Errors
+    /// As [`Self::from_file`].
+    pub fn from_file_with_extra(path: &Path) -> Result<(Self, ExtraRunOptions)> {
         let fail = |error: &dyn std::fmt::Display| {
             Failure::Usage(format!(
                 "cannot use the configuration {}: {error}",
@@ -430,7 +424,15 @@ impl RunOptions {
             ))
         };
         let text = input_file::read(path, CONFIG_MIB_MAX).map_err(|error| fail(&error))?;
-        toml::from_str(&text).map_err(|error| fail(&error))
+        let parse = || {
+            let mut table = DeTable::parse(&text)?;
+            let extra = ExtraRunOptions::take(table.get_mut())?;
+            Ok((Self::deserialize(toml::Deserializer::from(table))?, extra))
+        };
+        parse().map_err(|mut error: toml::de::Error| {
+            error.set_input(Some(&text));
+            fail(&error)
+        })
     }
 
     /// The options in a command line of `run`, as a test keeps its own: none of its words holds a space.
@@ -492,7 +494,6 @@ impl RunOptions {
             ops_per_key: self.ops_per_key.or(lower.ops_per_key),
             key_distribution: self.key_distribution.or(lower.key_distribution),
             move_every: self.move_every.or(lower.move_every),
-            writes_avoid_faults: self.writes_avoid_faults.or(lower.writes_avoid_faults),
             op_timeout: self.op_timeout.or(lower.op_timeout),
             nemesis: list(self.nemesis, lower.nemesis),
             fault_time: self.fault_time.or(lower.fault_time),
@@ -503,7 +504,6 @@ impl RunOptions {
             timing: self.timing.or(lower.timing),
             upgrade_to: self.upgrade_to.or(lower.upgrade_to),
             schedule: self.schedule.or(lower.schedule),
-            control: self.control.or(lower.control),
             time_limit: self.time_limit.or(lower.time_limit),
             stop_on_violation: self.stop_on_violation.or(lower.stop_on_violation),
             check_time_limit: self.check_time_limit.or(lower.check_time_limit),
@@ -586,11 +586,20 @@ mod tests {
             ("mix = \"append=3\"", "unknown action `append`"),
             ("time-limit = \"soon\"", "soon"),
             ("rate = ", "line 1"),
+            ("nodes = 5\nwrites-avoid-faults = 3", "line 2"),
         ];
         for (text, expected) in cases {
             let message = file(text).unwrap_err().to_string();
             assert!(message.contains(expected), "{text}: {message}");
         }
+    }
+
+    #[test]
+    fn a_file_can_set_extra_options() {
+        let mut file = tempfile::NamedTempFile::new().unwrap();
+        file.write_all(b"writes-avoid-faults = true\nnodes = 3").unwrap();
+        let (options, extra) = RunOptions::from_file_with_extra(file.path()).unwrap();
+        assert_eq!((options.nodes, extra.writes_avoid_faults), (Some(3), Some(true)));
     }
 
     #[test]

@@ -220,14 +220,29 @@ fn shell_word(word: &str) -> Cow<'_, str> {
 
 #[cfg(test)]
 mod tests {
+    use clap::Parser;
+
+    use super::Test;
     use crate::config::options::RunOptions;
-    use crate::config::resolve;
+    use crate::config::{ExtraRunOptions, resolve, resolve_with};
 
     #[test]
     fn words_that_a_shell_would_break_are_quoted() {
         assert_eq!(super::quoted("/var/runs-1"), "/var/runs-1");
         assert_eq!(super::quoted("my runs"), "'my runs'");
         assert_eq!(super::quoted("it's"), "\"it's\"");
+    }
+
+    fn parse(line: &str) -> Test {
+        #[derive(Parser)]
+        struct Line {
+            #[command(flatten)]
+            options: RunOptions,
+            #[command(flatten)]
+            extra: ExtraRunOptions,
+        }
+        let Line { options, extra } = Line::parse_from(line.split_whitespace().skip(1));
+        resolve_with(options, &extra).unwrap()
     }
 
     #[test]
@@ -245,8 +260,8 @@ mod tests {
             "splitbrain run --writers 2 --op-timeout 500ms --check-time-limit 5s --name mine",
         ];
         for line in lines {
-            let test = resolve(RunOptions::from_command(line).unwrap()).unwrap();
-            let mut again = resolve(RunOptions::from_command(&test.command).unwrap()).unwrap();
+            let test = parse(line);
+            let mut again = parse(&test.command);
             again.started.clone_from(&test.started);
             assert_eq!(again, test, "{line}");
         }

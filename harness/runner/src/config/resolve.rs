@@ -9,6 +9,7 @@ use splitbrain_systems::{Asked, Clocks, MembershipChanges, PROGRAM, ReadModeInfo
 
 use super::byzantine::nodes_can_lie;
 use super::disks::disks_can_fail;
+use super::extra_options::ExtraRunOptions;
 use super::faults::faults;
 
 use super::byzantine::without_trust_in_nodes;
@@ -43,6 +44,14 @@ const RATE_MAX: f64 = 1e7;
 /// # Errors
 /// [`Failure::Usage`], which names what is unknown or contradictory.
 pub fn resolve(options: RunOptions) -> Result<Test> {
+    resolve_with(options, &ExtraRunOptions::default())
+}
+
+/// The test that the options and the extra options describe.
+///
+/// # Errors
+/// As [`resolve`].
+pub fn resolve_with(options: RunOptions, extra: &ExtraRunOptions) -> Result<Test> {
     let system = catalog::system(catalog::asked_for(
         options.system.as_deref(),
         options.mutant.as_deref(),
@@ -58,7 +67,7 @@ pub fn resolve(options: RunOptions) -> Result<Test> {
     let file = system.properties().file;
     let observers = observers + file.map_or(0, |file| file.group_nodes(true));
     let first_node = file.map_or(1, SystemFile::first_node);
-    let default = options
+    let default = extra
         .control
         .map_or(TIME_LIMIT_DEFAULT, |_| super::control::TIME_LIMIT);
     let time_limit = positive("time limit", options.time_limit.unwrap_or(default))?;
@@ -71,6 +80,7 @@ pub fn resolve(options: RunOptions) -> Result<Test> {
         schedule,
     ) = faults(
         &options,
+        extra.control,
         system,
         seed,
         time_limit,
@@ -115,6 +125,12 @@ pub fn resolve(options: RunOptions) -> Result<Test> {
         .iter()
         .for_each(|note| output::note(&format!("note: {note}")));
     let mix = mix(&options, system, workload)?;
+    if extra.writes_avoid_faults == Some(true) && workload.ops.is_some() {
+        return Err(contradiction(format!(
+            "--writes-avoid-faults applies only to the workload register, not to {}; omit it",
+            workload.name
+        )));
+    }
     let (claim, was_asked_for) = (options.claim.as_deref(), !options.read_mode.is_empty());
     let read_modes = claims::judged(system, workload, &modes, was_asked_for, claim)?;
     let layout = Layout {
@@ -175,7 +191,7 @@ pub fn resolve(options: RunOptions) -> Result<Test> {
         rate,
         arrivals,
         move_every,
-        writes_avoid_faults: options.writes_avoid_faults.unwrap_or_default(),
+        writes_avoid_faults: extra.writes_avoid_faults.unwrap_or_default(),
         op_timeout,
         time_limit,
         has_derived_time_limit: false,
@@ -192,7 +208,7 @@ pub fn resolve(options: RunOptions) -> Result<Test> {
         timing: options.timing.unwrap_or_default(),
         upgrade_to: options.upgrade_to,
         schedule_file: options.schedule,
-        control: options.control,
+        control: extra.control,
         schedule,
         sights: options.sights,
         shrunk_from: None,
@@ -417,12 +433,6 @@ fn mix(options: &RunOptions, system: &dyn System, workload: &Workload) -> Result
                 "the workload {name} has no cas; omit it from --mix"
             )));
         }
-    }
-    if options.writes_avoid_faults == Some(true) && workload.ops.is_some() {
-        return Err(contradiction(format!(
-            "--writes-avoid-faults applies only to the workload register, not to {}; omit it",
-            workload.name
-        )));
     }
     if let Some(keys) = options
         .keys

@@ -20,11 +20,13 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use splitbrain_systems::input_file::{self, CONFIG_MIB_MAX};
+use toml::Spanned;
+use toml::de::{DeTable, DeValue};
 
 use super::fields;
 use super::search::Searches;
 use crate::catalog;
-use crate::config;
+use crate::config::{self, ExtraRunOptions};
 use crate::failure::{Failure, Result};
 use crate::options::RunOptions;
 use crate::units::{Span, Timing};
@@ -122,6 +124,9 @@ pub struct Matrix {
     pub time_limit: Option<Span>,
     /// Further options of `run`.
     pub run: RunOptions,
+    /// The extra options in the table `run`.
+    #[serde(skip)]
+    pub(super) extra: ExtraRunOptions,
 }
 
 /// Options of `run` that a campaign says elsewhere, or that would make a plan depend on more than itself.
@@ -177,9 +182,12 @@ impl CampaignFile {
     pub fn parse(text: &str) -> Result<Self> {
         let usage = |error: toml::de::Error| Failure::Usage(error.to_string().trim_end().to_owned());
         let table: toml::Table = text.parse().map_err(usage)?;
-        let file: Self = toml::from_str(text).map_err(|error| match unknown_key(&table) {
-            Some(unknown) => Failure::Usage(format!("{}{unknown}", line_of(text, &error))),
-            None => usage(error),
+        let file: Self = deserialize(text).map_err(|mut error| {
+            error.set_input(Some(text));
+            match unknown_key(&table) {
+                Some(unknown) => Failure::Usage(format!("{}{unknown}", line_of(text, &error))),
+                None => usage(error),
+            }
         })?;
         for matrix in tables(&table, "matrix") {
             said_elsewhere(matrix)?;
@@ -187,6 +195,30 @@ impl CampaignFile {
         config::plain_name("campaign", file.name.clone())?;
         file.thresholds.check()?;
         Ok(file)
+    }
+}
+
+/// Deserializes a campaign, and moves the extra options of each matrix's `run` to [`Matrix::extra`].
+fn deserialize(text: &str) -> std::result::Result<CampaignFile, toml::de::Error> {
+    let mut root = DeTable::parse(text)?;
+    let mut extras = Vec::new();
+    if let Some(DeValue::Array(matrices)) = root.get_mut().get_mut("matrix").map(Spanned::get_mut) {
+        for matrix in matrices.iter_mut() {
+            let run = as_table(matrix).and_then(|matrix| as_table(matrix.get_mut("run")?));
+            extras.push(run.map(ExtraRunOptions::take).transpose()?.unwrap_or_default());
+        }
+    }
+    let mut file = CampaignFile::deserialize(toml::Deserializer::from(root))?;
+    for (matrix, extra) in file.matrix.iter_mut().zip(extras) {
+        matrix.extra = extra;
+    }
+    Ok(file)
+}
+
+fn as_table<'a, 'i>(value: &'a mut Spanned<DeValue<'i>>) -> Option<&'a mut DeTable<'i>> {
+    match value.get_mut() {
+        DeValue::Table(table) => Some(table),
+        _ => None,
     }
 }
 
@@ -201,9 +233,14 @@ fn unknown_key(table: &toml::Table) -> Option<Failure> {
     let thresholds = table.get("thresholds").and_then(toml::Value::as_table);
     let elsewhere: Vec<&str> = ELSEWHERE.iter().map(|(name, _)| *name).collect();
     let in_matrix = |matrix: &toml::Table| {
-        let run = matrix.get("run").and_then(toml::Value::as_table);
+        let mut run = matrix
+            .get("run")
+            .and_then(toml::Value::as_table)
+            .cloned()
+            .unwrap_or_default();
+        run.retain(|key, _| !ExtraRunOptions::KEYS.contains(&key));
         fields::unknown_key::<Matrix>("a matrix", matrix, &[])
-            .or_else(|| fields::unknown_key::<RunOptions>("a matrix's run", run?, &elsewhere))
+            .or_else(|| fields::unknown_key::<RunOptions>("a matrix's run", &run, &elsewhere))
     };
     fields::unknown_key::<CampaignFile>("a campaign", table, &[])
         .or_else(|| fields::unknown_key::<Thresholds>("thresholds", thresholds?, &[]))
@@ -241,6 +278,17 @@ mod tests {
 
     fn refused(text: &str) -> String {
         CampaignFile::parse(text).unwrap_err().to_string()
+    }
+
+    #[test]
+    fn each_matrix_has_its_own_extra_options() {
+        let text = "name = 'x'\n[[matrix]]\n[[matrix]]\nrun = { writes-avoid-faults = true, keys = 2 }";
+        let matrices = CampaignFile::parse(text).unwrap().matrix;
+        let options = |matrix: &Matrix| (matrix.extra.writes_avoid_faults, matrix.run.keys);
+        assert_eq!(options(&matrices[0]), (None, None));
+        assert_eq!(options(&matrices[1]), (Some(true), Some(2)));
+        assert!(refused(&text.replace("true", "3")).contains("line 4"));
+        assert!(refused(&text.replace("keys", "kyes")).contains("`kyes`"));
     }
 
     #[test]

@@ -28,10 +28,11 @@ pub(super) fn units(matrix: &Matrix, first_seed: Option<u64>) -> Result<Vec<(usi
     let mut units = Vec::new();
     for options in cells(matrix)? {
         // The seed decides when faults strike, not whether the options go together.
-        let test = config::resolve(RunOptions {
+        let seeded = RunOptions {
             seed: seeds.first().copied(),
             ..options.clone()
-        })?;
+        };
+        let test = config::resolve_with(seeded, &matrix.extra)?;
         let own = test.own_system.as_ref();
         let described_by = own
             .and_then(|own| own.path())

@@ -164,7 +164,6 @@ impl Subject<'_> {
             readers: Some(0),
             keys: Some(1),
             move_every: moves.then_some(MOVE_EVERY),
-            writes_avoid_faults: Some(true),
             op_timeout: Some(test.op_timeout),
             failover_time: test.failover_time,
             schedule: Some(file),
@@ -174,8 +173,10 @@ impl Subject<'_> {
             store: Some(test.store.clone()),
             ..RunOptions::default()
         };
+        let mut extra = config::ExtraRunOptions::default();
+        extra.writes_avoid_faults = Some(true);
         Ok(PlannedRun {
-            test: config::resolve(options)?,
+            test: config::resolve_with(options, &extra)?,
             all_read_modes: false,
             ..self.base.clone()
         })
