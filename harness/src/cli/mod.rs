@@ -34,7 +34,7 @@ use splitbrain_node::NodeArgs;
 
 use check::CheckArgs;
 
-use crate::compare::{self, CompareOptions};
+use crate::compare::{self, CompareOptions, ScenarioOptions};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::hunt::{self, HuntOptions};
@@ -118,7 +118,7 @@ enum Command {
     Hunt(Box<HuntArgs>),
     /// Compare systems and read modes under the same load and faults
     #[command(after_help = COMPARISON)]
-    Compare(Box<CompareOptions>),
+    Compare(Box<CompareArgs>),
     /// Plan and execute a matrix of runs, and report new failures
     #[command(subcommand)]
     Campaign(campaign::CampaignCommand),
@@ -227,6 +227,15 @@ impl SimulateArgs {
     }
 }
 
+/// The arguments of `compare`.
+#[derive(Args, Debug)]
+struct CompareArgs {
+    #[command(flatten)]
+    options: CompareOptions,
+    #[command(flatten)]
+    scenarios: ScenarioOptions,
+}
+
 /// The arguments of `run`.
 #[derive(Args, Debug)]
 struct RunArgs {
@@ -296,7 +305,7 @@ fn dispatch(command: Command, files: &[Bundled]) -> Result<ExitCode> {
     match command {
         Command::Run(args) => run_command(*args),
         Command::Hunt(args) => hunt::hunt(&args.options()).map(ExitCode::from),
-        Command::Compare(options) => compare::compare(&options).map(ExitCode::from),
+        Command::Compare(args) => compare::compare_with(&args.options, &args.scenarios).map(ExitCode::from),
         Command::Campaign(command) => campaign::campaign(&command).map(ExitCode::from),
         Command::Check(args) => check::check(&args).map(ExitCode::from),
         Command::Export(args) => export::export(&args).map(ExitCode::from),

@@ -20,7 +20,7 @@ mod pool;
 mod scenarios;
 mod table;
 
-pub use options::CompareOptions;
+pub use options::{CompareOptions, ScenarioOptions};
 pub use scenarios::Scenario;
 
 use std::time::Duration;
@@ -47,7 +47,15 @@ use crate::utc::Utc;
 /// # Errors
 /// [`Failure::Usage`] if the options ask for what cannot be; [`Failure::Host`] if the host does not allow a run.
 pub fn compare(options: &CompareOptions) -> Result<Exit> {
-    let mut plan = options.plan()?;
+    compare_with(options, &ScenarioOptions::default())
+}
+
+/// Like [`compare`], with a selection of scenarios.
+///
+/// # Errors
+/// As [`compare`].
+pub fn compare_with(options: &CompareOptions, scenarios: &ScenarioOptions) -> Result<Exit> {
+    let mut plan = options.plan(scenarios)?;
     store::check_writable(&plan.store)?;
     output::note(&format!("seed {}", plan.seed));
     let started = Utc::now();
@@ -61,7 +69,7 @@ pub fn compare(options: &CompareOptions) -> Result<Exit> {
             seed: Some(plan.seed),
             ..options.clone()
         };
-        plan = options.plan()?;
+        plan = options.plan(scenarios)?;
     }
     let mut field = Field::new(&plan, &folder);
     for (number, planned) in (1..).zip(&plan.runs) {

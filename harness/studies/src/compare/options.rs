@@ -129,19 +129,6 @@ pub struct CompareOptions {
         help_heading = "Faults"
     )]
     pub schedule: Option<PathBuf>,
-    /// Scenarios that try to refute stronger models, in runs of their own [default: all, unless there is a --schedule or
-    /// no fault]
-    #[arg(
-        long = "scenario",
-        visible_alias = "scenarios",
-        value_name = "SCENARIO,…",
-        value_delimiter = ',',
-        help_heading = "Faults"
-    )]
-    pub scenarios: Vec<Scenario>,
-    /// Run no scenarios
-    #[arg(long, conflicts_with = "scenarios", help_heading = "Faults")]
-    pub no_scenarios: bool,
     /// How long the slowest system takes to fail over; faults scale with it [default: from the system files, or measured]
     #[arg(long, value_name = "TIME", help_heading = "Faults")]
     pub failover_time: Option<Span>,
@@ -180,6 +167,54 @@ pub struct CompareOptions {
     pub json: bool,
 }
 
+/// Which scenarios a comparison runs.
+#[derive(Args, Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct ScenarioOptions {
+    /// Scenarios that try to refute stronger models, in runs of their own [default: all, unless there is a --schedule or
+    /// no fault]
+    #[arg(
+        long = "scenario",
+        visible_alias = "scenarios",
+        value_name = "SCENARIO,…",
+        value_delimiter = ',',
+        help_heading = "Faults"
+    )]
+    pub scenarios: Vec<Scenario>,
+    /// Run no scenarios
+    #[arg(long, conflicts_with = "scenarios", help_heading = "Faults")]
+    pub no_scenarios: bool,
+}
+
+impl ScenarioOptions {
+    /// The selected scenarios, in their usual order.
+    ///
+    /// # Errors
+    /// [`Failure::Usage`] if some are named for a workload other than registers.
+    pub(super) fn selected(
+        &self,
+        options: &CompareOptions,
+        has_registers: bool,
+        has_faults: bool,
+    ) -> Result<Vec<Scenario>, Failure> {
+        if !has_registers && !self.scenarios.is_empty() {
+            return Err(Failure::Usage(format!(
+                "scenarios need the workload register, not {}; omit --scenario or --workload",
+                options.workload
+            )));
+        }
+        let selects_all = self.scenarios.is_empty()
+            && !self.no_scenarios
+            && has_registers
+            && has_faults
+            && options.schedule.is_none();
+        let all = Scenario::ALL.into_iter();
+        Ok(all
+            .filter(|it| selects_all || self.scenarios.contains(it))
+            .collect())
+    }
+}
+
 fn count_of_nodes(text: &str) -> Result<u16, String> {
     text.trim()
         .parse()
@@ -193,32 +228,6 @@ impl CompareOptions {
         self.time_limit.or(is_fast.then_some(TIME_LIMIT_DEFAULT))
     }
 
-    /// The selected scenarios, in their usual order.
-    ///
-    /// # Errors
-    /// [`Failure::Usage`] if some are named for a workload other than registers.
-    pub(super) fn selected_scenarios(
-        &self,
-        has_registers: bool,
-        has_faults: bool,
-    ) -> Result<Vec<Scenario>, Failure> {
-        if !has_registers && !self.scenarios.is_empty() {
-            return Err(Failure::Usage(format!(
-                "scenarios need the workload register, not {}; omit --scenario or --workload",
-                self.workload
-            )));
-        }
-        let selects_all = self.scenarios.is_empty()
-            && !self.no_scenarios
-            && has_registers
-            && has_faults
-            && self.schedule.is_none();
-        let all = Scenario::ALL.into_iter();
-        Ok(all
-            .filter(|it| selects_all || self.scenarios.contains(it))
-            .collect())
-    }
-
     /// The systems that are meant.
     pub(super) fn system_names(&self) -> Vec<String> {
         let named = [self.named.as_slice(), &self.systems].concat();
@@ -229,7 +238,7 @@ impl CompareOptions {
     }
 
     /// The command that makes the comparison again.
-    pub(super) fn command(&self, seed: u64) -> String {
+    pub(super) fn command(&self, selection: &ScenarioOptions, seed: u64) -> String {
         let mut arguments = Vec::new();
         let mut add = |flag: &'static str, value: Option<String>| {
             arguments.extend(value.map(|value| (flag, value)));
@@ -259,7 +268,11 @@ impl CompareOptions {
             Some(path) => add("schedule", Some(path.display().to_string())),
             None => add("nemesis", list(&self.nemesis)),
         }
-        let scenarios: Vec<String> = self.scenarios.iter().map(|it| it.name().to_owned()).collect();
+        let scenarios: Vec<String> = selection
+            .scenarios
+            .iter()
+            .map(|it| it.name().to_owned())
+            .collect();
         add("scenario", list(&scenarios));
         add("failover-time", self.failover_time.map(|time| time.to_string()));
         add("time-limit", self.load_time().map(|time| time.to_string()));
@@ -268,6 +281,11 @@ impl CompareOptions {
         let store = self.store.display().to_string();
         add("store", (store != STORE_DEFAULT).then_some(store));
         add("seed", Some(seed.to_string()));
-        rerun::line("compare", &arguments) + if self.no_scenarios { " --no-scenarios" } else { "" }
+        rerun::line("compare", &arguments)
+            + if selection.no_scenarios {
+                " --no-scenarios"
+            } else {
+                ""
+            }
     }
 }

@@ -6,7 +6,7 @@ use splitbrain_nemesis::schedule::Intervals;
 use splitbrain_systems::{ReadModeInfo, System};
 
 use super::contestants::{Entrant, contestants};
-use super::options::CompareOptions;
+use super::options::{CompareOptions, ScenarioOptions};
 use super::scenarios::Scenario;
 use crate::catalog;
 use crate::claims;
@@ -87,7 +87,7 @@ impl CompareOptions {
     ///
     /// # Errors
     /// [`Failure::Usage`], which names what is unknown or contradictory.
-    pub(super) fn plan(&self) -> Result<Plan> {
+    pub(super) fn plan(&self, selection: &ScenarioOptions) -> Result<Plan> {
         if !(1..=REPEAT_MAX).contains(&self.repeat) {
             return Err(Failure::Usage(format!(
                 "--runs {}: give a number from 1 to {REPEAT_MAX}",
@@ -122,7 +122,7 @@ impl CompareOptions {
                 nodes: fixed.unwrap_or(NODES_DEFAULT.to_vec()),
                 ..self.clone()
             }
-            .plan();
+            .plan(selection);
         }
         let workload = catalog::workload(&self.workload)?;
         assign_modes(&mut entrants, &self.read_modes, workload)?;
@@ -163,10 +163,10 @@ impl CompareOptions {
         }
         let has_faults = runs.iter().any(|run| !run.test.schedule.events.is_empty());
         Ok(Plan {
-            scenarios: self.selected_scenarios(workload.ops.is_none(), has_faults)?,
+            scenarios: selection.selected(self, workload.ops.is_none(), has_faults)?,
             name,
             seed,
-            command: self.command(seed),
+            command: self.command(selection, seed),
             store: self.store.clone(),
             workload,
             entrants,
@@ -412,11 +412,14 @@ mod tests {
     struct Line {
         #[command(flatten)]
         options: CompareOptions,
+        #[command(flatten)]
+        selection: ScenarioOptions,
     }
 
     fn plan(line: &str) -> Result<Plan> {
         let words = ["compare"].into_iter().chain(line.split_whitespace());
-        Line::try_parse_from(words).unwrap().options.plan()
+        let line = Line::try_parse_from(words).unwrap();
+        line.options.plan(&line.selection)
     }
 
     #[test]

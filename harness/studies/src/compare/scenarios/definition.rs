@@ -16,6 +16,7 @@ const STEP_MS: u64 = 100;
 
 /// A scenario.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+#[non_exhaustive]
 pub enum Scenario {
     /// Clients move to a lagging node
     LaggingNode,
