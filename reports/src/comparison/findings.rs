@@ -2,9 +2,9 @@
 
 use splitbrain_checker::consistency::Consistency;
 
+use super::detailed::DetailedComparison;
 use super::matrix::model_held;
 use super::overall::Mode;
-use super::results::Comparison;
 use super::scenarios::{Outcome, Scenario};
 use super::summary::{Sentence, list, median, names, range};
 
@@ -37,7 +37,7 @@ impl Behavior {
 }
 
 /// One sentence for each group of read modes that behaved alike. The claims of all `modes` held.
-pub(super) fn sentences(comparison: &Comparison, modes: &[&Mode<'_>]) -> Vec<Sentence> {
+pub(super) fn sentences(comparison: &DetailedComparison, modes: &[&Mode<'_>]) -> Vec<Sentence> {
     let mut groups: Vec<((Behavior, String), Vec<&Mode<'_>>)> = Vec::new();
     for mode in modes {
         let behavior = behavior(comparison, mode);
@@ -55,7 +55,7 @@ pub(super) fn sentences(comparison: &Comparison, modes: &[&Mode<'_>]) -> Vec<Sen
 }
 
 /// How a read mode behaved, and a sentence with the particulars, which may be empty.
-fn behavior(comparison: &Comparison, mode: &Mode<'_>) -> (Behavior, String) {
+fn behavior(comparison: &DetailedComparison, mode: &Mode<'_>) -> (Behavior, String) {
     let anomalies: Vec<_> = comparison
         .cells(mode.contestant, mode.read_mode)
         .filter(|(_, cell)| cell.refuted.is_some())

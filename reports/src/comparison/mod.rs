@@ -1,6 +1,7 @@
 //! Comparisons: systems and read modes side by side, under the same load and the same faults.
 
 mod cap;
+mod detailed;
 mod findings;
 mod matrix;
 mod overall;
@@ -9,8 +10,9 @@ mod results;
 mod scenarios;
 mod summary;
 
+pub use detailed::{DetailedComparison, RowDetails};
 pub use matrix::model_held;
-pub use page::comparison_page;
+pub use page::{comparison_page, detailed_comparison_page};
 pub use results::{
     AroundCut, Availability, Comparison, Contestant, Example, Row, Run, SLOT_MS, SLOTS_MIN, Setting, Slots,
     Updates,

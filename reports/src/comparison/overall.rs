@@ -2,7 +2,8 @@
 
 use splitbrain_checker::consistency::Consistency;
 
-use super::results::{Comparison, Row, Slots};
+use super::detailed::DetailedComparison;
+use super::results::{Row, Slots};
 use crate::results::ClaimVerdict;
 
 /// One read mode of one contestant, whatever the cluster.
@@ -27,14 +28,14 @@ pub(super) struct Mode<'a> {
 }
 
 impl<'a> Mode<'a> {
-    fn new(row: &'a Row) -> Self {
+    fn new(row: &'a Row, clients_moved: bool) -> Self {
         let median = row.read_latency_ms.p50;
         Self {
             contestant: &row.contestant,
             read_mode: &row.read_mode,
             claim: &row.claim,
             promise: &row.promise,
-            clients_moved: row.clients_moved,
+            clients_moved,
             verdict: row.verdict,
             held: row.strongest_model.clone(),
             reads: row.ok_reads(),
@@ -67,15 +68,18 @@ impl<'a> Mode<'a> {
 }
 
 /// The read modes in the order in which they first appear.
-pub(super) fn modes(comparison: &Comparison) -> Vec<Mode<'_>> {
+pub(super) fn modes(comparison: &DetailedComparison) -> Vec<Mode<'_>> {
     let mut modes: Vec<Mode<'_>> = Vec::new();
-    for row in comparison.settings.iter().flat_map(|setting| &setting.rows) {
-        let mode = Mode::new(row);
-        let is_same =
-            |known: &&mut Mode<'_>| (known.contestant, known.read_mode) == (mode.contestant, mode.read_mode);
-        match modes.iter_mut().find(is_same) {
-            Some(known) => known.add(mode),
-            None => modes.push(mode),
+    for setting in &comparison.settings {
+        for row in &setting.rows {
+            let mode = Mode::new(row, comparison.details(setting, row).clients_moved);
+            let is_same = |known: &&mut Mode<'_>| {
+                (known.contestant, known.read_mode) == (mode.contestant, mode.read_mode)
+            };
+            match modes.iter_mut().find(is_same) {
+                Some(known) => known.add(mode),
+                None => modes.push(mode),
+            }
         }
     }
     modes

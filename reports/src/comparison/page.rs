@@ -4,6 +4,7 @@ use askama::Template;
 use splitbrain_checker::consistency::Consistency;
 
 use super::cap::Cap;
+use super::detailed::DetailedComparison;
 use super::matrix::model_held;
 use super::results::{Availability, Comparison, Example, Row, Run, Setting, Slots, Updates};
 use super::summary::Summary;
@@ -19,6 +20,12 @@ use crate::results::ClaimVerdict;
 /// the pages of the runs, beside it in the store.
 #[must_use]
 pub fn comparison_page(comparison: &Comparison) -> String {
+    detailed_comparison_page(&comparison.clone().into())
+}
+
+/// Like [`comparison_page`], with the scenarios.
+#[must_use]
+pub fn detailed_comparison_page(comparison: &DetailedComparison) -> String {
     let summary = Summary::new(comparison);
     let page = Page {
         policy: assets::policy(&assets::COMPARISON_SCRIPTS, &assets::COMPARISON_STYLES),
@@ -34,7 +41,7 @@ pub fn comparison_page(comparison: &Comparison) -> String {
             .settings
             .iter()
             .enumerate()
-            .map(SettingView::new)
+            .map(|(number, setting)| SettingView::new(comparison, number, setting))
             .collect(),
         untested: comparison.untested(),
         runs: (comparison.runs.iter())
@@ -51,7 +58,7 @@ struct Page<'a> {
     policy: String,
     styles: &'static [&'static str],
     scripts: &'static [&'static str],
-    comparison: &'a Comparison,
+    comparison: &'a DetailedComparison,
     verdict: Badge,
     title: String,
     summary: Summary<'a>,
@@ -133,8 +140,9 @@ struct SettingView<'a> {
 }
 
 impl<'a> SettingView<'a> {
-    fn new((number, setting): (usize, &'a Setting)) -> Self {
-        let rows: Vec<RowView<'_>> = setting.rows.iter().map(RowView::new).collect();
+    fn new(comparison: &DetailedComparison, number: usize, setting: &'a Setting) -> Self {
+        let view = |row| RowView::new(row, comparison.details(setting, row).clients_moved);
+        let rows: Vec<RowView<'_>> = setting.rows.iter().map(view).collect();
         Self {
             id: format!("shape-{}", number + 1),
             heading: setting.describe(),
@@ -163,7 +171,7 @@ struct RowView<'a> {
 }
 
 impl<'a> RowView<'a> {
-    fn new(row: &'a Row) -> Self {
+    fn new(row: &'a Row, clients_moved: bool) -> Self {
         let staleness = &row.staleness;
         let versions = |n| plural(n, "version", "versions");
         let impossible = [
@@ -192,7 +200,7 @@ impl<'a> RowView<'a> {
             row,
             badge: claim_badge(row.verdict),
             strongest: match (&row.strongest_model, row.verdict) {
-                (Some(model), _) => model_held(model, row.clients_moved),
+                (Some(model), _) => model_held(model, clients_moved),
                 (None, ClaimVerdict::Invalid) => "none".to_owned(),
                 (None, _) => "unknown".to_owned(),
             },

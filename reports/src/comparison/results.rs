@@ -4,7 +4,6 @@ use std::ops::Add;
 
 use serde::{Deserialize, Serialize};
 
-use super::scenarios::Scenario;
 use crate::format::plural;
 use crate::results::{ClaimVerdict, Counterexample, LatencyMs, RunVerdict, StalenessFigures};
 
@@ -13,7 +12,7 @@ pub const SLOT_MS: u64 = 100;
 /// Fewer slots than these, two seconds of one node, say nothing of a system: a single election may fill them.
 pub const SLOTS_MIN: u64 = 20;
 
-/// The whole of `comparison.json`.
+/// `comparison.json`, without the fields that [`DetailedComparison`](super::DetailedComparison) adds.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Comparison {
     /// The worst verdict of all runs.
@@ -41,17 +40,10 @@ pub struct Comparison {
     pub settings: Vec<Setting>,
     /// Every run under the shared faults.
     pub runs: Vec<Run>,
-    /// The matrix of read modes by scenarios, column by column. It is empty if no scenario was selected.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub scenarios: Vec<Scenario>,
     /// The configuration, name and value, in the order to be shown.
     pub configuration: Vec<(String, String)>,
     /// What a reader should know besides.
     pub notes: Vec<String>,
-}
-
-fn unrecorded() -> bool {
-    true
 }
 
 fn registers() -> String {
@@ -137,15 +129,8 @@ pub struct Row {
     pub verdict: ClaimVerdict,
     /// Why, in a sentence.
     pub reason: String,
-    /// The name of the anomaly, if the claim is violated.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub anomaly: Option<String>,
     /// The strongest model that held in every run, including the scenarios, if any.
     pub strongest_model: Option<String>,
-    /// Whether a client read at another node than before. If not, a session model held only per connection. Earlier versions
-    /// did not record it, and their results are shown without that qualifier.
-    #[serde(default = "unrecorded")]
-    pub clients_moved: bool,
     /// Staleness of its reads.
     pub staleness: StalenessFigures,
     /// How many ok reads there were, where the workload does not tell how stale they were.

@@ -2,11 +2,13 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::results::{Comparison, Example, Run};
+use super::detailed::DetailedComparison;
+use super::results::{Example, Run};
 use super::summary::list;
 
 /// One column of the matrix.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct Scenario {
     /// Its name on the command line, such as `idle-leader`, or [`Scenario::RANDOM`].
     pub name: String,
@@ -23,9 +25,21 @@ pub struct Scenario {
 impl Scenario {
     /// The name of the column that summarizes the runs under the shared random faults. It has no runs of its own.
     pub const RANDOM: &str = "random";
+
+    /// A scenario without runs.
+    #[must_use]
+    pub fn new(name: &str, title: &str, description: &str, cells: Vec<Cell>) -> Self {
+        Self {
+            name: name.to_owned(),
+            title: title.to_owned(),
+            description: description.to_owned(),
+            cells,
+            runs: Vec::new(),
+        }
+    }
 }
 
-impl Comparison {
+impl DetailedComparison {
     /// The cell of a read mode in each scenario.
     pub fn cells<'a, 'b>(
         &'a self,
@@ -78,6 +92,7 @@ impl Comparison {
 
 /// The result of one read mode in one scenario.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct Cell {
     /// [`Contestant::label`](super::Contestant::label).
     pub contestant: String,

@@ -1,8 +1,8 @@
 //! What holds for every comparison page.
 
 use splitbrain_reports::comparison::{
-    AroundCut, Availability, Cell, Comparison, Contestant, Example, Outcome, Row, Run, Scenario, Setting,
-    Slots, Updates, comparison_page,
+    AroundCut, Availability, Cell, Comparison, Contestant, DetailedComparison, Example, Outcome, Row,
+    RowDetails, Run, Scenario, Setting, Slots, Updates, comparison_page, detailed_comparison_page,
 };
 use splitbrain_reports::results::{
     ClaimVerdict, Counterexample, CounterexampleOp, LatencyMs, RunVerdict, StalenessFigures,
@@ -77,9 +77,7 @@ fn row(read_mode: &str, claim: &str, stale: u64) -> Row {
         promise: "a prefix of the log, arbitrarily stale".into(),
         verdict: ClaimVerdict::Valid,
         reason: "held in each of 2 runs, over 20000 reads".into(),
-        anomaly: None,
         strongest_model: Some(claim.into()),
-        clients_moved: true,
         staleness: StalenessFigures {
             reads: 20_000,
             stale_reads: stale,
@@ -155,7 +153,6 @@ fn comparison() -> Comparison {
             }],
         }],
         runs: vec![run(7), run(8)],
-        scenarios: Vec::new(),
         configuration: vec![("nemesis".into(), "partition".into())],
         notes: Vec::new(),
     }
@@ -248,38 +245,59 @@ fn nothing_to_show_is_said_in_words() {
 }
 
 /// The comparison with one scenario, in which `read-index` has this outcome and `follower-local` goes back in time.
-fn with_scenario(outcome: Outcome, title: &str) -> Comparison {
-    let mut comparison = comparison();
+fn with_scenario(outcome: Outcome, title: &str) -> DetailedComparison {
+    let comparison = comparison();
     let rows = &comparison.settings[0].rows;
-    let cell = |row: &Row, outcome, refuted: &str, anomaly: &str| Cell {
-        outcome,
-        refuted: Some(refuted.into()),
-        anomaly: Some(anomaly.into()),
-        example: rows[1].stale_example.clone(),
-        clients_moved: refuted == "session",
-        ..Cell::not_tested(&row.contestant, &row.read_mode, title)
+    let cell = |row: &Row, outcome, refuted: &str, anomaly: &str| {
+        let mut cell = Cell::not_tested(&row.contestant, &row.read_mode, title);
+        cell.outcome = outcome;
+        cell.refuted = Some(refuted.into());
+        cell.anomaly = Some(anomaly.into());
+        cell.example = rows[1].stale_example.clone();
+        cell.clients_moved = refuted == "session";
+        cell
     };
     let first = match outcome {
         Outcome::NotTested => Cell::not_tested("raft", "read-index", title),
         _ => cell(&rows[0], outcome, "linearizable", "stale-read"),
     };
-    comparison.scenarios = vec![Scenario {
-        name: "stalled-clock".into(),
-        title: title.into(),
-        description: title.into(),
-        cells: vec![
-            first,
-            cell(&rows[1], Outcome::Allowed, "session", "non-monotonic-reads"),
-        ],
-        runs: Vec::new(),
-    }];
-    comparison
+    let second = cell(&rows[1], Outcome::Allowed, "session", "non-monotonic-reads");
+    let scenario = Scenario::new("stalled-clock", title, title, vec![first, second]);
+    DetailedComparison::new(comparison, vec![scenario], Vec::new())
+}
+
+#[test]
+fn the_details_are_fields_of_the_comparison_and_its_rows() {
+    let mut violated = RowDetails::default();
+    (violated.anomaly, violated.clients_moved) = (Some("stale-read".into()), false);
+    let scenarios = with_scenario(Outcome::Violation, "Stalled clock").scenarios;
+    let detailed = DetailedComparison::new(comparison(), scenarios, vec![RowDetails::default(), violated]);
+    let text = serde_json::to_string(&detailed).unwrap();
+    let json: serde_json::Value = serde_json::from_str(&text).unwrap();
+    let rows = &json["settings"][0]["rows"];
+    assert_eq!(json["scenarios"][0]["name"], "stalled-clock");
+    assert_eq!(rows[0].get("anomaly"), None);
+    assert_eq!(rows[0]["clients_moved"], true);
+    assert_eq!(rows[1]["anomaly"], "stale-read");
+    assert_eq!(rows[1]["clients_moved"], false);
+    assert_eq!(
+        serde_json::from_str::<DetailedComparison>(&text).unwrap(),
+        detailed
+    );
+    assert_eq!(serde_json::from_str::<Comparison>(&text).unwrap(), comparison());
+
+    let released = serde_json::to_string(&comparison()).unwrap();
+    let released: DetailedComparison = serde_json::from_str(&released).unwrap();
+    assert_eq!(
+        detailed_comparison_page(&released),
+        comparison_page(&comparison())
+    );
 }
 
 #[test]
 fn the_matrix_leads_and_links_each_anomaly_to_its_counterexample() {
     let comparison = with_scenario(Outcome::AssumptionBroken, "Stalled clock");
-    let page = comparison_page(&comparison);
+    let page = detailed_comparison_page(&comparison);
     assert!(page.find("<table class=\"matrix\">") < page.find("<ul class=\"sentences\">"));
     for (row, anomaly) in [(1, "stale read"), (2, "non-monotonic reads")] {
         assert!(page.contains(&format!("<a href=\"#counterexample-{row}-1\">{anomaly}</a>")));
@@ -299,7 +317,7 @@ fn the_matrix_leads_and_links_each_anomaly_to_its_counterexample() {
 
 #[test]
 fn a_scenario_that_did_not_run_is_shown_with_its_reason_as_text() {
-    let page = comparison_page(&with_scenario(Outcome::NotTested, HOSTILE));
+    let page = detailed_comparison_page(&with_scenario(Outcome::NotTested, HOSTILE));
     assert!(page.contains(">not tested<") && page.contains("<h3>Not tested</h3>"));
     assert!(!page.contains("<script>alert") && !page.contains("<img"));
 }

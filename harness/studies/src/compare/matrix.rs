@@ -1,7 +1,7 @@
 //! The matrix of read modes by scenarios, in the terminal.
 
 use splitbrain_checker::consistency::Consistency;
-use splitbrain_reports::comparison::{Cell, Comparison, Outcome, findings};
+use splitbrain_reports::comparison::{Cell, DetailedComparison, Outcome, findings};
 use splitbrain_reports::results::ClaimVerdict;
 
 use crate::output::{Table, claim_glyph, paragraph, wrap};
@@ -16,7 +16,7 @@ const EXCUSED: (&str, &str) = ("*", "the scenario breaks an assumption of the cl
 const VIOLATED: (&str, &str) = ("✗", "violates the claim");
 
 /// The matrix, its legend and the findings; empty if the comparison has no scenarios.
-pub(super) fn text(comparison: &Comparison, width: usize) -> String {
+pub(super) fn text(comparison: &DetailedComparison, width: usize) -> String {
     let Some(first) = comparison.scenarios.first() else {
         return String::new();
     };

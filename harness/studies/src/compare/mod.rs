@@ -25,7 +25,9 @@ pub use scenarios::Scenario;
 
 use std::time::Duration;
 
-use splitbrain_reports::comparison::{Comparison, Run, Setting, comparison_page};
+use splitbrain_reports::comparison::{
+    Comparison, DetailedComparison, Run, Setting, detailed_comparison_page,
+};
 use splitbrain_reports::results::{ClaimVerdict, RunVerdict};
 
 use self::contestants::Entrant;
@@ -113,7 +115,7 @@ pub fn compare_with(options: &CompareOptions, scenarios: &ScenarioOptions) -> Re
 ///
 /// # Errors
 /// [`Failure::Host`] if it cannot be written.
-fn draw(folder: &ComparisonFolder, comparison: &Comparison) -> Result<()> {
+fn draw(folder: &ComparisonFolder, comparison: &DetailedComparison) -> Result<()> {
     let is_there = |page: &String| folder.path().join(page).is_file();
     let mut comparison = comparison.clone();
     for run in &mut comparison.runs {
@@ -135,7 +137,7 @@ fn draw(folder: &ComparisonFolder, comparison: &Comparison) -> Result<()> {
             example.report = example.report.take().filter(is_there);
         }
     }
-    RunFolder::write(&folder.page(), comparison_page(&comparison).as_bytes())
+    RunFolder::write(&folder.page(), detailed_comparison_page(&comparison).as_bytes())
 }
 
 /// Draws the page again from what the folder holds.
@@ -265,7 +267,7 @@ impl<'a> Field<'a> {
         plan.entrants.iter().enumerate().filter_map(subject).collect()
     }
 
-    fn finish(self, started: &str, columns: Vec<Column>) -> Result<Comparison> {
+    fn finish(self, started: &str, columns: Vec<Column>) -> Result<DetailedComparison> {
         let Self {
             plan,
             pools,
@@ -275,7 +277,7 @@ impl<'a> Field<'a> {
             ..
         } = self;
         notes.extend(pacing::note(plan, failovers_ms));
-        let (mut settings, mut of_shared_faults) = (Vec::new(), Vec::new());
+        let (mut settings, mut details, mut of_shared_faults) = (Vec::new(), Vec::new(), Vec::new());
         for (shape, of_shape) in plan.shapes.iter().zip(&pools) {
             let mut setting = Setting {
                 voters: u64::from(shape.voters),
@@ -287,9 +289,10 @@ impl<'a> Field<'a> {
                 if !columns.is_empty() {
                     of_shared_faults.extend(pool.rows(&[])?);
                 }
-                let rows = pool.rows(&columns)?;
+                let (rows, of_rows): (Vec<_>, Vec<_>) = pool.rows(&columns)?.into_iter().unzip();
                 if !rows.is_empty() {
                     setting.rows.extend(rows);
+                    details.extend(of_rows);
                     setting.updates.push(pool.updates());
                 }
             }
@@ -301,7 +304,7 @@ impl<'a> Field<'a> {
             .map(|run| run.test.schedule.events.len() as u64)
             .sum();
         let (verdict, reason) = verdict(&runs, &columns, plan.runs.len(), faults_scheduled);
-        Ok(Comparison {
+        let base = Comparison {
             verdict,
             reason,
             name: plan.name.clone(),
@@ -314,10 +317,11 @@ impl<'a> Field<'a> {
             contestants: plan.entrants.iter().map(|entrant| entrant.contestant()).collect(),
             settings,
             runs,
-            scenarios: scenarios::matrix(&of_shared_faults, faults_scheduled > 0, columns),
             configuration: configuration(plan),
             notes,
-        })
+        };
+        let scenarios = scenarios::matrix(&of_shared_faults, faults_scheduled > 0, columns);
+        Ok(DetailedComparison::new(base, scenarios, details))
     }
 }
 

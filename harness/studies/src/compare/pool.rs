@@ -6,7 +6,7 @@ use splitbrain_checker::consistency::{Consistency, Models};
 use splitbrain_checker::history::{Action, History, Op, Outcome, ReadModeId, VersionScope};
 use splitbrain_checker::linearizable::Options;
 use splitbrain_checker::staleness::{Staleness, staleness};
-use splitbrain_reports::comparison::{Example, Outcome as CellOutcome, Row, Updates};
+use splitbrain_reports::comparison::{Example, Outcome as CellOutcome, Row, RowDetails, Updates};
 use splitbrain_reports::results::{Claim, ClaimVerdict, Counterexample, LatencyMs, Results};
 
 use super::available::{Counts, NearCuts};
@@ -234,7 +234,7 @@ impl Pool {
     ///
     /// # Errors
     /// [`Failure::Host`] if a history has to be read again, and cannot be.
-    pub(super) fn rows(&self, columns: &[Column]) -> Result<Vec<Row>> {
+    pub(super) fn rows(&self, columns: &[Column]) -> Result<Vec<(Row, RowDetails)>> {
         let judged = |(_, mode): &(usize, &ModePool)| !mode.judged.is_empty();
         let modes = self.modes.iter().enumerate().filter(judged);
         modes
@@ -242,7 +242,7 @@ impl Pool {
             .collect()
     }
 
-    fn row(&self, index: usize, mode: &ModePool, columns: &[Column]) -> Result<Row> {
+    fn row(&self, index: usize, mode: &ModePool, columns: &[Column]) -> Result<(Row, RowDetails)> {
         let claim = &mode.judged[0].claim;
         let (mut verdict, mut reason) = verdict(&mode.judged);
         let mut anomaly = mode.judged.iter().find_map(|run| run.claim.anomaly.clone());
@@ -262,15 +262,15 @@ impl Pool {
         let reads = &mode.staleness.reads;
         let ms: Vec<f64> = reads.iter().map(|read| read.ms_behind()).collect();
         let versions: Vec<f64> = reads.iter().map(|read| read.versions_behind as f64).collect();
-        Ok(Row {
+        let mut details = RowDetails::default();
+        (details.anomaly, details.clients_moved) = (anomaly, have_moved);
+        let row = Row {
             contestant: self.label.clone(),
             read_mode: claim.read_mode.clone(),
             claim: claim.claim.clone(),
             promise: claim.promise.clone(),
             verdict,
             reason,
-            anomaly,
-            clients_moved: have_moved,
             strongest_model: match self.is_of_registers {
                 true => strongest(&mode.judged, &scenarios, have_moved)?.map(|model| model.name().to_owned()),
                 false => (verdict == ClaimVerdict::Valid).then(|| claim.claim.clone()),
@@ -283,7 +283,8 @@ impl Pool {
             staleness_versions_ccdf: ccdf(versions),
             stale_example: mode.stale_example.clone(),
             counterexample,
-        })
+        };
+        Ok((row, details))
     }
 
     fn latency(&self, kind: usize) -> LatencyMs {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use splitbrain_reports::comparison::{
-    Availability, Comparison, Row, SLOTS_MIN, Setting, Slots, Updates, model_held,
+    Availability, Comparison, DetailedComparison, Row, SLOTS_MIN, Setting, Slots, Updates, model_held,
 };
 use splitbrain_reports::results::{ClaimVerdict, LatencyMs};
 
@@ -19,7 +19,7 @@ const LEGEND: &str = "maj, min: availability on the majority and minority side o
 const BADGE_WIDTH: usize = 8;
 
 /// The end of a comparison: verdict, a table for each shape of the cluster, and where everything is.
-pub(super) fn text(comparison: &Comparison, page: &Path, width: usize) -> String {
+pub(super) fn text(comparison: &DetailedComparison, page: &Path, width: usize) -> String {
     let mut text = format!(
         "{}  {}\n{}\n",
         run_badge(comparison.verdict),
@@ -37,7 +37,7 @@ pub(super) fn text(comparison: &Comparison, page: &Path, width: usize) -> String
         text += &format!(
             "\n{}\n\n{}{legend}\n\n",
             setting.describe(),
-            rows(setting).render(width)
+            rows(comparison, setting).render(width)
         );
         text += &format!("{}\n", latencies(setting).render(width));
         for updates in &setting.updates {
@@ -110,7 +110,7 @@ fn title(comparison: &Comparison) -> String {
     )
 }
 
-fn rows(setting: &Setting) -> Table {
+fn rows(comparison: &DetailedComparison, setting: &Setting) -> Table {
     let tells_staleness = setting.tells_staleness();
     let mut table = Table::new().text("read mode").text("claim");
     if tells_staleness {
@@ -122,12 +122,13 @@ fn rows(setting: &Setting) -> Table {
     }
     table = table.number("maj").number("min");
     for row in &setting.rows {
-        table.row(cells(row, tells_staleness));
+        let clients_moved = comparison.details(setting, row).clients_moved;
+        table.row(cells(row, clients_moved, tells_staleness));
     }
     table
 }
 
-fn cells(row: &Row, tells_staleness: bool) -> Vec<String> {
+fn cells(row: &Row, clients_moved: bool, tells_staleness: bool) -> Vec<String> {
     let Availability {
         with_quorum,
         without_quorum,
@@ -143,7 +144,7 @@ fn cells(row: &Row, tells_staleness: bool) -> Vec<String> {
     if tells_staleness {
         cells.extend([
             (row.strongest_model.as_deref())
-                .map_or_else(|| "none".to_owned(), |model| model_held(model, row.clients_moved)),
+                .map_or_else(|| "none".to_owned(), |model| model_held(model, clients_moved)),
             format!("{:.0}", row.staleness.stale_per_million),
             millis(row.staleness.ms_behind_max),
         ]);
@@ -257,9 +258,7 @@ mod tests {
             promise: String::new(),
             verdict: ClaimVerdict::Valid,
             reason: String::new(),
-            anomaly: None,
             strongest_model: Some(held.into()),
-            clients_moved: false,
             staleness: StalenessFigures {
                 stale_per_million: 120_635.4,
                 ms_behind_max: 4798.8,
@@ -339,14 +338,13 @@ mod tests {
                 updates: vec![updates],
             }],
             runs: vec![run],
-            scenarios: Vec::new(),
             configuration: Vec::new(),
             notes: Vec::new(),
         }
     }
 
     fn plain(width: usize) -> String {
-        let text = text(&comparison(), Path::new("store/x/comparison.html"), width);
+        let text = text(&comparison().into(), Path::new("store/x/comparison.html"), width);
         anstream::adapter::strip_str(&text).to_string()
     }
 

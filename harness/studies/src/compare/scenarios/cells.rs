@@ -5,7 +5,7 @@ use std::path::Path;
 use splitbrain_checker::consistency::{Consistency, Models};
 use splitbrain_checker::history::{Action, History, Op, Outcome as OpOutcome, ReadModeId};
 use splitbrain_checker::linearizable::Options;
-use splitbrain_reports::comparison::{Cell, Example, Outcome, Row};
+use splitbrain_reports::comparison::{Cell, Example, Outcome, Row, RowDetails};
 use splitbrain_reports::results::{ClaimVerdict, Fault, Results, RunVerdict};
 
 use super::definition::Scenario;
@@ -105,17 +105,15 @@ impl Finished<'_> {
         let model = held
             .iter()
             .find(|model| is_reportable(**model, &claim.claim, have_moved));
-        let mut cell = Cell {
-            outcome: match &refutation {
-                _ if is_violated => Outcome::Violation,
-                None => Outcome::Held,
-                Some(_) if is_assumption_broken => Outcome::AssumptionBroken,
-                Some(_) => Outcome::Allowed,
-            },
-            model: model.map(|model| model.name().to_owned()),
-            clients_moved: have_moved,
-            ..Cell::not_tested(self.label, &claim.read_mode, &claim.reason)
+        let mut cell = Cell::not_tested(self.label, &claim.read_mode, &claim.reason);
+        cell.outcome = match &refutation {
+            _ if is_violated => Outcome::Violation,
+            None => Outcome::Held,
+            Some(_) if is_assumption_broken => Outcome::AssumptionBroken,
+            Some(_) => Outcome::Allowed,
         };
+        cell.model = model.map(|model| model.name().to_owned());
+        cell.clients_moved = have_moved;
         if let Some((model, found)) = refutation {
             cell.refuted = Some(model.name().to_owned());
             cell.anomaly = Some(found.class.name().to_owned());
@@ -197,8 +195,8 @@ fn is_reached(
 }
 
 /// The cell of a read mode under the random faults, from its `rows` in all cluster sizes: the worst of them.
-pub(super) fn of_random_faults<'a>(rows: impl Iterator<Item = &'a Row>) -> Option<Cell> {
-    let rank = |row: &&Row| {
+pub(super) fn of_random_faults<'a>(rows: impl Iterator<Item = &'a (Row, RowDetails)>) -> Option<Cell> {
+    let rank = |(row, _): &&(Row, RowDetails)| {
         let model = row
             .strongest_model
             .as_ref()
@@ -211,9 +209,13 @@ pub(super) fn of_random_faults<'a>(rows: impl Iterator<Item = &'a Row>) -> Optio
             model,
         )
     };
-    let row = rows.max_by_key(rank)?;
+    let (row, details) = rows.max_by_key(rank)?;
     let (outcome, example, anomaly) = match row.verdict {
-        ClaimVerdict::Invalid => (Outcome::Violation, &row.counterexample, row.anomaly.as_deref()),
+        ClaimVerdict::Invalid => (
+            Outcome::Violation,
+            &row.counterexample,
+            details.anomaly.as_deref(),
+        ),
         _ if row.stale_example.is_some() => (Outcome::Allowed, &row.stale_example, Some("stale-read")),
         ClaimVerdict::Valid => (Outcome::Held, &None, None),
         ClaimVerdict::Unknown => (Outcome::NotTested, &None, None),
@@ -221,15 +223,14 @@ pub(super) fn of_random_faults<'a>(rows: impl Iterator<Item = &'a Row>) -> Optio
     let reason = example
         .as_ref()
         .map_or(&row.reason, |example| &example.ops.reason);
-    Some(Cell {
-        outcome,
-        model: row.strongest_model.clone(),
-        clients_moved: row.clients_moved,
-        refuted: example.as_ref().map(|example| example.ops.model.clone()),
-        anomaly: anomaly.map(str::to_owned),
-        example: example.clone(),
-        ..Cell::not_tested(&row.contestant, &row.read_mode, reason)
-    })
+    let mut cell = Cell::not_tested(&row.contestant, &row.read_mode, reason);
+    cell.outcome = outcome;
+    cell.model.clone_from(&row.strongest_model);
+    cell.clients_moved = details.clients_moved;
+    cell.refuted = example.as_ref().map(|example| example.ops.model.clone());
+    cell.anomaly = anomaly.map(str::to_owned);
+    cell.example.clone_from(example);
+    Some(cell)
 }
 
 #[cfg(test)]

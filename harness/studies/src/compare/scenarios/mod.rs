@@ -16,7 +16,7 @@ use std::num::NonZeroUsize;
 
 use splitbrain_nemesis::facility::Facility;
 use splitbrain_nemesis::sandbox;
-use splitbrain_reports::comparison::{self as report, Cell, Row, Run};
+use splitbrain_reports::comparison::{self as report, Cell, Row, RowDetails, Run};
 use splitbrain_reports::results::{ClaimVerdict, Results, RunVerdict};
 
 use self::cells::Finished;
@@ -149,12 +149,16 @@ impl Selection {
 
 /// The matrix: a column for the `rows` of the shared faults, if there were any, and one for each scenario. It is empty
 /// without scenarios.
-pub(super) fn matrix(rows: &[Row], has_faults: bool, columns: Vec<Column>) -> Vec<report::Scenario> {
+pub(super) fn matrix(
+    rows: &[(Row, RowDetails)],
+    has_faults: bool,
+    columns: Vec<Column>,
+) -> Vec<report::Scenario> {
     if columns.is_empty() {
         return Vec::new();
     }
     let mut modes: Vec<(&str, &str)> = Vec::new();
-    for row in rows {
+    for (row, _) in rows {
         if !modes.contains(&(&row.contestant, &row.read_mode)) {
             modes.push((&row.contestant, &row.read_mode));
         }
@@ -162,28 +166,25 @@ pub(super) fn matrix(rows: &[Row], has_faults: bool, columns: Vec<Column>) -> Ve
     let random = modes.iter().filter_map(|(label, mode)| {
         cells::of_random_faults(
             rows.iter()
-                .filter(|row| row.contestant == *label && row.read_mode == *mode),
+                .filter(|(row, _)| row.contestant == *label && row.read_mode == *mode),
         )
     });
-    let random = report::Scenario {
-        name: report::Scenario::RANDOM.to_owned(),
-        title: "Random faults".to_owned(),
-        description: "The runs in which all systems get the same faults. Only these count for latency and availability.".to_owned(),
-        cells: random.collect(),
-        runs: Vec::new(),
-    };
+    let random = report::Scenario::new(
+        report::Scenario::RANDOM,
+        "Random faults",
+        "The runs in which all systems get the same faults. Only these count for latency and availability.",
+        random.collect(),
+    );
     let of_column = |column: Column| {
         let cell = |(label, mode): &(&str, &str)| match column.observation(label, mode) {
             Some(observation) => observation.cell.clone(),
             None => Cell::not_tested(label, mode, "it served no request under the random faults"),
         };
-        report::Scenario {
-            name: column.scenario.name().to_owned(),
-            title: column.scenario.title().to_owned(),
-            description: column.scenario.description().to_owned(),
-            cells: modes.iter().map(cell).collect(),
-            runs: column.runs,
-        }
+        let (scenario, cells) = (column.scenario, modes.iter().map(cell).collect());
+        let mut shown =
+            report::Scenario::new(scenario.name(), scenario.title(), scenario.description(), cells);
+        shown.runs = column.runs;
+        shown
     };
     has_faults
         .then_some(random)
