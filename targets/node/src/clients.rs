@@ -15,22 +15,22 @@ use splitbrain_service::wire::{
 use splitbrain_service::{Answer, Command, Query};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, mpsc};
 
-use crate::erased::Erased;
 use crate::host::Input;
+use crate::protocols::Hosted;
 use crate::services::{Asker, Door, accept};
 
 /// What a client asks of the core or its host, of the shell's own types.
 #[derive(Debug)]
-pub(crate) enum ClientRequest {
+pub(crate) enum ClientRequest<R> {
     Connect {
         last_seen: Version,
     },
     /// A query in the service's own encoding.
     Read {
         query: Vec<u8>,
-        mode: Erased,
+        mode: R,
     },
     /// A command in the service's own encoding.
     Write(Vec<u8>),
@@ -139,21 +139,22 @@ impl ReplyTo {
 }
 
 /// Accepts clients for ever, and hands their requests to the core.
-pub(crate) async fn accept_clients(listener: TcpListener, door: Door) {
+pub(crate) async fn accept_clients<P: Hosted + 'static>(listener: TcpListener, door: Door<P>) {
     accept(listener, |stream| {
         let connection = Connection {
-            door: door.clone(),
+            me: door.me,
             outbox: Arc::new(Outbox::new()),
             client: Arc::from(""),
             handed: 0,
         };
-        connection.serve(stream)
+        let inputs = door.inputs.clone();
+        async move { connection.serve(stream, &inputs).await }
     })
     .await;
 }
 
 struct Connection {
-    door: Door,
+    me: NodeId,
     outbox: Arc<Outbox>,
     /// The name under which the last request came.
     client: Arc<str>,
@@ -165,7 +166,11 @@ impl Connection {
     /// Reads requests and writes replies until the client leaves. While a reply cannot be written nothing is read,
     /// so a client that does not read its replies cannot fill the node's memory; nor is more read of a session than
     /// can be served.
-    async fn serve(mut self, mut stream: TcpStream) -> io::Result<()> {
+    async fn serve<P: Hosted>(
+        mut self,
+        mut stream: TcpStream,
+        inputs: &mpsc::Sender<Input<P>>,
+    ) -> io::Result<()> {
         stream.set_nodelay(true)?;
         let (mut reader, mut writer) = stream.split();
         let (mut lines, mut replies) = (LineBuffer::default(), Vec::new());
@@ -177,35 +182,35 @@ impl Connection {
                         break Err(error);
                     }
                     // It may be the reply that the next request of a session waited for.
-                    self.take_lines(&mut lines).await;
+                    self.take_lines(&mut lines, inputs).await;
                 }
-                read = reader.read_buf(lines.spare()), if !self.is_serving() => match read {
+                read = reader.read_buf(lines.spare()), if !self.is_serving::<P>() => match read {
                     Ok(0) => break Ok(()),
-                    Ok(_) => self.take_lines(&mut lines).await,
+                    Ok(_) => self.take_lines(&mut lines, inputs).await,
                     Err(error) => break Err(error),
                 },
             }
         };
         // Nobody is left to answer. A send that fails finds the node stopping.
-        let _ = self.door.inputs.send(Input::ClientGone(outbox)).await;
+        let _ = inputs.send(Input::ClientGone(outbox)).await;
         ended
     }
 
     /// Whether a request of a session is in the core's hands: those behind it wait. Every request has one reply.
-    fn is_serving(&self) -> bool {
-        self.door.has_sessions && self.outbox.served.load(Ordering::Relaxed) < self.handed
+    fn is_serving<P: Hosted>(&self) -> bool {
+        P::HAS_SESSIONS && self.outbox.served.load(Ordering::Relaxed) < self.handed
     }
 
-    async fn take_lines(&mut self, lines: &mut LineBuffer) {
-        while !self.is_serving()
+    async fn take_lines<P: Hosted>(&mut self, lines: &mut LineBuffer, inputs: &mpsc::Sender<Input<P>>) {
+        while !self.is_serving::<P>()
             && let Some(line) = lines.next_line()
         {
-            match self.take_line(line) {
+            match self.take_line::<P>(line) {
                 Ok((reply_to, request)) => {
                     self.handed += 1;
                     // A send that fails finds the node stopping: the client sees its connection close.
                     let asker = Asker::Line(reply_to);
-                    let _ = self.door.inputs.send(Input::Client { asker, request }).await;
+                    let _ = inputs.send(Input::Client { asker, request }).await;
                 }
                 Err(Rejected {
                     msg_id,
@@ -216,19 +221,22 @@ impl Connection {
                     let reply = Reply {
                         in_reply_to: msg_id,
                         served: Served {
-                            node: Some(self.door.me),
+                            node: Some(self.me),
                             ..Served::default()
                         },
                         body: ReplyBody::error(code, text),
                     };
                     self.outbox
-                        .reply(self.door.me, src.as_deref().unwrap_or(&self.client), &reply);
+                        .reply(self.me, src.as_deref().unwrap_or(&self.client), &reply);
                 }
             }
         }
     }
 
-    fn take_line(&mut self, line: Result<&[u8], LineTooLong>) -> Result<(ReplyTo, ClientRequest), Rejected> {
+    fn take_line<P: Hosted>(
+        &mut self,
+        line: Result<&[u8], LineTooLong>,
+    ) -> Result<(ReplyTo, ClientRequest<P::ReadMode>), Rejected> {
         let line = line.map_err(|error| Rejected {
             msg_id: None,
             src: None,
@@ -250,11 +258,11 @@ impl Connection {
             code,
             text,
         };
-        if node_named(&dest) != Some(self.door.me) {
-            let text = format!("this node is {}, not {dest:?}", self.door.me);
+        if node_named(&dest) != Some(self.me) {
+            let text = format!("this node is {}, not {dest:?}", self.me);
             return Err(rejected(ErrorCode::NODE_NOT_FOUND, text));
         }
-        let (request, form) = shell_request(body, &self.door).map_err(|(code, text)| rejected(code, text))?;
+        let (request, form) = shell_request::<P>(body).map_err(|(code, text)| rejected(code, text))?;
         let reply_to = ReplyTo {
             outbox: Arc::clone(&self.outbox),
             client: Arc::clone(&self.client),
@@ -265,12 +273,15 @@ impl Connection {
     }
 }
 
-fn shell_request(body: RequestBody<'_>, door: &Door) -> Result<(ClientRequest, Option<Form>), Unservable> {
-    let mode = |name: Option<&str>| {
-        (door.read_mode)(name).ok_or_else(|| {
-            let text = format!("this node has no read mode {:?}", name.unwrap_or_default());
+fn shell_request<P: Hosted>(
+    body: RequestBody<'_>,
+) -> Result<(ClientRequest<P::ReadMode>, Option<Form>), Unservable> {
+    let mode = |name: Option<&str>| match name {
+        None => Ok(P::DEFAULT_READ_MODE),
+        Some(name) => P::read_mode(name).ok_or_else(|| {
+            let text = format!("this node has no read mode {name:?}");
             (ErrorCode::NOT_SUPPORTED, text)
-        })
+        }),
     };
     let request = match body {
         RequestBody::Connect { last_seen } => ClientRequest::Connect { last_seen },

@@ -23,7 +23,6 @@ mod clients;
 mod clock;
 mod clock_control;
 mod data_dir;
-mod erased;
 mod host;
 pub mod maelstrom;
 mod peers;

@@ -1,18 +1,17 @@
 //! Starting a node: its folder, its log, its sockets, its core; and ending it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
 
-use splitbrain_consensus::{Incarnation, NodeId, Setup, Version};
+use splitbrain_consensus::{NodeId, Setup};
 use splitbrain_service::Mutant;
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
-use tokio::sync::{mpsc, watch};
-use tokio::task::JoinHandle;
+use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
 use crate::args::NodeArgs;
@@ -20,8 +19,8 @@ use crate::candor::Candor;
 use crate::clock::{ClockRate, ShellClock};
 use crate::clock_control::{self, accept_orders};
 use crate::data_dir::{DataDir, DataDirError};
-use crate::host::{self, AnyHost, Host, Input};
-use crate::peers::{Decode, Outbound, accept_peers};
+use crate::host::{Host, Input};
+use crate::peers::{Outbound, accept_peers};
 use crate::protocols::{Hosted, run_named};
 use crate::services::{Door, Lines, Service};
 use crate::wal::{Segment, WalError, Writer};
@@ -118,29 +117,17 @@ pub async fn serve<P: Hosted + 'static>(
     stop: CancellationToken,
 ) -> Result<(), NodeError> {
     let state = Lines::of::<P>(config.mutant);
-    start::<P, _>(config, state)?.serve(sockets, ready, stop).await
+    serve_with::<P, _>(config, state, sockets, ready, stop).await
 }
 
-/// A node that has recovered its state and accepts no connections yet. Its protocol and service are erased, so that the
-/// asynchronous code is compiled once.
-struct Started {
-    id: NodeId,
-    peers: BTreeSet<NodeId>,
-    host: Box<dyn AnyHost>,
-    decode: Decode<Input>,
-    /// Starts the task that accepts clients.
-    listen: fn(TcpListener, NodeId, mpsc::Sender<Input>, watch::Receiver<Version>) -> JoinHandle<()>,
-    /// The task that accepts clock commands.
-    orders: Option<JoinHandle<()>>,
-    /// Declared after the host, so that the directory stays locked until the log is closed.
-    _data: DataDir,
-}
-
-/// Recovers a node of any service, which begins with this state. It must be called within a runtime.
-fn start<P: Hosted + 'static, S: Service<P>>(
+/// Like [`serve`], for any service. `state` is its initial state.
+async fn serve_with<P: Hosted + 'static, S: Service<P>>(
     config: Config<P::Options>,
     state: S,
-) -> Result<Started, NodeError> {
+    sockets: Sockets,
+    ready: impl FnOnce() -> io::Result<()>,
+    stop: CancellationToken,
+) -> Result<(), NodeError> {
     let Config {
         id,
         members,
@@ -156,7 +143,7 @@ fn start<P: Hosted + 'static, S: Service<P>>(
     let data = DataDir::open(&data)?;
     let incarnation = data.incarnation();
     let (segment, records) = Segment::open(data.path())?;
-    log_start(id, incarnation, records.len());
+    tracing::info!(node = %id, incarnation = incarnation.0, records = records.len(), "starting");
 
     let clock = ShellClock::start(clock_rate);
     let setup = Setup {
@@ -170,70 +157,36 @@ fn start<P: Hosted + 'static, S: Service<P>>(
     let core = P::start(setup, records, clock.now());
     let outbound = Outbound::start(id, incarnation, &peers, P::CONNECTIONS);
     let candor = Candor::default();
-    let orders = listen_for_orders(clock_control, &clock, &candor)?;
+    let orders = match &clock_control {
+        Some(path) => {
+            let listener = clock_control::listen(path).map_err(|source| NodeError::ClockControl {
+                path: path.clone(),
+                source,
+            })?;
+            Some(tokio::spawn(accept_orders(
+                listener,
+                clock.clone(),
+                candor.clone(),
+            )))
+        }
+        None => None,
+    };
     let wal = Writer::start(segment);
     let mut host = Host::new(id, incarnation, core, (clock, candor), outbound, wal, state);
     host.begin()?;
-    Ok(Started {
-        id,
-        peers: peer_ids(&peers),
-        host: Box::new(host),
-        decode: Input::of_peer::<P>,
-        listen: |clients, id, input, applied| {
-            tokio::spawn(S::listen(clients, Door::new::<P>(id, input, applied)))
-        },
-        orders,
-        _data: data,
-    })
-}
+    ready()?;
 
-fn log_start(id: NodeId, incarnation: Incarnation, records: usize) {
-    tracing::info!(node = %id, incarnation = incarnation.0, records, "starting");
-}
-
-fn peer_ids(peers: &BTreeMap<NodeId, SocketAddr>) -> BTreeSet<NodeId> {
-    peers.keys().copied().collect()
-}
-
-fn listen_for_orders(
-    path: Option<PathBuf>,
-    clock: &ShellClock,
-    candor: &Candor,
-) -> Result<Option<JoinHandle<()>>, NodeError> {
-    let Some(path) = path else { return Ok(None) };
-    let listener = clock_control::listen(&path).map_err(|source| NodeError::ClockControl { path, source })?;
-    Ok(Some(tokio::spawn(accept_orders(
-        listener,
-        clock.clone(),
-        candor.clone(),
-    ))))
-}
-
-impl Started {
-    async fn serve(
-        mut self,
-        sockets: Sockets,
-        ready: impl FnOnce() -> io::Result<()>,
-        stop: CancellationToken,
-    ) -> Result<(), NodeError> {
-        ready()?;
-        let (input, inputs) = mpsc::channel(MAX_INPUTS);
-        let listeners = [
-            tokio::spawn(accept_peers(
-                sockets.peers,
-                self.id,
-                self.peers,
-                input.clone(),
-                self.decode,
-            )),
-            (self.listen)(sockets.clients, self.id, input, self.host.applied()),
-        ];
-        let result = host::run(self.host.as_mut(), inputs, stop).await;
-        for listener in listeners.into_iter().chain(self.orders) {
-            listener.abort();
-        }
-        result
+    let (input, inputs) = mpsc::channel::<Input<P>>(MAX_INPUTS);
+    let known = peers.into_keys().collect();
+    let listeners = [
+        tokio::spawn(accept_peers(sockets.peers, id, known, input.clone())),
+        tokio::spawn(S::listen(sockets.clients, Door::new(id, input, host.applied()))),
+    ];
+    let result = host.run(inputs, stop).await;
+    for listener in listeners.into_iter().chain(orders) {
+        listener.abort();
     }
+    result
 }
 
 /// A seed for each node and life out of the one of the cluster (the finaliser of SplitMix64).
@@ -314,16 +267,6 @@ pub(crate) fn run_with<P: Hosted + 'static, S: Service<P>>(
         mutant: None,
         peers,
     };
-    let peer_addr = config.peers[&config.id];
-    run_process(args, peer_addr, Box::new(|| start::<P, S>(config, state)))
-}
-
-/// Binds the sockets, starts the node and serves until a signal arrives.
-fn run_process(
-    args: &NodeArgs,
-    peer_addr: SocketAddr,
-    start: Box<dyn FnOnce() -> Result<Started, NodeError> + '_>,
-) -> Result<(), NodeError> {
     // One thread: several nodes share a machine, and all that is worth doing in parallel is the log's.
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -333,14 +276,14 @@ fn run_process(
         tokio::spawn(stop_on_signal(stop.clone())?);
         let sockets = Sockets {
             clients: listen(args.client_addr).await?,
-            peers: listen(peer_addr).await?,
+            peers: listen(config.peers[&config.id]).await?,
         };
         let ready = || {
             let mut stdout = io::stdout();
             writeln!(stdout, "listening on {} for clients", args.client_addr)?;
             stdout.flush()
         };
-        start()?.serve(sockets, ready, stop).await
+        serve_with::<P, _>(config, state, sockets, ready, stop).await
     })
 }
 

@@ -1,7 +1,7 @@
 //! The one task that owns the core and the state machine.
 //!
 //! Where each duty of the contract is met:
-//! 1. clock: [`run`] first takes what has arrived, and [`Host::turn`] then reads the clock and ticks;
+//! 1. clock: [`Host::run`] first takes what has arrived, and [`Host::turn`] then reads the clock and ticks;
 //! 2. ready: [`Host::turn`] takes and carries out one `ready` after each batch of inputs;
 //! 3. order: records go to the one log thread in the order of their position, and [`Host::persisted`] releases
 //!    held messages only up to the position that the thread reports;
@@ -29,7 +29,6 @@ use tokio_util::sync::CancellationToken;
 use crate::candor::Candor;
 use crate::clients::{ClientRequest, Outbox};
 use crate::clock::ShellClock;
-use crate::erased::Erased;
 use crate::peers::Outbound;
 use crate::pending::Pending;
 use crate::protocols::Hosted;
@@ -44,18 +43,16 @@ const MAX_BATCH: usize = 1024;
 const MAX_UNPERSISTED: u64 = 1024;
 
 /// What reaches the core from outside.
-pub(crate) enum Input {
-    Peer { from: NodeId, message: Erased },
-    Client { asker: Asker, request: ClientRequest },
+pub(crate) enum Input<P: Protocol> {
+    Peer {
+        from: NodeId,
+        message: P::Message,
+    },
+    Client {
+        asker: Asker,
+        request: ClientRequest<P::ReadMode>,
+    },
     ClientGone(Arc<Outbox>),
-}
-
-impl Input {
-    /// Decodes a message of the protocol `P`.
-    pub(crate) fn of_peer<P: Protocol>(from: NodeId, frame: &[u8]) -> postcard::Result<Self> {
-        let message = Erased::new(postcard::from_bytes::<P::Message>(frame)?);
-        Ok(Self::Peer { from, message })
-    }
 }
 
 /// A core with its state machine, its log, its clock and its clients.
@@ -72,7 +69,7 @@ pub(crate) struct Host<P: Protocol, S> {
     candor: Candor,
     /// What it has said, if it lies.
     traitor: Traitor<P::Message>,
-    peers: Outbound,
+    peers: Outbound<P::Message>,
     wal: Writer<P::Record>,
     progress: watch::Receiver<Progress>,
     /// Messages that wait for their position to be persisted, in order.
@@ -87,123 +84,13 @@ pub(crate) struct Host<P: Protocol, S> {
     applied: watch::Sender<Version>,
 }
 
-/// What the event loop needs of a [`Host`]. The loop is compiled once for all protocols and services.
-pub(crate) trait AnyHost {
-    /// Reports the version that has been applied.
-    fn applied(&self) -> watch::Receiver<Version>;
-
-    /// Whether few enough batches wait for the disk to take more inputs.
-    fn disk_keeps_up(&self) -> bool;
-
-    /// The progress of the log, and the clock. A change of either starts a turn.
-    fn wakers(&mut self) -> (&mut watch::Receiver<Progress>, &ShellClock);
-
-    /// When the next turn is due even without inputs.
-    fn deadline(&self) -> Instant;
-
-    /// Processes one batch of inputs, all of them received before the clock is read here.
-    fn turn(&mut self, batch: &mut Vec<Input>) -> Result<(), NodeError>;
-}
-
-/// Runs until `stop`, or until the node must not go on.
-///
-/// # Errors
-/// If the log cannot be written, or a snapshot not be restored.
-pub(crate) async fn run(
-    host: &mut dyn AnyHost,
-    mut inputs: mpsc::Receiver<Input>,
-    stop: CancellationToken,
-) -> Result<(), NodeError> {
-    let mut batch = Vec::with_capacity(MAX_BATCH);
-    let timer = sleep_until(host.deadline().into());
-    tokio::pin!(timer);
-    loop {
-        let disk_keeps_up = host.disk_keeps_up();
-        let (progress, clock) = host.wakers();
-        tokio::select! {
-            biased;
-            () = stop.cancelled() => return Ok(()),
-            changed = progress.changed() => changed.map_err(|_| NodeError::LogThreadDied)?,
-            count = inputs.recv_many(&mut batch, MAX_BATCH), if disk_keeps_up => {
-                assert!(count > 0, "the listeners live as long as the host");
-            }
-            // Its deadline is another real moment now.
-            () = clock.bent() => {}
-            () = &mut timer => {}
-        }
-        while disk_keeps_up && batch.len() < MAX_BATCH {
-            let Ok(input) = inputs.try_recv() else { break };
-            batch.push(input);
-        }
-        host.turn(&mut batch)?;
-        let deadline = host.deadline().into();
-        if timer.deadline() != deadline {
-            timer.as_mut().reset(deadline);
-        }
-    }
-}
-
-impl<P: Hosted, S: Service<P>> AnyHost for Host<P, S> {
-    fn applied(&self) -> watch::Receiver<Version> {
-        self.applied.subscribe()
-    }
-
-    fn disk_keeps_up(&self) -> bool {
-        self.submitted - self.persisted < MAX_UNPERSISTED
-    }
-
-    fn wakers(&mut self) -> (&mut watch::Receiver<Progress>, &ShellClock) {
-        (&mut self.progress, &self.clock)
-    }
-
-    fn deadline(&self) -> Instant {
-        let mut deadline = self.core.deadline();
-        if S::HAS_TIMERS && self.core.status().role == Role::Leader {
-            deadline = deadline.min(self.timers.next_look());
-        }
-        let deadline = self.clock.instant_of(deadline);
-        self.pending
-            .next_expiry()
-            .map_or(deadline, |expiry| expiry.min(deadline))
-    }
-
-    fn turn(&mut self, batch: &mut Vec<Input>) -> Result<(), NodeError> {
-        let now = Instant::now();
-        self.core.tick(self.clock.now());
-        self.persisted(now)?;
-        let mut requests = Vec::new();
-        for input in batch.drain(..) {
-            match input {
-                Input::Peer { from, message } => self.core.receive(from, message.take()),
-                Input::Client { asker, request } => requests.push((asker, request)),
-                Input::ClientGone(outbox) => {
-                    requests.retain(|(asker, _): &(Asker, _)| !asker.is_at(&outbox));
-                    self.pending.forget(&outbox);
-                }
-            }
-        }
-        for (asker, request) in requests {
-            self.request(asker, request, now);
-        }
-        if S::HAS_TIMERS {
-            self.propose_due(now);
-        }
-        self.carry_out(now)?;
-        while let Some(asker) = self.pending.expire(now) {
-            let body = ReplyBody::error(ErrorCode::TIMEOUT, "the request timed out");
-            asker.reply(self.me, self.served(), body);
-        }
-        Ok(())
-    }
-}
-
 impl<P: Hosted, S: Service<P>> Host<P, S> {
     pub(crate) fn new(
         me: NodeId,
         incarnation: Incarnation,
         core: P,
         (clock, candor): (ShellClock, Candor),
-        peers: Outbound,
+        peers: Outbound<P::Message>,
         (wal, progress): (Writer<P::Record>, watch::Receiver<Progress>),
         state: S,
     ) -> Self {
@@ -229,12 +116,65 @@ impl<P: Hosted, S: Service<P>> Host<P, S> {
         }
     }
 
+    /// A receiver of the highest applied version.
+    pub(crate) fn applied(&self) -> watch::Receiver<Version> {
+        self.applied.subscribe()
+    }
+
     /// Carries out what the core wanted from its start: with it, the state machine is what it was.
     ///
     /// # Errors
     /// If the persisted snapshot cannot be restored.
     pub(crate) fn begin(&mut self) -> Result<(), NodeError> {
         self.carry_out(Instant::now())
+    }
+
+    /// Runs until `stop`, or until a fatal error.
+    ///
+    /// # Errors
+    /// If the log cannot be written, or a snapshot cannot be restored.
+    pub(crate) async fn run(
+        mut self,
+        mut inputs: mpsc::Receiver<Input<P>>,
+        stop: CancellationToken,
+    ) -> Result<(), NodeError> {
+        let mut batch = Vec::with_capacity(MAX_BATCH);
+        let timer = sleep_until(self.deadline().into());
+        tokio::pin!(timer);
+        loop {
+            let disk_keeps_up = self.submitted - self.persisted < MAX_UNPERSISTED;
+            tokio::select! {
+                biased;
+                () = stop.cancelled() => return Ok(()),
+                changed = self.progress.changed() => changed.map_err(|_| NodeError::LogThreadDied)?,
+                count = inputs.recv_many(&mut batch, MAX_BATCH), if disk_keeps_up => {
+                    assert!(count > 0, "the listeners live as long as the host");
+                }
+                // The clock changed, so the deadline must be computed again.
+                () = self.clock.bent() => {}
+                () = &mut timer => {}
+            }
+            while disk_keeps_up && batch.len() < MAX_BATCH {
+                let Ok(input) = inputs.try_recv() else { break };
+                batch.push(input);
+            }
+            self.turn(&mut batch)?;
+            let deadline = self.deadline().into();
+            if timer.deadline() != deadline {
+                timer.as_mut().reset(deadline);
+            }
+        }
+    }
+
+    fn deadline(&self) -> Instant {
+        let mut deadline = self.core.deadline();
+        if S::HAS_TIMERS && self.core.status().role == Role::Leader {
+            deadline = deadline.min(self.timers.next_look());
+        }
+        let deadline = self.clock.instant_of(deadline);
+        self.pending
+            .next_expiry()
+            .map_or(deadline, |expiry| expiry.min(deadline))
     }
 
     /// Proposes what is due by this node's clock, while it leads.
@@ -249,6 +189,36 @@ impl<P: Hosted, S: Service<P>> Host<P, S> {
                 }
             }
         }
+    }
+
+    /// One batch of inputs, all of them received before the clock is read here.
+    fn turn(&mut self, batch: &mut Vec<Input<P>>) -> Result<(), NodeError> {
+        let now = Instant::now();
+        self.core.tick(self.clock.now());
+        self.persisted(now)?;
+        let mut requests = Vec::new();
+        for input in batch.drain(..) {
+            match input {
+                Input::Peer { from, message } => self.core.receive(from, message),
+                Input::Client { asker, request } => requests.push((asker, request)),
+                Input::ClientGone(outbox) => {
+                    requests.retain(|(asker, _): &(Asker, _)| !asker.is_at(&outbox));
+                    self.pending.forget(&outbox);
+                }
+            }
+        }
+        for (asker, request) in requests {
+            self.request(asker, request, now);
+        }
+        if S::HAS_TIMERS {
+            self.propose_due(now);
+        }
+        self.carry_out(now)?;
+        while let Some(asker) = self.pending.expire(now) {
+            let body = ReplyBody::error(ErrorCode::TIMEOUT, "the request timed out");
+            asker.reply(self.me, self.served(), body);
+        }
+        Ok(())
     }
 
     /// Takes note of what the log reports: releases the messages that waited for it, and tells the core.
@@ -268,7 +238,7 @@ impl<P: Hosted, S: Service<P>> Host<P, S> {
         Ok(())
     }
 
-    fn request(&mut self, asker: Asker, request: ClientRequest, now: Instant) {
+    fn request(&mut self, asker: Asker, request: ClientRequest<P::ReadMode>, now: Instant) {
         let command = match request {
             ClientRequest::Connect { last_seen } => {
                 let body = if self.core.admits(last_seen) {
@@ -281,7 +251,7 @@ impl<P: Hosted, S: Service<P>> Host<P, S> {
             }
             ClientRequest::Read { query, mode } => {
                 if let Some(id) = self.open(asker, now) {
-                    self.core.read(id, mode.take(), query);
+                    self.core.read(id, mode, query);
                 }
                 return;
             }

@@ -2,6 +2,7 @@
 
 use std::io;
 
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use splitbrain_consensus::{Incarnation, NodeId};
 use tokio::io::{AsyncRead, AsyncReadExt};
@@ -63,18 +64,6 @@ pub(super) fn append_frame<T: Serialize>(out: &mut Vec<u8>, value: &T) -> Result
     Ok(())
 }
 
-/// A message of any type that can be sent as a frame.
-pub(super) trait Frame: Send {
-    /// See [`append_frame`].
-    fn append_to(&self, out: &mut Vec<u8>) -> Result<(), usize>;
-}
-
-impl<T: Serialize + Send> Frame for T {
-    fn append_to(&self, out: &mut Vec<u8>) -> Result<(), usize> {
-        append_frame(out, self)
-    }
-}
-
 /// Reads frames from a stream.
 pub(super) struct FrameReader<S> {
     stream: S,
@@ -94,16 +83,13 @@ impl<S: AsyncRead + Unpin> FrameReader<S> {
         }
     }
 
-    /// The next frame, decoded by `decode`; `None` where the stream ends. Not to be called again after a future of it was
+    /// The next frame, decoded; `None` where the stream ends. Not to be called again after a future of it was
     /// dropped unfinished and bytes may matter: only a connection that is given up is.
-    pub(super) async fn next<T>(
-        &mut self,
-        decode: impl FnOnce(&[u8]) -> postcard::Result<T>,
-    ) -> io::Result<Option<T>> {
+    pub(super) async fn next<T: DeserializeOwned>(&mut self) -> io::Result<Option<T>> {
         loop {
             if let Some(frame) = self.codec.decode(&mut self.received)? {
                 let invalid = |error| io::Error::new(io::ErrorKind::InvalidData, error);
-                return decode(&frame).map(Some).map_err(invalid);
+                return postcard::from_bytes(&frame).map(Some).map_err(invalid);
             }
             if self.stream.read_buf(&mut self.received).await? == 0 {
                 return Ok(None);
@@ -124,43 +110,22 @@ mod tests {
         }
         let mut reader = FrameReader::new(&bytes[..]);
         for text in ["one", "", "three"] {
-            assert_eq!(
-                reader
-                    .next(|frame| postcard::from_bytes::<String>(frame))
-                    .await
-                    .unwrap()
-                    .as_deref(),
-                Some(text)
-            );
+            assert_eq!(reader.next::<String>().await.unwrap().as_deref(), Some(text));
         }
-        assert_eq!(
-            reader
-                .next(|frame| postcard::from_bytes::<String>(frame))
-                .await
-                .unwrap(),
-            None
-        );
+        assert_eq!(reader.next::<String>().await.unwrap(), None);
     }
 
     #[tokio::test]
     async fn a_length_beyond_the_bound_is_an_error_before_its_bytes_are_awaited() {
         let mut reader = FrameReader::new(&[0xff; 8][..]);
-        assert!(
-            reader
-                .next(|frame| postcard::from_bytes::<String>(frame))
-                .await
-                .is_err()
-        );
+        assert!(reader.next::<String>().await.is_err());
     }
 
     #[tokio::test]
     async fn a_frame_that_is_no_message_is_an_error() {
         let mut bytes = Vec::new();
         append_frame(&mut bytes, &[200u8; 3]).unwrap();
-        let error = FrameReader::new(&bytes[..])
-            .next(|frame| postcard::from_bytes::<String>(frame))
-            .await
-            .unwrap_err();
+        let error = FrameReader::new(&bytes[..]).next::<String>().await.unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::InvalidData);
     }
 

@@ -12,6 +12,8 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::frame::{FrameReader, Hello};
+use crate::host::Input;
+use crate::protocols::Hosted;
 
 /// How long a connection may take to say who it is.
 const HELLO_TIMEOUT: Duration = Duration::from_secs(2);
@@ -39,16 +41,12 @@ impl Newest {
     }
 }
 
-/// Decodes a frame from a peer into an input of the node.
-pub(crate) type Decode<I> = fn(NodeId, &[u8]) -> postcard::Result<I>;
-
 /// Accepts connections of `peers` for ever, and hands what arrives on them to `inputs`, with its sender.
-pub(crate) async fn accept_peers<I: Send + 'static>(
+pub(crate) async fn accept_peers<P: Hosted + 'static>(
     listener: TcpListener,
     me: NodeId,
     peers: BTreeSet<NodeId>,
-    inputs: mpsc::Sender<I>,
-    decode: Decode<I>,
+    inputs: mpsc::Sender<Input<P>>,
 ) {
     let (peers, newest) = (Arc::new(peers), Arc::new(Newest::default()));
     loop {
@@ -58,25 +56,23 @@ pub(crate) async fn accept_peers<I: Send + 'static>(
         };
         let (peers, newest, inputs) = (Arc::clone(&peers), Arc::clone(&newest), inputs.clone());
         tokio::spawn(async move {
-            if let Err(error) = receive(stream, me, &peers, &newest, &inputs, decode).await {
+            if let Err(error) = receive(stream, me, &peers, &newest, &inputs).await {
                 tracing::debug!(%addr, "closed a peer connection: {error}");
             }
         });
     }
 }
 
-async fn receive<I>(
+async fn receive<P: Hosted>(
     stream: TcpStream,
     me: NodeId,
     peers: &BTreeSet<NodeId>,
     newest: &Newest,
-    inputs: &mpsc::Sender<I>,
-    decode: Decode<I>,
+    inputs: &mpsc::Sender<Input<P>>,
 ) -> io::Result<()> {
     let refused = |why: &str| Err(io::Error::new(io::ErrorKind::InvalidData, why));
     let mut frames = FrameReader::new(stream);
-    let hello = frames.next(|frame| postcard::from_bytes::<Hello>(frame));
-    let Some(hello) = timeout(HELLO_TIMEOUT, hello).await?? else {
+    let Some(hello) = timeout(HELLO_TIMEOUT, frames.next::<Hello>()).await?? else {
         return Ok(());
     };
     if !hello.is_of_this_version() || hello.to != me || !peers.contains(&hello.from) {
@@ -88,11 +84,12 @@ async fn receive<I>(
     };
     loop {
         let message = tokio::select! {
-            message = frames.next(|frame| decode(hello.from, frame)) => message?,
+            message = frames.next::<P::Message>() => message?,
             () = replaced.cancelled() => return Ok(()),
         };
         let Some(message) = message else { return Ok(()) };
-        if inputs.send(message).await.is_err() {
+        let from = hello.from;
+        if inputs.send(Input::Peer { from, message }).await.is_err() {
             return Ok(());
         }
     }

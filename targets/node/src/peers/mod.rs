@@ -8,5 +8,5 @@ mod frame;
 mod inbound;
 mod outbound;
 
-pub(crate) use inbound::{Decode, accept_peers};
+pub(crate) use inbound::accept_peers;
 pub(crate) use outbound::Outbound;

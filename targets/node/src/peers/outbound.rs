@@ -15,7 +15,7 @@ use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 
-use super::frame::{Frame, Hello, append_frame};
+use super::frame::{Hello, append_frame};
 
 /// How many messages may wait for one peer. The newest beyond are dropped.
 const QUEUE_MESSAGES: usize = 1024;
@@ -36,27 +36,27 @@ const UNACKNOWLEDGED_MAX: Duration = Duration::from_secs(1);
 const WRITE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// What this node sends to the others.
-pub(crate) struct Outbound {
-    links: BTreeMap<NodeId, Lanes>,
+pub(crate) struct Outbound<M> {
+    links: BTreeMap<NodeId, Lanes<M>>,
 }
 
 /// The connections to one peer, which take turns.
-struct Lanes {
-    lanes: Vec<LinkHandle>,
+struct Lanes<M> {
+    lanes: Vec<LinkHandle<M>>,
     turn: AtomicUsize,
 }
 
-struct LinkHandle {
-    queue: mpsc::Sender<Queued>,
+struct LinkHandle<M> {
+    queue: mpsc::Sender<Queued<M>>,
     dropped: Arc<AtomicU64>,
 }
 
-struct Queued {
+struct Queued<M> {
     since: Instant,
-    message: Box<dyn Frame>,
+    message: M,
 }
 
-impl Outbound {
+impl<M: Serialize + Send + 'static> Outbound<M> {
     /// Starts a task for each of so many connections to every peer but `me`.
     pub(crate) fn start(
         me: NodeId,
@@ -94,11 +94,7 @@ impl Outbound {
     }
 
     /// Sends a message, or drops it: where the peer is unknown, unreachable or slow. Never waits.
-    pub(crate) fn send(&self, to: NodeId, message: impl Serialize + Send + 'static, now: Instant) {
-        self.enqueue(to, Box::new(message), now);
-    }
-
-    fn enqueue(&self, to: NodeId, message: Box<dyn Frame>, now: Instant) {
+    pub(crate) fn send(&self, to: NodeId, message: M, now: Instant) {
         let Some(Lanes { lanes, turn }) = self.links.get(&to) else {
             tracing::debug!(%to, "dropped a message to a node with an unknown address");
             return;
@@ -110,15 +106,15 @@ impl Outbound {
     }
 }
 
-struct Link {
+struct Link<M> {
     peer: NodeId,
     addr: SocketAddr,
     hello: Hello,
-    messages: mpsc::Receiver<Queued>,
+    messages: mpsc::Receiver<Queued<M>>,
     dropped: Arc<AtomicU64>,
 }
 
-impl Link {
+impl<M: Serialize> Link<M> {
     /// Connects, sends, and connects anew, until the node drops its end of the queue.
     async fn run(mut self) {
         let mut backoff = BACKOFF_MIN;
@@ -182,12 +178,12 @@ impl Link {
         }
     }
 
-    fn encode(&self, batch: &mut Vec<Queued>, bytes: &mut Vec<u8>) {
+    fn encode(&self, batch: &mut Vec<Queued<M>>, bytes: &mut Vec<u8>) {
         let now = Instant::now();
         for Queued { since, message } in batch.drain(..) {
             if now.saturating_duration_since(since) > STALE_AFTER {
                 self.dropped.fetch_add(1, Ordering::Relaxed);
-            } else if let Err(len) = message.append_to(bytes) {
+            } else if let Err(len) = append_frame(bytes, &message) {
                 tracing::error!(peer = %self.peer, len, "dropped a message that is too long for a frame");
             }
         }

@@ -4,16 +4,14 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use splitbrain_consensus::{NodeId, Version};
+use splitbrain_consensus::{NodeId, Protocol, Version};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tokio::time::sleep;
 
 use super::{Answered, Asker};
 use crate::clients::ClientRequest;
-use crate::erased::Erased;
 use crate::host::Input;
-use crate::protocols::Hosted;
 
 /// How many clients may be connected at once. Connections beyond are closed.
 const MAX_CONNECTIONS: usize = 4096;
@@ -21,39 +19,31 @@ const MAX_CONNECTIONS: usize = 4096;
 const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 
 /// The way to a node's core.
-#[derive(Clone)]
-pub(crate) struct Door {
+pub(crate) struct Door<P: Protocol> {
     /// The node.
     pub(crate) me: NodeId,
     /// What reaches the core.
-    pub(crate) inputs: mpsc::Sender<Input>,
+    pub(crate) inputs: mpsc::Sender<Input<P>>,
     applied: watch::Receiver<Version>,
-    /// The protocol's read mode of this name, or its default.
-    pub(crate) read_mode: fn(Option<&str>) -> Option<Erased>,
-    /// See [`Hosted::HAS_SESSIONS`].
-    pub(crate) has_sessions: bool,
 }
 
-impl Door {
-    pub(crate) fn new<P: Hosted>(
-        me: NodeId,
-        inputs: mpsc::Sender<Input>,
-        applied: watch::Receiver<Version>,
-    ) -> Self {
+impl<P: Protocol> Clone for Door<P> {
+    fn clone(&self) -> Self {
         Self {
-            me,
-            inputs,
-            applied,
-            read_mode: |name| {
-                name.map_or(Some(P::DEFAULT_READ_MODE), P::read_mode)
-                    .map(Erased::new)
-            },
-            has_sessions: P::HAS_SESSIONS,
+            me: self.me,
+            inputs: self.inputs.clone(),
+            applied: self.applied.clone(),
         }
+    }
+}
+
+impl<P: Protocol> Door<P> {
+    pub(crate) fn new(me: NodeId, inputs: mpsc::Sender<Input<P>>, applied: watch::Receiver<Version>) -> Self {
+        Self { me, inputs, applied }
     }
 
     /// Asks, and awaits the answer. `None` where the node stops.
-    pub(crate) async fn ask(&self, request: ClientRequest) -> Option<Answered> {
+    pub(crate) async fn ask(&self, request: ClientRequest<P::ReadMode>) -> Option<Answered> {
         let (task, answered) = oneshot::channel();
         let asker = Asker::Task(task);
         self.inputs.send(Input::Client { asker, request }).await.ok()?;

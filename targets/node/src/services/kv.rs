@@ -24,7 +24,6 @@ use tokio::time::{Instant, sleep};
 
 use super::{Answered, Door, Service, Timer, Told, accept};
 use crate::clients::ClientRequest;
-use crate::erased::Erased;
 
 /// The longest request that is read.
 const REQUEST_BYTES_MAX: usize = 16 << 20;
@@ -37,7 +36,7 @@ const LINES_MAX: usize = 16;
 impl Service<Raft> for Kv {
     const HAS_TIMERS: bool = true;
 
-    fn listen(clients: TcpListener, door: Door) -> impl Future<Output = ()> + Send + 'static {
+    fn listen(clients: TcpListener, door: Door<Raft>) -> impl Future<Output = ()> + Send + 'static {
         accept(clients, move |stream| serve(stream, door.clone()))
     }
 
@@ -51,7 +50,7 @@ impl Service<Raft> for Kv {
     }
 }
 
-async fn serve(stream: TcpStream, door: Door) -> io::Result<()> {
+async fn serve(stream: TcpStream, door: Door<Raft>) -> io::Result<()> {
     stream.set_nodelay(true)?;
     let answer = service_fn(move |request| {
         let door = door.clone();
@@ -120,7 +119,7 @@ fn stopping() -> Response<Reply> {
     unserved(&ReplyBody::error(ErrorCode::CRASH, "the node is stopping"))
 }
 
-fn header(door: &Door, served: Served) -> Header {
+fn header(door: &Door<Raft>, served: Served) -> Header {
     let term = match served.era {
         Some(Era::Term(term)) => term,
         _ => 0,
@@ -131,7 +130,7 @@ fn header(door: &Door, served: Served) -> Header {
     }
 }
 
-async fn answer(door: Door, request: Request<Incoming>) -> Response<Reply> {
+async fn answer(door: Door<Raft>, request: Request<Incoming>) -> Response<Reply> {
     let path = request.uri().path().to_owned();
     if request.method() != Method::POST {
         let text = format!(
@@ -159,7 +158,7 @@ async fn answer(door: Door, request: Request<Incoming>) -> Response<Reply> {
             let query = query.encode();
             let read = || ClientRequest::Read {
                 query: query.clone(),
-                mode: Erased::new(mode),
+                mode,
             };
             carry_out(&door, read).await
         }
@@ -173,7 +172,7 @@ async fn answer(door: Door, request: Request<Incoming>) -> Response<Reply> {
 }
 
 /// Asks until there is a leader to serve it. Only what certainly had no effect is asked again.
-async fn carry_out(door: &Door, request: impl Fn() -> ClientRequest) -> Response<Reply> {
+async fn carry_out(door: &Door<Raft>, request: impl Fn() -> ClientRequest<ReadMode>) -> Response<Reply> {
     let deadline = Instant::now() + LEADER_WITHIN;
     loop {
         let Some(Answered { served, told }) = door.ask(request()).await else {
@@ -201,7 +200,7 @@ async fn carry_out(door: &Door, request: impl Fn() -> ClientRequest) -> Response
 }
 
 /// What this node has applied, as it is.
-async fn look(door: &Door, query: &Query) -> Option<(Header, Answer)> {
+async fn look(door: &Door<Raft>, query: &Query) -> Option<(Header, Answer)> {
     let answered = door.ask(ClientRequest::Look(query.encode())).await?;
     match answered.told {
         Told::Result(result) => Some((header(door, answered.served), Answer::decode(&result)?)),
@@ -211,7 +210,7 @@ async fn look(door: &Door, query: &Query) -> Option<(Header, Answer)> {
 
 /// Tells changes, as they are applied here, until the client leaves.
 async fn watch(
-    door: Door,
+    door: Door<Raft>,
     (key, end): (Vec<u8>, Vec<u8>),
     from: u64,
     lines: mpsc::Sender<Bytes>,
@@ -248,7 +247,7 @@ async fn watch(
     }
 }
 
-async fn status(door: &Door) -> Response<Reply> {
+async fn status(door: &Door<Raft>) -> Response<Reply> {
     let nothing = Query::Changes {
         key: Vec::new(),
         end: Vec::new(),

@@ -46,7 +46,7 @@ impl StateMachine for Lines {
 impl<P: Hosted + 'static> Service<P> for Lines {
     const HAS_TIMERS: bool = false;
 
-    fn listen(clients: TcpListener, door: Door) -> impl Future<Output = ()> + Send + 'static {
+    fn listen(clients: TcpListener, door: Door<P>) -> impl Future<Output = ()> + Send + 'static {
         accept_clients(clients, door)
     }
 

@@ -15,7 +15,6 @@ use tokio::task::JoinSet;
 
 use super::{Answered, Door, Service, Timer, Told, accept};
 use crate::clients::ClientRequest;
-use crate::erased::Erased;
 
 /// The longest silence after which a session ends, as the real one is told by the runs of this program.
 const TIMEOUT_MS_MAX: u32 = 60_000;
@@ -27,7 +26,7 @@ const STATUS: &[u8] = b"srvr";
 impl Service<Zab> for Znodes {
     const HAS_TIMERS: bool = true;
 
-    fn listen(clients: TcpListener, door: Door) -> impl Future<Output = ()> + Send + 'static {
+    fn listen(clients: TcpListener, door: Door<Zab>) -> impl Future<Output = ()> + Send + 'static {
         accept(clients, move |stream| serve(stream, door.clone()))
     }
 
@@ -44,7 +43,7 @@ impl Service<Zab> for Znodes {
     }
 }
 
-async fn serve(mut stream: TcpStream, door: Door) -> io::Result<()> {
+async fn serve(mut stream: TcpStream, door: Door<Zab>) -> io::Result<()> {
     stream.set_nodelay(true)?;
     let mut frames = Frames::default();
     let first = loop {
@@ -81,7 +80,7 @@ async fn serve(mut stream: TcpStream, door: Door) -> io::Result<()> {
 
 /// Begins a session, or goes on with one: nothing where that has ended. `None` closes the connection, as a server does that is behind what
 /// the client has seen, or serves nobody.
-async fn begin(door: &Door, connect: Connect) -> Option<Option<u64>> {
+async fn begin(door: &Door<Zab>, connect: Connect) -> Option<Option<u64>> {
     let last_seen = connect.last_seen;
     let admitted = door.ask(ClientRequest::Connect { last_seen }).await?;
     if !matches!(admitted.told, Told::Host(ReplyBody::ConnectOk)) {
@@ -100,7 +99,7 @@ async fn begin(door: &Door, connect: Connect) -> Option<Option<u64>> {
 }
 
 /// Asks the state machine. `None` where there is no result, whatever the reason: the real server then closes the connection.
-async fn ask(door: &Door, request: ClientRequest) -> Option<Answer> {
+async fn ask(door: &Door<Zab>, request: ClientRequest<ReadMode>) -> Option<Answer> {
     match door.ask(request).await?.told {
         Told::Result(result) => Answer::decode(&result),
         Told::Host(_) => None,
@@ -110,7 +109,7 @@ async fn ask(door: &Door, request: ClientRequest) -> Option<Answer> {
 /// A connection with its session. Requests are served one after the other, in the order in which they came.
 struct Session {
     id: u64,
-    door: Door,
+    door: Door<Zab>,
     applied: watch::Receiver<Version>,
     renew_every: Duration,
     renewed: Instant,
@@ -169,9 +168,9 @@ impl Session {
 
     /// The bytes that answer a request, behind the events that it must not overtake. `None` where the connection is to be closed.
     async fn answer(&mut self, request: &Request) -> Option<Vec<u8>> {
-        let read = |query: &Query, mode: ReadMode| ClientRequest::Read {
+        let read = |query: &Query, mode| ClientRequest::Read {
             query: query.encode(),
-            mode: Erased::new(mode),
+            mode,
         };
         let answer = match &request.what {
             What::Write(steps) => {
@@ -236,7 +235,7 @@ impl Session {
 }
 
 /// What is answered to who asks where the server stands, in the words of the real one.
-async fn status(door: &Door) -> String {
+async fn status(door: &Door<Zab>) -> String {
     const SILENT: &str = "This ZooKeeper instance is not currently serving requests\n";
     let Some(Answered { served, told }) = door.ask(ClientRequest::Status).await else {
         return SILENT.to_owned();

@@ -1,7 +1,6 @@
 //! The thread that writes the log. What was queued while it wrote is written next, all of it in one piece and
 //! under one `fdatasync`: the busier the node, the more records share the cost of a sync (group commit).
 
-use std::marker::PhantomData;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread::JoinHandle;
@@ -36,49 +35,17 @@ pub enum Progress {
 /// The handle of the log's thread. Dropping it writes what is queued, then ends the thread.
 #[derive(Debug)]
 pub struct Writer<R> {
-    thread: Thread,
-    records: PhantomData<fn(R)>,
+    batches: Option<Sender<Batch<R>>>,
+    thread: Option<JoinHandle<()>>,
 }
 
 impl<R: Serialize + Send + 'static> Writer<R> {
     /// Starts the thread. Positions begin above 0.
     #[must_use]
     pub fn start(segment: Segment) -> (Self, watch::Receiver<Progress>) {
-        let (thread, progress) = Thread::start(segment);
-        let records = PhantomData;
-        (Self { thread, records }, progress)
-    }
-
-    /// Queues a batch. After a failure it is dropped: nothing will be reported for it.
-    pub fn submit(&self, batch: Batch<R>) {
-        self.thread.submit(Box::new(move |segment, sync| {
-            if batch.replace {
-                segment.replace(&batch.records)?;
-                *sync = false;
-            } else {
-                segment.append(&batch.records);
-                *sync |= batch.sync;
-            }
-            Ok(batch.position)
-        }));
-    }
-}
-
-/// Adds a batch to the segment, updates whether the next flush must sync, and returns the batch's position.
-type Job = Box<dyn FnOnce(&mut Segment, &mut bool) -> Result<u64, WalError> + Send>;
-
-/// The part of a [`Writer`] that does not depend on the record type, and so is compiled once.
-#[derive(Debug)]
-struct Thread {
-    jobs: Option<Sender<Job>>,
-    handle: Option<JoinHandle<()>>,
-}
-
-impl Thread {
-    fn start(segment: Segment) -> (Self, watch::Receiver<Progress>) {
-        let (jobs, queue) = channel();
+        let (batches, queue) = channel();
         let (report, progress) = watch::channel(Progress::Persisted(0));
-        let handle = std::thread::Builder::new()
+        let thread = std::thread::Builder::new()
             .name("wal".into())
             .spawn(move || {
                 if let Err(error) = write_all(segment, &queue, &report) {
@@ -86,37 +53,50 @@ impl Thread {
                 }
             })
             .expect("the system grants a thread at start");
-        let (jobs, handle) = (Some(jobs), Some(handle));
-        (Self { jobs, handle }, progress)
+        (
+            Self {
+                batches: Some(batches),
+                thread: Some(thread),
+            },
+            progress,
+        )
     }
 
-    fn submit(&self, job: Job) {
-        if let Some(jobs) = &self.jobs {
+    /// Queues a batch. After a failure it is dropped: nothing will be reported for it.
+    pub fn submit(&self, batch: Batch<R>) {
+        if let Some(batches) = &self.batches {
             // The receiver is gone only after a failure, which the other channel reports.
-            let _ = jobs.send(job);
+            let _ = batches.send(batch);
         }
     }
 }
 
-impl Drop for Thread {
+impl<R> Drop for Writer<R> {
     fn drop(&mut self) {
-        self.jobs = None;
-        if let Some(handle) = self.handle.take() {
+        self.batches = None;
+        if let Some(thread) = self.thread.take() {
             // A panic of the thread was printed by itself, and ends the node's main loop by the closed channel.
-            let _ = handle.join();
+            let _ = thread.join();
         }
     }
 }
 
-fn write_all(
+fn write_all<R: Serialize>(
     mut segment: Segment,
-    queue: &Receiver<Job>,
+    queue: &Receiver<Batch<R>>,
     report: &watch::Sender<Progress>,
 ) -> Result<(), WalError> {
     while let Ok(first) = queue.recv() {
         let (mut position, mut sync) = (0, false);
-        for job in std::iter::once(first).chain(std::iter::from_fn(|| queue.try_recv().ok())) {
-            position = job(&mut segment, &mut sync)?;
+        for batch in std::iter::once(first).chain(std::iter::from_fn(|| queue.try_recv().ok())) {
+            position = batch.position;
+            if batch.replace {
+                segment.replace(&batch.records)?;
+                sync = false;
+            } else {
+                segment.append(&batch.records);
+                sync |= batch.sync;
+            }
         }
         segment.flush(sync)?;
         report.send_replace(Progress::Persisted(position));
