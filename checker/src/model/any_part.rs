@@ -1,10 +1,11 @@
-//! A part of a history under any built-in model. The interface has no type parameters, so that the code that checks
-//! parts and combines their results is compiled once.
+//! A part of a history under a built-in model, which is selected at run time.
 
-use super::check::{Decided, decide};
+use std::time::Duration;
+
+use super::check::{Decided, ModelVerdict, Refuted, decide, explain};
 use super::lower::{BadCall, Named, Part};
 use super::search::{Found, by_search};
-use super::subject::{Subject, Typed};
+use super::subject::Subject;
 use super::why::Case;
 use super::{Flaw, Shortcut, certify, validate};
 use crate::budget::{Budget, Spent};
@@ -28,8 +29,10 @@ pub(super) trait AnyPart: Sync {
     fn label(&self) -> Option<String>;
     /// The call index of each operation.
     fn calls(&self) -> &[u32];
-    /// The ops with their model.
-    fn subject(&self) -> Box<dyn Subject + '_>;
+    /// See [`Subject::refute`].
+    fn refute(&self, budget: &Budget) -> Result<Option<Vec<u32>>, Spent>;
+    /// See [`explain`].
+    fn explain(&self, refuted: Refuted<String>, budget: &Budget, limit: Duration) -> ModelVerdict<String>;
     /// See [`decide`].
     fn decide(&self, calls: &Calls, budget: &Budget) -> Decided<String>;
     /// The interval of each op.
@@ -94,8 +97,12 @@ impl<M: Named<Op: Sync>> AnyPart for Part<M> {
         &self.calls
     }
 
-    fn subject(&self) -> Box<dyn Subject + '_> {
-        Box::new(Typed::new(&self.model, &self.ops))
+    fn refute(&self, budget: &Budget) -> Result<Option<Vec<u32>>, Spent> {
+        Subject::new(&self.model, &self.ops).refute(budget)
+    }
+
+    fn explain(&self, refuted: Refuted<String>, budget: &Budget, limit: Duration) -> ModelVerdict<String> {
+        explain(&Subject::new(&self.model, &self.ops), refuted, budget, limit)
     }
 
     fn decide(&self, calls: &Calls, budget: &Budget) -> Decided<String> {

@@ -376,9 +376,11 @@ impl BuiltIn {
     pub(crate) fn reasons(self, calls: &Calls) -> Result<Vec<String>, BadCall> {
         let mut reasons = Vec::new();
         for part in self.lower().map_or(Ok(Vec::new()), |lower| lower(calls))? {
-            let ops = part.subject();
-            let all: Vec<u32> = (0..ops.count()).collect();
-            let returned = all.iter().filter(|at| ops.end_ns(**at).is_some());
+            let intervals = part.intervals();
+            let all: Vec<u32> = (0..intervals.len() as u32).collect();
+            let returned = all
+                .iter()
+                .filter(|at| intervals[**at as usize].1 != crate::lower::NEVER);
             reasons.extend(returned.filter_map(|culprit| part.why(calls, *culprit, &all)));
         }
         Ok(reasons)

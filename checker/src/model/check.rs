@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use super::culprit::{self, Blame};
 use super::search::{Found, search};
 use super::shrink::shrink;
-use super::subject::{Subject, Typed};
+use super::subject::Subject;
 use super::validate::Flaw;
 use super::{Model, TimedOp, validate};
 use crate::budget::{Budget, Reached, Spent};
@@ -73,7 +73,7 @@ pub fn check_model<M: Model>(model: &M, ops: &[TimedOp<M::Op>], options: &Option
         Decided::Unknown(spent, _) => ModelVerdict::Unknown(spent),
         Decided::Disagreement => ModelVerdict::Disagreement,
         Decided::Refuted(refuted) => explain(
-            &Typed::new(model, ops),
+            &Subject::new(model, ops),
             refuted,
             &budget,
             options.shrink_time_limit,
@@ -133,8 +133,8 @@ pub(super) fn decide<M: Model>(model: &M, ops: &[TimedOp<M::Op>], budget: &Budge
 
 /// Explains why `subject` has no linearization, within `budget`. Minimization takes at most `limit`, and is followed by
 /// a verification.
-pub(super) fn explain<S>(
-    subject: &dyn Subject,
+pub(super) fn explain<M: Model, S>(
+    subject: &Subject<'_, M>,
     refuted: Refuted<S>,
     budget: &Budget,
     limit: Duration,

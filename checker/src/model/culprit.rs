@@ -6,6 +6,7 @@
 
 use rustc_hash::FxHashSet;
 
+use super::Model;
 use super::subject::Subject;
 use crate::budget::Budget;
 
@@ -23,7 +24,7 @@ pub(super) struct Blame {
 const SMALLER: usize = 8;
 
 /// Finds the culprit among `ops`, which `evidence` refutes. If `budget` runs out, it returns the best one so far.
-pub(super) fn find(ops: &dyn Subject, evidence: &[u32], budget: &Budget) -> Blame {
+pub(super) fn find<M: Model>(ops: &Subject<'_, M>, evidence: &[u32], budget: &Budget) -> Blame {
     let mut returns: Vec<(u64, u32)> = (0..ops.count())
         .filter_map(|at| Some((ops.end_ns(at)?, at)))
         .collect();
@@ -34,20 +35,20 @@ pub(super) fn find(ops: &dyn Subject, evidence: &[u32], budget: &Budget) -> Blam
 
 /// The culprit within `part`, which was minimized from `ops` without finding the first culprit. Operations that were
 /// open when the culprit of `blame` completed count as indeterminate.
-pub(super) fn of_part(ops: &dyn Subject, part: &[u32], blame: &Blame, budget: &Budget) -> u32 {
+pub(super) fn of_part<M: Model>(ops: &Subject<'_, M>, part: &[u32], blame: &Blame, budget: &Budget) -> u32 {
     let end = ops.end_ns(blame.culprit).unwrap_or(u64::MAX);
     let cut = ops.part(part, (end, blame.culprit));
-    part[find(&*cut, &[], budget).culprit as usize]
+    part[find(&cut, &[], budget).culprit as usize]
 }
 
-struct Hunt<'a> {
-    ops: &'a dyn Subject,
+struct Hunt<'a, M: Model> {
+    ops: &'a Subject<'a, M>,
     /// The ends of all ops that returned, with their positions, in order.
     returns: Vec<(u64, u32)>,
     budget: &'a Budget,
 }
 
-impl Hunt<'_> {
+impl<M: Model> Hunt<'_, M> {
     fn run(&self, mut evidence: Vec<u32>) -> Blame {
         // All of the first `low` returns can be explained, and not all of the first `high`.
         let (mut low, mut high) = (0, self.returns.len());
@@ -135,7 +136,7 @@ impl Hunt<'_> {
 
     /// Those of `ops` that began by the completion of this rank, counted from 1, with their positions. Among
     /// simultaneous completions, later ones count as still open, so that the exact culprit is found.
-    fn until(&self, ops: impl Iterator<Item = u32>, rank: usize) -> (Box<dyn Subject + '_>, Vec<u32>) {
+    fn until(&self, ops: impl Iterator<Item = u32>, rank: usize) -> (Subject<'_, M>, Vec<u32>) {
         let last = self.returns[rank - 1];
         let begun: Vec<u32> = ops.filter(|at| self.ops.start_ns(*at) <= last.0).collect();
         (self.ops.until(&begun, last), begun)

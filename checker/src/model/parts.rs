@@ -7,7 +7,7 @@ use rayon::prelude::*;
 use super::ModelVerdict;
 use super::any_part::{AnyPart, Lower};
 use super::certify::place;
-use super::check::{Decided, Refuted, explain};
+use super::check::{Decided, Refuted};
 use super::lower::BadCall;
 use super::report::{CallReport, CallVerdict, CallsCounterexample, DeadConfiguration, UNSPECIFIC};
 use super::search::Found;
@@ -35,7 +35,7 @@ pub(super) fn decide_parts(
         return Ok(Ok(false));
     }
     for part in parts {
-        match part.subject().refute(&budget) {
+        match part.refute(&budget) {
             Ok(None) => {}
             Ok(Some(_)) => return Ok(Ok(false)),
             Err(limit) => spent = Some(limit),
@@ -189,9 +189,8 @@ fn explained(
     let in_parallel = is_worth_threads(refuted.len(), ops);
     let in_turn = (0..count).zip(refuted).collect();
     let explain_part = |budget: Budget, (turn, (at, found)): (u32, (usize, Refuted<String>))| {
-        let part = &parts[at];
         let budget = budget.share(1, count - turn);
-        (at, explain(&*part.subject(), found, &budget, limit))
+        (at, parts[at].explain(found, &budget, limit))
     };
     let mut best: Option<CallsCounterexample> = None;
     let mut disagreement = None;

@@ -353,7 +353,7 @@ mod tests {
     use super::super::culprit;
     use super::super::lower::Symbols;
     use super::super::search::{Found, by_search};
-    use super::super::subject::{Subject, Typed};
+    use super::super::subject::Subject;
     use super::super::{Model, Shortcut, TimedOp, validate};
     use super::{Any, Discipline, First, Op, Queue};
     use crate::budget::Budget;
@@ -451,7 +451,7 @@ mod tests {
                     valid += 1;
                 }
                 (Shortcut::NotLinearizable(evidence), Found::Stuck { culprit, .. }) => {
-                    let blame = culprit::find(&Typed::new(&queue, &ops), &evidence, &endless);
+                    let blame = culprit::find(&Subject::new(&queue, &ops), &evidence, &endless);
                     assert_eq!(
                         (blame.culprit, blame.is_first),
                         (culprit, true),
@@ -500,7 +500,7 @@ mod tests {
             by_search(&queue, &ops, &budget, false),
             Ok(Found::Linearizable(_))
         ));
-        assert_eq!(Typed::new(&queue, &ops).refute(&budget), Ok(None));
+        assert_eq!(Subject::new(&queue, &ops).refute(&budget), Ok(None));
     }
 
     /// A counterexample omits nothing that could explain it: it remains non-linearizable with all removals of unknown

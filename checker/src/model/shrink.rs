@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use rustc_hash::FxHashSet;
 
+use super::Model;
 use super::culprit::Blame;
 use super::subject::{Return, Subject};
 use crate::budget::{Budget, Spent};
@@ -27,7 +28,12 @@ pub(super) struct Shrunk {
 
 /// Shrinks `ops` within `limits`, starting from `blame`, and verifies the result with a second algorithm within
 /// `budget`. Returns `None` if that algorithm finds the result linearizable.
-pub(super) fn shrink(ops: &dyn Subject, blame: &Blame, limits: &Budget, budget: &Budget) -> Option<Shrunk> {
+pub(super) fn shrink<M: Model>(
+    ops: &Subject<'_, M>,
+    blame: &Blame,
+    limits: &Budget,
+    budget: &Budget,
+) -> Option<Shrunk> {
     let end = ops.end_ns(blame.culprit).unwrap_or(u64::MAX);
     let is_in_time = |at: &u32| ops.start_ns(*at) <= end;
     let kept = match &blame.kept {
@@ -62,8 +68,8 @@ pub(super) fn shrink(ops: &dyn Subject, blame: &Blame, limits: &Budget, budget: 
     })
 }
 
-struct Shrinker<'a> {
-    ops: &'a dyn Subject,
+struct Shrinker<'a, M: Model> {
+    ops: &'a Subject<'a, M>,
     /// The culprit's return time and position. Ops that returned later count as indeterminate, with ties broken by
     /// position as in the search for the culprit. Every counterexample therefore includes the culprit.
     last: Return,
@@ -72,7 +78,7 @@ struct Shrinker<'a> {
     spent: Option<Spent>,
 }
 
-impl Shrinker<'_> {
+impl<M: Model> Shrinker<'_, M> {
     /// Removes as many as possible of the ops that `unit` selects, by group or individually, in chunks of decreasing
     /// size (Zeller and Hildebrandt's ddmin, TSE 2002).
     fn spare(&mut self, unit: &dyn Fn(u32) -> Option<Option<u32>>) {
