@@ -22,6 +22,7 @@
 
 pub mod check;
 mod cluster;
+mod compat;
 pub mod config;
 pub mod exit;
 pub mod failure;
@@ -43,5 +44,6 @@ use splitbrain_workloads as workload;
 use splitbrain_workloads::units;
 
 pub use cluster::supervisor::supervise;
+pub use compat::*;
 
 pub use cluster::recovery::OVERLOADED;

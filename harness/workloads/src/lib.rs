@@ -215,6 +215,13 @@ impl Workload {
         }
     }
 
+    /// The built-in workload of this name.
+    #[deprecated = "search `WORKLOADS` with `is_named`"]
+    #[must_use]
+    pub fn named(name: &str) -> Option<&'static Self> {
+        WORKLOADS.iter().find(|workload| workload.is_named(name))
+    }
+
     /// Whether this is its name, or Maelstrom's name for it.
     #[must_use]
     pub fn is_named(&self, name: &str) -> bool {

@@ -13,6 +13,7 @@
 
 mod bundled;
 mod catalog;
+mod compat;
 pub mod compose;
 mod external;
 mod file;
@@ -23,6 +24,7 @@ mod system;
 
 pub use bundled::*;
 pub use catalog::{CATALOG, CLIENT_FILES, SCHEMA, STARTERS, catalog_file};
+pub use compat::*;
 pub use external::*;
 pub use file::*;
 pub use installation::{Missing, PROGRAM, is_in_path};

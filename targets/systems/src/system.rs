@@ -100,6 +100,127 @@ pub trait System: Send + Sync {
     fn is_bundled(&self) -> bool {
         self.properties().bundled.is_some()
     }
+
+    // The methods of release 3574462. The harness reads only `properties`, so overriding them has no effect on a run.
+
+    /// See [`Properties::versions`].
+    #[deprecated = "use `properties().versions`"]
+    fn versions(&self) -> Option<&str> {
+        self.properties().versions
+    }
+
+    /// See [`Properties::default_size`].
+    #[deprecated = "use `properties().default_size`"]
+    fn usual_size(&self) -> ClusterSize {
+        self.properties().default_size
+    }
+
+    /// See [`Properties::byzantine_nodes_max`].
+    #[deprecated = "use `properties().byzantine_nodes_max`"]
+    fn traitors_borne(&self, voters: usize) -> usize {
+        (self.properties().byzantine_nodes_max)(voters)
+    }
+
+    /// See [`Properties::modes_that_trust_nodes`].
+    #[deprecated = "use `properties().modes_that_trust_nodes`"]
+    fn trusts_nodes(&self, mode: &ReadModeInfo) -> bool {
+        self.properties().modes_that_trust_nodes.contains(&mode.name)
+    }
+
+    /// See [`Properties::register_only_modes`].
+    #[deprecated = "use `properties().register_only_modes`"]
+    fn is_for_registers(&self, mode: &ReadModeInfo) -> bool {
+        self.properties().register_only_modes.contains(&mode.name)
+    }
+
+    /// See [`Properties::simulated_voters`].
+    #[deprecated = "use `properties().simulated_voters`"]
+    fn simulated_voters(&self) -> &'static [u16] {
+        self.properties().simulated_voters
+    }
+
+    /// See [`Properties::driver`]. It is `Lines` for a driver that has no dialect.
+    #[deprecated = "use `properties().driver`"]
+    #[expect(deprecated, reason = "it returns a deprecated type")]
+    fn dialect(&self) -> crate::Dialect {
+        crate::Dialect::of(self.properties().driver)
+    }
+
+    /// See [`Properties::has_leader`].
+    #[deprecated = "use `properties().has_leader`"]
+    fn tells_roles(&self) -> bool {
+        self.properties().has_leader
+    }
+
+    /// See [`Properties::workloads`].
+    #[deprecated = "use `properties().workloads`"]
+    fn workloads(&self) -> Option<Vec<&str>> {
+        self.properties().workloads.map(<[_]>::to_vec)
+    }
+
+    /// See [`Properties::fallback_claim`].
+    #[deprecated = "use `properties().fallback_claim`"]
+    fn isolation(&self, mode: &ReadModeInfo) -> Option<&'static str> {
+        (self.properties().fallback_claim)(mode)
+    }
+
+    /// See [`Properties::has_cas`].
+    #[deprecated = "use `properties().has_cas`"]
+    fn has_cas(&self) -> bool {
+        self.properties().has_cas
+    }
+
+    /// See [`Properties::is_eventual`].
+    #[deprecated = "use `properties().is_eventual`"]
+    fn is_eventual(&self) -> bool {
+        self.properties().is_eventual
+    }
+
+    /// See [`Properties::rate_max`].
+    #[deprecated = "use `properties().rate_max`"]
+    fn rate_max(&self) -> f64 {
+        self.properties().rate_max
+    }
+
+    /// See [`Properties::file`].
+    #[deprecated = "use `properties().file`"]
+    fn own(&self) -> Option<&SystemFile> {
+        self.properties().file
+    }
+
+    /// See [`Properties::release`].
+    #[deprecated = "use `properties().release`"]
+    fn released(&self) -> Option<&Released> {
+        self.properties().release
+    }
+
+    /// See [`Properties::clocks`].
+    #[deprecated = "use `properties().clocks`"]
+    fn clocks(&self) -> Clocks {
+        self.properties().clocks
+    }
+
+    /// See [`Properties::needs_real_disks`].
+    #[deprecated = "use `properties().needs_real_disks`"]
+    fn needs_real_disks(&self) -> Option<&'static str> {
+        self.properties().needs_real_disks
+    }
+
+    /// See [`Properties::write_quorum`].
+    #[deprecated = "use `properties().write_quorum`"]
+    #[expect(deprecated, reason = "it returns a deprecated type")]
+    fn enough(
+        &self,
+        voters: u16,
+        spans_objects: bool,
+        options: &BTreeMap<String, String>,
+    ) -> Option<crate::Enough> {
+        let writes = (self.properties().write_quorum)(voters, spans_objects, options)?;
+        Some(crate::Enough {
+            reads: writes,
+            writes,
+        })
+    }
 }
 
 /// The capabilities of a system. Start from [`Properties::DEFAULT`] with `..`, because new fields may be added.

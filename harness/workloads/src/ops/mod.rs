@@ -267,6 +267,27 @@ pub fn mix() -> Mix {
 }
 
 impl Operations {
+    /// See [`Model::spans_objects`].
+    #[deprecated = "use `model.spans_objects()`"]
+    #[must_use]
+    pub fn span_objects(&self) -> bool {
+        self.model.spans_objects()
+    }
+
+    /// See [`Model::has_keys`].
+    #[deprecated = "use `model.has_keys()`"]
+    #[must_use]
+    pub fn have_keys(&self) -> bool {
+        self.model.has_keys()
+    }
+
+    /// See [`Model::replaces_keys`].
+    #[deprecated = "use `model.replaces_keys()`"]
+    #[must_use]
+    pub fn replace_keys(&self) -> bool {
+        self.model.replaces_keys()
+    }
+
     /// The claims that its history can be checked against. The first applies to a system that claims linearizability.
     #[must_use]
     pub fn claims(&self) -> Vec<&'static str> {
