@@ -1,5 +1,5 @@
 # Development tasks. Each target installs its own prerequisites.
-.PHONY: help demo test test-systems setup tools build package lint docs bench bench-table agree fuzz
+.PHONY: help demo test test-systems setup tools build package lint deny docs bench bench-table agree fuzz
 
 help:
 	@echo 'make demo         compare Raft and ZAB under the same faults'
@@ -8,6 +8,7 @@ help:
 	@echo 'make build        build target/release/splitbrain'
 	@echo 'make package      build a tarball, a Debian package and crates in dist/'
 	@echo 'make lint         check formatting, clippy and rustdoc'
+	@echo 'make deny         check the licenses of dependencies, and banned crates'
 	@echo 'make bench        run the benchmarks'
 	@echo 'make bench-table  print checker timings (OPS_MAX=1000000 sets the longest history)'
 	@echo 'make fuzz         fuzz each history parser (MINUTES=10)'
@@ -39,6 +40,10 @@ lint: tools
 	cargo fmt --all --check
 	cargo clippy --workspace --all-targets --locked -- -D warnings
 	RUSTDOCFLAGS='-D warnings' cargo doc --workspace --no-deps --locked
+
+deny: tools
+	@scripts/conda-tool cargo-deny
+	PATH="$$PATH:$${CARGO_TARGET_DIR:-$$PWD/target}/cargo-deny/bin" cargo deny --locked check licenses bans
 
 bench: tools
 	cargo bench --workspace --locked
