@@ -11,7 +11,7 @@ use crate::output;
 use crate::workload::{Operations, Workload};
 
 /// The suffix that limits the claim of a session model to one connection.
-pub const PER_CONNECTION: &str = "-per-connection";
+pub(crate) const PER_CONNECTION: &str = "-per-connection";
 
 /// The name of the model in a claim, and whether the claim is limited to one connection.
 pub(super) fn split(claim: &str) -> (&str, bool) {
@@ -19,6 +19,11 @@ pub(super) fn split(claim: &str) -> (&str, bool) {
         Some(model) if model.parse().is_ok_and(Consistency::is_session_model) => (model, true),
         _ => (claim, false),
     }
+}
+
+/// Whether the claim of a read mode, or the user's `claim` that replaces it, is limited to one connection.
+pub(super) fn is_per_connection(mode: &ReadModeInfo, claim: Option<&str>) -> bool {
+    split(claim.unwrap_or(mode.claim)).1
 }
 
 /// The model that a claim or a result names, with or without [`PER_CONNECTION`].
@@ -40,7 +45,6 @@ pub fn judged(
     claim: Option<&str>,
 ) -> Result<Vec<JudgedMode>> {
     let overriding = claim.map(|name| named(workload, split(name).0)).transpose()?;
-    let overriding_scope = claim.map(|name| split(name).1);
     let (mut judged, mut left_out) = (Vec::new(), Vec::new());
     for mode in modes {
         if !is_usable(system, mode, workload) {
@@ -58,12 +62,12 @@ pub fn judged(
             )));
         }
         let own = of_workload(system, mode, workload);
+        let per_connection = is_per_connection(mode, claim);
         let Some(claim) = overriding.or(own) else {
             left_out.push(*mode);
             continue;
         };
         let own_scope = split(mode.claim).1;
-        let per_connection = overriding_scope.unwrap_or(own_scope);
         judged.push(JudgedMode {
             name: mode.name.to_owned(),
             claim: claim.to_owned(),

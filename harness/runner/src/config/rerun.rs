@@ -91,7 +91,7 @@ pub fn arguments(test: &Test, all_read_modes: bool) -> Vec<(&'static str, String
         add("read-mode", modes.join(","));
     }
     if let Some(mode) = test.read_modes.iter().find(|mode| mode.claim_overridden) {
-        add("claim", mode.full_claim());
+        add("claim", test.full_claim(mode));
     }
     if let Some(availability) = test.availability {
         add("availability", availability.to_string());

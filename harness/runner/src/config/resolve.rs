@@ -133,6 +133,11 @@ pub fn resolve_with(options: RunOptions, extra: &ExtraRunOptions) -> Result<Test
     }
     let (claim, was_asked_for) = (options.claim.as_deref(), !options.read_mode.is_empty());
     let read_modes = claims::judged(system, workload, &modes, was_asked_for, claim)?;
+    let per_connection = (modes.iter())
+        .filter(|mode| claims::is_per_connection(mode, claim))
+        .filter(|mode| read_modes.iter().any(|checked| checked.name == mode.name))
+        .map(|mode| mode.name.to_owned())
+        .collect();
     let layout = Layout {
         voters: voters.into(),
         observers: observers.into(),
@@ -184,6 +189,7 @@ pub fn resolve_with(options: RunOptions, extra: &ExtraRunOptions) -> Result<Test
         nodes,
         observers: observers.into(),
         read_modes,
+        per_connection,
         availability: options.availability,
         workload: workload.name.to_owned(),
         mix,
@@ -676,6 +682,18 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("test.json");
         let test = test("splitbrain run --nemesis partition --rate 10 --claim linearizable");
+        std::fs::write(&path, test.to_json()).unwrap();
+        assert_eq!(Test::read(&path).unwrap(), test);
+    }
+
+    #[test]
+    fn a_claim_per_connection_is_stored_with_its_read_mode() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("test.json");
+        let test = test("splitbrain run --system zab --read-mode local --claim session-per-connection");
+        assert!(test.is_per_connection(&test.read_modes[0]));
+        let json: serde_json::Value = serde_json::from_str(&test.to_json()).unwrap();
+        assert_eq!(json["read_modes"][0]["per_connection"], true);
         std::fs::write(&path, test.to_json()).unwrap();
         assert_eq!(Test::read(&path).unwrap(), test);
     }

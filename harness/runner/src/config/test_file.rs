@@ -54,6 +54,10 @@ pub struct Test {
     pub observers: usize,
     /// The read modes in use.
     pub read_modes: Vec<JudgedMode>,
+    /// The names of the read modes whose claims hold only within a connection. Programs construct [`JudgedMode`], so it
+    /// cannot have this field. [`Test::to_json`] and [`Test::read`] store it as `per_connection` in each read mode.
+    #[serde(skip)]
+    pub(super) per_connection: Vec<String>,
     /// The fraction of requests that must succeed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub availability: Option<Availability>,
@@ -189,21 +193,13 @@ pub struct JudgedMode {
     /// Whether its clients ask observers.
     #[serde(default)]
     pub on_observers: bool,
-    /// Whether the claim holds only within a connection, so that a client is a new process after each reconnect or move.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    /// A copy of [`Test::is_per_connection`] for `check::sessions`.
+    #[serde(skip)]
     pub per_connection: bool,
 }
 
 impl JudgedMode {
-    /// Whether it claims a session guarantee that a client keeps when it changes servers.
-    #[must_use]
-    pub fn claims_sessions(&self) -> bool {
-        !self.per_connection && self.claim.parse().is_ok_and(Consistency::is_session_model)
-    }
-
-    /// Its claim as `--consistency` takes it.
-    #[must_use]
-    pub fn full_claim(&self) -> String {
+    pub(crate) fn full_claim(&self) -> String {
         let suffix = if self.per_connection { PER_CONNECTION } else { "" };
         format!("{}{suffix}", self.claim)
     }
@@ -231,11 +227,18 @@ impl Test {
         };
         let text = fs::read_to_string(path).map_err(|error| fail(String::new(), &error))?;
         not_newer(path, &text)?;
-        serde_json::from_str(&text).map_err(|error| {
+        let stored: serde_json::Value = serde_json::from_str(&text).unwrap_or_default();
+        let mut test: Self = serde_json::from_str(&text).map_err(|error| {
             let failure = fail(format!(":{}:{}", error.line(), error.column()), &error);
-            let stored: serde_json::Value = serde_json::from_str(&text).unwrap_or_default();
             with_program_hint(failure, stored["command"].as_str().unwrap_or_default())
-        })
+        })?;
+        for (index, mode) in test.read_modes.iter_mut().enumerate() {
+            if stored["read_modes"][index]["per_connection"] == true {
+                mode.per_connection = true;
+                test.per_connection.push(mode.name.clone());
+            }
+        }
+        Ok(test)
     }
 
     /// The system under test. A system file counts as it was when the run was configured.
@@ -273,7 +276,41 @@ impl Test {
     /// Never: all fields can be written as JSON.
     #[must_use]
     pub fn to_json(&self) -> String {
-        serde_json::to_string_pretty(self).expect("a test is plain data") + "\n"
+        let text = if self.per_connection.is_empty() {
+            // Unlike a `Value`, this keeps the order of the fields.
+            serde_json::to_string_pretty(self)
+        } else {
+            serde_json::to_value(self).and_then(|mut json| {
+                for (index, mode) in self.read_modes.iter().enumerate() {
+                    if self.is_per_connection(mode) {
+                        json["read_modes"][index]["per_connection"] = true.into();
+                    }
+                }
+                serde_json::to_string_pretty(&json)
+            })
+        };
+        text.expect("a test is plain data") + "\n"
+    }
+
+    /// Whether the claim of a read mode holds only within a connection, so that a client is a new process after each
+    /// reconnect or move.
+    pub(crate) fn is_per_connection(&self, mode: &JudgedMode) -> bool {
+        self.per_connection.contains(&mode.name)
+    }
+
+    /// Whether a read mode claims a session guarantee that a client keeps when it changes servers.
+    pub(crate) fn claims_sessions(&self, mode: &JudgedMode) -> bool {
+        !self.is_per_connection(mode) && mode.claim.parse().is_ok_and(Consistency::is_session_model)
+    }
+
+    /// The claim of a read mode as `--consistency` takes it.
+    pub(crate) fn full_claim(&self, mode: &JudgedMode) -> String {
+        let suffix = if self.is_per_connection(mode) {
+            PER_CONNECTION
+        } else {
+            ""
+        };
+        format!("{}{suffix}", mode.claim)
     }
 
     /// The system's program, where it is not the installed one.

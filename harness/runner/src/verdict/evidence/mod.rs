@@ -15,7 +15,7 @@ use splitbrain_reports::results::{Condition, Fault};
 use crate::config::time_scale::{FAILOVER_WAIT, Failover};
 use crate::output::summary::rejection;
 use crate::units::Span;
-pub use moves::CLIENTS_MOVED;
+pub(crate) use moves::CLIENTS_MOVED;
 use observed::SEE_LOGS;
 pub(crate) use observed::{Observed, condition};
 pub use service::{note, quiet_ops};
