@@ -60,6 +60,7 @@ mod restored;
 #[doc(hidden)]
 pub mod sort;
 pub mod staleness;
+pub mod stats;
 #[cfg(test)]
 mod testing;
 mod wing_gong;

@@ -1,6 +1,7 @@
 //! Staleness statistics.
 
 use super::{ReadAnomaly, ReadStaleness, Staleness};
+use crate::stats::quantile;
 
 /// A summary of the staleness of a history's reads. All figures are lower bounds.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -59,9 +60,9 @@ impl Staleness {
             stale_reads,
             stale_per_million: stale_reads as f64 * 1e6 / (reads.len().max(1) as f64),
             versions_behind_max: versions.last().copied().unwrap_or(0),
-            versions_behind_p99: percentile_99(&versions),
+            versions_behind_p99: quantile(&versions, 0.99).unwrap_or(0),
             ms_behind_max: ms(times.last().copied().unwrap_or(0)),
-            ms_behind_p99: ms(percentile_99(&times)),
+            ms_behind_p99: ms(quantile(&times, 0.99).unwrap_or(0)),
             future_reads: count(|read| read.anomaly == Some(ReadAnomaly::Future)),
             phantom_reads: count(|read| read.anomaly == Some(ReadAnomaly::Phantom)),
         }
@@ -74,27 +75,6 @@ fn sorted(values: impl Iterator<Item = u64>) -> Vec<u64> {
     values
 }
 
-/// The nearest-rank 99th percentile, or 0 for an empty list.
-fn percentile_99(sorted: &[u64]) -> u64 {
-    let rank = (sorted.len() * 99).div_ceil(100);
-    rank.checked_sub(1).map_or(0, |at| sorted[at])
-}
-
 fn ms(ns: u64) -> f64 {
     ns as f64 / 1e6
-}
-
-#[cfg(test)]
-mod tests {
-    use super::percentile_99;
-
-    #[test]
-    fn percentiles_are_by_nearest_rank() {
-        assert_eq!(percentile_99(&[]), 0);
-        assert_eq!(percentile_99(&[7]), 7);
-        let hundred: Vec<u64> = (1..=100).collect();
-        assert_eq!(percentile_99(&hundred), 99);
-        let thousand: Vec<u64> = (1..=1000).collect();
-        assert_eq!(percentile_99(&thousand), 990);
-    }
 }

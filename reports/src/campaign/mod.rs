@@ -9,4 +9,4 @@ mod results;
 pub use page::campaign_page;
 pub use results::{Campaign, Failure, FailureState, Kept, Night, Shape, State, Unit};
 
-pub(crate) use nights::{NightFigures, median};
+pub(crate) use nights::NightFigures;

@@ -74,11 +74,6 @@ impl NightFigures {
     }
 }
 
-/// The value in the middle of values in order; of two the lower.
-pub(crate) fn median(sorted: &[u64]) -> Option<u64> {
-    sorted.get(sorted.len().saturating_sub(1) / 2).copied()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -93,13 +88,5 @@ mod tests {
             assert_eq!(counts.worst(), Some(state));
         }
         assert_eq!((counts.total(), counts.finished()), (10, 9));
-    }
-
-    #[test]
-    fn medians_are_values_that_were_seen() {
-        assert_eq!(median(&[]), None);
-        assert_eq!(median(&[7]), Some(7));
-        assert_eq!(median(&[1, 2, 3, 4]), Some(2));
-        assert_eq!(median(&[1, 2, 9]), Some(2));
     }
 }

@@ -1,10 +1,11 @@
 //! The campaign page: figures turned into the words of the template.
 
 use askama::Template;
+use splitbrain_checker::stats::quantile;
 
 use super::grid::{self, Matrix, MatrixRow, Strip};
 use super::listing::{self, Listed};
-use super::nights::{NightFigures, median};
+use super::nights::NightFigures;
 use super::results::{Campaign, Failure, FailureState, Kept, State};
 use crate::assets;
 use crate::format::{count, duration_ms, plural, quantity};
@@ -276,9 +277,9 @@ impl<'a> FiguresRow<'a> {
             ]
             .map(count),
             durations: [
-                ms(median(detected)),
+                ms(quantile(detected, 0.5)),
                 ms(detected.last().copied()),
-                ms(median(checked)),
+                ms(quantile(checked, 0.5)),
                 ms(checked.last().copied()),
             ],
         }

@@ -115,9 +115,3 @@ pub(super) fn outages<'a>(scene: &Scene<'_>, ops: impl Iterator<Item = &'a Op>) 
         .map(outage)
         .collect()
 }
-
-/// The value at share `q` of sorted numbers (nearest rank).
-pub(super) fn quantile(sorted: &[f64], q: f64) -> Option<f64> {
-    let rank = (q * sorted.len() as f64).ceil() as usize;
-    sorted.get(rank.saturating_sub(1)).copied()
-}

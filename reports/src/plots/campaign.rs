@@ -1,13 +1,14 @@
 //! The plots of a campaign: what nights came to, one after the other.
 
 use plotters::prelude::*;
+use splitbrain_checker::stats::quantile;
 
 use super::Plot;
 use super::axis::{Axis, decade};
 use super::frame::{self, Entry, Sheet};
 use super::mark::{Mark, Shape};
 use super::theme;
-use crate::campaign::{NightFigures, State, median};
+use crate::campaign::{NightFigures, State};
 
 /// The size of these plots in pixels: two stand side by side.
 const WIDTH: u32 = 600;
@@ -164,7 +165,10 @@ fn durations(
             text: "median",
             shape: Shape::Dot,
             colour: theme::OK,
-            values: nights.iter().map(|night| place(median(of(night)))).collect(),
+            values: nights
+                .iter()
+                .map(|night| place(quantile(of(night), 0.5)))
+                .collect(),
         },
     ];
     Plot::drawn(name, title, caption.to_owned(), draw(nights, axis, &lines))

@@ -2,10 +2,11 @@
 
 use plotters::prelude::*;
 use splitbrain_checker::history::{Action, Op, Outcome};
+use splitbrain_checker::stats::quantile;
 
 use super::Plot;
 use super::axis::{Axis, decade};
-use super::bins::{Windows, latency_ms, moment_ns, quantile};
+use super::bins::{Windows, latency_ms, moment_ns};
 use super::frame::{self, Entry, HEIGHT, Scene};
 use super::mark::{Mark, Shape};
 use super::theme;

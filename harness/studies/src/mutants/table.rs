@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde_json::json;
+use splitbrain_checker::stats::quantile;
 use splitbrain_systems::Venue;
 
 use super::attempt::Attempt;
@@ -54,7 +55,7 @@ impl Row {
             planned: attempts.iter().map(|attempt| attempt.planned).sum(),
             unit: attempts.first().map_or("runs", |attempt| attempt.unit),
             anomalies,
-            median: after.get(after.len().saturating_sub(1) / 2).copied(),
+            median: quantile(&after, 0.5),
             without_verdict: attempts
                 .iter()
                 .filter_map(|attempt| attempt.without_verdict.clone())
