@@ -1,5 +1,5 @@
 # Development tasks. Each target installs its own prerequisites.
-.PHONY: help demo test test-systems setup tools build package lint deny docs bench bench-table agree fuzz
+.PHONY: help demo test test-systems setup tools build package lint deny semver docs bench bench-table agree fuzz
 
 help:
 	@echo 'make demo         compare Raft and ZAB under the same faults'
@@ -9,6 +9,7 @@ help:
 	@echo 'make package      build a tarball, a Debian package and crates in dist/'
 	@echo 'make lint         check formatting, clippy and rustdoc'
 	@echo 'make deny         check the licenses of dependencies, and banned crates'
+	@echo 'make semver       check that the released Rust API still compiles (CRATES selects some)'
 	@echo 'make bench        run the benchmarks'
 	@echo 'make bench-table  print checker timings (OPS_MAX=1000000 sets the longest history)'
 	@echo 'make fuzz         fuzz each history parser (MINUTES=10)'
@@ -44,6 +45,9 @@ lint: tools
 deny: tools
 	@scripts/conda-tool cargo-deny
 	PATH="$$PATH:$${CARGO_TARGET_DIR:-$$PWD/target}/cargo-deny/bin" cargo deny --locked check licenses bans
+
+semver: tools
+	@scripts/semver $(CRATES)
 
 bench: tools
 	cargo bench --workspace --locked
