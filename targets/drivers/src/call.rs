@@ -3,6 +3,7 @@
 //! An operation is `fail` only if it certainly had no effect. Once a byte of the request may have been sent, only the node's
 //! response is certain, so a broken connection or a timeout is `info`. A read that returns no value is always `fail`.
 
+use std::borrow::Cow;
 use std::io;
 use std::time::Duration;
 
@@ -78,7 +79,10 @@ impl Completion {
             outcome: outcome_of(code, is_read),
             reply: None,
             error: Some(code),
-            text: redact(&text).into_owned(),
+            text: match redact(&text) {
+                Cow::Borrowed(_) => text,
+                Cow::Owned(redacted) => redacted,
+            },
             is_unreadable: false,
         }
     }

@@ -57,8 +57,10 @@ pub(crate) struct Port {
 pub(crate) struct Connector {
     tls: Option<Arc<Tls>>,
     /// `None` if the driver has no settings that could be wrong.
-    ports: Option<Arc<Mutex<BTreeMap<u16, Arc<Port>>>>>,
+    ports: Option<Arc<Ports>>,
 }
+
+type Ports = Mutex<BTreeMap<u16, Arc<Port>>>;
 
 impl Connector {
     pub(crate) const PLAIN: Self = Self {

@@ -24,7 +24,7 @@ mod exclusive {
     #[test]
     #[ignore = "needs conda-forge; run make test-systems"]
     fn servers_with_tls_pass_and_their_password_is_not_stored() {
-        concurrently(2, &["etcd", "postgresql", "valkey"], |example| {
+        concurrently(2, &["mongodb", "etcd", "postgresql", "valkey"], |example| {
             let workspace = workspace(example);
             assert!(!run(&workspace, 0).contains(PASSWORD), "{example}");
             let mut grep = Command::new("grep");

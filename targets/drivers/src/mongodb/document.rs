@@ -9,6 +9,9 @@ pub(super) const UUID: &str = "$uuid";
 /// An object whose only field is this one, a string, stands for binary data.
 pub(super) const BINARY: &str = "$binary";
 
+/// An object whose only field is this one, a number, is encoded with 32 bits. Other integers have 64.
+pub(super) const INT32: &str = "$numberInt";
+
 /// The document with these fields, in this order.
 pub(super) fn of<'a>(fields: impl Iterator<Item = (&'a str, &'a Value)>) -> Document {
     fields
@@ -29,6 +32,10 @@ fn to_bson(value: &Value) -> Bson {
             .map_or_else(|| number.as_f64().into(), Bson::Int64),
         Value::String(text) => text.into(),
         Value::Array(elements) => elements.iter().map(to_bson).collect(),
+        Value::Object(fields) if fields.contains_key(INT32) => value[INT32]
+            .as_i64()
+            .and_then(|number| i32::try_from(number).ok())
+            .into(),
         Value::Object(fields) => match (value[UUID].as_str(), value[BINARY].as_str()) {
             (Some(id), _) => binary(BinarySubtype::Uuid, id),
             (_, Some(text)) => binary(BinarySubtype::Generic, text),

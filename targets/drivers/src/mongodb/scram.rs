@@ -9,7 +9,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 
-use super::document::BINARY;
+use super::document::{BINARY, INT32};
 use super::wire::{Link, accepted};
 use crate::client::{UNAUTHORIZED, malformed};
 use crate::optimistic::Lost;
@@ -26,9 +26,11 @@ pub(super) struct Account {
     user: String,
     password: String,
     database: String,
-    /// The key for each salt and iteration count.
-    keys: Mutex<Vec<((Vec<u8>, NonZeroU32), Key)>>,
+    keys: Mutex<Vec<(Derivation, Key)>>,
 }
+
+/// A salt and an iteration count.
+type Derivation = (Vec<u8>, NonZeroU32);
 
 fn sign(key: &[u8], text: &str) -> hmac::Tag {
     hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, key), text.as_bytes())
@@ -68,7 +70,7 @@ impl Account {
         let (proof, signature) = self
             .prove(&first, &nonce, payload(&challenge))
             .ok_or_else(invalid)?;
-        let next = json!({"saslContinue": 1, "conversationId": challenge["conversationId"]});
+        let next = json!({"saslContinue": 1, "conversationId": {INT32: challenge["conversationId"]}});
         let last = self.step(link, "saslContinue", next.clone(), &proof).await?;
         if payload(&last) != signature {
             return Err(invalid());
