@@ -51,7 +51,7 @@ impl Claims {
         if asked.is_none() && !by.certifies() && test.is_file() {
             let test = Test::read(&test)?;
             claims.versions = test.versions()?;
-            claims.versions_must_differ = test.own_system.is_none();
+            claims.versions_must_differ = test.has_exact_versions();
             for mode in &test.read_modes {
                 claims.own.push((mode.name.clone(), catalog::model(&mode.claim)?));
             }

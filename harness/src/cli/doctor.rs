@@ -238,15 +238,16 @@ fn text(findings: &Findings) -> String {
         summary(&findings.systems, "–")
     );
     for check in &findings.systems {
-        if let Some(mend) = check
-            .mend
-            .as_ref()
-            .filter(|_| splitbrain_systems::catalog_file(check.name).is_none())
-        {
+        if let Some(mend) = check.mend.as_ref().filter(|_| !is_only_downloaded(check.name)) {
             text += &format!("\nTo run {}:\n  {mend}\n", check.name);
         }
     }
     text
+}
+
+/// Whether a system never uses an installed server, so that its first run provides everything.
+fn is_only_downloaded(system: &str) -> bool {
+    splitbrain_systems::catalog_file(system).is_some_and(|file| file.is_ok_and(|file| file.install.is_some()))
 }
 
 /// Lists the names of what works, and gives the reason for the rest, marked with `missing`.

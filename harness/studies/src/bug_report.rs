@@ -67,12 +67,17 @@ pub fn write(folder: &RunFolder) -> Result<PathBuf> {
     };
     let path = folder.path().join("bug-report.md");
     RunFolder::write(&path, report(&test, &results, claim, &extras).as_bytes())?;
-    if test.own_system.is_some() {
+    if has_own_file(&test) {
         output::note(
             "note: the report includes your system's files; check them for secrets before you publish it",
         );
     }
     Ok(path)
+}
+
+/// Whether the system is the user's own. Every Splitbrain has the files of the catalog.
+fn has_own_file(test: &Test) -> bool {
+    test.own_system.as_ref().and_then(SystemFile::path).is_some()
 }
 
 fn confirmed(folder: &RunFolder) -> Option<(u64, u64)> {
@@ -235,6 +240,7 @@ fn setting(test: &Test, results: &Results) -> String {
         .unwrap_or_default();
     if test.own_system.is_some() {
         settings.extend(chosen.iter().cloned());
+        settings.retain(|_, value| !value.is_empty());
     }
     let built_in = system
         .iter()
@@ -304,7 +310,7 @@ fn again(test: &Test, results: &Results) -> String {
     let arguments: Vec<(&str, String)> = arguments
         .filter(|(flag, _)| *flag != "store")
         .map(|(flag, value)| match flag {
-            "system" if test.own_system.is_some() => (flag, SYSTEM_FILE.to_owned()),
+            "system" if has_own_file(test) => (flag, SYSTEM_FILE.to_owned()),
             "schedule" => (flag, SCHEDULE_FILE.to_owned()),
             _ => (flag, without_directory(&value, &mut files)),
         })
@@ -347,13 +353,9 @@ fn files(test: &Test, extras: &Extras) -> String {
         bytes: text.len() as u64,
         text: Some(text).filter(|text| text.len() <= TOML_MAX),
     };
-    let system = test.own_system.clone().map(|own| {
-        let relocatable = SystemFile {
-            folder: PathBuf::new(),
-            file: PathBuf::new(),
-            ..own
-        };
-        toml(SYSTEM_FILE, relocatable.to_toml())
+    let system = test.definition().filter(|_| has_own_file(test)).map(|mut own| {
+        (own.file.folder, own.file.file) = (PathBuf::new(), PathBuf::new());
+        toml(SYSTEM_FILE, own.to_toml())
     });
     let schedule = (test.schedule_file.as_ref()).map(|_| {
         toml(

@@ -355,12 +355,23 @@ fn the_system_file_reference_and_the_schema_list_exactly_the_accepted_keys() {
             json!({"maelstrom": {"unknown": 0}}),
         ),
         (
+            "Installed servers",
+            "/properties/server",
+            json!({"server": {"unknown": 0}}),
+        ),
+        (
+            "Preconditions",
+            "/properties/precondition/items",
+            json!({"precondition": [{"unknown": 0}]}),
+        ),
+        (
             "Read modes",
             "/properties/read-mode/items",
             json!({"read-mode": [{"unknown": 0}]}),
         ),
     ] {
-        let accepted = accepted_keys::<SystemFile>(file);
+        let error = SystemFile::parse(&toml::to_string(&file).unwrap()).unwrap_err();
+        let accepted = expected_keys(&error.to_string());
         assert_eq!(documented_keys("system-file.md", heading), accepted, "{heading}");
         assert_eq!(schema_keys(&schema, pointer), accepted, "{heading}");
     }

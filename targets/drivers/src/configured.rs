@@ -1,6 +1,6 @@
 //! A driver with the `[client]` table of a system file. The keys that all drivers have are handled here.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -10,7 +10,7 @@ use splitbrain_consensus::{NodeId, Role};
 
 use crate::call::{Call, Completion};
 use crate::driver::{Action, Connection, Driver, Endpoint, ReadMode};
-use crate::settings::{SettingError, Settings};
+use crate::settings::{Host, SettingError, Settings};
 use crate::status::{NodeStatus, StatusError};
 use crate::status_check::StatusCheck;
 
@@ -23,6 +23,8 @@ pub struct Configured {
     /// The host that the clients of each node connect to.
     hosts: BTreeMap<NodeId, IpAddr>,
     checks: BTreeMap<NodeId, StatusCheck>,
+    /// The nodes that cannot be elected. Not every protocol reports that.
+    observers: BTreeSet<NodeId>,
     /// Set if clients connect to the leader.
     leaders: Option<Arc<Leaders>>,
 }
@@ -48,7 +50,14 @@ impl Configured {
                 "that host cannot report the status of each node; add `status`",
             ));
         }
+        let is_observer = |host: &&Host| host.variables.evaluate("observer") == Ok(Some(true.into()));
         let mut configured = Self {
+            observers: settings
+                .hosts
+                .with_clients()
+                .filter(is_observer)
+                .map(|host| host.id)
+                .collect(),
             plain,
             own: plain.configure(settings)?,
             port: table.number("port")?,
@@ -118,10 +127,16 @@ impl Driver for Configured {
     }
 
     async fn status(&self, of: Endpoint) -> Result<NodeStatus, StatusError> {
-        let status = match self.checks.get(&of.node) {
+        let mut status = match self.checks.get(&of.node) {
             Some(check) => check.run(of).await,
             None => self.inner().status(self.endpoint(of.node, of)).await,
         };
+        if let Ok(status) = &mut status
+            && status.role == Role::Follower
+            && self.observers.contains(&of.node)
+        {
+            status.role = Role::Observer;
+        }
         if let Some(leaders) = &self.leaders {
             leaders.note(of.node, status.as_ref().ok());
         }

@@ -26,6 +26,9 @@ static ENVIRONMENT: LazyLock<Environment<'static>> = LazyLock::new(|| {
         let text = value.to_string();
         secrets::derived(&text, STANDARD.encode(&text))
     });
+    environment.add_filter("dirname", |path: &str| {
+        path.rsplit_once('/').map_or(".", |(dir, _)| dir).to_owned()
+    });
     environment.add_filter("b64decode", b64decode);
     environment.add_filter("urlencode", |value: Value| {
         let text = value.to_string();

@@ -1,6 +1,7 @@
 //! The system files that are embedded in the executable.
 
-use crate::file::{SystemFile, SystemFileError};
+use crate::file::{Definition, SystemFile, SystemFileError};
+use crate::released::{find, unknown_version};
 
 macro_rules! files {
     ($dir:literal: $($name:literal)*) => {
@@ -10,7 +11,8 @@ macro_rules! files {
 
 /// The name and text of each system file in the catalog.
 pub const CATALOG: &[(&str, &str)] = files! {
-    "catalog": "valkey-sentinel" "valkey-cluster" "mongodb" "patroni" "seaweedfs" "minio" "rabbitmq" "consul"
+    "catalog": "etcd" "zookeeper" "nats" "postgresql" "mariadb" "galera"
+    "valkey-sentinel" "valkey-cluster" "mongodb" "patroni" "seaweedfs" "minio" "rabbitmq" "consul"
 };
 
 /// The name and text of each starter: a template system file for a driver.
@@ -31,17 +33,30 @@ const PYTHON_HELPER: &str = include_str!("../starters/splitbrain.py");
 /// The JSON Schema of system files.
 pub const SCHEMA: &str = include_str!("../system.schema.json");
 
+/// The same as [`catalog_definition`], without the extensions.
+#[must_use]
+pub fn catalog_file(name: &str) -> Option<Result<SystemFile, SystemFileError>> {
+    Some(catalog_definition(name)?.map(|definition| definition.file))
+}
+
 /// Parses the catalog's system file for `NAME` or `NAME@VERSION`. Returns `None` if the catalog has no such
 /// system.
 #[must_use]
-pub fn catalog_file(name: &str) -> Option<Result<SystemFile, SystemFileError>> {
+pub fn catalog_definition(name: &str) -> Option<Result<Definition, SystemFileError>> {
     let (base, version) = name
         .split_once('@')
         .map_or((name, None), |(base, version)| (base, Some(version)));
     let (_, text) = CATALOG.iter().find(|(known, _)| *known == base)?;
-    Some(SystemFile::parse(text).and_then(|mut file| {
+    Some(Definition::parse(text).and_then(|mut definition| {
+        let Definition { file, extensions } = &mut definition;
+        if let (Some(version), Some(server)) = (version, &mut extensions.server) {
+            let releases = server.releases();
+            find(releases, version).ok_or_else(|| SystemFileError::Wrong(unknown_version(base, releases)))?;
+            server.version = Some(version.to_owned());
+            name.clone_into(&mut file.name);
+        }
         let (Some(version), Some(install)) = (version, &mut file.install) else {
-            return Ok(file);
+            return Ok(definition);
         };
         if !version.starts_with(|c: char| c.is_ascii_digit())
             || !version.chars().all(|c| c.is_ascii_alphanumeric() || c == '.')
@@ -54,6 +69,6 @@ pub fn catalog_file(name: &str) -> Option<Result<SystemFile, SystemFileError>> {
         }
         version.clone_into(&mut install.version);
         name.clone_into(&mut file.name);
-        Ok(file)
+        Ok(definition)
     }))
 }

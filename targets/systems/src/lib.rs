@@ -1,7 +1,7 @@
 //! Descriptions of systems under test: how to start a node, which driver its clients use, and what each read mode claims.
 //!
-//! Some systems are bundled with Splitbrain, such as [`Raft`]. Others are installed servers, such as [`Etcd`]. A
-//! [`SystemFile`] describes any other system. This crate does not depend on sandboxes, faults or checkers, so a claim
+//! Some systems are bundled with Splitbrain, such as [`Raft`]. A system file ([`Definition`]) describes any other
+//! system, including those of the [`CATALOG`]. This crate does not depend on sandboxes, faults or checkers, so a claim
 //! is only a name here.
 //!
 //! ```
@@ -23,18 +23,18 @@ mod released;
 mod system;
 
 pub use bundled::*;
-pub use catalog::{CATALOG, CLIENT_FILES, SCHEMA, STARTERS, catalog_file};
+pub use catalog::{CATALOG, CLIENT_FILES, SCHEMA, STARTERS, catalog_definition, catalog_file};
 pub use compat::*;
 pub use external::*;
 pub use file::*;
-pub use installation::{Missing, PROGRAM, is_in_path};
+pub use installation::{CACHE, Missing, PROGRAM, cache, is_in_path};
 pub use released::{Release, Released, Source, newest_carried, released, version_numbers};
 pub use system::*;
 
 /// An alias of [`MembershipChanges`], kept for compatibility.
 pub use system::MembershipChanges as ComingAndGoing;
 
-/// The built-in systems, in display order.
+/// The bundled systems, and those of the catalog that have a Rust type, in display order.
 #[must_use]
 pub fn systems() -> &'static [&'static dyn System] {
     &[

@@ -78,12 +78,25 @@ pub fn newest_carried(releases: &'static [Release]) -> Option<&'static Release> 
 }
 
 /// Finds the requested version among the known releases, or derives it as a later one.
-fn find(releases: &'static [Release], version: &str) -> Option<&'static Release> {
+pub(crate) fn find(releases: &'static [Release], version: &str) -> Option<&'static Release> {
     let known = releases.iter().find(|release| release.version == version);
     known.or_else(|| {
         let later = newest_carried(releases)?.later(version)?;
         Some(Box::leak(Box::new(later)))
     })
+}
+
+/// The error for a version that is not among `releases`.
+pub(crate) fn unknown_version(system: &str, releases: &[Release]) -> String {
+    let versions: Vec<&str> = releases.iter().map(|release| release.version).collect();
+    let advice = format!("test your own build with `splitbrain run {system} --option binary=PATH`");
+    match versions.is_empty() {
+        true => format!("no version of {system} can be downloaded; omit the version, or {advice}"),
+        false => format!(
+            "unknown version of {system}; choose one of {}, or {advice}",
+            versions.join(", ")
+        ),
+    }
 }
 
 /// The source of a released program.
@@ -176,23 +189,10 @@ pub fn released(name: &str, cache: &Path) -> Result<Option<&'static dyn System>,
             with.join(", ")
         ));
     };
-    let Some(release) = find(releases, version) else {
-        let versions: Vec<&str> = releases.iter().map(|release| release.version).collect();
-        return Err(format!(
-            "`{name}`: unknown version of {system}; choose one of {}, or test your own build with `splitbrain run {system} --option binary=PATH`",
-            versions.join(", ")
-        ));
-    };
-    let folder = cache.join(format!("{system}-{version}"));
-    // Leak the description: there are few, and they are needed until the process exits.
-    let released: &'static Released = Box::leak(Box::new(Released {
-        name: String::leak(name.to_owned()),
-        summary: String::leak(format!("{system} {version}, downloaded on first use")),
-        of: *of,
-        release,
-        program: folder.join(release.source.within()),
-        folder,
-    }));
+    let release =
+        find(releases, version).ok_or_else(|| format!("`{name}`: {}", unknown_version(system, releases)))?;
+    let directory = cache.join(format!("{system}-{version}"));
+    let released: &'static Released = Box::leak(Box::new(Released::new(*of, release, directory)));
     KNOWN
         .write()
         .unwrap_or_else(PoisonError::into_inner)
@@ -201,6 +201,19 @@ pub fn released(name: &str, cache: &Path) -> Result<Option<&'static dyn System>,
 }
 
 impl Released {
+    pub(crate) fn new(of: &'static dyn System, release: &'static Release, folder: PathBuf) -> Self {
+        let (system, version) = (of.name(), release.version);
+        // Leak the texts: there are few, and they are needed until the process exits.
+        Self {
+            name: String::leak(format!("{system}@{version}")),
+            summary: String::leak(format!("{system} {version}, downloaded on first use")),
+            of,
+            release,
+            program: folder.join(release.source.within()),
+            folder,
+        }
+    }
+
     /// Whether it has been downloaded.
     #[must_use]
     pub fn is_there(&self) -> bool {

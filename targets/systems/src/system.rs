@@ -10,7 +10,7 @@ use splitbrain_consensus::{NodeId, Planted};
 use splitbrain_drivers::json_lines::JsonLines;
 use splitbrain_drivers::{Action, Driver, Endpoint};
 
-use crate::file::SystemFile;
+use crate::file::{Definition, SystemFile};
 use crate::installation::Missing;
 use crate::released::{Release, Released};
 
@@ -44,6 +44,11 @@ pub trait System: Send + Sync {
     /// Its driver, workloads and capabilities.
     fn properties(&self) -> Properties<'_> {
         Properties::DEFAULT
+    }
+
+    /// All keys of the file that describes it, if there is one.
+    fn definition(&self) -> Option<&Definition> {
+        None
     }
 
     /// Checks one `--option`.

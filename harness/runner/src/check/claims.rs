@@ -41,7 +41,7 @@ pub fn context(test: &Test) -> Result<Context<'_>> {
     Ok(Context {
         modes: &test.read_modes,
         versions: test.versions()?,
-        is_user_system: test.own_system.is_some(),
+        is_user_system: !test.has_exact_versions(),
         has_clock_faults: test.schedule.kinds().into_iter().any(FaultKind::strikes_clocks),
         is_complete: true,
     })

@@ -18,7 +18,8 @@ use splitbrain_nemesis::process::{
 };
 use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_systems::{
-    CLIENT_PORT, Clocks, NodeAddrs, NodePlan, NodeSpec, Phase, Plan, Site, System, SystemFile, Task,
+    CLIENT_PORT, Clocks, Definition, NodeAddrs, NodePlan, NodeSpec, Phase, Plan, Site, System, SystemFile,
+    Task,
 };
 
 use super::{certificates, container, exec, host_names, maelstrom, reach, restarts, sdk, supervisor};
@@ -480,7 +481,7 @@ fn plan(
     let options: Vec<_> = test.options.clone().into_iter().collect();
     let prefix = fetch::packages::prefix(file);
     let site = Site {
-        nodes: u16::try_from(test.layout().voters).unwrap_or(u16::MAX),
+        nodes: 0,
         options: &options,
         seed: test.seed,
         ip: |id| address(Node(id.0)).into(),
@@ -488,7 +489,16 @@ fn plan(
         logs: folder.path(),
         prefix: prefix.as_deref(),
     };
-    file.plan(catalog::driver_of(file)?, &site)
+    render(file, test, site)
+}
+
+/// Renders them at a site, for the number of nodes of the test.
+pub(super) fn render(file: &SystemFile, test: &Test, site: Site<'_>) -> Result<Plan> {
+    let count = |nodes: usize| u16::try_from(nodes).unwrap_or(u16::MAX);
+    let observers = count(test.requested_observers());
+    let nodes = count(test.layout().voters).saturating_add(observers);
+    Definition::new(file.clone(), test.system_extensions.clone())
+        .plan(catalog::driver_of(file)?, &Site { nodes, ..site }, observers)
         .map_err(|error| Failure::Usage(file.explain(&error)))
 }
 

@@ -61,9 +61,9 @@ impl Limits {
                 NEVER_FOREIGN.max(2 * timeout),
             ),
         };
-        let total = match system.properties().file {
-            Some(_) => load.saturating_mul(LOADS_MAX).clamp(timeout, never),
-            None => never,
+        let total = match has_exact_status(system) {
+            false => load.saturating_mul(LOADS_MAX).clamp(timeout, never),
+            true => never,
         };
         Self {
             timeout,
@@ -80,6 +80,11 @@ impl Limits {
         is_final: false,
         may_be_late: false,
     };
+}
+
+/// Whether a node that reports too little progress is certainly behind.
+fn has_exact_status(system: &dyn System) -> bool {
+    system.properties().file.is_none() || system.definition().is_some_and(|it| it.extensions.exact_versions)
 }
 
 /// Waits until the first `members` nodes have converged.
@@ -105,8 +110,8 @@ pub(crate) async fn recover(
     };
     // A user's system may count its progress in its own way. It has certainly not recovered only if it has no leader, or, if it is
     // leaderless, if no node responds.
-    let is_certain = || system.properties().file.is_none() || view.is_lost();
-    if system.properties().file.is_some() && view.fell_silent.load(Ordering::Relaxed) {
+    let is_certain = || has_exact_status(system) || view.is_lost();
+    if !has_exact_status(system) && view.fell_silent.load(Ordering::Relaxed) {
         return undecided(Some(SILENT.to_owned()));
     }
     if let Some(rejection) = rejection(view, cluster).await {

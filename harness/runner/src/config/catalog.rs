@@ -10,8 +10,8 @@ use splitbrain_drivers::settings::SettingError;
 use splitbrain_nemesis::schedule::{FaultKind, FaultVariant};
 use splitbrain_systems::compose::is_compose_file;
 use splitbrain_systems::{
-    Install, MutantInfo, Properties, REGISTER, ReadModeInfo, System, SystemFile, catalog_file, register,
-    released,
+    Definition, Extensions, Install, MutantInfo, Properties, REGISTER, ReadModeInfo, System, SystemFile,
+    catalog_definition, released,
 };
 
 use super::registry::registry;
@@ -44,8 +44,8 @@ pub fn system(name: &str) -> Result<&'static dyn System> {
     let newest = newest::resolved(name)?;
     let name = newest.as_deref().unwrap_or(name);
     let base = name.split('@').next().unwrap_or(name);
-    if let Some(file) = catalog_file(name).filter(|_| !registry().replaces(base)) {
-        return of_file(&file.map_err(|error| Failure::Usage(format!("`{name}`: {error}")))?);
+    if let Some(file) = catalog_definition(name).filter(|_| !registry().replaces(base)) {
+        return of_definition(&file.map_err(|error| Failure::Usage(format!("`{name}`: {error}")))?);
     }
     if let Some(released) = released(name, &fetch::cache()).map_err(Failure::Usage)? {
         return Ok(released);
@@ -65,11 +65,13 @@ pub fn reference(system: &dyn System) -> String {
 
 /// `label`, with a suffix if it stands for a system file that has the name of a built-in system.
 pub fn distinct(system: &dyn System, label: &str) -> String {
-    let is_namesake = system.properties().file.is_some()
+    // Failure signatures contain the label, and never had a suffix for the catalog's systems that use `install`.
+    let is_built_in = |other: &dyn System| other.properties().file.is_none_or(|file| file.install.is_none());
+    let is_namesake = system.properties().file.and_then(SystemFile::path).is_some()
         && registry()
             .systems()
             .iter()
-            .any(|other| other.name() == system.name() && other.properties().file.is_none());
+            .any(|other| other.name() == system.name() && is_built_in(*other));
     match is_namesake {
         true => format!("{label}{FILE_SUFFIX}"),
         false => label.to_owned(),
@@ -118,11 +120,11 @@ fn own_system(file: &Path) -> Result<&'static dyn System> {
             file.display()
         )));
     }
-    let own = match is_compose_file(file) {
-        true => super::compose::system(file)?,
-        false => SystemFile::read(file).map_err(|error| fail(&error))?,
+    let definition = match is_compose_file(file) {
+        true => super::compose::system(file)?.into(),
+        false => Definition::read(file).map_err(|error| fail(&error))?,
     };
-    let system = of_file(&own)?;
+    let (system, own) = (of_definition(&definition)?, definition.file);
     let invalid = |path: &[&str], error: &dyn std::fmt::Display| invalid(&own, path, error);
     let driver = system.properties().driver;
     for (index, name) in own.workloads.iter().enumerate() {
@@ -185,6 +187,20 @@ pub fn driver_of(file: &SystemFile) -> Result<&'static dyn Driver> {
 /// # Errors
 /// [`Failure::Usage`] if a template is invalid, or the file does not fit its driver.
 pub fn of_file(file: &SystemFile) -> Result<&'static dyn System> {
+    of_definition(&file.clone().into())
+}
+
+/// The further keys of a system's file. They are empty if it has none.
+pub(crate) fn extensions(system: &dyn System) -> Extensions {
+    system
+        .definition()
+        .map(|it| it.extensions.clone())
+        .unwrap_or_default()
+}
+
+/// The same as [`of_file`], with all keys.
+pub(crate) fn of_definition(definition: &Definition) -> Result<&'static dyn System> {
+    let file = &definition.file;
     let driver = driver_of(file)?;
     let what = format!("read mode of the {} driver", driver.name());
     for (index, mode) in file
@@ -197,7 +213,7 @@ pub fn of_file(file: &SystemFile) -> Result<&'static dyn System> {
             .map_err(|error| invalid(file, &["read-mode", &index.to_string(), "name"], &error))?;
     }
     let packages = file.install.as_ref().map(Install::packages).transpose();
-    let system = packages.and_then(|_| register(file, driver, fetch::packages::prefix(file).as_deref()));
+    let system = packages.and_then(|_| definition.register(driver, fetch::packages::prefix(file).as_deref()));
     system.map_err(|error| Failure::Usage(file.explain(&error)))
 }
 

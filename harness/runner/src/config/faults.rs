@@ -258,9 +258,9 @@ fn lengthen_one(schedule: &mut Schedule, added_ms: u64) {
 /// The number of nodes that faults are generated for: only the voters, so that systems with and without observers get the same
 /// faults. The standbys of a database count too, because its primary can be partitioned only from them. So do the groups of a system file.
 fn targets(system: &dyn System, test: &Test) -> usize {
-    match system.properties().driver.has_isolation_levels() || system.properties().file.is_some() {
+    match system.properties().driver.has_isolation_levels() {
         true => test.nodes.len(),
-        false => test.layout().voters,
+        false => test.nodes.len() - test.requested_observers(),
     }
 }
 

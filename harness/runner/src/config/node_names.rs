@@ -22,7 +22,10 @@ impl NodeNames {
             let options = Vec::from_iter(super::resolve::system_options(system, options).ok()?);
             let prefix = crate::fetch::packages::prefix(file);
             let site = Site::sample(with_faults - file.group_nodes(true), &options, prefix.as_deref());
-            file.plan(catalog::driver_of(file).ok()?, &site).ok()
+            system
+                .definition()?
+                .plan(catalog::driver_of(file).ok()?, &site, 0)
+                .ok()
         };
         let nodes = plan().map(|plan| plan.nodes).unwrap_or_default();
         let names = nodes

@@ -8,7 +8,7 @@ use splitbrain_checker::model::BuiltIn;
 use splitbrain_drivers::{DRIVERS, Driver};
 use splitbrain_nemesis::node::NodeSet;
 use splitbrain_nemesis::schedule::{CustomFault, FaultKind};
-use splitbrain_systems::{CATALOG, FileClient, System, catalog_file, register};
+use splitbrain_systems::{CATALOG, FileClient, System, catalog_definition};
 
 use crate::failure::{Failure, Result};
 use crate::fetch::packages;
@@ -39,7 +39,11 @@ impl Default for Registry {
     fn default() -> Self {
         Self {
             program: "splitbrain".to_owned(),
-            systems: splitbrain_systems::systems().to_vec(),
+            systems: splitbrain_systems::systems()
+                .iter()
+                .copied()
+                .filter(|system| system.is_bundled())
+                .collect(),
             with_catalog: OnceLock::new(),
             drivers: DRIVERS.to_vec(),
             workloads: WORKLOADS.iter().collect(),
@@ -189,12 +193,15 @@ impl Registry {
                 .map(|(name, _)| *name)
                 .filter(|name| !self.replaces(name));
             let catalog = names.filter_map(|name| {
-                let file = catalog_file(name)?.ok()?;
+                let definition = catalog_definition(name)?.ok()?;
+                let file = &definition.file;
                 let driver = self
                     .drivers
                     .iter()
                     .find(|driver| Some(driver.name()) == file.client.as_ref().map(FileClient::driver))?;
-                register(&file, *driver, packages::prefix(&file).as_deref()).ok()
+                definition
+                    .register(*driver, packages::prefix(file).as_deref())
+                    .ok()
             });
             self.systems.iter().copied().chain(catalog).collect()
         })

@@ -83,8 +83,8 @@ pub fn arguments(test: &Test, all_read_modes: bool) -> Vec<(&'static str, String
         add("option", format!("{name}={}", value.replace(',', ",,")));
     }
     add("nodes", test.layout().voters.to_string());
-    if test.observers > 0 && test.own_system.is_none() {
-        add("observers", test.observers.to_string());
+    if test.requested_observers() > 0 {
+        add("observers", test.requested_observers().to_string());
     }
     if !all_read_modes {
         let modes: Vec<&str> = test.read_modes.iter().map(|mode| mode.name.as_str()).collect();

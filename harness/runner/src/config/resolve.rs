@@ -183,6 +183,7 @@ pub fn resolve_with(options: RunOptions, extra: &ExtraRunOptions) -> Result<Test
         seed,
         system: system.name().to_owned(),
         own_system: system.properties().file.cloned(),
+        system_extensions: catalog::extensions(system),
         mutant: mutant.map(|mutant| mutant.name.to_owned()),
         options: system_options,
         threads: Test::name_threads(&placements, &nodes, &read_modes),
@@ -323,8 +324,9 @@ pub(super) fn system_options(system: &dyn System, wanted: &[String]) -> Result<B
         };
         system.check_option(name, value).map_err(Failure::Usage)?;
         // Nodes run in folders of their own, and a bare name is looked for in the `PATH`.
-        let program =
-            (name == PROGRAM && system.properties().file.is_none()).then(|| path::absolute(value).ok());
+        let program = (name == PROGRAM
+            && (system.properties().file.is_none() || catalog::extensions(system).has_server()))
+        .then(|| path::absolute(value).ok());
         let value = match program.flatten() {
             Some(program) => program.display().to_string(),
             None => value.to_owned(),
@@ -479,7 +481,10 @@ pub fn usual_rate(system: &dyn System, workload: &Workload, time_limit: Option<S
         .and_then(|limit| rate_max(workload, limit))
         .unwrap_or(f64::MAX);
     let of_workload = workload.ops.map(|ops| ops.rate.min(properties.rate_max).min(max));
-    of_workload.or(properties.file.and_then(SystemFile::default_rate))
+    let file = properties
+        .file
+        .filter(|_| !catalog::extensions(system).closed_loop);
+    of_workload.or(file.and_then(SystemFile::default_rate))
 }
 
 /// The number of client threads. Where nobody asks for one there are some for each node and read mode, since a mode that is stale on one

@@ -10,7 +10,7 @@ use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::{DataModel, Header, VersionScope};
 use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::schedule::{FaultKind, FaultVariant, Schedule};
-use splitbrain_systems::{Maelstrom, PROGRAM, System, SystemFile};
+use splitbrain_systems::{Definition, Extensions, Maelstrom, PROGRAM, System, SystemFile};
 
 use super::availability::Availability;
 use super::catalog;
@@ -42,6 +42,9 @@ pub struct Test {
     /// What its file said, where it is described by one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub own_system: Option<SystemFile>,
+    /// The other keys of that file.
+    #[serde(default, skip_serializing_if = "Extensions::is_empty")]
+    pub system_extensions: Extensions,
     /// Its planted bug, without the system's name.
     pub mutant: Option<String>,
     /// The system's settings that differ from its own defaults.
@@ -249,12 +252,34 @@ impl Test {
         if let Some(system) = self.resolved.system.get() {
             return Ok(*system);
         }
-        let system = match &self.own_system {
-            Some(file) => catalog::of_file(file),
+        let system = match self.definition() {
+            Some(definition) => catalog::of_definition(&definition),
             None => catalog::system(&self.system),
         };
         let system = system.map_err(|failure| with_program_hint(failure, &self.command))?;
         Ok(*self.resolved.system.get_or_init(|| system))
+    }
+
+    /// The file that describes its system, if there is one.
+    #[must_use]
+    pub fn definition(&self) -> Option<Definition> {
+        Some(Definition::new(
+            self.own_system.clone()?,
+            self.system_extensions.clone(),
+        ))
+    }
+
+    /// Whether every write has its own version, on which all nodes agree. A system file must declare that.
+    #[must_use]
+    pub fn has_exact_versions(&self) -> bool {
+        self.own_system.is_none() || self.system_extensions.exact_versions
+    }
+
+    /// The value of `--observers`. [`observers`](Self::observers) also counts the nodes of a file's groups.
+    #[must_use]
+    pub fn requested_observers(&self) -> usize {
+        let in_groups = self.own_system.as_ref().map_or(0, |file| file.group_nodes(true));
+        self.observers.saturating_sub(in_groups.into())
     }
 
     /// The workload.

@@ -66,7 +66,10 @@ impl TimeScale {
         };
         let in_file = time("failover-time", own.and_then(|own| own.failover_time.as_ref()))?;
         let stated = test.failover_time.map(|span| span.0).or(in_file);
-        let failover = match own.map(|own| own.failover) {
+        let failover = match own
+            .filter(|_| !test.system_extensions.majority)
+            .map(|own| own.failover)
+        {
             _ if !system.properties().has_leader || test.nodes.len() < 2 => Failover::Never,
             Some(Some(false)) => Failover::Never,
             // A user's system may promote a standby without a majority.

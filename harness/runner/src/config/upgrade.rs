@@ -49,7 +49,7 @@ pub(crate) fn upgraded(test: &Test) -> Result<Option<Test>> {
         ))?,
         false => catalog::system(target)?,
     };
-    if (old.name(), old.properties().file) == (new.name(), new.properties().file) {
+    if (old.name(), old.definition()) == (new.name(), new.definition()) {
         return Err(unchanged());
     }
     if layout(old) != layout(new) {
@@ -61,6 +61,7 @@ pub(crate) fn upgraded(test: &Test) -> Result<Option<Test>> {
     }
     new.name().clone_into(&mut upgraded.system);
     (upgraded.own_system, upgraded.resolved) = (new.properties().file.cloned(), Resolved::default());
+    upgraded.system_extensions = catalog::extensions(new);
     Ok(Some(upgraded))
 }
 

@@ -2,6 +2,7 @@
 //! started. Each package is verified before it is unpacked (`pins.rs`).
 
 pub(crate) mod conda;
+mod debian;
 pub mod image;
 pub(crate) mod newest;
 pub(crate) mod packages;
@@ -12,10 +13,10 @@ mod tools;
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::symlink;
-use std::path::{self, Path, PathBuf};
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use splitbrain_systems::{Released, Source, System};
+use splitbrain_systems::{Definition, Released, Source, System};
 
 pub use pins::ALLOW_UNPINNED;
 
@@ -24,29 +25,43 @@ use crate::output;
 use tools::{only_file, run, unpack_failed};
 
 /// The environment variable that names the cache directory.
-pub const CACHE: &str = "SPLITBRAIN_CACHE";
+pub const CACHE: &str = splitbrain_systems::CACHE;
 
 /// The directory of downloaded versions: `SPLITBRAIN_CACHE`, or else the user's cache.
 #[must_use]
 pub fn cache() -> PathBuf {
-    let of = |name: &str| {
-        std::env::var_os(name)
-            .filter(|value| !value.is_empty())
-            .map(PathBuf::from)
-    };
-    let cache = of(CACHE)
-        .or_else(|| Some(of("XDG_CACHE_HOME")?.join("splitbrain")))
-        .or_else(|| Some(of("HOME")?.join(".cache/splitbrain")))
-        .unwrap_or_else(|| std::env::temp_dir().join("splitbrain"));
-    // Nodes run in folders of their own.
-    path::absolute(&cache).unwrap_or(cache)
+    splitbrain_systems::cache()
 }
 
-/// Downloads the version that the system is named by, unless it is cached or installed.
+/// Downloads what the system needs, unless it is cached or installed.
 ///
 /// # Errors
 /// [`Failure::Host`] if it cannot be fetched, with what to do.
 pub fn provide(system: &dyn System) -> Result<()> {
+    provide_with(system, None)
+}
+
+/// The same for a run in which `program`, if there is one, replaces the server.
+///
+/// # Errors
+/// As [`provide`].
+pub fn provide_with(system: &dyn System, program: Option<&Path>) -> Result<()> {
+    provide_selected(system)?;
+    let is_missing = |_: &&Definition| system.properties().program.missing(program).is_some();
+    let Some(definition) = system.definition().filter(is_missing) else {
+        return Ok(());
+    };
+    if let Some((packages, root)) = definition.debian_download() {
+        return debian::provide(system.name(), packages, &root);
+    }
+    match definition.with_default_release().filter(|_| program.is_none()) {
+        Some(versioned) => provide_selected(crate::config::catalog::of_definition(&versioned)?),
+        None => Ok(()),
+    }
+}
+
+/// Downloads the version that the system is named by, or the packages that its file lists.
+fn provide_selected(system: &dyn System) -> Result<()> {
     let Some(released) = system.properties().release else {
         return system.properties().file.map_or(Ok(()), packages::provide);
     };

@@ -61,7 +61,7 @@ pub fn write_report(
     let ordered = Ordered::new(
         &run.history,
         test.versions().unwrap_or(None),
-        test.own_system.is_none(),
+        test.has_exact_versions(),
     );
     // Staleness is defined only for registers.
     let staleness = run

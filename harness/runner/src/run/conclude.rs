@@ -58,7 +58,7 @@ pub(super) fn conclude(
     let faults = log.faults();
     let replicas = after.last_reads.as_ref().map(|reads| {
         // A user's system may give one version to concurrent writes.
-        let writes = test.own_system.as_ref().map(|_| Writes::of(history));
+        let writes = (!test.has_exact_versions()).then(|| Writes::of(history));
         reads.compare(|key, values| {
             writes.as_ref().is_some_and(|writes| {
                 history.ops.is_empty() || examined.shortage.is_some() || writes.at_once(key, values)

@@ -166,7 +166,7 @@ fn out_of_memory(folder: &RunFolder) -> String {
 }
 
 fn lost_writes(test: &Test, history: &History) -> Result<u64> {
-    let Ordered { history, versions } = Ordered::new(history, test.versions()?, test.own_system.is_none());
+    let Ordered { history, versions } = Ordered::new(history, test.versions()?, test.has_exact_versions());
     let is_witness = |op: &Op| claims_the_newest(&test.read_modes, op);
     Ok(lost(&history, versions.unwrap_or(VersionScope::None), is_witness).lost)
 }

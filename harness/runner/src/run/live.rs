@@ -373,7 +373,7 @@ impl Stage<'_> {
             let rest = applied().await;
             let versions = self.test.versions()?;
             // A system of the user's own may answer from a cache: then nodes that are equally far show different things.
-            let counts_all = versions == Some(VersionScope::AllKeys) && self.test.own_system.is_none();
+            let counts_all = versions == Some(VersionScope::AllKeys) && self.test.has_exact_versions();
             let at_rest = rest.filter(|_| counts_all && rest == before);
             // Where nobody says what is counted, two nodes may show two values of one version and be right.
             let is_counted = matches!(versions, Some(VersionScope::AllKeys | VersionScope::PerKey));

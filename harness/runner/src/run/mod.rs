@@ -93,6 +93,9 @@ fn used(test: &Test) -> Result<Vec<PathBuf>> {
             .release
             .map(|released| released.folder.clone()),
     );
+    if system.definition().is_some_and(|it| it.extensions.has_server()) {
+        used.push(fetch::cache());
+    }
     if let Some(own) = system.properties().file {
         used.push(own.folder.clone());
         used.extend(
@@ -112,7 +115,7 @@ fn preflight(test: &Test) -> Result<()> {
     Limits::from_environment()?;
     store::check_writable(&test.store)?;
     let system = test.system()?;
-    fetch::provide(system)?;
+    fetch::provide_with(system, test.program())?;
     container::provide(test)?;
     if let Some(Missing { problem, mend, or }) = system.properties().program.missing(test.program()) {
         let mend = match or {

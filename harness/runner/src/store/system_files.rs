@@ -104,10 +104,17 @@ fn mentioned(own: &SystemFile, path: &Path, text: &str) -> Vec<PathBuf> {
 /// # Errors
 /// If it cannot be written.
 pub fn keep_system(test: &mut Test, folder: &Path) -> Result<()> {
-    if let Some(own) = &mut test.own_system {
+    let text = test.definition().map(|definition| definition.to_toml());
+    // A system of the catalog keeps its name, by which commands and failure signatures refer to it.
+    if let Some((own, text)) = test
+        .own_system
+        .as_mut()
+        .filter(|own| own.path().is_some())
+        .zip(text)
+    {
         let path = folder.join("system.toml");
         fs::create_dir_all(folder).map_err(|error| Failure::not_writable(folder, &error))?;
-        RunFolder::write(&path, own.to_toml().as_bytes())?;
+        RunFolder::write(&path, text.as_bytes())?;
         own.file = path;
     }
     Ok(())

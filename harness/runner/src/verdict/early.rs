@@ -182,7 +182,7 @@ fn is_prefix_closed(test: &Test, claim: &str) -> bool {
     match test.ops() {
         _ if claim == Consistency::Linearizable.name() => true,
         // The weaker models are checked by versions, and those of a user's system may turn out to define no order.
-        None => test.own_system.is_none(),
+        None => test.has_exact_versions(),
         // Most isolation levels ignore real time, so a later write may explain an earlier read. `eventual` is about the end.
         Some(ops) => claim == OWN_RULE && ops.model.is_rule_prefix_closed(),
     }

@@ -79,6 +79,7 @@ pub(super) fn contestants(names: &[String]) -> Result<Vec<Entrant>> {
         let (system, mutant) = catalog::subject(text)?;
         let mut files = entrants
             .iter()
+            .filter(|entrant| catalog::distinct(entrant.system, "") == catalog::distinct(system, ""))
             .filter_map(|entrant| entrant.system.properties().file);
         if let Some(own) = system.properties().file
             && let Some(other) = files.find(|other| other.name == own.name && other.file != own.file)

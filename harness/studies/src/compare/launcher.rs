@@ -33,11 +33,7 @@ impl ChildRun {
         let mut run = Run {
             contestant: contestant.to_owned(),
             voters: test.layout().voters as u64,
-            observers: if test.own_system.is_some() {
-                0
-            } else {
-                test.observers as u64
-            },
+            observers: test.requested_observers() as u64,
             seed: test.seed,
             verdict: RunVerdict::HarnessError,
             reason: format!("the run produced no results; its output: {}", self.stderr),

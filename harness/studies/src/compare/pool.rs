@@ -114,7 +114,7 @@ impl Pool {
             report: Some(report.to_owned()),
             ops,
         };
-        let (file, scope, must_differ) = (folder.history(), test.versions()?, test.own_system.is_none());
+        let (file, scope, must_differ) = (folder.history(), test.versions()?, test.has_exact_versions());
         let (mut near_cuts, mut ok_reads) = (NearCuts::default(), vec![0; self.modes.len()]);
         let (mut versions, mut have_moved) = (VersionScope::default(), vec![false; self.modes.len()]);
         let mut add_part = |recorded: &History| {

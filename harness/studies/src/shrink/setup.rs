@@ -164,7 +164,7 @@ impl Setup {
     /// So many voters and observers, for as many clients. None if some fault cannot strike these nodes, or a read mode would
     /// have none to ask.
     pub(super) fn with_nodes(&self, voters: usize, observers: usize) -> Option<Self> {
-        if self.test.own_system.is_some() && observers != self.test.observers {
+        if self.test.requested_observers() < self.test.observers && observers != self.test.observers {
             // They are the groups of the file.
             return None;
         }

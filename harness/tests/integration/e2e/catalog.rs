@@ -21,7 +21,11 @@ mod exclusive {
     #[test]
     #[ignore = "needs conda-forge and PyPI; run make test-systems"]
     fn every_catalog_system_survives_the_crash_of_a_replica() {
-        let listed = splitbrain_systems::CATALOG.len();
+        // `servers` tests the others.
+        let listed = splitbrain_systems::CATALOG
+            .iter()
+            .filter(|(_, text)| !text.contains("[server]"))
+            .count();
         assert_eq!(CATALOG.len(), listed, "add the new system to this test");
         concurrently(2, &CATALOG, |(system, target)| {
             let workspace = Workspace::with_faults(&["kill one 1s 2s"]);

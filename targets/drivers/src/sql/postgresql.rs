@@ -85,6 +85,11 @@ impl Driver for Postgres {
                 isolation_level("serializable", "serializable", "SERIALIZABLE"),
                 isolation_level("repeatable-read", "snapshot-isolation", "REPEATABLE READ"),
                 isolation_level("read-committed", "read-committed", "READ COMMITTED"),
+                isolation_level(
+                    "standby",
+                    "parallel-snapshot-isolation",
+                    "REPEATABLE READ, for read-only standbys",
+                ),
                 SINGLE_ROW,
             ]
         }

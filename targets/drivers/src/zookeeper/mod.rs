@@ -75,6 +75,7 @@ impl Driver for ZooKeeper {
                     "ordered-sequential",
                     "the server responds from its applied state",
                 ),
+                ReadMode::new("observer-local", "ordered-sequential", "the same, for observers"),
             ]
         }
     }

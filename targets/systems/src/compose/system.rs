@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::node::{Node, is_job, replicas};
 use super::{Object, Project, dir_of, fields, list, text, texts};
-use crate::file::{Group, SystemFile, TAKEN, WORKLOAD_GROUPS};
+use crate::file::{Group, SystemFile, WORKLOAD_GROUPS};
 
 /// The extension that holds the settings of a test.
 const EXTENSION: &str = "x-splitbrain";
@@ -220,7 +220,7 @@ impl Project {
             .replace(|c: char| !c.is_ascii_alphanumeric(), "-");
         let name = match name.as_str() {
             "" => "compose".to_owned(),
-            taken if TAKEN.contains(&taken) => format!("{name}-compose"),
+            "raft" | "zab" | "etcd" | "zookeeper" => format!("{name}-compose"),
             _ => name,
         };
         settings.entry("name").or_insert(name.into());

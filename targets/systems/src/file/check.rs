@@ -4,8 +4,8 @@ use splitbrain_drivers::settings::SettingError;
 
 use super::{FileReadMode, Process, SystemFile};
 
-/// The names that no file may take: those of the first systems. A file may share its name with a later one, because the file may be older.
-pub(crate) const TAKEN: [&str; 4] = ["raft", "zab", "etcd", "zookeeper"];
+/// The names that no file may take. A file may share its name with a later system, because the file may be older.
+const TAKEN: [&str; 2] = ["raft", "zab"];
 /// The limit on the number of read modes. A history identifies a read mode by one byte.
 pub(super) const READ_MODES_MAX: usize = 255;
 /// The length limit of a name, which becomes part of file names.

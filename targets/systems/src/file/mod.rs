@@ -7,16 +7,18 @@ mod actions;
 mod certificates;
 mod check;
 mod containers;
+mod definition;
+mod extensions;
 mod location;
 mod maelstrom;
 mod placeholders;
 mod plan;
+mod server;
 mod suite;
 mod system;
 mod tables;
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -25,11 +27,13 @@ use serde_json::Value;
 
 pub use actions::FileAction;
 pub use certificates::Certificates;
-pub(crate) use check::TAKEN;
 pub use containers::{CONDITIONS, Container, ENGINE_SOCKETS, Volume};
 pub(crate) use containers::{dependency_cycle, is_name};
+pub use definition::Definition;
+pub use extensions::Extensions;
 pub use maelstrom::{LatencyDistribution, Maelstrom, Topology};
 pub use placeholders::PLACEHOLDERS;
+pub(crate) use plan::Cluster;
 pub use plan::{NodePlan, Plan, Site, Task, state_dir};
 pub(crate) use suite::WORKLOAD_GROUPS;
 pub use suite::{Phase, TestCommand};
@@ -38,8 +42,6 @@ pub use tables::{
     ConfigFile, FileClient, FileReadMode, Group, HEALTH_CHECK, Install, NO_HEALTH_CHECK, Process, Protocol,
     Ready, Setup, Strings, When,
 };
-
-use crate::input_file::{self, CONFIG_MIB_MAX};
 
 /// The content of a system file. docs/reference/system-file.md describes each key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -191,32 +193,20 @@ pub enum SystemFileError {
 }
 
 impl SystemFile {
-    /// Reads a file.
+    /// Reads a file, without its [`Extensions`]. [`Definition::read`] keeps them.
     ///
     /// # Errors
     /// If it cannot be read, or describes no system.
     pub fn read(path: &Path) -> Result<Self, SystemFileError> {
-        let path = fs::canonicalize(path)?;
-        let mut file = Self::parse(&input_file::read(&path, CONFIG_MIB_MAX)?)?;
-        file.folder = path.parent().unwrap_or(Path::new("/")).join(&file.folder);
-        file.file = path;
-        Ok(file)
+        Ok(Definition::read(path)?.file)
     }
 
-    /// Parses the text of a file.
+    /// Parses the text of a file, without its [`Extensions`].
     ///
     /// # Errors
     /// If it describes no system.
     pub fn parse(text: &str) -> Result<Self, SystemFileError> {
-        let parsed =
-            location::parse(text).and_then(|table| Self::deserialize(toml::Deserializer::from(table)));
-        let mut file = parsed.map_err(|mut error| {
-            error.set_input(Some(text));
-            error
-        })?;
-        file.validate()
-            .map_err(|error| SystemFileError::Wrong(location::describe(text, &error)))?;
-        Ok(file)
+        Ok(Definition::parse(text)?.file)
     }
 
     /// The description with these keys. It is not validated.

@@ -12,16 +12,13 @@ use splitbrain_drivers::template::Variables;
 use splitbrain_drivers::{Configured, Driver};
 
 use super::containers::resolve_dependencies;
-use super::{Certificates, Container, Install, Phase, Ready, Strings, SystemFile, When};
+use super::{Certificates, Container, Definition, Install, Phase, Ready, Strings, SystemFile, When};
 
 /// The variables that every template has. An option of such a name would be hidden.
 const VARIABLES: [&str; 16] = [
     "node", "ip", "id", "index", "data", "tmp", "group", "count", "nodes", "peers", "groups", "options",
     "dir", "seed", "version", "prefix",
 ];
-
-/// The directory of a run that never starts.
-const NO_RUN: &str = "/";
 
 /// The variables that describe a node, each with its field in the lists of nodes.
 pub(super) const NODE_FIELDS: [(&str, &str); 5] = [
@@ -67,9 +64,52 @@ impl<'a> Site<'a> {
             seed: 0,
             ip: |node| IpAddr::from([10, 77, 0, node.0 as u8]),
             data: &|node| Path::new("/data").join(node.to_string()),
-            logs: Path::new(NO_RUN),
+            logs: Path::new("/"),
             prefix,
         }
+    }
+}
+
+/// What a plan depends on besides its [`Site`].
+#[derive(Clone, Copy)]
+pub(crate) struct Cluster<'a> {
+    pub(crate) definition: &'a Definition,
+    /// How many of the nodes with clients, the last ones, are observers.
+    pub(crate) observers: u16,
+    /// Replaces that of the site.
+    pub(crate) ip: &'a dyn Fn(NodeId) -> IpAddr,
+    pub(crate) needs_secrets: bool,
+}
+
+impl Definition {
+    /// Renders all templates. The last `observers` nodes of the site do not vote.
+    ///
+    /// # Errors
+    /// If one is invalid, a secret is missing, or the driver rejects its settings.
+    pub fn plan(
+        &self,
+        driver: &'static dyn Driver,
+        site: &Site<'_>,
+        observers: u16,
+    ) -> Result<Plan, SettingError> {
+        let cluster = Cluster {
+            definition: self,
+            observers,
+            ip: &site.ip,
+            needs_secrets: true,
+        };
+        self.file.render(driver, site, cluster)
+    }
+
+    /// The plan of a cluster that never starts. It needs no secrets.
+    pub(super) fn sample(&self, driver: &'static dyn Driver, site: &Site<'_>) -> Result<Plan, SettingError> {
+        let cluster = Cluster {
+            definition: self,
+            observers: 0,
+            ip: &site.ip,
+            needs_secrets: false,
+        };
+        self.file.render(driver, site, cluster)
     }
 }
 
@@ -292,7 +332,16 @@ impl SystemFile {
     /// # Errors
     /// If one is invalid, or the driver rejects its settings.
     pub fn plan(&self, driver: &'static dyn Driver, site: &Site<'_>) -> Result<Plan, SettingError> {
-        let (mut hosts, groups) = self.hosts(site)?;
+        Definition::from(self.clone()).plan(driver, site, 0)
+    }
+
+    pub(crate) fn render(
+        &self,
+        driver: &'static dyn Driver,
+        site: &Site<'_>,
+        cluster: Cluster<'_>,
+    ) -> Result<Plan, SettingError> {
+        let (mut hosts, groups) = self.hosts(site, cluster)?;
         self.workload_nodes(0, site.options)?;
         let (mut nodes, mut after_start, mut version) = (Vec::new(), Vec::new(), None);
         if !self.processes.is_empty() {
@@ -393,7 +442,7 @@ impl SystemFile {
     }
 
     /// The variables that are the same for all nodes, apart from the lists of nodes.
-    fn common_variables(&self, site: &Site<'_>) -> Result<Variables, SettingError> {
+    fn common_variables(&self, site: &Site<'_>, cluster: Cluster<'_>) -> Result<Variables, SettingError> {
         let (mut variables, options) = (Variables::default(), self.options_with(site.options));
         for (name, value) in &options {
             if VARIABLES.contains(&name.as_str()) && !self.processes.is_empty() {
@@ -402,7 +451,10 @@ impl SystemFile {
             }
             variables.set(&name.replace(['-', '.'], "_"), &value.as_str().into());
         }
-        if site.logs == Path::new(NO_RUN) {
+        for (name, value) in cluster.definition.program_variables(site.options) {
+            variables.set(name, &value);
+        }
+        if !cluster.needs_secrets {
             variables.allow_missing_secrets();
         }
         variables.set("options", &json!(options));
@@ -417,7 +469,11 @@ impl SystemFile {
     }
 
     /// All nodes, and the group of each.
-    fn hosts(&self, site: &Site<'_>) -> Result<(Hosts, Vec<Option<&String>>), SettingError> {
+    fn hosts(
+        &self,
+        site: &Site<'_>,
+        cluster: Cluster<'_>,
+    ) -> Result<(Hosts, Vec<Option<&String>>), SettingError> {
         let mut groups = vec![None; site.nodes.into()];
         for faults in [true, false] {
             for group in self.groups.iter().filter(|group| group.faults == faults) {
@@ -429,11 +485,11 @@ impl SystemFile {
         for (id, group) in ids() {
             let members = members.entry(group).or_default();
             members.push(json!({
-                "name": id.to_string(), "ip": (site.ip)(id).to_string(), "id": id.0, "index": members.len(),
+                "name": id.to_string(), "ip": (cluster.ip)(id).to_string(), "id": id.0, "index": members.len(),
                 "data": (site.data)(id).to_string_lossy(),
             }));
         }
-        let mut common = self.common_variables(site)?;
+        let mut common = self.common_variables(site, cluster)?;
         let named = members
             .iter()
             .filter_map(|(group, nodes)| Some(((*group)?.clone(), json!(nodes))));
@@ -443,6 +499,16 @@ impl SystemFile {
         let path = site
             .prefix
             .map(|prefix| ("PATH".to_owned(), format!("{}/bin:{path}", prefix.display())));
+        let env = [
+            Vec::from_iter(path),
+            cluster.definition.download_env(site.options),
+        ]
+        .concat();
+        let voters = cluster
+            .definition
+            .extensions
+            .observers
+            .then(|| site.nodes - cluster.observers);
         let mut hosts = Vec::new();
         for (id, group) in ids() {
             let (own, peers): (Vec<&Value>, Vec<&Value>) =
@@ -452,6 +518,10 @@ impl SystemFile {
                 variables.set(name, &own[0][field]);
             }
             variables.set("peers", &json!(peers));
+            if let Some(voters) = voters {
+                variables.set("voters", &voters.into());
+                variables.set("observer", &(id.0 > voters).into());
+            }
             // Released files may have an option of this name.
             if !self.options.contains_key("certs") {
                 variables.set("certs", &json!(Certificates::of(id)));
@@ -460,10 +530,10 @@ impl SystemFile {
             variables.set("tmp", &state_dir(id).join("tmp").to_string_lossy().into());
             let mut host = Host {
                 id,
-                ip: (site.ip)(id),
+                ip: (cluster.ip)(id),
                 has_clients: group.is_none(),
                 variables,
-                env: Vec::from_iter(path.clone()),
+                env: env.clone(),
             };
             host.env = self.top_level(&host).env(&self.env)?;
             hosts.push(host);

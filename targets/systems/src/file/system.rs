@@ -9,8 +9,9 @@ use splitbrain_drivers::settings::SettingError;
 use splitbrain_drivers::{Action, Driver, ReadMode};
 
 use super::placeholders::fill;
-use super::{FileReadMode, Plan, Protocol, Site, SystemFile, Task, state_dir};
-use crate::installation::{Missing, is_in_path};
+use super::{Definition, FileReadMode, Plan, Protocol, Site, SystemFile, state_dir};
+use crate::installation::{Missing, PROGRAM, is_in_path};
+use crate::released::{Release, Released, find};
 use crate::system::{
     Asked, Clocks, ClusterSize, MembershipChanges, NodeSpec, Program, Properties, REGISTER, ReadModeInfo,
     System,
@@ -36,8 +37,11 @@ const NO_READS: ReadModeInfo = ReadModeInfo {
 /// A system that a file describes, for as long as the program runs.
 struct Registered {
     /// The file as it was given, and with the defaults of its driver.
-    given: SystemFile,
+    given: Definition,
+    definition: &'static Definition,
     own: &'static SystemFile,
+    release: Option<Released>,
+    unsafe_modes: Vec<&'static str>,
     read_modes: &'static [ReadModeInfo],
     workloads: Vec<&'static str>,
     actions: Vec<Action>,
@@ -59,37 +63,98 @@ pub fn register(
     driver: &'static dyn Driver,
     prefix: Option<&Path>,
 ) -> Result<&'static dyn System, SettingError> {
-    let mut registered = REGISTERED.lock().unwrap_or_else(PoisonError::into_inner);
-    if let Some(known) = registered
-        .iter()
-        .find(|known| known.given == *given || known.own == given)
-    {
-        return Ok(*known);
+    Definition::from(given.clone()).register(driver, prefix)
+}
+
+impl Definition {
+    /// The system that it defines, as for [`register`].
+    ///
+    /// # Errors
+    /// If a template is invalid, or the file does not fit its driver.
+    pub fn register(
+        &self,
+        driver: &'static dyn Driver,
+        prefix: Option<&Path>,
+    ) -> Result<&'static dyn System, SettingError> {
+        let lock = || REGISTERED.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(known) = lock()
+            .iter()
+            .find(|known| known.given == *self || known.definition == self)
+        {
+            return Ok(*known);
+        }
+        let system = Box::leak(Box::new(complete(self, driver, prefix)?));
+        lock().push(system);
+        Ok(system)
     }
-    let mut own = given.clone();
-    if !own.is_driverless() {
-        own.complete_read_modes(driver);
+
+    /// The release that its `version` selects, if it has one.
+    fn release(&self, driver: &'static dyn Driver) -> Result<Option<Released>, SettingError> {
+        let mut installed = self.clone();
+        let server = installed.extensions.server.as_mut();
+        let Some(release) = server.and_then(|server| find(server.releases(), &server.version.take()?)) else {
+            return Ok(None);
+        };
+        installed
+            .file
+            .name
+            .truncate(self.file.name.find('@').unwrap_or(usize::MAX));
+        Ok(Some(Released::new(
+            installed.register(driver, None)?,
+            release,
+            self.release_directory(release),
+        )))
     }
-    let sample = own.plan(driver, &Site::sample(own.default_nodes(), &[], prefix))?;
+}
+
+fn complete(
+    given: &Definition,
+    driver: &'static dyn Driver,
+    prefix: Option<&Path>,
+) -> Result<Registered, SettingError> {
+    let mut definition = given.clone();
+    if !definition.file.is_driverless() {
+        definition.file.complete_read_modes(driver);
+    }
+    let sample = definition.sample(
+        driver,
+        &Site::sample(definition.file.default_nodes(), &[], prefix),
+    )?;
+    let own = &mut definition.file;
     own.complete_workloads(&sample.driver)?;
-    own.versions = own.versions.or(driver.versions().map(str::to_owned));
+    own.versions = own.versions.take().or(driver.versions().map(str::to_owned));
     // What names a system outlives all runs, and there are few: one for each file that was named.
-    let own: &'static SystemFile = Box::leak(Box::new(own));
+    let definition: &'static Definition = Box::leak(Box::new(definition));
+    let (own, keys) = (&definition.file, &definition.extensions.read_modes);
     let claim = |mode: &'static FileReadMode| mode.claim.as_deref().unwrap_or(CLAIM_DEFAULT);
-    let modes = own.read_modes.iter().map(|mode| ReadModeInfo {
-        name: &mode.name,
-        claim: claim(mode),
-        promise: claim(mode),
-        how: &mode.how,
-        asked: Asked::Voters,
-        trusts_clocks: false,
-    });
+    let modes = own
+        .read_modes
+        .iter()
+        .enumerate()
+        .map(|(index, mode)| ReadModeInfo {
+            name: &mode.name,
+            claim: claim(mode),
+            promise: keys
+                .get(index)
+                .and_then(|keys| keys.promise.as_deref())
+                .unwrap_or(claim(mode)),
+            how: &mode.how,
+            asked: match keys.get(index) {
+                Some(keys) if keys.on_observers => Asked::Observers,
+                _ => Asked::Voters,
+            },
+            trusts_clocks: false,
+        });
     let workloads = match own.workloads.is_empty() {
         true => vec![REGISTER],
         false => own.workloads.iter().map(String::as_str).collect(),
     };
-    let system = Box::leak(Box::new(Registered {
+    let unsafe_modes = own.read_modes.iter().zip(keys).filter(|(_, keys)| keys.is_unsafe);
+    Ok(Registered {
         given: given.clone(),
+        definition,
+        release: given.release(driver)?,
+        unsafe_modes: unsafe_modes.map(|(mode, _)| mode.name.as_str()).collect(),
         own,
         read_modes: Vec::leak(modes.collect()),
         workloads,
@@ -97,9 +162,7 @@ pub fn register(
         plain: driver,
         sample: Box::leak(Box::new(sample)),
         prefix: prefix.map(Path::to_owned),
-    }));
-    registered.push(system);
-    Ok(system)
+    })
 }
 
 impl SystemFile {
@@ -187,8 +250,18 @@ impl System for Registered {
         }
     }
 
+    fn definition(&self) -> Option<&Definition> {
+        Some(self.definition)
+    }
+
     fn properties(&self) -> Properties<'_> {
+        let keys = &self.definition.extensions;
         Properties {
+            era: keys.era.as_deref().unwrap_or(Properties::DEFAULT.era),
+            has_observers: keys.observers,
+            needs_real_disks: keys.unsupported.disks.as_deref(),
+            unsafe_modes: &self.unsafe_modes,
+            release: self.release.as_ref(),
             driver: match self.own.client {
                 Some(_) => &self.sample.driver,
                 None => self.plain,
@@ -201,15 +274,21 @@ impl System for Registered {
             has_cas: self.sample.driver.has_cas(),
             default_size: ClusterSize {
                 voters: self.own.default_nodes(),
-                ..Properties::DEFAULT.default_size
+                clients: keys
+                    .clients
+                    .map_or(Properties::DEFAULT.default_size.clients, usize::from),
             },
             rate_max: self.own.default_rate().unwrap_or(f64::INFINITY),
             // Transfers keep the total at these levels.
             fallback_claim: match self.own.client {
                 Some(_) => |mode| {
-                    ["serializable", "snapshot-isolation"]
-                        .contains(&mode.claim)
-                        .then_some("own-rule")
+                    [
+                        "serializable",
+                        "snapshot-isolation",
+                        "parallel-snapshot-isolation",
+                    ]
+                    .contains(&mode.claim)
+                    .then_some("own-rule")
                 },
                 None => Properties::DEFAULT.fallback_claim,
             },
@@ -220,7 +299,12 @@ impl System for Registered {
             clocks: match self.own.libfaketime {
                 true => Clocks::Preload,
                 false if self.own.has_containers() => Clocks::Fixed("clock faults do not work in containers"),
-                false => Clocks::Fixed("its file does not set `libfaketime = true`"),
+                false => Clocks::Fixed(
+                    keys.unsupported
+                        .clocks
+                        .as_deref()
+                        .unwrap_or("its file does not set `libfaketime = true`"),
+                ),
             },
             file: Some(self.own),
             program: self,
@@ -228,19 +312,8 @@ impl System for Registered {
         }
     }
 
-    fn check_option(&self, name: &str, _value: &str) -> Result<(), String> {
-        if self.own.options.contains_key(name) {
-            return Ok(());
-        }
-        let known: Vec<&str> = self.own.options.keys().map(String::as_str).collect();
-        Err(match known.is_empty() {
-            true => format!("{} has no options", self.own.name),
-            false => format!(
-                "unknown {} option `{name}`; known options: {}",
-                self.own.name,
-                known.join(", ")
-            ),
-        })
+    fn check_option(&self, name: &str, value: &str) -> Result<(), String> {
+        self.definition.check_option(name, value)
     }
 
     fn check_cluster(&self, voters: u16, options: &BTreeMap<String, String>) -> Result<Vec<String>, String> {
@@ -252,11 +325,13 @@ impl System for Registered {
             ));
         }
         let options: Vec<_> = options.clone().into_iter().collect();
-        let plan = self.own.plan(
+        let plan = (self.definition).plan(
             self.plain,
             &Site::sample(voters, &options, self.prefix.as_deref()),
+            0,
         );
-        plan.map(|_| Vec::new()).map_err(|error| self.own.explain(&error))
+        let plan = plan.map_err(|error| self.own.explain(&error))?;
+        self.definition.check_preconditions(&plan.hosts.0[0])
     }
 
     fn node_command(&self, spec: &NodeSpec<'_>) -> Command {
@@ -284,8 +359,24 @@ impl System for Registered {
     }
 }
 
+/// The options that select this program.
+fn with_program(program: Option<&Path>) -> Vec<(String, String)> {
+    Vec::from_iter(program.map(|path| (PROGRAM.to_owned(), path.display().to_string())))
+}
+
 impl Program for Registered {
-    fn missing(&self, _program: Option<&Path>) -> Option<Missing> {
+    fn releases(&self) -> &'static [Release] {
+        self.definition
+            .extensions
+            .server
+            .as_ref()
+            .map_or(&[], |server| server.releases())
+    }
+
+    fn missing(&self, program: Option<&Path>) -> Option<Missing> {
+        if let Some(missing) = self.definition.missing(&with_program(program)) {
+            return Some(missing);
+        }
         if self.prefix.as_ref().is_some_and(|prefix| !prefix.exists()) {
             return Some(Missing {
                 problem: "it is downloaded on first use".to_owned(),
@@ -329,9 +420,12 @@ impl Program for Registered {
         })
     }
 
-    fn version_command(&self, _program: Option<&Path>) -> Option<Command> {
+    fn version_command(&self, program: Option<&Path>) -> Option<Command> {
         if !self.own.processes.is_empty() {
-            return self.sample.version.as_ref().map(Task::command);
+            // The server may have been downloaded since the sample was rendered.
+            let options = with_program(program.filter(|_| self.definition.extensions.has_server()));
+            let site = Site::sample(self.own.default_nodes(), &options, self.prefix.as_deref());
+            return Some(self.definition.sample(self.plain, &site).ok()?.version?.command());
         }
         let words = self.own.version_command.iter();
         let mut words = words.filter_map(|word| fill(word, |name| self.own.dir(name)).ok());

@@ -1,5 +1,6 @@
 //! System files in the short form.
 
+use std::fs;
 use std::net::IpAddr;
 
 use splitbrain_consensus::NodeId;

@@ -65,7 +65,7 @@ pub(super) fn is_possible(test: &Test) -> bool {
 /// Whether [`Floors`] apply. A user's system may give one version to several writes, which changes the meaning of all
 /// others.
 fn has_floors(test: &Test) -> bool {
-    matches!(test.versions(), Ok(Some(VersionScope::AllKeys))) && test.own_system.is_none()
+    matches!(test.versions(), Ok(Some(VersionScope::AllKeys))) && test.has_exact_versions()
 }
 
 /// A history on disk that is checked in parts.
@@ -241,7 +241,7 @@ impl<'a> Parts<'a> {
             each(history);
             progress.check(&run, &indices, sample, &|_| true)?;
             progress.screen(history, &floors);
-            let ordered = Ordered::new(history, test.versions()?, test.own_system.is_none());
+            let ordered = Ordered::new(history, test.versions()?, test.has_exact_versions());
             let stale = stale_reads(&ordered.history);
             for read in &stale {
                 if let Some(mode) = history.ops[read.op_index.0 as usize].read_mode {

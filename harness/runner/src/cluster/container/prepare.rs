@@ -15,8 +15,8 @@ use splitbrain_nemesis::node::Node;
 use splitbrain_systems::{Container, NodePlan, Site, Volume, state_dir};
 
 use super::{Mount, Runtime, dns, health, runtime_file, user, volumes};
+use crate::cluster::nodes::render;
 use crate::cluster::readiness::Timing;
-use crate::config::catalog;
 use crate::config::test_file::Test;
 use crate::failure::{Failure, Result};
 use crate::fetch::image::{self, Image};
@@ -39,14 +39,9 @@ fn sample(test: &Test) -> Result<Vec<NodePlan>> {
     let site = Site {
         seed: test.seed,
         data: &|node| Path::new(DATA).join(node.to_string()),
-        ..Site::sample(
-            u16::try_from(test.layout().voters).unwrap_or(u16::MAX),
-            &options,
-            prefix.as_deref(),
-        )
+        ..Site::sample(0, &options, prefix.as_deref())
     };
-    let plan = file.plan(catalog::driver_of(file)?, &site);
-    Ok(plan.map_err(|error| Failure::Usage(file.explain(&error)))?.nodes)
+    Ok(render(file, test, site)?.nodes)
 }
 
 fn image_of(node: &NodePlan, container: &Container) -> Result<&'static Image> {

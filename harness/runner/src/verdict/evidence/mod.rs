@@ -165,9 +165,9 @@ impl Observed<'_> {
                     "if a failover takes more than {wait}, give its duration with --failover-time; otherwise {SEE_LOGS}"
                 ),
             };
-            match test.own_system {
-                Some(_) => more_time + ". If the leader is fixed, set `failover = false` in the system file",
-                None => more_time,
+            match test.own_system.is_some() && !test.system_extensions.majority {
+                true => more_time + ". If the leader is fixed, set `failover = false` in the system file",
+                false => more_time,
             }
         };
         let met = "a new leader acknowledged writes";

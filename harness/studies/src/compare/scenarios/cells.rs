@@ -67,7 +67,7 @@ impl Finished<'_> {
         let ordered = Ordered::new(
             self.history,
             self.test.versions()?,
-            self.test.own_system.is_none(),
+            self.test.has_exact_versions(),
         );
         let modes = self.test.read_modes.iter().enumerate();
         let observe = |(index, mode): (usize, &crate::test_file::JudgedMode)| {
