@@ -305,7 +305,7 @@ fn the_matrix_leads_and_links_each_anomaly_to_its_counterexample() {
     }
     assert!(page.contains("if drift is bounded"), "the CAP chart");
     assert_eq!(
-        said(&comparison)[..2],
+        sentences(&page)[..2],
         [
             "Linearizable only while clock drift is bounded: raft (read-index). Stale in the stalled clock scenario. \
              Median read: 2.1 ms. Available in a minority: 0 %.",
@@ -324,7 +324,10 @@ fn a_scenario_that_did_not_run_is_shown_with_its_reason_as_text() {
 
 /// What is said at the top, without markup.
 fn said(comparison: &Comparison) -> Vec<String> {
-    let page = comparison_page(comparison);
+    sentences(&comparison_page(comparison))
+}
+
+fn sentences(page: &str) -> Vec<String> {
     let list = page.split("<ul class=\"sentences\">").nth(1).unwrap_or_default();
     let list = list.split("</ul>").next().unwrap_or_default();
     let items = list.split("</li>").filter(|item| !item.is_empty());
