@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 pub use crate::budget::{Budget, Reached, Spent, Undecided};
 use rayon::prelude::*;
 
-use crate::counterexample::{Counterexample, explain};
+use crate::counterexample::{Counterexample, explain, refuted_by};
 use crate::frontier::{self, Register, register_ops};
 use crate::history::{History, Key, OpIndex};
 use crate::lower::{KeyOps, split};
@@ -15,7 +15,7 @@ use crate::restored;
 use crate::sort::SortByInts;
 use crate::zones::{self, Witness};
 
-/// The maximum number of violating keys that are explained. The smallest counterexample is reported.
+/// The maximum number of keys that are explained, of those whose violations are equally early.
 const MAX_EXPLAINED_KEYS: usize = 8;
 
 /// The time limit for finding a short violating window in a long history.
@@ -383,6 +383,19 @@ fn verdict(history: &History, decided: &[Decided], options: &Options, deadline: 
         .map(|found| (&found.key, &found.decision))
         .collect();
     if !invalid.is_empty() {
+        let budget = Budget::new(deadline, options.memory_limit_bytes)
+            .share(1, 4)
+            .within(options.shrink_time_limit);
+        let mut first = u64::MAX;
+        let mut timed: Vec<_> = (invalid.iter())
+            .map(|(key, decision)| {
+                let time = refuted_by(key, decision, first, &budget);
+                first = first.min(time);
+                (time, (*key, *decision))
+            })
+            .collect();
+        timed.retain(|(time, _)| *time == first);
+        invalid = timed.into_iter().map(|(_, key)| key).collect();
         // Small evidence gives a small counterexample.
         invalid.sort_by_ints(|(key, decision)| (evidence_len(key, decision), key.key.0));
         invalid.truncate(MAX_EXPLAINED_KEYS);

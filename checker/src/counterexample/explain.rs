@@ -70,27 +70,55 @@ pub(crate) fn explain(
     Ok(best)
 }
 
-/// The witness of the shortest prefix that zones refute, found by bisection. Over a whole key, they use only the last read of a value.
-fn earliest(key: &KeyOps, budget: &Budget) -> Option<KeyOps> {
+/// A time by which `key` is known not to be linearizable. It is the earliest such time, unless that is after `bound`.
+pub(crate) fn refuted_by(key: &KeyOps, decision: &Decision, bound: u64, budget: &Budget) -> u64 {
+    let end = |witness: &Witness| {
+        let ops = witness.ops.iter().map(|op| &key.ops[*op as usize]);
+        ops.filter(|op| !op.is_optional()).map(|op| op.end).max()
+    };
+    match decision {
+        Decision::Witnesses(witnesses) => {
+            let known = witnesses.iter().filter_map(end).min().unwrap_or(u64::MAX);
+            shortest_prefix(key, bound.min(known), budget).map_or(known, |(time, ..)| time)
+        }
+        Decision::Culprit(op) => key.ops[*op as usize].end,
+        Decision::Linearizable | Decision::GaveUp(_) => u64::MAX,
+    }
+}
+
+/// The shortest prefix that zones refute by the time `bound`, with its end and its witnesses. Over a whole key, zones use only the last
+/// read of a value.
+fn shortest_prefix(key: &KeyOps, bound: u64, budget: &Budget) -> Option<(u64, KeyOps, Vec<Witness>)> {
+    let end = |op: &u32| key.ops[*op as usize].end;
     let mut returns: Vec<u32> = (0..key.ops.len() as u32)
-        .filter(|op| !key.ops[*op as usize].is_optional())
+        .filter(|op| !key.ops[*op as usize].is_optional() && end(op) <= bound)
         .collect();
-    returns.sort_by_ints(|op| key.ops[*op as usize].end);
+    returns.sort_by_ints(end);
     let (mut low, mut high, mut found) = (0, returns.len(), None);
     while low < high && budget.look().is_ok() {
-        let middle = low.midpoint(high);
+        // Most keys have no violation within the bound, which the longest prefix shows.
+        let middle = if found.is_none() {
+            high - 1
+        } else {
+            low.midpoint(high)
+        };
         let cut = prefix(key, returns[middle]);
         match zones::check(&cut) {
             zones::Answer::NotApplicable | zones::Answer::Linearizable => low = middle + 1,
             zones::Answer::Violations(witnesses) => {
-                let smallest = witnesses.iter().min_by_key(|w| w.ops.len());
-                // A single op saw a value that the prefix lacks. Only the whole key shows whether it was written later.
-                found = smallest.filter(|w| w.ops.len() > 1).map(|w| part(&cut, w));
-                high = middle;
+                (found, high) = (Some((end(&returns[middle]), cut, witnesses)), middle);
             }
         }
     }
     found
+}
+
+/// The witness of the shortest prefix that zones refute.
+fn earliest(key: &KeyOps, budget: &Budget) -> Option<KeyOps> {
+    let (_, cut, witnesses) = shortest_prefix(key, u64::MAX, budget)?;
+    let smallest = witnesses.iter().min_by_key(|w| w.ops.len());
+    // A single op saw a value that the prefix lacks. Only the whole key shows whether it was written later.
+    smallest.filter(|w| w.ops.len() > 1).map(|w| part(&cut, w))
 }
 
 /// The ops of a witness.

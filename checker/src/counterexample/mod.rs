@@ -12,7 +12,7 @@ mod shrink;
 mod steps;
 
 pub use anomaly::{AnomalyClass, UnknownAnomaly};
-pub(crate) use explain::explain;
+pub(crate) use explain::{explain, refuted_by};
 pub use prose::duration;
 pub(crate) use prose::{Teller, gap};
 pub use steps::StepInWords;
@@ -97,9 +97,14 @@ impl Counterexample {
         }
     }
 
-    /// Smaller is better: fewer ops, then earlier.
-    pub(crate) fn rank(&self) -> (usize, OpIndex) {
-        (self.ops.len(), self.culprit)
+    /// Smaller is better: earlier, because later anomalies may only be consequences, and then fewer ops.
+    pub(crate) fn rank(&self) -> (u64, usize, OpIndex) {
+        let culprit = self.ops.iter().find(|evidence| evidence.index == self.culprit);
+        (
+            culprit.map_or(u64::MAX, |evidence| evidence.op.end_ns()),
+            self.ops.len(),
+            self.culprit,
+        )
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_reports::ReadStaleness;
-use splitbrain_reports::results::{Claim, ClaimVerdict, StalenessFigures};
+use splitbrain_reports::results::{Claim, ClaimVerdict, CounterexampleOp, StalenessFigures};
 
 use super::super::claims::Checked;
 
@@ -15,6 +15,14 @@ fn rank(claim: &Claim) -> u8 {
         ClaimVerdict::Unknown => 2,
         ClaimVerdict::Invalid => 3,
     }
+}
+
+/// When a counterexample was complete. The earliest is reported.
+fn time(ops: &[CounterexampleOp]) -> u64 {
+    ops.iter()
+        .find(|op| op.culprit)
+        .and_then(|op| op.end_ns)
+        .unwrap_or(u64::MAX)
 }
 
 /// Adds the claims of another part.
@@ -35,13 +43,20 @@ pub(super) fn merge(all: &mut Checked, part: Checked) {
                 .into_iter()
                 .find(|model| a.implies(*model) && b.implies(*model))
         });
-        if rank(&claim) > rank(known) {
+        if rank(&claim) > rank(known)
+            || rank(&claim) == rank(known) && time(&claim.shown_by) < time(&known.shown_by)
+        {
             *known = claim;
         }
         (known.staleness, known.strongest_model) =
             (staleness, strongest.map(|model| model.name().to_owned()));
     }
-    all.counterexample = all.counterexample.take().or(part.counterexample);
+    all.counterexample = match (all.counterexample.take(), part.counterexample) {
+        (Some(known), Some(new)) if known.read_mode == new.read_mode && time(&new.ops) < time(&known.ops) => {
+            Some(new)
+        }
+        (known, new) => known.or(new),
+    };
 }
 
 /// Histograms of how many versions and milliseconds the stale reads of one mode were behind.
