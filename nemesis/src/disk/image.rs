@@ -36,6 +36,8 @@ pub(super) struct Image {
     pub(super) journal: Journal,
     /// The number of power failures. Handles from an earlier epoch are invalid.
     pub(super) epoch: u64,
+    /// The number of the node's syncs since the harness last settled the disk.
+    pub(super) syncs: u64,
     /// The current time, which the caller sets before each request.
     pub(super) time: SystemTime,
 }
@@ -54,6 +56,7 @@ impl Image {
             capacity,
             journal: Journal::default(),
             epoch: 0,
+            syncs: 0,
             time,
         }
     }

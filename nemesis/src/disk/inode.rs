@@ -73,6 +73,10 @@ pub(super) struct File {
     pub(super) durable: Content,
     /// The changes from `durable` to `now`.
     pub(super) unsynced: Vec<Change>,
+    /// When the node last synced it.
+    pub(super) synced: Option<SystemTime>,
+    /// How many of its unsynced bytes survived the last power failure.
+    pub(super) survived: usize,
 }
 
 #[derive(Clone, Debug)]
@@ -217,6 +221,7 @@ impl File {
         };
         lost.bytes += (total - left) as u64;
         lost.kept += left as u64;
+        self.survived = left;
         let mut last = None;
         for change in std::mem::take(&mut self.unsynced) {
             if left == 0 {

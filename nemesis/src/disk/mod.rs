@@ -47,6 +47,7 @@ mod image;
 mod inode;
 mod journal;
 mod keep;
+mod losses;
 mod power;
 mod probe;
 mod state;
@@ -70,6 +71,7 @@ use nix::sys::statvfs::statvfs;
 use std::os::fd::AsRawFd as _;
 
 use apart::apart;
+pub use losses::{DATA_LOSS, NO_SYNC};
 pub use power::{Lost, Model, Tail};
 pub use probe::Planted;
 
@@ -272,7 +274,9 @@ impl Disk {
     /// # Errors
     /// Only if the directory tree is inconsistent.
     pub fn settle(&self) -> Result<(), DiskError> {
-        let settled = self.state().image.settle();
+        let mut state = self.state();
+        state.image.syncs = 0;
+        let settled = state.image.settle();
         settled.map_err(|errno| DiskError::io("syncing")(errno.into()))
     }
 

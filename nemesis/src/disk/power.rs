@@ -51,13 +51,18 @@ impl Image {
 
     /// fdatasync(2): the same without the attributes, except the length.
     pub(super) fn sync_data(&mut self, ino: Ino) -> Result<(), Errno> {
+        let time = self.time;
         let inode = self.get_mut(ino)?;
         let is_probe = inode.is_probe;
         match &mut inode.body {
-            Body::File(file) => file.sync(),
+            Body::File(file) => {
+                file.sync();
+                file.synced = Some(time);
+            }
             _ => self.sync_folders(vec![ino])?,
         }
         if !is_probe {
+            self.syncs += 1;
             self.commit();
         }
         Ok(())
@@ -71,6 +76,17 @@ impl Image {
             }
         }
         self.checkpoint()
+    }
+
+    /// The same at the node's request.
+    pub(super) fn sync_all(&mut self) -> Result<(), Errno> {
+        self.syncs += 1;
+        for inode in self.inodes.values_mut() {
+            if let Body::File(file) = &mut inode.body {
+                file.synced = Some(self.time);
+            }
+        }
+        self.settle()
     }
 
     /// Makes all directory entries and attributes durable under both models, and frees deleted files.
@@ -164,8 +180,8 @@ impl Image {
         let mut kept = 0;
         for inode in self.inodes.values_mut() {
             if let Body::File(file) = &mut inode.body {
-                let of_file = file.lose_sectors(tail, rng);
-                kept += if inode.is_probe { 0 } else { of_file };
+                file.survived = file.lose_sectors(tail, rng);
+                kept += if inode.is_probe { 0 } else { file.survived };
             }
         }
         Lost {

@@ -73,7 +73,7 @@ impl Disk {
         })?;
         let mut state = self.state();
         match state.image.epoch == epoch {
-            true => Ok(state.image.settle()?),
+            true => Ok(state.image.sync_all()?),
             false => Err(Errno::EIO.into()),
         }
     }

@@ -55,6 +55,7 @@ impl Power {
         } else {
             disk.model()
         };
+        let inventory = disk.inventory();
         // Each node loses a different part.
         let Lost {
             bytes,
@@ -76,6 +77,8 @@ impl Power {
                 errno.desc()
             );
             self.seen.add(false, sentence);
+        } else {
+            self.seen.sentences.extend(disk.losses(node, &inventory));
         }
         Ok(())
     }

@@ -45,7 +45,10 @@ impl Death {
             .last_lines
             .iter()
             .find(|line| self.had_no_memory && names_want_of_memory(line));
-        match telling.or(self.last_lines.last()) {
+        match telling
+            .cloned()
+            .or_else(|| super::reason_for_exit(&self.last_lines))
+        {
             Some(line) => format!("{}: {line}", self.ending()),
             None => self.ending(),
         }

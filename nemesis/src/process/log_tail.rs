@@ -66,10 +66,47 @@ pub fn last_lines(path: &Path, skipped: u64, count: usize) -> Vec<String> {
             lines.push(line);
         }
     }
-    lines[lines.len().saturating_sub(count)..]
+    let first = lines.len().saturating_sub(count);
+    // A long dump must not displace the reason for it.
+    let mut kept = lines[first..].to_vec();
+    if let (Some(at), Some(oldest)) = (fatal_line(&lines).filter(|at| *at < first), kept.first_mut()) {
+        *oldest = lines[at];
+    }
+    kept.into_iter().map(without_colors).collect()
+}
+
+/// What the runtimes of Rust, Go, Java and C, and common servers, write when a process aborts.
+const FATAL: [&str; 10] = [
+    "panicked at",
+    "panic: ",
+    "fatal error: ",
+    "Exception in thread",
+    "Caused by: ",
+    "terminate called",
+    "Assertion ",
+    "ASSERTION FAILED",
+    "PANIC: ",
+    "Fatal assertion",
+];
+
+fn fatal_line(lines: &[impl AsRef<str>]) -> Option<usize> {
+    lines
         .iter()
-        .map(|line| without_colors(line))
-        .collect()
+        .rposition(|line| FATAL.iter().any(|marker| line.as_ref().contains(marker)))
+}
+
+/// The panic or exception among the last lines of a process, or else the very last line.
+#[must_use]
+pub fn reason_for_exit(lines: &[String]) -> Option<String> {
+    let Some(at) = fatal_line(lines) else {
+        return lines.last().cloned();
+    };
+    // Rust and C++ write the message on the next line.
+    let continues = lines[at].ends_with(':') || lines[at].starts_with("terminate called");
+    Some(match lines.get(at + 1).filter(|_| continues) {
+        Some(message) => format!("{} {}", lines[at], message.trim()),
+        None => lines[at].clone(),
+    })
 }
 
 /// Many servers color their logs even in a file.
@@ -165,5 +202,23 @@ mod tests {
         assert!(lines.iter().map(String::len).sum::<usize>() <= TAIL_BYTES as usize);
         fs::write(&path, b"\xff\xfe broken\n").unwrap();
         assert_eq!(last_lines(&path, 0, 1).len(), 1);
+    }
+
+    #[test]
+    fn the_reason_for_an_exit_is_its_panic_or_exception() {
+        let reason =
+            |text: &str| reason_for_exit(&text.lines().map(str::to_owned).collect::<Vec<_>>()).unwrap();
+        assert_eq!(
+            reason("thread 'main' panicked at a.rs:1:\nno log\nnote: run with"),
+            "thread 'main' panicked at a.rs:1: no log"
+        );
+        assert_eq!(
+            reason("panic: index out of range\nmain.main()\nexit status 2"),
+            "panic: index out of range"
+        );
+        assert_eq!(
+            reason("Traceback (most recent call last):\n  File x\nKeyError: 3"),
+            "KeyError: 3"
+        );
     }
 }

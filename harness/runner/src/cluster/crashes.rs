@@ -3,7 +3,7 @@
 //! A crash has the exit code of an error, not of a violation: no consistency claim says that processes never exit, and a host that
 //! is short of memory ends them too.
 
-use splitbrain_nemesis::process::{Death, Exited, Nodes as _};
+use splitbrain_nemesis::process::{Death, Exited, Nodes as _, reason_for_exit};
 use splitbrain_reports::results::EndedNode;
 
 use super::nodes::Cluster;
@@ -84,11 +84,11 @@ impl Symptoms {
     }
 }
 
-/// All of it in one sentence, with the very last line of each; those that ended alike are told together.
+/// All of it in one sentence, with the panic or the last line of each; those that ended alike are told together.
 pub(crate) fn in_short(ended: &[EndedNode]) -> String {
     let mut told: Vec<(String, Vec<&str>)> = Vec::new();
     for node in ended {
-        let last = node.last_lines.last();
+        let last = reason_for_exit(&node.last_lines);
         let last = last.map_or(", and logged nothing".to_owned(), |line| format!(": {line}"));
         let like = node.how.trim_start_matches(&node.node).to_owned() + &last;
         match told.iter_mut().find(|(known, _)| *known == like) {

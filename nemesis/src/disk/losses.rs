@@ -1,0 +1,92 @@
+//! Which files a power failure affected, as sentences of evidence.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use super::image::{Image, ROOT};
+use super::inode::Ino;
+use super::{DATA, Disk};
+use crate::node::Node;
+
+/// The prefix of a sentence of evidence about a file that lost data.
+pub const DATA_LOSS: &str = "data loss: ";
+/// The prefix of the sentence that a node has never synced.
+pub const NO_SYNC: &str = "no sync: ";
+/// How many files of a node are listed, the largest losses first.
+const FILES_MAX: usize = 20;
+
+/// A file before a power failure.
+struct Before {
+    ino: Ino,
+    path: PathBuf,
+    unsynced: usize,
+    since_sync: Option<Duration>,
+}
+
+/// The files of a disk before a power failure.
+pub(crate) struct Inventory(Vec<Before>);
+
+fn files(image: &Image) -> Vec<(Ino, PathBuf)> {
+    image
+        .find(ROOT, DATA.as_ref())
+        .map_or(Vec::new(), |data| image.files_below(data))
+}
+
+impl Disk {
+    /// Call this just before [`lose_power`](Self::lose_power).
+    pub(crate) fn inventory(&self) -> Inventory {
+        let image = &self.state().image;
+        let before = |(ino, path)| {
+            let file = image.file(ino).ok()?;
+            let since_sync = file
+                .synced
+                .map(|at| image.time.duration_since(at).unwrap_or_default());
+            Some(Before {
+                ino,
+                path,
+                unsynced: file.unsynced_bytes(),
+                since_sync,
+            })
+        };
+        Inventory(files(image).into_iter().filter_map(before).collect())
+    }
+
+    /// What the power failure after `inventory` did.
+    pub(crate) fn losses(&self, node: Node, inventory: &Inventory) -> Vec<String> {
+        let image = &self.state().image;
+        let remaining: std::collections::BTreeSet<Ino> =
+            files(image).into_iter().map(|(ino, _)| ino).collect();
+        let lost = |before: &Before| match image.file(before.ino) {
+            Ok(file) if remaining.contains(&before.ino) => {
+                Some(before.unsynced.saturating_sub(file.survived))
+            }
+            _ => None,
+        };
+        let mut losses: Vec<_> = inventory
+            .0
+            .iter()
+            .map(|before| (lost(before), before))
+            .filter(|(bytes, _)| *bytes != Some(0))
+            .collect();
+        losses.sort_by_key(|(bytes, before)| std::cmp::Reverse(bytes.unwrap_or(before.unsynced)));
+        let mut sentences = Vec::from_iter(
+            (image.syncs == 0).then(|| format!("{NO_SYNC}{node} had not synced any file during the load")),
+        );
+        sentences.extend(losses.iter().take(FILES_MAX).map(|(bytes, before)| {
+            let what = bytes.map_or("the whole file".to_owned(), |bytes| {
+                format!("{bytes} unsynced bytes of")
+            });
+            let when = before.since_sync.map_or("never synced".to_owned(), |time| {
+                format!("last synced {} ms earlier", time.as_millis())
+            });
+            format!(
+                "{DATA_LOSS}{node} lost {what} `{}`, which it had {when}",
+                before.path.to_string_lossy().escape_debug()
+            )
+        }));
+        if let Some(more @ 1..) = losses.len().checked_sub(FILES_MAX) {
+            sentences.push(format!("{DATA_LOSS}{node} lost data of {more} more files"));
+        }
+        sentences
+    }
+}
