@@ -99,23 +99,21 @@ fn draw(
     } else {
         ""
     };
-    let sampled = if scene.report.is_sampled() {
-        "A sample: "
-    } else {
-        ""
+    let claims = || scene.report.results.claims.iter().map(|claim| &claim.staleness);
+    let (stale, sampled) = match scene.report.is_sampled() {
+        true => (
+            claims().map(|it| it.stale_reads).sum(),
+            format!(
+                " The plot shows a sample of {}.",
+                format::count(points.len() as u64)
+            ),
+        ),
+        false => (points.len() as u64, String::new()),
     };
     let caption = format!(
-        "{sampled}{} of {} checked, by invocation time. Each was at least as stale as shown.{merged}",
-        format::plural(points.len() as u64, "stale read", "stale reads"),
-        format::count(
-            scene
-                .report
-                .results
-                .claims
-                .iter()
-                .map(|claim| claim.staleness.reads)
-                .sum()
-        ),
+        "{} of {} checked, by invocation time. Each was at least as stale as shown.{sampled}{merged}",
+        format::plural(stale, "stale read", "stale reads"),
+        format::count(claims().map(|it| it.reads).sum()),
     );
     Plot::drawn(name, title, caption, svg)
 }
