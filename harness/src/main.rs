@@ -34,6 +34,7 @@ const MANUAL: &[Bundled] = bundled! {
     "docs/getting-started/valkey.md"
     "docs/guides/antithesis.md"
     "docs/guides/campaigns.md"
+    "docs/guides/causes.md"
     "docs/guides/ci.md"
     "docs/guides/comparing.md"
     "docs/guides/compose.md"

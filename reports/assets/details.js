@@ -50,7 +50,7 @@ const Details = (() => {
 
   function role(data, node, span) {
     const [start, end, name, term] = data.groups[node].spans[span];
-    return [['Node', data.groups[node].node], ['Role', `${name}, ${data.era} ${term}`], ['From', Time.moment(start)], ['To', Time.moment(end)]];
+    return [['Node', data.groups[node].node], ['Role', term ? `${name}, ${data.era} ${term}` : name], ['From', Time.moment(start)], ['To', Time.moment(end)]];
   }
 
   function fill(element, lines, heading) {

@@ -115,7 +115,7 @@ class RunPainter extends Painter {
     c.fillStyle = this.colour(known);
     c.fillRect(left, top + 2, width, height);
     if (role === 'down' || role === 'paused') this.hatch(left, top + 2, width, height);
-    if (width > 12) this.label(role === 'blocked' ? [role] : [`${role} ${term}`, `${this.ops.data.era[0]}${term}`], from, to, top + 2 + height / 2, `on-${known}`);
+    if (width > 12) this.label(role === 'blocked' || !term ? [role] : [`${role} ${term}`, `${this.ops.data.era[0]}${term}`], from, to, top + 2 + height / 2, `on-${known}`);
   }
 
   hatch(x, y, width, height) {

@@ -55,8 +55,17 @@ class Timeline extends Stage {
       const n = (number) => number.toLocaleString('en');
       this.status.textContent = `In view: ${Time.moment(this.view.from, this.view.length / 100)} to ${Time.moment(this.view.to, this.view.length / 100)} of ${Time.moment(this.data.end_us, 1e5)}. ${n(this.filters.shown)} of ${n(this.ops.count)} ops match the filters.`;
       this.table.update(this.view);
+      dispatchEvent(new CustomEvent('timeline-moved', { detail: this.focus() }));
       this.save();
     }, 150);
+  }
+
+  /** The time that the event log follows: that of the selected op if it is in view, or else the middle of a zoomed view. */
+  focus() {
+    const { view, ops, selected } = this;
+    const end = selected === null ? NaN : ops.end[selected];
+    if (view.from <= end && end <= view.to) return end;
+    return view.isWhole ? null : (view.from + view.to) / 2;
   }
 
   save() {

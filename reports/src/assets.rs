@@ -7,11 +7,12 @@ use base64::engine::general_purpose::STANDARD;
 use sha2::{Digest, Sha256};
 
 /// The style sheets of a run's page, in the order of the cascade.
-pub(crate) const STYLES: [&str; 5] = [
+pub(crate) const STYLES: [&str; 6] = [
     include_str!("../assets/tokens.css"),
     include_str!("../assets/page.css"),
     include_str!("../assets/timeline.css"),
     include_str!("../assets/messages.css"),
+    include_str!("../assets/event_log.css"),
     include_str!("../assets/print.css"),
 ];
 
@@ -45,7 +46,7 @@ pub(crate) const CAMPAIGN_SCRIPTS: [&str; 6] = [
 ];
 
 /// The scripts of a run's page, each after those that it uses.
-pub(crate) const SCRIPTS: [&str; 14] = [
+pub(crate) const SCRIPTS: [&str; 15] = [
     include_str!("../assets/copy.js"),
     include_str!("../assets/columns.js"),
     include_str!("../assets/window.js"),
@@ -60,6 +61,7 @@ pub(crate) const SCRIPTS: [&str; 14] = [
     include_str!("../assets/stage.js"),
     include_str!("../assets/timeline.js"),
     include_str!("../assets/messages.js"),
+    include_str!("../assets/event_log.js"),
 ];
 
 /// The style sheets of the page of a checked history.

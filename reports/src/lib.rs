@@ -14,6 +14,7 @@ pub mod campaign;
 pub mod check;
 pub mod comparison;
 mod counterexample;
+pub mod event_log;
 mod faults;
 mod format;
 pub mod messages;
@@ -25,6 +26,6 @@ pub mod store;
 mod timeline;
 
 pub use check::check_page;
-pub use page::run_page;
+pub use page::{run_page, run_page_with};
 pub use plots::{Plot, plots};
 pub use report::{ReadStaleness, RunReport, sample_step};

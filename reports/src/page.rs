@@ -5,6 +5,7 @@ use serde::Serialize;
 
 use crate::assets;
 use crate::counterexample::CounterexampleView;
+use crate::event_log::{Cause, Excerpt};
 use crate::format::{count, duration_ms, moment, plural, quantity};
 use crate::plots::{self, plots};
 use crate::report::{RunReport, Span};
@@ -14,6 +15,12 @@ use crate::timeline::{self, Selection};
 /// The page of a run: one HTML document that fetches nothing and runs no script but its own.
 #[must_use]
 pub fn run_page(report: &RunReport<'_>) -> String {
+    run_page_with(report, &Cause::default(), &Excerpt::default())
+}
+
+/// The same page with the explanation of the first anomaly, and the event log.
+#[must_use]
+pub fn run_page_with(report: &RunReport<'_>, cause: &Cause, log: &Excerpt) -> String {
     if report.results.is_of_ended_system() && report.history.ops.is_empty() {
         return ended_page(report);
     }
@@ -38,6 +45,9 @@ pub fn run_page(report: &RunReport<'_>) -> String {
             .as_ref()
             .map(|found| CounterexampleView::new(found, span)),
         timeline_json: json_for_script(&data),
+        cause,
+        log_json: log.json(cause, span),
+        log_omitted: log.omitted,
         messages_json: crate::messages::json(report, span),
         shown: shown(&selection, report.ops()),
         plots: plots(report).into_iter().map(PlotView::new).collect(),
@@ -70,6 +80,9 @@ struct RunPage<'a> {
     counterexample: Option<CounterexampleView<'a>>,
     timeline_json: String,
     messages_json: Option<String>,
+    cause: &'a Cause,
+    log_json: Option<String>,
+    log_omitted: u64,
     shown: Shown,
     plots: Vec<PlotView>,
     faults: Vec<FaultRow<'a>>,

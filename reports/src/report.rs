@@ -120,7 +120,7 @@ impl RunReport<'_> {
     }
 
     /// The span of everything on the page. It begins at the clock's own zero, so that times agree with the files of
-    /// the run, unless that zero is further away than the run is long (a foreign history with absolute times).
+    /// the run, unless that zero is further away than an hour and the run's length (a history with absolute times).
     pub(crate) fn span(&self) -> Span {
         let ops = self
             .history
@@ -140,7 +140,7 @@ impl RunReport<'_> {
             };
         }
         let length = last - first;
-        let start_ns = if first > length.max(1_000_000_000) {
+        let start_ns = if first > length.max(3_600_000_000_000) {
             first
         } else {
             0

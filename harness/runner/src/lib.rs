@@ -9,6 +9,7 @@
 //! | [`config`] | resolves options, names and files |
 //! | [`store`] | the directory of a run |
 //! | [`history`] | records operations and faults |
+//! | [`logs`] | copies log lines with their times, and merges them with other events |
 //! | `cluster` | starts and observes the nodes |
 //! | [`load`] | the clients |
 //! | `faults` | the nemesis |
@@ -31,6 +32,7 @@ pub mod fetch;
 pub mod history;
 pub mod host;
 pub mod load;
+pub mod logs;
 pub mod names;
 pub mod output;
 pub mod report;

@@ -15,6 +15,7 @@ mod hints;
 mod history_file;
 mod init;
 mod list;
+mod logs;
 mod maelstrom;
 #[cfg(test)]
 mod reference;
@@ -137,6 +138,8 @@ enum Command {
     Shrink(ShrinkOptions),
     /// Regenerate the HTML report of stored results, or write a bug report
     Report(report::ReportArgs),
+    /// Print the log lines, faults, role changes and client errors of a run in time order
+    Logs(logs::LogsArgs),
     /// Browse stored runs in a local web server
     Serve(serve::ServeArgs),
     /// Free disk space by compacting passing runs
@@ -312,6 +315,7 @@ fn dispatch(command: Command, files: &[Bundled]) -> Result<ExitCode> {
         Command::Repro(options) => repro::repro(&options).map(ExitCode::from),
         Command::Shrink(options) => shrink::shrink(&options).map(ExitCode::from),
         Command::Report(args) => report::report(&args).map(ExitCode::from),
+        Command::Logs(args) => logs::logs(&args).map(ExitCode::from),
         Command::Serve(args) => serve::serve(&args).map(ExitCode::from),
         Command::Gc(args) => gc::gc(&args).map(ExitCode::from),
         Command::Simulate(args) => simulate::simulate(&args.options()).map(ExitCode::from),

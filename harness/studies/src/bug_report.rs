@@ -2,19 +2,24 @@
 //!
 //! Everything that comes from a node, a history or a user's file is escaped, so that it renders as text.
 
+use std::collections::VecDeque;
 use std::fmt::Write as _;
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_nemesis::schedule::FaultKind;
+use splitbrain_reports::event_log::{Cause, Entry};
 use splitbrain_reports::results::{Claim, ClaimVerdict, Counterexample, Fault, Results, RunVerdict};
+use splitbrain_runner::history::read_nemesis;
+use splitbrain_runner::logs;
 use splitbrain_systems::SystemFile;
 
 use crate::failure::{Failure, Result};
 use crate::output::{self, markdown_block, markdown_code, markdown_text};
 use crate::program::parse_json;
-use crate::report::redraw::results;
+use crate::report::cause;
+use crate::report::redraw::{redraw, results};
 use crate::repro::Attempt;
 use crate::rerun;
 use crate::schedule_file;
@@ -28,6 +33,9 @@ const NS_PER_S: f64 = 1e9;
 const BEFORE_NS: u64 = 5_000_000_000;
 /// The size limit of the system file and of the schedule in a report, in bytes.
 const TOML_MAX: usize = 64 * 1024;
+/// How much of the event log a report quotes.
+const LOG_LINES_MAX: usize = 60;
+const LOG_LINE_CHARS_MAX: usize = 400;
 /// Their names in a report.
 const SYSTEM_FILE: &str = "system.toml";
 const SCHEDULE_FILE: &str = "schedule.toml";
@@ -39,6 +47,9 @@ struct Extras {
     /// How many of `shrink`'s confirmation runs failed, and their number.
     confirmed: Option<(u64, u64)>,
     files: Vec<StoredFile>,
+    cause: Cause,
+    /// The end of the event log up to the anomaly.
+    log: Vec<Entry>,
     /// Whether `files` were copied when the run started.
     are_original: bool,
 }
@@ -59,7 +70,16 @@ pub fn write(folder: &RunFolder) -> Result<PathBuf> {
         )));
     };
     let stored = system_files::stored(folder);
+    // Earlier releases stored no explanation.
+    if !folder.cause().exists()
+        && let Err(failure) = redraw(folder)
+    {
+        output::note(&format!("note: the report has no sequence of events: {failure}"));
+    }
+    let cause = cause::stored(folder);
     let extras = Extras {
+        log: log_before(folder, &results, cause.anomaly_ns),
+        cause,
         attempts: Attempt::all(folder, &results),
         confirmed: confirmed(folder),
         are_original: stored.is_some(),
@@ -78,6 +98,18 @@ pub fn write(folder: &RunFolder) -> Result<PathBuf> {
 /// Whether the system is the user's own. Every Splitbrain has the files of the catalog.
 fn has_own_file(test: &Test) -> bool {
     test.own_system.as_ref().and_then(SystemFile::path).is_some()
+}
+
+fn log_before(folder: &RunFolder, results: &Results, anomaly_ns: Option<u64>) -> Vec<Entry> {
+    let nemesis = read_nemesis(&folder.nemesis()).unwrap_or_default();
+    let entries = logs::events(folder, Some(results), &nemesis, std::iter::empty());
+    let mut last = VecDeque::new();
+    for mut entry in entries.take_while(|entry| anomaly_ns.is_some_and(|at| entry.time <= at)) {
+        entry.text = format!("{}: {:.LOG_LINE_CHARS_MAX$}", entry.source, entry.text);
+        last.push_back(entry);
+        last.drain(..last.len().saturating_sub(LOG_LINES_MAX));
+    }
+    last.into()
 }
 
 fn confirmed(folder: &RunFolder) -> Option<(u64, u64)> {
@@ -110,6 +142,40 @@ fn report(test: &Test, results: &Results, claim: &Claim, extras: &Extras) -> Str
         section("Counterexample", &ops(example));
     }
     section("Faults", &faults(&results.faults, example));
+    let Cause {
+        warnings,
+        events,
+        others,
+        unusual,
+        ..
+    } = &extras.cause;
+    let remarks: String = warnings
+        .iter()
+        .chain(others)
+        .map(|it| format!(" {}.", markdown_text(it)))
+        .collect();
+    for (heading, about, entries) in [
+        (
+            "Sequence of events",
+            format!("Each line has the seconds since the start of the run, and the node.{remarks}"),
+            events,
+        ),
+        (
+            "Unusual log lines",
+            "No such line occurred before the first fault. The most relevant come first.".to_owned(),
+            unusual,
+        ),
+        (
+            "Log before the violation",
+            "The output of all nodes, merged with the faults and the errors of clients.".to_owned(),
+            &extras.log,
+        ),
+    ] {
+        if !entries.is_empty() {
+            let block = markdown_block("text", &output::events(entries, usize::from(u16::MAX)));
+            section(heading, &format!("{about}\n\n{block}"));
+        }
+    }
     section("Environment", &setting(test, results));
     section("Reproducibility", &how_often(extras));
     section("Steps to reproduce", &again(test, results));
@@ -473,6 +539,8 @@ mod tests {
                 attempt(RunVerdict::Unknown, false),
             ],
             confirmed: Some((5, 6)),
+            cause: Cause::default(),
+            log: Vec::new(),
             files: Vec::new(),
             are_original: true,
         };

@@ -189,6 +189,13 @@ impl Driver for Configured {
             .map_or(self.plain.reports_leader(), StatusCheck::reports_leader)
     }
 
+    fn reports_election_terms(&self) -> bool {
+        self.checks
+            .values()
+            .next()
+            .map_or(self.plain.reports_election_terms(), StatusCheck::reports_term)
+    }
+
     fn routes_requests(&self) -> bool {
         self.leaders.is_some() || self.plain.routes_requests()
     }

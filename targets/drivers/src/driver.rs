@@ -173,6 +173,11 @@ pub trait Driver: Send + Sync {
         false
     }
 
+    /// Whether a status has the term of the node's current role, as opposed to none or that of a position in its log.
+    fn reports_election_terms(&self) -> bool {
+        false
+    }
+
     /// Whether its clients connect only to the leader, and never to a follower.
     fn connects_to_leader(&self) -> bool {
         false

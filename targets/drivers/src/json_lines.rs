@@ -40,6 +40,10 @@ pub struct JsonLines;
 
 #[async_trait]
 impl Driver for JsonLines {
+    fn reports_election_terms(&self) -> bool {
+        true
+    }
+
     fn name(&self) -> &'static str {
         "json-lines"
     }
@@ -130,6 +134,11 @@ pub(crate) fn decode_response(line: &[u8], body: &RequestBody<'_>, msg_id: u64) 
         RequestBody::Other { .. } => decode_other_reply(line),
         _ => decode_reply(line),
     };
+    // A late response need not have the form that the current request expects.
+    let id = || serde_json::from_slice::<Value>(line).ok()?["body"]["in_reply_to"].as_u64();
+    if reply.is_err() && id().is_some_and(|id| id < msg_id) {
+        return Ok(None);
+    }
     let mut reply = reply.map_err(|error| {
         let shown = String::from_utf8_lossy(&line[..line.len().min(SHOWN_BYTES_MAX)]);
         invalid(format!("{error} in `{}`", shown.trim_end()))

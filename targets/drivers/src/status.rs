@@ -12,7 +12,7 @@ use crate::connector::rejection;
 pub struct NodeStatus {
     /// Its role.
     pub role: Role,
-    /// Its term or epoch.
+    /// Its term or epoch; 0 if the system reports none.
     pub term: u64,
     /// The leader that it knows, which may be itself.
     pub leader: Option<NodeId>,

@@ -94,6 +94,10 @@ impl StatusCheck {
         self.leader.is_some()
     }
 
+    pub(crate) fn reports_term(&self) -> bool {
+        self.term.is_some()
+    }
+
     pub(crate) async fn run(&self, of: Endpoint) -> Result<NodeStatus, StatusError> {
         let timeout = match self.source {
             Source::Request { .. } => of.timeout,
@@ -169,7 +173,7 @@ impl StatusCheck {
             .term
             .as_ref()
             .and_then(|term| as_integer(&term.select(&received)?));
-        let term = term.and_then(|term| u64::try_from(term).ok()).unwrap_or(0).max(1);
+        let term = term.and_then(|term| u64::try_from(term).ok()).unwrap_or(0);
         Ok(NodeStatus::new(
             if is_leader { Role::Leader } else { Role::Follower },
             term,

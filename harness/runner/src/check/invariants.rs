@@ -50,7 +50,15 @@ pub(crate) const AVAILABILITY: Rule = Rule {
     anomaly: "unavailable",
 };
 
-/// All of them.
+/// A term has at most one leader, if the system claims that.
+pub const ELECTION: Rule = Rule {
+    of: "election",
+    claim: "safe",
+    promise: "each term has at most one leader, and a leader never returns to an earlier term",
+    anomaly: "unsafe-election",
+};
+
+/// Those that every system claims.
 pub const RULES: [Rule; 4] = [NUMBERING, REPLICATION, RECOVERY, AVAILABILITY];
 
 impl Rule {

@@ -20,7 +20,12 @@ impl Moments for View {
         if moment == Moment::AfterElection {
             let elected = self.elected.lock().unwrap_or_else(PoisonError::into_inner);
             let (at, name, term) = elected.as_ref()?;
-            return (*at >= since).then(|| format!("{name} had just become leader in term {term}"));
+            let in_term = if *term > 0 {
+                format!(" in term {term}")
+            } else {
+                String::new()
+            };
+            return (*at >= since).then(|| format!("{name} had just become leader{in_term}"));
         }
         if moment == Moment::AfterSynchronization {
             // It may have come while the fault before was seen to be healed.

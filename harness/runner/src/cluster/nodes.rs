@@ -424,6 +424,11 @@ impl Cluster {
         }
     }
 
+    /// What the supervisor of each node executes.
+    pub(crate) fn plans(&self) -> &[NodePlan] {
+        &self.plans
+    }
+
     /// The test commands of the system's file.
     pub(crate) fn tests(&self) -> &[(Phase, Task)] {
         &self.tests

@@ -60,6 +60,8 @@ pub(crate) struct NodeView {
     pub(crate) name: String,
     standing: Standing,
     term: u64,
+    /// Its standing and term before its role became unknown. Returning to them is not an election.
+    last_known: (Standing, u64),
     /// Since when it is that.
     since: Instant,
     /// When it was last asked, of those times when it then still was that; on the history's clock.
@@ -86,11 +88,6 @@ fn latest_leader(nodes: &[NodeView]) -> Option<NodeStatus> {
 }
 
 impl NodeView {
-    /// Whether its process was gone or stopped when it was last looked for.
-    fn is_away(&self) -> bool {
-        matches!(self.standing, Standing::Down | Standing::Paused)
-    }
-
     /// Takes note of whether it lacks much of what the leader has, or has just caught up.
     fn follow_up(&mut self, status: Option<&NodeStatus>, leader: Option<&NodeStatus>) {
         let (Some(status), Some(leader)) = (status, leader) else {
@@ -138,6 +135,7 @@ impl View {
             name: name.clone(),
             standing: Standing::Unknown,
             term: 0,
+            last_known: (Standing::Unknown, 0),
             since: Instant::now(),
             still_ns: None,
             said: None,
@@ -235,19 +233,23 @@ impl View {
 
     /// Takes a node's standing into account. Returns what changed, if anything did.
     fn update(&self, index: usize, standing: Standing, term: Option<u64>) -> Option<(String, Standing, u64)> {
-        let changed = {
+        let (changed, is_new) = {
             let view = &mut self.nodes()[index];
             let term = term.unwrap_or(view.term);
             if (view.standing, view.term) == (standing, term) {
                 return None;
             }
             (view.standing, view.term, view.since) = (standing, term, Instant::now());
-            (view.name.clone(), standing, term)
+            let is_new = standing != Standing::Unknown
+                && std::mem::replace(&mut view.last_known, (standing, term)) != (standing, term);
+            ((view.name.clone(), standing, term), is_new)
         };
         if standing == Standing::Role(Role::Leader) {
             let (name, _, term) = &changed;
-            *self.elected.lock().unwrap_or_else(PoisonError::into_inner) =
-                Some((Instant::now(), name.clone(), *term));
+            if is_new {
+                *self.elected.lock().unwrap_or_else(PoisonError::into_inner) =
+                    Some((Instant::now(), name.clone(), *term));
+            }
             self.leader_seen.notify_waiters();
         }
         Some(changed)
@@ -313,7 +315,9 @@ impl View {
             POLL_INTERVAL_CLOSELY
         } else if is_supervised {
             POLL_INTERVAL_SUPERVISED
-        } else if self.nodes().iter().all(|view| view.term == 0) {
+        } else if self.nodes().iter().all(|view| view.term == 0)
+            && self.elected.lock().is_ok_and(|elected| elected.is_none())
+        {
             POLL_INTERVAL_AT_START
         } else {
             POLL_INTERVAL
@@ -359,31 +363,34 @@ pub(crate) async fn watch(
         let asked_ns = clock.now_ns();
         let (found, status) = look(Arc::clone(&cluster), system, at).await;
         view.note(index, status);
-        // A node that was away, and runs again, is not down any more though it may be silent for long.
-        let is_back = found.is_none() && view.nodes()[index].is_away();
-        if let Some((standing, term)) = found.or(is_back.then_some((Standing::Unknown, None))) {
-            match view.update(index, standing, term) {
-                None => view.nodes()[index].still_ns = Some(asked_ns),
-                Some((node, standing, term)) => {
-                    if let Standing::Role(role) = standing {
-                        cluster.network().events().role(node_of(&at), role.name());
-                    }
-                    if let Some(still) = view.take_still(index) {
-                        log.write(&still);
-                    }
-                    let told = match standing {
-                        Standing::Role(_) if !system.properties().has_leader => Standing::Unknown,
-                        told => told,
-                    };
-                    log.write(&NemesisEvent::Node {
-                        time: clock.now_ns(),
-                        node,
-                        role: told.name().to_owned(),
-                        term,
-                    });
+        // The role of a node that runs but does not respond is unknown.
+        let (standing, term) = found.unwrap_or((Standing::Unknown, None));
+        let before = view.nodes()[index].last_known;
+
+        match view.update(index, standing, term) {
+            None => view.nodes()[index].still_ns = Some(asked_ns),
+            Some((node, standing, term)) => {
+                if let Standing::Role(role) = standing
+                    && before != (standing, term)
+                {
+                    cluster.network().events().role(node_of(&at), role.name());
                 }
+                if let Some(still) = view.take_still(index) {
+                    log.write(&still);
+                }
+                let told = match standing {
+                    Standing::Role(_) if !system.properties().has_leader => Standing::Unknown,
+                    told => told,
+                };
+                log.write(&NemesisEvent::Node {
+                    time: clock.now_ns(),
+                    node,
+                    role: told.name().to_owned(),
+                    term,
+                });
             }
         }
+
         view.pause(cluster.set_up().is_some()).await;
     }
 }

@@ -190,6 +190,20 @@ pub fn of_file(file: &SystemFile) -> Result<&'static dyn System> {
     of_definition(&file.clone().into())
 }
 
+/// Downloads what a run needs, including the default release of a server that is not installed and that no `program` replaces.
+///
+/// # Errors
+/// As [`fetch::provide`].
+pub fn provide(system: &dyn System, program: Option<&Path>) -> Result<()> {
+    fetch::provide_with(system, program)?;
+    match system.definition().and_then(Definition::with_default_release) {
+        Some(release) if program.is_none() && system.properties().program.missing(None).is_some() => {
+            fetch::provide(of_definition(&release)?)
+        }
+        _ => Ok(()),
+    }
+}
+
 /// The further keys of a system's file. They are empty if it has none.
 pub(crate) fn extensions(system: &dyn System) -> Extensions {
     system

@@ -33,7 +33,7 @@ pub fn cache() -> PathBuf {
     splitbrain_systems::cache()
 }
 
-/// Downloads what the system needs, unless it is cached or installed.
+/// Downloads the version that the system is named by, or its packages, unless they are cached or installed.
 ///
 /// # Errors
 /// [`Failure::Host`] if it cannot be fetched, with what to do.
@@ -42,21 +42,13 @@ pub fn provide(system: &dyn System) -> Result<()> {
 }
 
 /// The same for a run in which `program`, if there is one, replaces the server.
-///
-/// # Errors
-/// As [`provide`].
-pub fn provide_with(system: &dyn System, program: Option<&Path>) -> Result<()> {
+pub(crate) fn provide_with(system: &dyn System, program: Option<&Path>) -> Result<()> {
     provide_selected(system)?;
-    let is_missing = |_: &&Definition| system.properties().program.missing(program).is_some();
-    let Some(definition) = system.definition().filter(is_missing) else {
-        return Ok(());
-    };
-    if let Some((packages, root)) = definition.debian_download() {
-        return debian::provide(system.name(), packages, &root);
-    }
-    match definition.with_default_release().filter(|_| program.is_none()) {
-        Some(versioned) => provide_selected(crate::config::catalog::of_definition(&versioned)?),
-        None => Ok(()),
+    match system.definition().and_then(Definition::debian_download) {
+        Some((packages, root)) if system.properties().program.missing(program).is_some() => {
+            debian::provide(system.name(), packages, &root)
+        }
+        _ => Ok(()),
     }
 }
 

@@ -113,6 +113,8 @@ struct Line<'a> {
     from_beginning: bool,
     node: &'a str,
     read_mode: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    served_by: Option<&'a String>,
 }
 
 #[derive(Debug)]
@@ -157,6 +159,9 @@ impl<W: Write> JsonLines<W> {
             from_beginning: op.mark == Some(Mark::FromBeginning),
             node: &self.header.nodes[event.node],
             read_mode: &self.header.read_modes[event.read_mode],
+            served_by: event
+                .response
+                .and_then(|response| self.header.nodes.get(usize::from(response.answer.served_by?.0))),
         };
         self.line.clear();
         serde_json::to_writer(&mut self.line, &line)?;

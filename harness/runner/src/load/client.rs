@@ -5,8 +5,10 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use splitbrain_checker::history::{Action, Outcome, ProcessId};
+use splitbrain_drivers::Completion;
 use splitbrain_nemesis::events::Events;
 use splitbrain_nemesis::node::Node;
+use splitbrain_service::wire::ErrorCode;
 use tokio::sync::watch;
 use tokio::time;
 
@@ -14,7 +16,7 @@ use super::errors::Errors;
 use super::response::{interpret, perform};
 use super::{Latencies, NodeSession, Pace, Served};
 use crate::history::{Event, NemesisLog, Pen, Response};
-use crate::workload::ops::{Effect, Op, OpGenerator};
+use crate::workload::ops::{Effect, Mark, Op, OpGenerator};
 use crate::workload::{Placement, Thread};
 
 /// How long a client pauses after its node rejected it or was unreachable. Without a pause, a node that rejects requests in
@@ -179,6 +181,23 @@ impl Client {
         self.session.node()
     }
 
+    fn log_error(&self, op: &Op, node: usize, completion: &Completion) {
+        // A failed comparison is an ordinary result.
+        let is_result = matches!(
+            completion.error,
+            Some(ErrorCode::PRECONDITION_FAILED | ErrorCode::KEY_DOES_NOT_EXIST)
+        );
+        if let Some(Some(log)) = self.load.errors.log.get().filter(|_| !is_result) {
+            let key = match op.mark {
+                Some(Mark::Of(key)) => Some(key),
+                _ => op.as_register().map(|request| request.key.0),
+            };
+            let text = format!("process {}: {}: {}", self.process, op.f, completion.text);
+            let node = &self.load.nodes[self.session.routed_to().unwrap_or(node)];
+            log.report(self.load.pen.clock().now_ns(), node, key, text);
+        }
+    }
+
     /// Invokes and records one operation. In an open loop, its latency counts from `due_ns`.
     pub(super) async fn invoke(&mut self, op: &Op, due_ns: Option<u64>) -> io::Result<Invoked> {
         let (load, node, read_mode) = (&*self.load, self.node(), self.placement.read_mode);
@@ -203,6 +222,7 @@ impl Client {
             .map_or((false, false), |it| (it.refused, it.session_over));
         if let Some(exchanged) = exchanged.as_ref().filter(|it| !it.completion.text.is_empty()) {
             load.errors.count(&exchanged.completion.text);
+            self.log_error(op, node, &exchanged.completion);
         }
         if let Some(exchanged) = &exchanged {
             self.is_unanswered = super::final_reads::is_unanswered(exchanged.completion.error);

@@ -2,7 +2,9 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, OnceLock, PoisonError};
+
+use crate::logs::capture::ClientErrors;
 
 /// How many different messages are counted. Later ones are dropped.
 const KINDS_MAX: usize = 200;
@@ -10,16 +12,20 @@ const KINDS_MAX: usize = 200;
 const REPORTED_MAX: usize = 20;
 const MESSAGE_CHARS_MAX: usize = 300;
 
-/// For each kind of message, its count and its first example.
 #[derive(Default)]
-pub(crate) struct Errors(Mutex<BTreeMap<String, (u64, String)>>);
+pub(crate) struct Errors {
+    /// For each kind of message, its count and its first example.
+    kinds: Mutex<BTreeMap<String, (u64, String)>>,
+    /// The event log, which gets every message.
+    pub(crate) log: OnceLock<Option<ClientErrors>>,
+}
 
 impl Errors {
     pub(crate) fn count(&self, message: &str) {
         let chars = || message.chars().take(MESSAGE_CHARS_MAX);
         // Messages of one kind often differ in keys, addresses and request IDs.
         let kind: String = chars().filter(|c| !c.is_ascii_hexdigit()).collect();
-        let mut kinds = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut kinds = self.kinds.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some((count, _)) = kinds.get_mut(&kind) {
             *count += 1;
         } else if kinds.len() < KINDS_MAX {
@@ -30,7 +36,7 @@ impl Errors {
 
     /// Log lines for the most frequent messages.
     pub(crate) fn lines(&self) -> Vec<String> {
-        let kinds = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let kinds = self.kinds.lock().unwrap_or_else(PoisonError::into_inner);
         let mut kinds: Vec<_> = kinds.values().collect();
         kinds.sort_by_key(|(count, _)| Reverse(*count));
         let line = |(count, example): &(u64, String)| format!("client errors: {count} like: {example}");

@@ -125,6 +125,11 @@ impl NodeSession {
         self.routed_to.unwrap_or(self.at)
     }
 
+    /// The node that sent the last response, if the driver routes requests.
+    pub(super) fn routed_to(&self) -> Option<usize> {
+        self.routed_to
+    }
+
     /// Multiplies the timeout of all further calls.
     pub(super) fn scale_timeout(&mut self, factor: u32) {
         self.setup.timeout = self.setup.timeout.saturating_mul(factor);

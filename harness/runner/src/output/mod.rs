@@ -1,6 +1,7 @@
 //! What people see in the terminal: data on stdout, progress on stderr.
 
 mod assertions;
+mod cause;
 mod escape;
 mod prose;
 mod style;
@@ -15,12 +16,13 @@ use std::sync::{Mutex, PoisonError};
 
 use splitbrain_drivers::secrets::redact;
 
+pub use cause::events;
 pub(crate) use escape::is_unprintable;
 pub use escape::{markdown_block, markdown_code, markdown_text, printable};
 pub use prose::{breaks, broken, counterexample};
 pub use style::{badge, claim_badge, claim_glyph, run_badge};
 pub use summary::rejection;
-pub use summary::summary;
+pub use summary::{summary, summary_with};
 pub use table::Table;
 pub use wrap::{paragraph, wrap};
 

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use splitbrain_nemesis::actions::REJECTED;
+use splitbrain_reports::event_log::Cause;
 use splitbrain_reports::results::{Claim, ClaimVerdict, EndedNode, Fault, Results, RunVerdict};
 
 use super::plural;
@@ -12,12 +13,24 @@ use super::{Table, badge, claim_glyph, counterexample};
 /// The end of a run in the terminal: verdict, claims, faults, and where everything is.
 #[must_use]
 pub fn summary(results: &Results, folder: &Path, width: usize) -> String {
+    summary_with(results, &Cause::default(), folder, width)
+}
+
+/// The same, with the explanation of the first anomaly.
+#[must_use]
+pub fn summary_with(results: &Results, cause: &Cause, folder: &Path, width: usize) -> String {
     let mut parts = vec![format!(
         "{}  {}\n{}\n",
         badge(results),
         title(results),
         wrap(&results.reason, width)
     )];
+    parts.extend(
+        cause
+            .warnings
+            .iter()
+            .map(|warning| paragraph(&format!("warning: {warning}"), 0, width)),
+    );
     parts.extend(advice(results, width));
     parts.extend(last_words(&results.ended));
     // Tables of nothing would only hide why there is nothing.
@@ -51,7 +64,13 @@ pub fn summary(results: &Results, folder: &Path, width: usize) -> String {
             .as_ref()
             .map(|example| counterexample(example, width)),
     );
-    parts.push(whereabouts(results, folder));
+    parts.extend(super::cause::cause(cause, width));
+    let run = folder.to_string_lossy();
+    let run = shlex::try_quote(&run).unwrap_or_default();
+    let logs = cause
+        .anomaly_ns
+        .map(|_| format!("events  splitbrain logs --around violation {run}\n"));
+    parts.push(logs.unwrap_or_default() + &whereabouts(results, folder));
     parts.join("\n")
 }
 

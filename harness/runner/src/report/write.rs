@@ -1,14 +1,19 @@
 //! The results of a run, from what was recorded and judged to the files of its folder.
 
-use splitbrain_checker::history::{Action, History, Op, Outcome};
-use splitbrain_reports::results::{NemesisEvent, OpCounts, Results};
-use splitbrain_reports::{RunReport, plots, run_page};
+use std::collections::HashMap;
 
+use splitbrain_checker::history::{Action, History, NodeName, Op, Outcome};
+use splitbrain_reports::event_log::Cause;
+use splitbrain_reports::results::{NemesisEvent, OpCounts, Results};
+use splitbrain_reports::{RunReport, plots, run_page_with};
+
+use super::cause;
 use crate::check::RunHistory;
 use crate::check::results::stale_reads;
 use crate::check::shared_versions::Ordered;
 use crate::config::test_file::Test;
 use crate::failure::Result;
+use crate::logs::operations;
 use crate::store::RunFolder;
 
 /// Adds the ops of a history, or of a part of one, with the rate over the time of load, which ended then. What was asked later, when
@@ -46,7 +51,30 @@ pub fn write_results(folder: &RunFolder, results: &Results) -> Result<()> {
     RunFolder::write(&folder.results(), format!("{json}\n").as_bytes())
 }
 
-/// Writes `report.html` and the plots.
+/// The history with each operation at the node that responded, if one did. A driver that routes requests does not send them to its
+/// client's own node.
+fn at_receivers(folder: &RunFolder, history: &History) -> History {
+    let mut history = history.clone();
+    let mut unknown = HashMap::new();
+    for op in &mut history.ops {
+        op.node = op.served_by;
+        if let (None, Some(time), false) = (op.node, op.completed_ns, op.outcome == Outcome::Info) {
+            unknown.insert((op.process.0, time), op);
+        }
+    }
+    for completed in operations::completed(folder) {
+        if let Some(op) = unknown.get_mut(&(completed.process, completed.time)) {
+            let node = history
+                .nodes
+                .iter()
+                .position(|node| Some(node) == completed.served_by.as_ref());
+            op.node = node.map(|node| NodeName(node as u16));
+        }
+    }
+    history
+}
+
+/// Writes `report.html`, `cause.json` and the plots.
 ///
 /// # Errors
 /// If one cannot be written.
@@ -72,21 +100,31 @@ pub fn write_report(
     let diagram = std::fs::read(folder.messages())
         .ok()
         .and_then(|json| serde_json::from_slice(&json).ok());
+    let staleness = staleness.unwrap_or_default();
+    let (cause, log) = cause::explain(folder, test, results, nemesis, (&run.history, &staleness));
+    if cause != Cause::default() {
+        let json = serde_json::to_string_pretty(&cause).expect("events are plain data");
+        RunFolder::write(&folder.cause(), format!("{json}\n").as_bytes())?;
+    }
+    let is_routed = test
+        .system()
+        .is_ok_and(|system| system.properties().driver.routes_requests());
+    let routed = is_routed.then(|| at_receivers(folder, &run.history));
     let report = RunReport {
         title: &test.name,
         started: &test.started,
         version: &test.splitbrain,
         results,
-        history: &run.history,
+        history: routed.as_ref().unwrap_or(&run.history),
         texts: &run.texts(),
         nemesis,
         diagram: diagram.as_ref(),
-        staleness: &staleness.unwrap_or_default(),
+        staleness: &staleness,
         concurrency: test.concurrency as u64,
         configuration: &configuration,
         logs: &folder.node_logs(&test.all_nodes()),
     };
-    RunFolder::write(&folder.report(), run_page(&report).as_bytes())?;
+    RunFolder::write(&folder.report(), run_page_with(&report, &cause, &log).as_bytes())?;
     for plot in plots(&report) {
         RunFolder::write(
             &folder.plots().join(format!("{}.svg", plot.name)),

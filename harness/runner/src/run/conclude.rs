@@ -9,7 +9,7 @@ use super::examine::examine;
 use super::record::Recorded;
 use super::{capture, notes};
 use crate::check::claims::Checked;
-use crate::check::invariants::{AVAILABILITY, RECOVERY, REPLICATION};
+use crate::check::invariants::{AVAILABILITY, ELECTION, RECOVERY, REPLICATION};
 use crate::check::results;
 use crate::check::sessions;
 use crate::check::shared_versions::Writes;
@@ -30,7 +30,7 @@ use crate::report::write;
 use crate::store::{RunFolder, secrets};
 use crate::verdict::decision::{self, Stakes};
 use crate::verdict::evidence::{self, CLIENTS_MOVED, FAILOVER, Observed};
-use crate::verdict::{reach, suite};
+use crate::verdict::{elections, reach, suite};
 
 /// Checks what was recorded and writes the files of the run. Errors in writing are returned beside the results: they keep a run
 /// from passing, but hide no violation. `dropped` describes the logs and data that exceeded their limits.
@@ -78,10 +78,19 @@ pub(super) fn conclude(
         .filter(|_| is_complete)
         .and_then(|required| served.shortfall(required));
     let messages = messages(test, folder, (examined.counts.total, &checked), &mut troubles);
+    let mut unwritten = Vec::new();
+    let nemesis = read_nemesis(&folder.nemesis()).unwrap_or_else(|failure| {
+        unwritten.push(failure.to_string());
+        Vec::new()
+    });
+    let election = elections::irregularities(test, &nemesis)
+        .into_iter()
+        .find(|it| it.is_violation);
     for (rule, found) in [
         (REPLICATION, replicas.difference.as_ref()),
         (RECOVERY, unrecovered),
         (AVAILABILITY, unavailable.as_ref()),
+        (ELECTION, election.as_ref().map(|it| &it.sentence)),
     ] {
         let broken = |reason: &String| rule.broken(&test.system, reason.clone(), Vec::new());
         checked.claims.extend(found.map(broken));
@@ -222,11 +231,6 @@ pub(super) fn conclude(
     results
         .notes
         .extend(messages.iter().flat_map(Summary::notes).chain(dropped));
-    let mut unwritten = Vec::new();
-    let nemesis = read_nemesis(&folder.nemesis()).unwrap_or_else(|failure| {
-        unwritten.push(failure.to_string());
-        Vec::new()
-    });
     if let (Some(found), None) = (&mut results.counterexample, test.ops()) {
         found.answered = Scene::new(test, &results.era, history, &results.faults, &nemesis).describe(found);
     }
@@ -288,6 +292,7 @@ fn conditions(
         history,
         faults,
         missed: &missed,
+        has_stopped_early: after.broken.is_some(),
         kept_down: &after.kept_down,
         failovers: after
             .failovers

@@ -103,7 +103,15 @@ fn inside(tests: &[Test], json: bool) -> Result<Exit> {
         };
         stage.progress.finish();
         stage.cluster.kill().1?;
-        Ok::<_, Failure>((sections?, *interrupted.borrow()))
+        let mut sections = sections?;
+        if let Some(definition) = test.definition().filter(|it| it.file.path().is_some()) {
+            let rendered = super::rendered::describe(stage.cluster.plans(), &definition.to_toml());
+            sections.splice(
+                0..0,
+                (!rendered.is_empty()).then(|| ("Templates".to_owned(), rendered)),
+            );
+        }
+        Ok::<_, Failure>((sections, *interrupted.borrow()))
     })?;
     secrets::erase(&folder).map_err(|error| host("removing secrets from the logs", &error))?;
     for exchange in sections.iter_mut().flat_map(|(_, exchanges)| exchanges) {

@@ -40,6 +40,7 @@ use crate::load::clients::Clients;
 use crate::load::final_keys::FinalKeys;
 use crate::load::final_reads::{self};
 use crate::load::{Client, Latencies, Load};
+use crate::logs::capture::ClientErrors;
 use crate::suite::{Outcome, Step, Suite};
 use crate::verdict::early::{Broken, Early};
 use crate::workload::ops::EVENTUAL;
@@ -84,6 +85,8 @@ pub(super) struct Stage<'a> {
     pub(super) interrupted: watch::Receiver<Option<Exit>>,
     /// Shown meanwhile.
     pub(super) progress: Progress,
+    /// Where the errors of clients are logged.
+    pub(super) client_errors: Option<ClientErrors>,
 }
 
 /// What is known after the live part, beside the files.
@@ -231,6 +234,7 @@ impl Stage<'_> {
         let mut clients = Clients::start(&self.test, &self.cluster, self.pen.clone())?;
         after.load_start_ns = Some(start_ns);
         let load = Arc::clone(clients.load());
+        load.errors.log.get_or_init(|| self.client_errors.clone());
         let failovers = Failovers::new(&self.test, Arc::clone(view), Arc::clone(&load));
         if view.has_leader {
             watchers.spawn(Arc::clone(&failovers).watch(Arc::clone(&self.log)));
@@ -322,6 +326,12 @@ impl Stage<'_> {
             if let Some(missing) = after.final_reads.as_mut().filter(|missing| !missing.is_empty()) {
                 missing.extend(after.unread.clone());
             }
+        } else if after.broken.is_some()
+            && after.troubles.is_empty()
+            && self.test.ops().is_none()
+            && !self.test.is_driverless()
+        {
+            self.read_after_violation(view, clients, &load).await;
         }
         // A cluster that has not recovered is what these commands are meant to find.
         if is_whole(after) && after.recovery.is_some() {
@@ -393,6 +403,28 @@ impl Stage<'_> {
             _ = interrupted.wait_for(Option::is_some) => {}
         }
         Ok(())
+    }
+
+    /// Only reads from a recovered cluster distinguish a lost write from a stale read. The verdict does not depend on them, so this
+    /// waits for one failover at most.
+    async fn read_after_violation(&mut self, view: &View, clients: Vec<Client>, load: &Load) {
+        let (nodes, stall) = (self.test.all_nodes(), self.final_reads_limit());
+        let keys = FinalKeys::new(&**load.generator(), nodes.len(), &self.test.read_modes);
+        let limits = final_reads::Limits {
+            stall,
+            load: stall,
+            reads_min: 0,
+        };
+        let (members, has_crashed) = (self.members(), !self.log.state().crashed.is_empty());
+        let reads = async {
+            if !has_crashed && view.converge(members, stall, &mut None).await.is_empty() {
+                let _ = final_reads::run(clients, keys, &nodes, limits).await;
+            }
+        };
+        tokio::select! {
+            () = reads => {}
+            _ = self.interrupted.wait_for(Option::is_some) => {}
+        }
     }
 
     /// Whether different digests of one version end the load.

@@ -20,6 +20,7 @@ mod live;
 mod notes;
 mod preflight;
 mod record;
+mod rendered;
 mod set_up;
 mod shown_logs;
 mod start_up;
@@ -115,7 +116,7 @@ fn preflight(test: &Test) -> Result<()> {
     Limits::from_environment()?;
     store::check_writable(&test.store)?;
     let system = test.system()?;
-    fetch::provide_with(system, test.program())?;
+    crate::config::catalog::provide(system, test.program())?;
     container::provide(test)?;
     if let Some(Missing { problem, mend, or }) = system.properties().program.missing(test.program()) {
         let mend = match or {
@@ -126,6 +127,13 @@ fn preflight(test: &Test) -> Result<()> {
             problem,
             mend: Some(mend),
         });
+    }
+    if system.properties().has_election_safety && !system.properties().driver.reports_election_terms() {
+        let fix = "add a `status` with `term` to [client], or remove `election-safety`";
+        return Err(Failure::Usage(format!(
+            "the driver of {} reports no election terms; {fix}",
+            test.system
+        )));
     }
     let bends_clocks = test.nemesis.iter().any(|kind| kind.strikes_clocks());
     if system.properties().clocks == Clocks::Preload && bends_clocks && find_faketime().is_none() {
@@ -207,6 +215,7 @@ fn inside(test: &Test, json: bool, junit: Option<&Junit<'_>>) -> Result<Exit> {
         exit = exit.worst(failure.exit());
         unwritten.push(failure.to_string());
     }
+    let cause = crate::report::cause::stored(&folder);
     if json {
         let printed = Printed {
             results: &results,
@@ -215,7 +224,12 @@ fn inside(test: &Test, json: bool, junit: Option<&Junit<'_>>) -> Result<Exit> {
         let line = serde_json::to_string(&printed).expect("results are plain data");
         output::print(&format!("{line}\n"));
     } else {
-        output::print(&output::summary(&results, folder.path(), output::width()));
+        output::print(&output::summary_with(
+            &results,
+            &cause,
+            folder.path(),
+            output::width(),
+        ));
     }
     for failure in &unwritten {
         output::note(&format!("error: {failure}"));

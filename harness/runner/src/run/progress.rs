@@ -98,7 +98,10 @@ fn line(snapshot: &Snapshot, columns: usize) -> String {
         Some(leaders) => {
             let named: Vec<String> = leaders
                 .iter()
-                .map(|(node, number)| format!("{node} ({} {number})", snapshot.era))
+                .map(|(node, number)| match number {
+                    0 => node.clone(),
+                    _ => format!("{node} ({} {number})", snapshot.era),
+                })
                 .collect();
             format!(" | leader {}", named.join(" and "))
         }

@@ -21,6 +21,8 @@ use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::fetch;
 use crate::history::{Clock, Encoding, NemesisLog, Recorder, Tally};
+use crate::logs::capture::Capture;
+use crate::store::limits::Limits;
 use crate::store::{RunFolder, secrets};
 use crate::suite::Suite;
 use crate::verdict::early::Early;
@@ -68,13 +70,14 @@ pub(super) fn stage<'a>(test: &'a Test, folder: &RunFolder) -> Result<(Stage<'a>
         log,
         interrupted,
         progress: Progress::start(),
+        client_errors: None,
     };
     Ok((stage, recorder))
 }
 
 /// Brings the cluster up, plays the run, and takes everything down again.
 pub(super) async fn record(test: &Test, folder: &RunFolder) -> Result<Recorded> {
-    let (stage, recorder) = stage(test, folder)?;
+    let (mut stage, recorder) = stage(test, folder)?;
     let (system, clock) = (stage.system, stage.pen.clock());
     let (cluster, log, interrupts) = (
         Arc::clone(&stage.cluster),
@@ -82,6 +85,8 @@ pub(super) async fn record(test: &Test, folder: &RunFolder) -> Result<Recorded> 
         stage.interrupted.clone(),
     );
     let version = fetch::about_to_run(system, test.program())?;
+    let logs = capture_logs(test, folder, &cluster, clock)?;
+    stage.client_errors = Some(logs.errors.clone());
     let ear = capture::begin(test, clock);
     let watcher = system
         .properties()
@@ -102,6 +107,11 @@ pub(super) async fn record(test: &Test, folder: &RunFolder) -> Result<Recorded> 
     let teardown = Instant::now();
     let (deaths, killed) = cluster.kill();
     let teardown = teardown.elapsed();
+    if let Err(error) = logs.finish() {
+        after.notes.push(format!(
+            "the event log is incomplete: {error}; the output of the nodes is in nodes/"
+        ));
+    }
     if let Err(failure) = killed.and_then(|()| cluster.keep_data()) {
         after.troubles.push(failure.to_string());
     }
@@ -125,6 +135,20 @@ pub(super) async fn record(test: &Test, folder: &RunFolder) -> Result<Recorded> 
         version,
         interrupts,
     })
+}
+
+fn capture_logs(test: &Test, folder: &RunFolder, cluster: &Cluster, clock: Clock) -> Result<Capture> {
+    let nodes: Vec<String> = cluster.all_nodes().iter().map(ToString::to_string).collect();
+    let mut files = Vec::new();
+    for (host, node) in cluster.hosts().iter().flat_map(|hosts| &hosts.0).zip(&nodes) {
+        let paths = test
+            .system_extensions
+            .log_paths(host)
+            .map_err(|error| Failure::Usage(error.message))?;
+        files.extend(paths.into_iter().map(|path| (node.clone(), path)));
+    }
+    Capture::start(folder, &nodes, &files, clock, Limits::from_environment()?.log)
+        .map_err(|error| crate::failure::host("starting to capture the logs", &error))
 }
 
 fn recorder_tally(recorder: Recorder, after: &mut Aftermath) -> Tally {

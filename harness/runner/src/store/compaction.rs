@@ -31,6 +31,7 @@ const REMOVED: &[&str] = &[
     "splitbrain.log",
     "plots",
     "nodes",
+    "logs",
     super::COMMANDS_LOG,
     "messages.json",
 ];
@@ -130,7 +131,7 @@ fn find(folder: &Path, depth: usize, found: &mut Vec<(SystemTime, PathBuf)>) -> 
 }
 
 /// When the run passed, if it did. Results that cannot be read are no pass.
-fn passed_at(run: &RunFolder) -> Option<SystemTime> {
+pub(crate) fn passed_at(run: &RunFolder) -> Option<SystemTime> {
     #[derive(Deserialize)]
     struct Verdict {
         verdict: RunVerdict,

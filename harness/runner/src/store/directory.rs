@@ -117,6 +117,18 @@ impl RunFolder {
         self.path.join("splitbrain.log")
     }
 
+    /// The directory of the log lines with their times.
+    #[must_use]
+    pub fn event_logs(&self) -> PathBuf {
+        self.path.join("logs")
+    }
+
+    /// The explanation of the first anomaly.
+    #[must_use]
+    pub fn cause(&self) -> PathBuf {
+        self.path.join("cause.json")
+    }
+
     /// The folder of one node's output and data.
     #[must_use]
     pub fn node(&self, node: &str) -> PathBuf {

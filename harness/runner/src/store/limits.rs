@@ -37,7 +37,7 @@ const CHUNK: usize = 64 * 1024;
 /// The limits, in bytes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Limits {
-    log: u64,
+    pub(crate) log: u64,
     data: u64,
 }
 
@@ -154,7 +154,7 @@ fn middle(length: u64, limit: u64) -> Option<(u64, u64)> {
     (length > limit).then(|| (head, length - (limit - head)))
 }
 
-fn deallocate_middle(log: &Path, limit: u64) -> io::Result<()> {
+pub(crate) fn deallocate_middle(log: &Path, limit: u64) -> io::Result<()> {
     match middle(fs::metadata(log)?.len(), limit) {
         Some((start, end)) => punch_hole(&File::options().write(true).open(log)?, start, end),
         None => Ok(()),
@@ -174,7 +174,7 @@ fn read_range(file: &File, start: u64, end: u64) -> io::Result<Vec<u8>> {
 }
 
 /// Replaces the middle of an oversized log with one line. Returns whether it was oversized.
-fn cut_middle(log: &Path, limit: u64) -> io::Result<bool> {
+pub(crate) fn cut_middle(log: &Path, limit: u64) -> io::Result<bool> {
     let file = File::open(log)?;
     let length = file.metadata()?.len();
     let Some((start, end)) = middle(length, limit) else {

@@ -2,6 +2,7 @@
 
 pub mod decision;
 pub(crate) mod early;
+pub(crate) mod elections;
 pub mod evidence;
 pub(crate) mod reach;
 pub(crate) mod suite;

@@ -3,8 +3,8 @@
 use std::fs;
 use std::path::Path;
 
-const PHASES: [&str; 13] = [
-    "output", "fetch", "config", "store", "history", "cluster", "load", "faults", "suite", "check",
+const PHASES: [&str; 14] = [
+    "output", "fetch", "config", "store", "history", "logs", "cluster", "load", "faults", "suite", "check",
     "verdict", "report", "run",
 ];
 

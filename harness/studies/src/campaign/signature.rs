@@ -78,7 +78,10 @@ impl Signature {
     /// Whether the cluster as a whole is at fault, and no read mode.
     #[must_use]
     pub fn is_of_cluster(&self) -> bool {
-        invariants::RULES.iter().any(|rule| rule.of == self.read_mode)
+        invariants::RULES
+            .iter()
+            .chain([&invariants::ELECTION])
+            .any(|rule| rule.of == self.read_mode)
     }
 }
 

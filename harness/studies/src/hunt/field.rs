@@ -1,9 +1,13 @@
 //! The field of a search: all that may be varied for this system on this host.
 
+use splitbrain_nemesis::disk::NO_SYNC;
+use splitbrain_nemesis::events::FileEvent;
 use splitbrain_nemesis::facility::Facility;
 use splitbrain_nemesis::process::find_faketime;
 use splitbrain_nemesis::sandbox::{self, Probe};
+use splitbrain_nemesis::schedule::FileOp;
 use splitbrain_nemesis::schedule::{ANY_ACTION, FaultKind, FaultVariant};
+use splitbrain_reports::results::Fault;
 use splitbrain_systems::{Clocks, MembershipChanges, System};
 
 use super::trial::Trial;
@@ -32,6 +36,8 @@ pub(super) struct Field {
     /// Whether triggers can wait for messages, and for file operations.
     pub(super) sees_messages: bool,
     pub(super) sees_files: bool,
+    /// Whether its nodes sync their files under load, once a power failure has shown it.
+    pub(super) syncs: Option<bool>,
 }
 
 /// What the user has narrowed down.
@@ -44,6 +50,26 @@ pub(super) struct Wanted<'a> {
 }
 
 impl Field {
+    /// Learns from a run whether the system syncs. Returns whether this run is the first to show that it does not.
+    pub(super) fn learn_syncs(&mut self, faults: &[Fault], files: &[FileEvent]) -> bool {
+        let is_power = |fault: &&Fault| {
+            fault.proven
+                && [FaultKind::Power, FaultKind::TornWrite]
+                    .iter()
+                    .any(|kind| kind.name() == fault.kind)
+        };
+        let has_synced = |fault: &Fault| {
+            fault.evidence.iter().filter(|it| it.starts_with(NO_SYNC)).count() < fault.nodes.len()
+        };
+        let observed = faults.iter().filter(is_power).map(has_synced);
+        let was_unknown = self.syncs.is_none();
+        self.syncs = observed
+            .chain(self.syncs)
+            .chain(files.iter().any(|it| it.op == FileOp::Fsync).then_some(true))
+            .max();
+        was_unknown && self.syncs == Some(false)
+    }
+
     /// Must be called before the program has started a thread: it tries what the host allows.
     ///
     /// # Errors
@@ -85,6 +111,7 @@ impl Field {
             kinds,
             workloads,
             sees_messages: is_possible(FaultKind::Hold, system, &probe),
+            syncs: None,
             sees_files: is_possible(FaultKind::Power, system, &probe),
             sizes: wanted
                 .nodes
@@ -278,6 +305,7 @@ impl Field {
             workloads,
             sizes,
             sees_messages: true,
+            syncs: None,
             sees_files: true,
         }
     }

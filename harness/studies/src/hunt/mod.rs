@@ -47,7 +47,6 @@ use crate::catalog::{self, ChosenFaults};
 use crate::config::{self, draw_seed};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
-use crate::fetch;
 use crate::options::RunOptions;
 use crate::output;
 use crate::shrink::{ShrinkOptions, shrink};
@@ -140,13 +139,17 @@ pub fn hunt(options: &HuntOptions) -> Result<Exit> {
     let planted = planted.map(|text| catalog::mutant(system, text)).transpose()?;
     let mutant = planted.or(named);
     check(system, &catalog::faults(&options.nemesis)?, options.budget)?;
-    fetch::provide(system)?;
     let pieces = options.option.iter().flat_map(|text| text.split(','));
     let settings = RunOptions {
         option: pieces.map(str::to_owned).collect(),
         ..RunOptions::default()
     }
     .with_literal_commas();
+    let program = settings
+        .option
+        .iter()
+        .find_map(|option| option.strip_prefix("binary="));
+    catalog::provide(system, program.map(Path::new))?;
     let field = Field::new(
         system,
         &Wanted {

@@ -387,6 +387,11 @@ impl<'a> Search<'a> {
             .map(|run| sights_of(&run))
             .unwrap_or_default();
         let faults = if is_checked { &results.faults[..] } else { &[] };
+        if self.field.learn_syncs(faults, &file_events) {
+            output::note(
+                "note: the nodes do not sync their files under load, so faults no longer wait for a sync",
+            );
+        }
         let is_systematic = self
             .crash_points
             .learn(ended.trial.seed, faults, &file_events, is_complete);

@@ -10,6 +10,7 @@ mod counterexamples;
 mod coverage;
 mod deploy;
 mod drivers;
+mod event_log;
 mod evidence;
 mod hunt;
 mod long_runs;

@@ -238,7 +238,7 @@ impl Driver for MongoDb {
             _ => Role::Candidate,
         };
         let last = &hello["lastWrite"]["opTime"];
-        let term = last["t"].as_u64().unwrap_or(0).max(1);
+        let term = last["t"].as_u64().unwrap_or(0);
         Ok(NodeStatus::new(role, term).at(last["ts"].as_u64().unwrap_or(0)))
     }
 

@@ -75,7 +75,7 @@ impl Report {
         };
         // The offsets of different shards are unrelated.
         let offset = self.field("master_repl_offset").filter(|_| self.slot.is_none());
-        NodeStatus::new(role, 1).at(offset.and_then(|offset| offset.parse().ok()).unwrap_or(0))
+        NodeStatus::new(role, 0).at(offset.and_then(|offset| offset.parse().ok()).unwrap_or(0))
     }
 }
 

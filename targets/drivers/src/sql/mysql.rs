@@ -128,7 +128,7 @@ impl Driver for MySql {
         let is_leader = Replication::of(&rows).is_primary();
         Ok(NodeStatus {
             leader: is_leader.then_some(of.node),
-            ..NodeStatus::new(if is_leader { Role::Leader } else { Role::Follower }, 1)
+            ..NodeStatus::new(if is_leader { Role::Leader } else { Role::Follower }, 0)
         })
     }
 

@@ -83,6 +83,7 @@ impl System for Raft {
         static ALL: LazyLock<Vec<MutantInfo>> = LazyLock::new(|| and_of_objects(MUTANTS));
         Properties {
             membership: MembershipChanges::Voters,
+            has_election_safety: true,
             actions: &[splitbrain_drivers::json_lines::TRANSFER_LEADERSHIP],
             mutants: &ALL,
             ..Properties::BUNDLED

@@ -104,6 +104,11 @@ impl Definition {
                 "`on-observers` needs observers; set `observers = true`",
             ),
             (
+                !extensions.logs.is_empty() && (file.processes.is_empty() || file.has_containers()),
+                "logs",
+                "`logs` needs [[process]] tables without an image; make the server log to its standard output instead",
+            ),
+            (
                 extensions.majority && file.failover.is_some(),
                 "failover",
                 "`majority` decides whether a failover is expected; remove `failover`",

@@ -2,16 +2,20 @@
 //! cannot grow.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
+use splitbrain_drivers::settings::{Host, SettingError};
 use toml::de::{DeTable, DeValue};
 
 use super::server::{Requirement, Server};
 use super::{SystemFileError, is_default};
 
 /// The top-level keys, and those of `[[read-mode]]`.
-const KEYS: [&str; 11] = [
+const KEYS: [&str; 13] = [
     "era",
+    "election-safety",
+    "logs",
     "observers",
     "clients",
     "closed-loop",
@@ -33,6 +37,10 @@ pub struct Extensions {
     pub(crate) era: Option<String>,
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) observers: bool,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) election_safety: bool,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) logs: Vec<String>,
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) clients: Option<u16>,
     /// Whether the workload `register` has no default rate.
@@ -102,6 +110,20 @@ impl Extensions {
     #[must_use]
     pub fn has_server(&self) -> bool {
         self.server.is_some()
+    }
+
+    /// The log files of a node. The last component of a path may contain a `*`.
+    ///
+    /// # Errors
+    /// If a template is invalid.
+    pub fn log_paths(&self, host: &Host) -> Result<Vec<PathBuf>, SettingError> {
+        let render = |template: &str| {
+            host.variables
+                .render(template)
+                .map_err(|error| SettingError::in_template(&["logs"], error))
+        };
+        let path = |template: &String| Ok(PathBuf::from(render("{{ data }}")?).join(render(template)?));
+        self.logs.iter().map(path).collect()
     }
 
     /// Reads these keys, and removes them from the file.

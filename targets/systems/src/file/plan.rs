@@ -346,6 +346,7 @@ impl SystemFile {
         let (mut nodes, mut after_start, mut version) = (Vec::new(), Vec::new(), None);
         if !self.processes.is_empty() {
             for (host, group) in hosts.0.iter_mut().zip(&groups) {
+                cluster.definition.extensions.log_paths(host)?;
                 let container = self.container(host, *group)?;
                 if let Some(Container {
                     hostname, aliases, ..

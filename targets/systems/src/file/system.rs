@@ -259,6 +259,7 @@ impl System for Registered {
         Properties {
             era: keys.era.as_deref().unwrap_or(Properties::DEFAULT.era),
             has_observers: keys.observers,
+            has_election_safety: keys.election_safety,
             needs_real_disks: keys.unsupported.disks.as_deref(),
             unsafe_modes: &self.unsafe_modes,
             release: self.release.as_ref(),

@@ -92,7 +92,8 @@ impl<'a> Scene<'a> {
         let when = op.invoked_ns..op.end_ns();
         let seen = self.roles.during(node, &when);
         let seen = seen.filter(|seen| op.term.is_none_or(|term| term == seen.term));
-        let term = op.term.or(seen.map(|seen| seen.term));
+        // A system without terms reports 0.
+        let term = op.term.or(seen.map(|seen| seen.term)).filter(|term| *term > 0);
         let role = seen.map(|seen| seen.role.as_str());
         let faults = self.strikes.in_force(node, &when);
         let mut effects: Vec<_> = faults.iter().map(|(_, effect)| *effect).collect();
@@ -149,9 +150,7 @@ impl<'a> Scene<'a> {
     /// "n2, partitioned and still leading term 1," or just "n2".
     fn with_state(&self, state: &State<'_>) -> String {
         let mut parts: Vec<String> = state.effects.iter().map(|effect| (*effect).to_owned()).collect();
-        // Who does not count terms says 0.
-        let term = state.term.filter(|term| *term > 0);
-        let term = term.map(|term| format!("{} {term}", self.era));
+        let term = state.term.map(|term| format!("{} {term}", self.era));
         parts.extend(match (state.through, state.role, term) {
             (Some(_), _, Some(term)) => Some(format!("its follower in {term}")),
             (_, Some("leader"), Some(term)) if state.is_deposed => Some(format!("still leading {term}")),

@@ -61,7 +61,14 @@ impl Roles {
         };
         let before = serving().rfind(|sighting| sighting.at_ns <= when.start)?;
         let after = serving().find(|sighting| sighting.at_ns >= when.end)?;
-        ((&before.role, before.term) == (&after.role, after.term)).then_some(before)
+        // Without terms, only an uninterrupted observation shows that the role did not change.
+        let mut between = self
+            .0
+            .get(node)?
+            .iter()
+            .filter(|it| (before.at_ns..=after.at_ns).contains(&it.at_ns));
+        let is_certain = before.term > 0 || between.all(|it| it.role == before.role);
+        (is_certain && (&before.role, before.term) == (&after.role, after.term)).then_some(before)
     }
 
     /// The only node that was ever seen to lead a term.

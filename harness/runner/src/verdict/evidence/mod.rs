@@ -70,7 +70,10 @@ impl Observed<'_> {
 
     fn faults_took_effect(&self) -> Option<Condition> {
         let is_skipped = |(id, _): &&(u32, String)| self.faults.iter().all(|fault| fault.id != *id);
-        let scheduled = self.test.schedule.events.len() - self.missed.iter().filter(is_skipped).count();
+        let scheduled = match self.has_stopped_early {
+            true => self.faults.len(),
+            false => self.test.schedule.events.len() - self.missed.iter().filter(is_skipped).count(),
+        };
         let (injected, mut problems) = (self.faults.len(), Vec::new());
         if injected < scheduled {
             problems.push(format!(

@@ -22,6 +22,8 @@ pub(crate) struct Observed<'a> {
     pub(crate) faults: &'a [Fault],
     /// The faults whose triggers did not fire, each with the reason.
     pub(crate) missed: &'a [(u32, String)],
+    /// Whether a violation ended the load, so that the remaining faults were cancelled.
+    pub(crate) has_stopped_early: bool,
     /// Nodes that a fault had to keep down.
     pub(crate) kept_down: &'a [Node],
     /// The number of failovers that a fault at the leader caused.

@@ -83,6 +83,7 @@ impl Run {
             history: &self.history,
             faults: &self.faults,
             missed: &[],
+            has_stopped_early: false,
             kept_down: &[],
             failovers: self.failovers,
             recovery: Some(&[]),

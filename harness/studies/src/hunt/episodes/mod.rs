@@ -235,6 +235,15 @@ impl<'a> Episodes<'a> {
     fn inject(&mut self, variants: &[FaultVariant], at: Trigger) -> Handle {
         let is_possible = |it: &&FaultVariant| self.kinds.contains(&it.kind()) && self.script.admits(**it);
         let variant = *variants.iter().find(is_possible)?;
+        let at = match [BEFORE_SYNC, AFTER_SYNC].contains(&at.event) && self.field.syncs == Some(false) {
+            true => Trigger {
+                event: self.event_or_message(at.event),
+                hold_ms: None,
+                path: None,
+                ..at
+            },
+            false => at,
+        };
         self.script
             .inject(variant, at, self.random.below(u64::from(u32::MAX)))
     }
@@ -305,7 +314,7 @@ impl<'a> Episodes<'a> {
 
     /// This event if the run can observe it, or else the closest one. A FUSE disk is not mounted only for triggers.
     fn event_or_message(&self, event: EventKind) -> EventKind {
-        let sees_files = self.kinds.contains(&FaultKind::Power);
+        let sees_files = self.kinds.contains(&FaultKind::Power) && self.field.syncs != Some(false);
         let sees_messages = self.field.sees_messages && self.nodes > 1;
         let is_visible =
             |it: &EventKind| (sees_files || !it.is_file()) && (sees_messages || !it.is_message());

@@ -1,0 +1,216 @@
+//! The threads that copy the logs of a run, with the time of each line.
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry as Slot;
+use std::fs::{self, File};
+use std::io::{self, BufWriter, Write as _};
+use std::path::{Path, PathBuf};
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender, SyncSender};
+use std::thread::{self, JoinHandle};
+use std::time::{Duration, Instant};
+
+use splitbrain_reports::event_log::Entry;
+
+use super::follower::{Follower, clean};
+use super::source;
+use crate::history::Clock;
+use crate::store::limits::{cut_middle, deallocate_middle};
+use crate::store::{LOGS, RunFolder};
+
+/// The resolution of the times, on an idle machine.
+const INTERVAL: Duration = Duration::from_millis(10);
+/// The same for files in a data directory, which may be on a FUSE disk.
+const DATA_INTERVAL: Duration = Duration::from_millis(50);
+/// A thread rests this many times as long as it worked, so that a flood takes at most a fifth of one CPU.
+const REST_FACTOR: u32 = 4;
+/// Client errors beyond this many are dropped until the thread has caught up.
+const ERRORS_QUEUED_MAX: usize = 10_000;
+/// The output of the commands on the clients' side, in the run's directory.
+const COMMAND_LOGS: [&str; 4] = ["actions", "after-start", "clients", "commands"];
+
+/// Where clients report their errors, without waiting.
+#[derive(Clone, Debug)]
+pub(crate) struct ClientErrors(SyncSender<Entry>);
+
+impl ClientErrors {
+    pub(crate) fn report(&self, time_ns: u64, node: &str, key: Option<u64>, text: String) {
+        let mut entry = Entry::new(time_ns, Some(node), source::CLIENT, text);
+        entry.key = key.map(|key| key.to_string());
+        let _ = self.0.try_send(entry);
+    }
+}
+
+/// A capture in progress.
+pub(crate) struct Capture {
+    pub(crate) errors: ClientErrors,
+    threads: Vec<(Sender<()>, JoinHandle<io::Result<()>>)>,
+}
+
+impl Capture {
+    /// Follows the output of `nodes` and of commands, and the `files` of each node. No copy exceeds `limit` bytes.
+    pub(crate) fn start(
+        run: &RunFolder,
+        nodes: &[String],
+        files: &[(String, PathBuf)],
+        clock: Clock,
+        limit: u64,
+    ) -> io::Result<Self> {
+        // The limit on a node's output frees its middle, which must not be read.
+        let follow = |node: Option<&str>, source: &str, path| {
+            (
+                Entry::new(0, node, source, String::new()),
+                Follower::new(path, limit / 2),
+            )
+        };
+        let mut output =
+            Vec::from(COMMAND_LOGS.map(|name| follow(None, name, run.path().join(format!("{name}.log")))));
+        for node in nodes {
+            output.extend(
+                LOGS.map(|log| follow(Some(node), log.trim_end_matches(".log"), run.node(node).join(log))),
+            );
+        }
+        let named = files.iter().map(|(node, path)| {
+            let name = path
+                .file_name()
+                .unwrap_or_default()
+                .to_string_lossy()
+                .replace('*', "_");
+            // The suffix separates it from the other sources.
+            follow(
+                Some(node),
+                &format!("{}.log", name.trim_end_matches(".log")),
+                path.clone(),
+            )
+        });
+        let (errors, received) = mpsc::sync_channel(ERRORS_QUEUED_MAX);
+        let mut threads = Vec::new();
+        // A fault can block the reader of a data directory, which must not delay the other logs.
+        for (followers, errors, interval) in [
+            (output, Some(received), INTERVAL),
+            (named.collect(), None, DATA_INTERVAL),
+        ] {
+            if followers.is_empty() {
+                continue;
+            }
+            let mut copier = Copier {
+                followers,
+                errors,
+                copies: Copies {
+                    dir: run.event_logs(),
+                    limit,
+                    files: BTreeMap::new(),
+                },
+            };
+            let (stop, stopped) = mpsc::channel();
+            let thread = thread::Builder::new().name("logs".to_owned());
+            threads.push((stop, thread.spawn(move || copier.run(clock, interval, &stopped))?));
+        }
+        Ok(Self {
+            errors: ClientErrors(errors),
+            threads,
+        })
+    }
+
+    /// Copies the remaining lines. The nodes must have exited, and their disks must still be mounted.
+    pub(crate) fn finish(self) -> io::Result<()> {
+        let results = self.threads.into_iter().map(|(stop, thread)| {
+            drop(stop);
+            thread
+                .join()
+                .unwrap_or_else(|_| Err(io::Error::other("a thread panicked")))
+        });
+        results.collect::<Vec<_>>().into_iter().collect()
+    }
+}
+
+struct Copier {
+    /// Each with the node and the source of its lines.
+    followers: Vec<(Entry, Follower)>,
+    errors: Option<Receiver<Entry>>,
+    copies: Copies,
+}
+
+impl Copier {
+    fn run(&mut self, clock: Clock, interval: Duration, stopped: &Receiver<()>) -> io::Result<()> {
+        let mut rest = interval;
+        loop {
+            let is_last = stopped.recv_timeout(rest) != Err(RecvTimeoutError::Timeout);
+            let (began, mut result) = (Instant::now(), Ok(()));
+            for (origin, follower) in &mut self.followers {
+                follower.poll(clock.now_ns(), is_last, &mut |time, text| {
+                    if result.is_ok() {
+                        result = self.copies.write(origin, Entry::new(time, None, "", text));
+                    }
+                });
+            }
+            result?;
+            for error in self
+                .errors
+                .iter()
+                .flat_map(|errors| errors.try_iter().take(ERRORS_QUEUED_MAX))
+            {
+                let mut line = Entry::new(error.time, None, "", clean(error.text.as_bytes()));
+                line.key.clone_from(&error.key);
+                self.copies.write(&error, line)?;
+            }
+            self.copies.flush(is_last)?;
+            if is_last {
+                return Ok(());
+            }
+            rest = interval.max(began.elapsed().min(10 * interval) * REST_FACTOR);
+        }
+    }
+}
+
+struct Copies {
+    dir: PathBuf,
+    limit: u64,
+    files: BTreeMap<(Option<String>, String), Copy>,
+}
+
+struct Copy {
+    path: PathBuf,
+    file: BufWriter<File>,
+    last_ns: u64,
+    has_grown: bool,
+}
+
+impl Copies {
+    fn write(&mut self, origin: &Entry, mut line: Entry) -> io::Result<()> {
+        let copy = match self.files.entry((origin.node.clone(), origin.source.clone())) {
+            Slot::Occupied(slot) => slot.into_mut(),
+            Slot::Vacant(slot) => slot.insert(Copy::create(&self.dir.join(origin.place()), &origin.source)?),
+        };
+        // Merging requires each file to be in time order.
+        line.time = line.time.max(copy.last_ns);
+        (copy.last_ns, copy.has_grown) = (line.time, true);
+        serde_json::to_writer(&mut copy.file, &line)?;
+        copy.file.write_all(b"\n")
+    }
+
+    fn flush(&mut self, is_last: bool) -> io::Result<()> {
+        for copy in self.files.values_mut() {
+            copy.file.flush()?;
+            if is_last {
+                cut_middle(&copy.path, self.limit)?;
+            } else if std::mem::take(&mut copy.has_grown) {
+                // A file system without holes keeps the whole copy until the end of the run.
+                let _ = deallocate_middle(&copy.path, self.limit);
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Copy {
+    fn create(dir: &Path, source: &str) -> io::Result<Self> {
+        fs::create_dir_all(dir)?;
+        let path = dir.join(format!("{source}.jsonl"));
+        Ok(Self {
+            file: BufWriter::new(File::create(&path)?),
+            path,
+            last_ns: 0,
+            has_grown: false,
+        })
+    }
+}

@@ -1,0 +1,289 @@
+//! What a run observed around its first anomaly: the affected operations, the faults that preceded it, and unusual log lines.
+//!
+//! It is derived from the stored files alone, so `report` produces it for older runs too. It lists observations, and draws no conclusion.
+
+mod affected;
+
+use std::collections::HashSet;
+
+use splitbrain_checker::history::History;
+use splitbrain_reports::ReadStaleness;
+use splitbrain_reports::event_log::{Cause, Entry, Excerpt};
+use splitbrain_reports::results::{Fault, NemesisEvent, Results, RunVerdict};
+
+use crate::config::test_file::Test;
+use crate::logs::excerpt::{self, Focus};
+use crate::logs::merge::{disk_evidence, role_in_term};
+use crate::logs::{self, source};
+use crate::output::plural;
+use crate::store::RunFolder;
+use crate::verdict::elections;
+
+const SECOND_NS: u64 = 1_000_000_000;
+/// How many faults, leader changes, and sentences about the disks of one fault are listed.
+const LISTED_MAX: usize = 4;
+/// The size of the log in a report.
+const LOG_BYTES_MAX: usize = 2_500_000;
+const PASSING_LOG_BYTES_MAX: usize = 400_000;
+
+/// The time of the first anomaly: a counterexample, a failed assertion or a crash.
+#[must_use]
+pub fn anomaly_ns(results: &Results, nemesis: &[NemesisEvent]) -> Option<u64> {
+    first_anomaly(results, nemesis).map(|entry| entry.time)
+}
+
+/// The stored explanation. It is empty if the run has none.
+#[must_use]
+pub fn stored(run: &RunFolder) -> Cause {
+    let json = std::fs::read(run.cause()).unwrap_or_default();
+    serde_json::from_slice(&json).unwrap_or_default()
+}
+
+fn first_anomaly(results: &Results, nemesis: &[NemesisEvent]) -> Option<Entry> {
+    let culprit = results
+        .counterexample
+        .iter()
+        .flat_map(|found| &found.ops)
+        .find(|op| op.culprit);
+    let assertions = results.assertions.iter().filter_map(|assertion| {
+        let violation = assertion.violation.as_ref()?;
+        Some(Entry::new(
+            violation.at_ns,
+            None,
+            source::VIOLATION,
+            format!("✗ {} failed, {}", assertion.title(), violation.place),
+        ))
+    });
+    let crashes = results.ended.iter().filter_map(|ended| {
+        let time = nemesis.iter().rev().find_map(|event| match event {
+            NemesisEvent::Node { time, node, role, .. } if *node == ended.node => {
+                Some((role == "down").then_some(*time))
+            }
+            _ => None,
+        });
+        Some(Entry::new(
+            time??,
+            Some(&ended.node),
+            source::VIOLATION,
+            format!("✗ {}", ended.how),
+        ))
+    });
+    let others = || assertions.chain(crashes).min_by_key(|entry| entry.time);
+    culprit.map(|op| logs::merge::of_op(op, None)).or_else(others)
+}
+
+/// Explains a run, and selects the log for its report. `stale` are the stale reads of `history`.
+pub(super) fn explain(
+    run: &RunFolder,
+    test: &Test,
+    results: &Results,
+    nemesis: &[NemesisEvent],
+    (history, stale): (&History, &[ReadStaleness]),
+) -> (Cause, Excerpt) {
+    let mut cause = Cause::default();
+    let irregular = elections::irregularities(test, nemesis);
+    cause.warnings = irregular.iter().map(|it| it.sentence.clone()).collect();
+    let election = irregular.iter().find(|it| it.is_violation);
+    let election =
+        election.map(|it| Entry::new(it.time_ns, None, source::VIOLATION, format!("✗ {}", it.sentence)));
+    let anomaly = first_anomaly(results, nemesis).or(election);
+    cause.anomaly_ns = anomaly.as_ref().map(|entry| entry.time);
+    cause.events = match &results.counterexample {
+        Some(found) => affected::operations(run, test, found),
+        None => anomaly.into_iter().collect(),
+    };
+
+    let first_fault_ns = results.faults.iter().map(|fault| fault.felt_ns().start).min();
+    let last_ns = results.faults.iter().filter_map(|fault| fault.stop_ns).max();
+    let has_passed = results.verdict == RunVerdict::Pass;
+    let end_ns = cause
+        .anomaly_ns
+        .or(last_ns.filter(|_| !has_passed))
+        .or(first_fault_ns)
+        .unwrap_or(0);
+    let mut start_ns = cause.events.first().map_or(0, |entry| entry.time.min(end_ns));
+    let nodes = cause
+        .events
+        .iter()
+        .filter_map(|entry| entry.node.clone())
+        .collect();
+    if cause.anomaly_ns.is_some() {
+        let faults = preceding(&results.faults, start_ns, end_ns);
+        start_ns = faults
+            .iter()
+            .map(|fault| fault.felt_ns().start)
+            .fold(start_ns, u64::min);
+        cause
+            .events
+            .extend(ends(faults).into_iter().flat_map(|fault| describe(fault, end_ns)));
+        cause
+            .events
+            .extend(ends(leader_changes(nemesis, &results.era, start_ns, end_ns)));
+        cause.events.sort_by_key(|entry| entry.time);
+        cause.others = others(results, history, stale);
+    }
+
+    let before_anomaly_ns = cause.anomaly_ns.map(|_| start_ns.saturating_sub(SECOND_NS));
+    let focus = Focus {
+        usual_until_ns: first_fault_ns
+            .filter(|at| *at <= end_ns)
+            .or(before_anomaly_ns)
+            .unwrap_or(u64::MAX),
+        suspect_ns: start_ns..=end_ns,
+        nodes,
+        bytes_max: if has_passed {
+            PASSING_LOG_BYTES_MAX
+        } else {
+            LOG_BYTES_MAX
+        },
+    };
+    let usual = if has_passed {
+        HashSet::new()
+    } else {
+        excerpt::passing_patterns(run)
+    };
+    let (rows, unusual) = excerpt::select(
+        logs::events(run, Some(results), nemesis, std::iter::empty()),
+        &focus,
+        usual,
+    );
+    if results.verdict > RunVerdict::Unknown {
+        cause.unusual = unusual;
+    }
+    (cause, rows)
+}
+
+/// The faults in effect between two times, or else the last one before.
+fn preceding(faults: &[Fault], start_ns: u64, end_ns: u64) -> Vec<&Fault> {
+    let earlier = || faults.iter().filter(|fault| fault.felt_ns().start <= end_ns);
+    let mut listed: Vec<&Fault> = earlier()
+        .filter(|fault| fault.felt_ns().end >= start_ns)
+        .collect();
+    if listed.is_empty() {
+        listed.extend(earlier().max_by_key(|fault| fault.felt_ns().end));
+    }
+    listed.sort_by_key(|fault| fault.start_ns);
+    listed
+}
+
+/// The first and the last few.
+fn ends<T>(mut all: Vec<T>) -> Vec<T> {
+    if all.len() > LISTED_MAX {
+        all.drain(LISTED_MAX / 2..all.len() - LISTED_MAX / 2);
+    }
+    all
+}
+
+fn describe(fault: &Fault, anomaly_ns: u64) -> Vec<Entry> {
+    let until = fault
+        .stop_ns
+        .map_or("the end".to_owned(), |at| format!("{:.3} s", at as f64 / 1e9));
+    let trigger = fault
+        .trigger
+        .as_ref()
+        .map_or(String::new(), |trigger| format!(", {trigger}"));
+    let summary = format!(
+        "fault {}: {} {} of {}{trigger}, until {until}",
+        fault.id,
+        fault.kind,
+        fault.variant,
+        fault.nodes.join(", ")
+    );
+    let disks = fault
+        .evidence
+        .iter()
+        .filter_map(|it| disk_evidence(it))
+        .map(str::to_owned);
+    // The anomaly may happen while the fault is still being injected.
+    let time = if fault.start_ns <= anomaly_ns {
+        fault.start_ns
+    } else {
+        fault.felt_ns().start
+    };
+    let sentences = [summary].into_iter().chain(disks.take(LISTED_MAX));
+    sentences
+        .map(|text| Entry::new(time, None, source::FAULT, text))
+        .collect()
+}
+
+fn leader_changes(nemesis: &[NemesisEvent], era: &str, start_ns: u64, end_ns: u64) -> Vec<Entry> {
+    let mut leader = None;
+    let change = |event| match event {
+        &NemesisEvent::Node {
+            time,
+            ref node,
+            ref role,
+            term,
+        } if role == "leader" => {
+            let is_change = leader.replace((node, term)) != Some((node, term));
+            (is_change && (start_ns..=end_ns).contains(&time))
+                .then(|| Entry::new(time, Some(node), source::ROLE, role_in_term(role, era, term)))
+        }
+        _ => None,
+    };
+    nemesis.iter().filter_map(change).collect()
+}
+
+/// The number and the time span of the stale reads of the violated read mode.
+fn others(results: &Results, history: &History, stale: &[ReadStaleness]) -> Option<String> {
+    let found = results.counterexample.as_ref()?;
+    let claim = results
+        .claims
+        .iter()
+        .find(|claim| claim.read_mode == found.read_mode)?;
+    let mode = history
+        .read_modes
+        .iter()
+        .position(|mode| *mode == found.read_mode)?;
+    let ops = stale
+        .iter()
+        .filter_map(|read| history.ops.get(history.position(read.op_index.0.into())?));
+    let times: Vec<u64> = ops
+        .filter(|op| op.read_mode.is_some_and(|it| usize::from(it.0) == mode))
+        .map(|op| op.end_ns())
+        .collect();
+    let (first, last, count) = (
+        times.iter().min()?,
+        times.iter().max()?,
+        claim.staleness.stale_reads,
+    );
+    let about = if (times.len() as u64) < count {
+        "at least "
+    } else {
+        ""
+    };
+    (count > 1).then(|| {
+        let (first, last) = (*first as f64 / 1e9, *last as f64 / 1e9);
+        format!(
+            "Read mode {} had {} in all, {about}from {first:.3} s to {last:.3} s",
+            found.read_mode,
+            plural(count, "stale read")
+        )
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_faults_before_the_anomaly_are_listed() {
+        let fault = |id, start_ns, stop_ns| Fault {
+            id,
+            start_ns,
+            stop_ns: Some(stop_ns),
+            ..Fault::default()
+        };
+        let faults = [fault(0, 1, 2), fault(1, 3, 6), fault(2, 7, 8), fault(3, 30, 40)];
+        let ids = |start_ns, end_ns| {
+            preceding(&faults, start_ns, end_ns)
+                .iter()
+                .map(|fault| fault.id)
+                .collect::<Vec<_>>()
+        };
+        assert_eq!(
+            [ids(5, 10), ids(20, 25), ids(0, 0)],
+            [vec![1, 2], vec![2], vec![]]
+        );
+    }
+}

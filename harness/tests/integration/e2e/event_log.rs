@@ -1,0 +1,133 @@
+//! The event log of a run, and the explanation of its first anomaly.
+
+use std::fs;
+
+use splitbrain_reports::event_log::{Cause, Entry};
+
+use crate::support::{Workspace, assert_contains};
+
+/// The bundled Raft as a plain system file, with a script before it.
+fn raft_after(workspace: &Workspace, keys: &str, script: &str) {
+    let node = format!(
+        "exec {} node --protocol raft --id {{{{ id }}}} --members 1,2,3 --data raft --client-addr {{{{ ip }}}}:7000 \
+         {{{{ nodes | each('--peer={{id}}={{ip}}:7001') | join(' ') }}}}",
+        env!("CARGO_BIN_EXE_splitbrain")
+    );
+    let process = format!("[[process]]\ncommand = ['sh', '-c', '''{script}\n{node}''']");
+    let client = "client = { driver = 'json-lines', port = 7000 }\nread-mode = [{ name = 'read-index', claim = 'linearizable' }]";
+    workspace.write(
+        "mine.toml",
+        &format!("name = 'mine'\n{keys}\n{client}\n{process}"),
+    );
+}
+
+fn entries(workspace: &Workspace, options: &str) -> Vec<Entry> {
+    let output = workspace.expect(&format!("logs --json {options}"), 0);
+    output
+        .lines()
+        .map(|line| serde_json::from_str(line).unwrap())
+        .collect()
+}
+
+#[test]
+fn a_stale_read_is_explained_by_the_fault_before_it() {
+    let workspace = Workspace::with_faults(&["partition isolated-leader 1s 4s", "pause one 5s 5500ms"]);
+    let options =
+        "--read-mode leader-local --claim linearizable --option leader-quorum-timeout-ms=2500 --keys 2";
+    let (results, output) = workspace.run(&format!("{options} --schedule faults.toml --time-limit 6s"), 1);
+    let cause: Cause = serde_json::from_str(&workspace.read("store/latest/cause.json")).unwrap();
+    let with = |source| {
+        cause
+            .events
+            .iter()
+            .filter(|entry| entry.source == source)
+            .collect::<Vec<_>>()
+    };
+    let (faults, violation) = (with("fault"), with("violation")[0]);
+    assert!(
+        faults.len() == 1 && faults[0].text.contains("partition isolated-leader"),
+        "{output}"
+    );
+    assert_eq!(violation.place(), results.faults[0].nodes[0], "{output}");
+    assert_contains(
+        &output,
+        &["What happened", "Unusual log lines", "logs --around violation"],
+    );
+
+    let all = entries(&workspace, "");
+    assert!(all.is_sorted_by_key(|entry| entry.time));
+    for source in ["stderr", "fault", "role", "client", "violation"] {
+        assert!(all.iter().any(|entry| entry.source == source), "{source}");
+    }
+    let around = entries(&workspace, "--around violation --node n2");
+    assert!(
+        around
+            .iter()
+            .all(|entry| entry.time <= violation.time + 1_000_000_000 && ["", "n2"].contains(&entry.place()))
+    );
+    assert_eq!(entries(&workspace, "--grep ^fault.0.*began").len(), 1);
+    let of_key = entries(
+        &workspace,
+        &format!("--key {}", results.counterexample.unwrap().key),
+    );
+    assert!(
+        of_key.iter().any(|entry| entry.source == "op")
+            && of_key.iter().all(|entry| entry.source != "stderr")
+    );
+    assert_contains(&workspace.expect("logs --node n9", 2), &["n1, n2, n3"]);
+
+    workspace.expect("report --bug store/latest", 0);
+    assert_contains(
+        &workspace.read("store/latest/bug-report.md"),
+        &["## Sequence of events", "## Log before the violation"],
+    );
+    fs::remove_dir_all(workspace.path("store/latest/logs")).unwrap();
+    assert_contains(
+        &workspace.expect("logs", 0),
+        &["earlier release", "fault 0", "– n1  stderr"],
+    );
+}
+
+#[test]
+fn log_files_and_floods_are_captured_as_limited_text() {
+    let workspace = Workspace::new();
+    let script = r"printf '\033[31m<b>red\377\nis {{ index == 0 }}' >server.log; yes flood | head -c 6000000";
+    raft_after(&workspace, "logs = ['*.log']\nelection-safety = true", script);
+    let mut run = workspace.run_command("mine.toml --time-limit 2s --nemesis none");
+    crate::support::finish(run.env("SPLITBRAIN_MAX_LOG_MIB", "1").spawn().unwrap(), 0);
+    let lines: Vec<String> = entries(&workspace, "--node n1 --grep red|True$")
+        .into_iter()
+        .filter(|it| it.source == "_.log")
+        .map(|it| it.text)
+        .collect();
+    assert_eq!(lines, ["<b>red\u{fffd}", "is True"]);
+    let copy = fs::metadata(workspace.path("store/latest/logs/n1/stdout.jsonl")).unwrap();
+    assert!(copy.len() < (1 << 20) + 100);
+    assert!(!entries(&workspace, "--node n1 --grep splitbrain.dropped").is_empty());
+    assert_contains(
+        &workspace.expect("doctor mine.toml", 0),
+        &["n1 process", "renders a boolean as `True`"],
+    );
+}
+
+#[test]
+fn two_leaders_in_one_term_are_a_violation_only_if_election_safety_is_claimed() {
+    // Without the claim, the cluster merely fails to start.
+    for (claim, code) in [(false, 4), (true, 1)] {
+        let workspace = Workspace::new();
+        raft_after(
+            &workspace,
+            &format!("election-safety = {claim}\nstart-timeout = '5s'"),
+            "",
+        );
+        let status = r#"status = { command = ['echo', '{"role": "leader", "term": 7}'], role = '/role', leader = 'leader', term = '/term' }"#;
+        workspace.write(
+            "mine.toml",
+            &workspace
+                .read("mine.toml")
+                .replace("port = 7000", &format!("port = 7000, {status}")),
+        );
+        let (_, output) = workspace.run("mine.toml --time-limit 2s --nemesis none", code);
+        assert_contains(&output, &["both reported that they lead term 7"]);
+    }
+}
