@@ -105,6 +105,7 @@ pub(super) fn conclude(
             .filter(|error| !troubles.contains(error)),
     );
     let mut evidence = conditions(test, recorded, history, &faults)?;
+    evidence.extend(elections::condition(test, &nemesis));
     evidence.extend(suite::conditions(test, &after.suite, &faults));
     evidence.extend(test.availability.map(|required| {
         let doubt = served.doubt(required);

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use splitbrain_nemesis::schedule::FaultKind;
-use splitbrain_reports::results::NemesisEvent;
+use splitbrain_reports::results::{Condition, NemesisEvent};
 
 use crate::config::test_file::Test;
 
@@ -31,9 +31,28 @@ pub(crate) fn irregularities(test: &Test, nemesis: &[NemesisEvent]) -> Vec<Irreg
         && test.control.is_none()
         && !has(FaultKind::CorruptFile)
         && !has(FaultKind::Traitor);
-    // A sole voter can report its election before that is durable, and a new member starts without a term.
-    let is_durable = test.layout().voters > 1 && !has(FaultKind::Membership);
+    // A sole voter can report its election before that is durable, and a new member starts without a term. The action of a system
+    // file may replace a member.
+    let may_replace = has(FaultKind::Membership) || has(FaultKind::Action) && !system.is_bundled();
+    let is_durable = test.layout().voters > 1 && !may_replace;
     find(nemesis, properties.era, is_claimed, is_durable)
+}
+
+/// A claim of election safety is tested only if a leader has reported its term.
+pub(crate) fn condition(test: &Test, nemesis: &[NemesisEvent]) -> Option<Condition> {
+    test.system()
+        .ok()
+        .filter(|system| system.properties().has_election_safety && !system.is_bundled())?;
+    let has_term = |event: &NemesisEvent| matches!(event, NemesisEvent::Node { role, term: 1.., .. } if role == "leader");
+    let problem = (!nemesis.iter().any(has_term))
+        .then(|| "no leader reported a term, so election safety is untested".to_owned());
+    let advice = || "correct `term` of `status` in [client], or remove `election-safety`".to_owned();
+    Some(super::evidence::condition(
+        "terms-reported",
+        "leaders reported their terms",
+        problem.as_slice(),
+        advice,
+    ))
 }
 
 fn find(nemesis: &[NemesisEvent], era: &str, is_claimed: bool, is_durable: bool) -> Vec<Irregularity> {

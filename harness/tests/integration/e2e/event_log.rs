@@ -111,6 +111,23 @@ fn log_files_and_floods_are_captured_as_limited_text() {
 }
 
 #[test]
+fn election_safety_does_not_pass_without_terms() {
+    let workspace = Workspace::new();
+    raft_after(&workspace, "election-safety = true", "");
+    let status = "status = { command = ['echo', '{{ id }}'], leader = '1', term = '/misspelled' }";
+    workspace.write(
+        "mine.toml",
+        &workspace
+            .read("mine.toml")
+            .replace("port = 7000", &format!("port = 7000, {status}")),
+    );
+    assert_contains(
+        &workspace.run("mine.toml --time-limit 3s --nemesis none", 3).1,
+        &["no leader reported a term"],
+    );
+}
+
+#[test]
 fn two_leaders_in_one_term_are_a_violation_only_if_election_safety_is_claimed() {
     // Without the claim, the cluster merely fails to start.
     for (claim, code) in [(false, 4), (true, 1)] {
