@@ -5,6 +5,7 @@ use std::io;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use splitbrain_consensus::Role;
 use splitbrain_drivers::StatusError;
 use splitbrain_systems::System;
 use tokio::task::spawn_blocking;
@@ -114,8 +115,8 @@ pub(crate) async fn recover(
     if !has_exact_status(system) && view.fell_silent.load(Ordering::Relaxed) {
         return undecided(Some(SILENT.to_owned()));
     }
-    if let Some(rejection) = rejection(view, cluster).await {
-        return undecided(Some(rejection));
+    if let Some(doubt) = doubt(view, cluster, system).await {
+        return undecided(Some(doubt));
     }
     if !is_certain() {
         return undecided(None);
@@ -141,8 +142,8 @@ pub(crate) async fn recover(
         if began.elapsed() < limits.total {
             continue;
         }
-        if let Some(rejection) = rejection(view, cluster).await {
-            return undecided(Some(rejection));
+        if let Some(doubt) = doubt(view, cluster, system).await {
+            return undecided(Some(doubt));
         }
         if !limits.is_final || !is_certain() {
             return undecided(Some(format!("nor did it within {} s", limits.total.as_secs())));
@@ -157,13 +158,18 @@ pub(crate) async fn recover(
     }
 }
 
-/// A node that rejects the driver, for example its login, is running, and may well serve other clients.
-async fn rejection(view: &View, cluster: &Cluster) -> Option<String> {
+/// A node that rejects the driver, for example its login, is running, and may well serve other clients. So may a leader that is too slow
+/// for the regular status requests.
+async fn doubt(view: &View, cluster: &Cluster, system: &dyn System) -> Option<String> {
     for at in cluster.with_clients() {
-        if let Err(StatusError::Rejected(why)) =
-            ask(cluster.driver(), view.has_leader, *at, PROBE_INTERVAL).await
-        {
-            return Some(format!("the driver cannot use {}: {why}", at.id));
+        match ask(cluster.driver(), view.has_leader, *at, PROBE_INTERVAL).await {
+            Err(StatusError::Rejected(why)) => {
+                return Some(format!("the driver cannot use {}: {why}", at.id));
+            }
+            Ok(status) if status.role == Role::Leader && view.is_lost() && !has_exact_status(system) => {
+                return Some(format!("{} leads, but responds slowly to status requests", at.id));
+            }
+            _ => {}
         }
     }
     None
