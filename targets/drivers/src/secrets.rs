@@ -9,7 +9,15 @@ const MASK: &str = "[secret]";
 /// The secrets that this process has read, and their encodings, the longest first.
 static KNOWN: RwLock<Vec<String>> = RwLock::new(Vec::new());
 
+/// A shorter line of a secret, such as a brace, may occur anywhere.
+const LINE_BYTES_MIN: usize = 8;
+
 pub(crate) fn add(secret: &str) {
+    // Logs are processed line by line.
+    let lines = secret.lines().map(str::trim);
+    lines
+        .filter(|line| *line != secret && line.len() >= LINE_BYTES_MIN)
+        .for_each(add);
     if !secret.is_empty() && !known().iter().any(|known| known == secret) {
         let mut known = KNOWN.write().unwrap_or_else(PoisonError::into_inner);
         known.push(secret.to_owned());

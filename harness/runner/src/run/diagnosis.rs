@@ -94,7 +94,7 @@ fn inside(tests: &[Test], json: bool) -> Result<Exit> {
         .enable_all()
         .build();
     let runtime = runtime.map_err(|error| host("starting the runtime", &error))?;
-    let (mut sections, interrupted) = runtime.block_on(async {
+    let examined = runtime.block_on(async {
         let (mut stage, _recorder) = record::stage(test, &folder)?;
         let mut interrupted = stage.interrupted.clone();
         let sections = tokio::select! {
@@ -112,8 +112,10 @@ fn inside(tests: &[Test], json: bool) -> Result<Exit> {
             );
         }
         Ok::<_, Failure>((sections, *interrupted.borrow()))
-    })?;
-    secrets::erase(&folder).map_err(|error| host("removing secrets from the logs", &error))?;
+    });
+    let erased = secrets::erase(&folder);
+    let (mut sections, interrupted) = examined?;
+    erased.map_err(|error| host("removing secrets from the logs", &error))?;
     for exchange in sections.iter_mut().flat_map(|(_, exchanges)| exchanges) {
         let (Ok(result) | Err(result)) = &mut exchange.result;
         for text in exchange.transcript.iter_mut().chain([result]) {

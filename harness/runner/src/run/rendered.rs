@@ -1,5 +1,6 @@
 //! The commands and files that the templates of a system file produce, for `doctor`.
 
+use splitbrain_drivers::secrets::redact;
 use splitbrain_systems::{NodePlan, Task};
 
 use super::preflight::Exchange;
@@ -20,8 +21,10 @@ pub(super) fn describe(plans: &[NodePlan], source: &str) -> Vec<Exchange> {
         {
             continue;
         }
-        let command =
-            |task: &Task| shlex::try_join(task.words.iter().map(String::as_str)).unwrap_or_default();
+        let command = |task: &Task| {
+            let words: Vec<_> = task.words.iter().map(|word| redact(word)).collect();
+            shlex::try_join(words.iter().map(AsRef::as_ref)).unwrap_or_default()
+        };
         let files = plan.files.iter().map(|(path, content, _)| {
             (
                 "file",
@@ -29,7 +32,7 @@ pub(super) fn describe(plans: &[NodePlan], source: &str) -> Vec<Exchange> {
                     .unwrap_or(path)
                     .display()
                     .to_string(),
-                content.clone(),
+                redact(content).into_owned(),
             )
         });
         let set_up = plan

@@ -28,7 +28,7 @@ pub(crate) fn erase(run: &RunFolder) -> io::Result<()> {
     }
     let mut faults = String::new();
     for line in fs::read_to_string(run.nemesis())?.lines() {
-        faults += &(redacted(serde_json::from_str(line)?).to_string() + "\n");
+        faults += &(redacted(serde_json::from_str(line)?, false).to_string() + "\n");
     }
     fs::write(run.nemesis(), faults)
 }
@@ -38,19 +38,29 @@ pub(crate) fn redacted_results(results: Results) -> Results {
     if known().is_empty() {
         return results;
     }
-    let document = redacted(serde_json::to_value(results).expect("results are plain data"));
+    let document = redacted(
+        serde_json::to_value(results).expect("results are plain data"),
+        false,
+    );
     serde_json::from_value(document).expect("only free text has changed")
 }
 
-/// Redacts the sentences and log lines in a document. Names stay as they are, because a weak secret may equal one.
-fn redacted(value: Value) -> Value {
+/// Redacts the strings in a document. A name stays as it is, because a weak secret may equal one, but a log line is never a name.
+fn redacted(value: Value, is_log: bool) -> Value {
+    let is_name = |text: &str| !is_log && text.chars().all(|c| c.is_alphanumeric() || "-_.".contains(c));
     match value {
-        Value::String(text) if text.contains([' ', '=']) => redact(&text).into(),
-        Value::Array(elements) => elements.into_iter().map(redacted).collect(),
-        Value::Object(fields) => fields
+        Value::String(text) if !is_name(&text) => redact(&text).into(),
+        Value::Array(elements) => elements
             .into_iter()
-            .map(|(name, value)| (name, redacted(value)))
+            .map(|element| redacted(element, is_log))
             .collect(),
+        Value::Object(fields) => {
+            let field = |(name, value): (String, Value)| {
+                let value = redacted(value, ["last_lines", "log", "details"].contains(&name.as_str()));
+                (name, value)
+            };
+            fields.into_iter().map(field).collect()
+        }
         other => other,
     }
 }
