@@ -123,6 +123,11 @@ impl Connector {
             }
             Err(error) => Err(match (tls::explain(&error), port) {
                 (Some(text), _) => rejected(text),
+                // A plain server that waits for the end of a request looks like one that is still starting.
+                (None, Some(_)) if error.kind() == io::ErrorKind::TimedOut => rejected(format!(
+                    "{addr} does not speak TLS, or is still starting; {}, or give its process a `ready` check",
+                    tls::DISABLE
+                )),
                 (None, Some(_)) => rejected(format!("{addr} does not speak TLS ({error}); {}", tls::DISABLE)),
                 (None, None) => error,
             }),
