@@ -241,6 +241,16 @@ impl Test {
                 test.per_connection.push(mode.name.clone());
             }
         }
+        // Earlier releases described some systems of the catalog in Rust.
+        let definition = test
+            .own_system
+            .is_none()
+            .then(|| splitbrain_systems::catalog_definition(&test.system)?.ok());
+        if let Some(Definition { file, extensions, .. }) =
+            definition.flatten().filter(|it| it.extensions.has_server())
+        {
+            (test.own_system, test.system_extensions) = (Some(file), extensions);
+        }
         Ok(test)
     }
 
