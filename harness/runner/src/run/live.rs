@@ -327,11 +327,14 @@ impl Stage<'_> {
                 missing.extend(after.unread.clone());
             }
         } else if after.broken.is_some()
-            && after.troubles.is_empty()
+            && (played.is_ok() && drained.is_ok() && after.troubles.is_empty() && after.kept_down.is_empty())
             && self.test.ops().is_none()
             && !self.test.is_driverless()
         {
-            self.read_after_violation(view, clients, &load).await;
+            let error = self.read_after_violation(view, clients, &load).await;
+            after
+                .notes
+                .extend(error.map(|error| format!("the reads after the violation failed: {error}")));
         }
         // A cluster that has not recovered is what these commands are meant to find.
         if is_whole(after) && after.recovery.is_some() {
@@ -407,7 +410,12 @@ impl Stage<'_> {
 
     /// Only reads from a recovered cluster distinguish a lost write from a stale read. The verdict does not depend on them, so this
     /// waits for one failover at most.
-    async fn read_after_violation(&mut self, view: &View, clients: Vec<Client>, load: &Load) {
+    async fn read_after_violation(
+        &mut self,
+        view: &View,
+        clients: Vec<Client>,
+        load: &Load,
+    ) -> Option<String> {
         let (nodes, stall) = (self.test.all_nodes(), self.final_reads_limit());
         let keys = FinalKeys::new(&**load.generator(), nodes.len(), &self.test.read_modes);
         let limits = final_reads::Limits {
@@ -417,13 +425,17 @@ impl Stage<'_> {
         };
         let (members, has_crashed) = (self.members(), !self.log.state().crashed.is_empty());
         let reads = async {
-            if !has_crashed && view.converge(members, stall, &mut None).await.is_empty() {
-                let _ = final_reads::run(clients, keys, &nodes, limits).await;
+            if has_crashed || !view.converge(members, stall, &mut None).await.is_empty() {
+                return None;
             }
+            final_reads::run(clients, keys, &nodes, limits)
+                .await
+                .err()
+                .map(|error| error.to_string())
         };
         tokio::select! {
-            () = reads => {}
-            _ = self.interrupted.wait_for(Option::is_some) => {}
+            error = reads => error,
+            _ = self.interrupted.wait_for(Option::is_some) => None,
         }
     }
 
