@@ -128,7 +128,7 @@ async fn without_group(driver: &Nats, of: Endpoint, tells_groups: bool) -> Resul
     let group = Group {
         state: if leads { "LEADER" } else { "FOLLOWER" }.to_owned(),
         leader,
-        term: 1,
+        term: 0,
         committed: last,
         applied: last,
         pindex: last,

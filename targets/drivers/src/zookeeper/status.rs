@@ -56,7 +56,7 @@ fn standing(text: &str, node: NodeId) -> Option<NodeStatus> {
     Some(NodeStatus {
         role,
         // A standalone server stays in epoch 0.
-        term: epoch(zxid.cast_signed()).max(u64::from(role == Role::Leader)),
+        term: epoch(zxid.cast_signed()),
         leader: (role == Role::Leader).then_some(node),
         committed: seen,
         applied: seen,
