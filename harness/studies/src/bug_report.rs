@@ -259,9 +259,12 @@ fn faults(faults: &[Fault], example: Option<&Counterexample>) -> String {
     if near.is_empty() {
         return "No fault was active at or shortly before the violation.".to_owned();
     }
-    let seconds = |at: u64| (at as f64 - zero as f64) / NS_PER_S;
-    let origin = example.map_or("the start of the run", |_| "the first operation above");
-    let mut text = format!("Times are in seconds since {origin}.\n\n");
+    let seconds = |at: u64| at as f64 / NS_PER_S;
+    let first = example.map(|_| format!(" The first operation above began at {:.2}.", seconds(zero)));
+    let mut text = format!(
+        "Times are in seconds since the start of the run.{}\n\n",
+        first.unwrap_or_default()
+    );
     for fault in near {
         let kind = fault.kind.parse::<FaultKind>().ok();
         let what = kind.map_or(fault.kind.as_str(), |kind| kind.summary());

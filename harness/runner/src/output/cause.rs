@@ -22,7 +22,7 @@ pub fn events(entries: &[Entry], width: usize) -> String {
     entries.iter().map(line).collect()
 }
 
-/// The paragraphs that follow the counterexample.
+/// The paragraphs that follow the verdict.
 pub(super) fn cause(cause: &Cause, width: usize) -> Vec<String> {
     let mut parts = Vec::new();
     if !cause.events.is_empty() {

@@ -31,6 +31,7 @@ pub fn summary_with(results: &Results, cause: &Cause, folder: &Path, width: usiz
             .iter()
             .map(|warning| paragraph(&format!("warning: {warning}"), 0, width)),
     );
+    parts.extend(super::cause::cause(cause, width));
     parts.extend(advice(results, width));
     parts.extend(last_words(&results.ended));
     // Tables of nothing would only hide why there is nothing.
@@ -64,7 +65,6 @@ pub fn summary_with(results: &Results, cause: &Cause, folder: &Path, width: usiz
             .as_ref()
             .map(|example| counterexample(example, width)),
     );
-    parts.extend(super::cause::cause(cause, width));
     let run = folder.to_string_lossy();
     let run = shlex::try_quote(&run).unwrap_or_default();
     let logs = cause

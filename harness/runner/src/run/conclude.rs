@@ -1,5 +1,6 @@
 //! From what a run recorded to its verdict and its files.
 
+use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::History;
 use splitbrain_reports::results::{
     ClaimVerdict, Condition, EndedNode, Fault, Results, RunVerdict, SystemError,
@@ -157,7 +158,12 @@ pub(super) fn conclude(
     if let (RunVerdict::Pass, Some(condition)) = (verdict, stationary) {
         reason += &format!("; but {}", condition.detail);
     }
-    if verdict == RunVerdict::Violation && test.ops().is_none() {
+    // If a linearizable read mode holds, a reused version shows wrong numbers and no loss.
+    let has_all_writes = checked
+        .claims
+        .iter()
+        .any(|it| it.verdict == ClaimVerdict::Valid && it.claim == Consistency::Linearizable.name());
+    if verdict == RunVerdict::Violation && test.ops().is_none() && !has_all_writes {
         reason.insert_str(0, &examined.lost_writes(test)?);
     }
     let excuse = unpromised(system, decision::liars(&faults), test.layout().voters);

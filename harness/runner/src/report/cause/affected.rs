@@ -89,12 +89,16 @@ fn missed_write(run: &RunFolder, nodes: &[String], found: &Counterexample) -> Op
         .filter(|op| op.end_ns() < culprit.invoked_ns)
         .filter(is_newer)
         .max_by_key(|op| op.end_ns())?;
-    let value = acknowledged(write)?;
 
-    // Operations arrive in the order of their completion.
-    let (mut last, mut again) = (None, None);
+    // Operations arrive in the order of their completion. Later writes are missed too, and the latest is the one that was expected.
+    let (mut latest, mut last, mut again) = (write.clone(), None, None);
     each_op(run, &mut |_, op| {
-        if op.key == write.key && seen(op) == Some(Some(value)) {
+        if op.key != write.key {
+            return;
+        }
+        if acknowledged(op).is_some() && latest.end_ns() < op.invoked_ns && op.end_ns() < culprit.invoked_ns {
+            (latest, last) = (op.clone(), None);
+        } else if seen(op) == Some(acknowledged(&latest)) {
             if op.end_ns() <= culprit.end_ns() {
                 last = Some(op.clone());
             } else if op.invoked_ns > culprit.end_ns() && again.is_none() {
@@ -102,6 +106,8 @@ fn missed_write(run: &RunFolder, nodes: &[String], found: &Counterexample) -> Op
             }
         }
     })?;
+    let (first, write) = (Some(write).filter(|first| **first != latest), &latest);
+    let value = acknowledged(write)?;
     let entry = |op: &Op, source, what: String| {
         let node = op
             .served_by
@@ -122,6 +128,13 @@ fn missed_write(run: &RunFolder, nodes: &[String], found: &Counterexample) -> Op
         ),
         entry(culprit, source::VIOLATION, format!("✗ {value} was missing")),
     ];
+    entries.extend(first.map(|op| {
+        entry(
+            op,
+            source::OPERATION,
+            "the first of the missed writes was acknowledged".to_owned(),
+        )
+    }));
     entries.extend(last.map(|op| entry(&op, source::OPERATION, format!("{value} was last seen"))));
     entries.extend(again.map(|op| entry(&op, source::OPERATION, format!("{value} was seen again"))));
     Some(entries)

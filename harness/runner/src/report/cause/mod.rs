@@ -20,7 +20,7 @@ use crate::store::RunFolder;
 use crate::verdict::elections;
 
 const SECOND_NS: u64 = 1_000_000_000;
-/// How many faults, leader changes, and sentences about the disks of one fault are listed.
+/// How many operations, faults and leader changes are listed.
 const LISTED_MAX: usize = 4;
 /// The size of the log in a report.
 const LOG_BYTES_MAX: usize = 2_500_000;
@@ -40,11 +40,9 @@ pub fn stored(run: &RunFolder) -> Cause {
 }
 
 fn first_anomaly(results: &Results, nemesis: &[NemesisEvent]) -> Option<Entry> {
-    let culprit = results
-        .counterexample
-        .iter()
-        .flat_map(|found| &found.ops)
-        .find(|op| op.culprit);
+    // A cycle of transactions has no culprit, and is complete with its last.
+    let ops = results.counterexample.iter().flat_map(|found| &found.ops);
+    let culprit = ops.max_by_key(|op| (op.culprit, op.end_ns));
     let assertions = results.assertions.iter().filter_map(|assertion| {
         let violation = assertion.violation.as_ref()?;
         Some(Entry::new(
@@ -189,18 +187,21 @@ fn describe(fault: &Fault, anomaly_ns: u64) -> Vec<Entry> {
         fault.variant,
         fault.nodes.join(", ")
     );
-    let disks = fault
-        .evidence
-        .iter()
-        .filter_map(|it| disk_evidence(it))
-        .map(str::to_owned);
+    let all: Vec<&str> = fault.evidence.iter().filter_map(|it| disk_evidence(it)).collect();
+    let of_nodes = all.chunk_by(|a, b| a.split(' ').next() == b.split(' ').next());
+    let listed = of_nodes
+        .take(LISTED_MAX + 1)
+        .flat_map(|of_node| of_node.iter().take(2));
+    let mut disks: Vec<String> = listed.map(|it| (*it).to_owned()).collect();
+    let omitted = (all.len() - disks.len()) as u64;
+    disks.extend((omitted > 0).then(|| format!("the event log lists {}", plural(omitted, "more file"))));
     // The anomaly may happen while the fault is still being injected.
     let time = if fault.start_ns <= anomaly_ns {
         fault.start_ns
     } else {
         fault.felt_ns().start
     };
-    let sentences = [summary].into_iter().chain(disks.take(LISTED_MAX));
+    let sentences = [summary].into_iter().chain(disks);
     sentences
         .map(|text| Entry::new(time, None, source::FAULT, text))
         .collect()

@@ -103,7 +103,7 @@ impl<'a> Scene<'a> {
             role,
             term,
             is_deposed: term.is_some_and(|term| self.is_over(term, op.invoked_ns)),
-            through: self.through(node, term, op),
+            through: self.through(node, term, op).filter(|_| op.served_by.is_some()),
             may_have_forwarded: op.served_by.is_none(),
             effects,
         };
@@ -135,11 +135,11 @@ impl<'a> Scene<'a> {
     fn sentence(&self, state: &State<'_>, op: &Op) -> String {
         let (node, response) = (self.with_state(state), answer(op));
         match (state.through, state.may_have_forwarded) {
-            (Some(leader), _) => format!(
+            (Some(leader), false) => format!(
                 "the leader {leader} {response}, forwarded by {}",
                 node.trim_end_matches(',')
             ),
-            (None, true) => format!(
+            (_, true) => format!(
                 "the system {response} to a client of {}",
                 node.trim_end_matches(',')
             ),
