@@ -91,11 +91,10 @@ pub(crate) fn select(
         if entry.time < focus.usual_until_ns && usual.len() < 2 * PATTERNS_MAX {
             usual.insert(pattern);
         }
-        // An indented line continues the previous one, as in a stack trace.
         let is_unusual = entry.time >= focus.usual_until_ns
             && !usual.contains(&pattern)
             && entry.source != source::CLIENT
-            && !entry.text.starts_with(char::is_whitespace);
+            && !pattern::is_stack_frame(&entry.text);
         let is_new = is_unusual && unusual.len() < PATTERNS_MAX && !unusual.contains_key(&pattern);
         if is_new {
             unusual.insert(pattern, (1, entry.clone()));

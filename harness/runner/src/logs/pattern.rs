@@ -50,6 +50,17 @@ pub(super) fn of(line: &str) -> u64 {
     hasher.finish()
 }
 
+/// Whether a line continues a stack trace: it is indented and has no timestamp, or is a call as Go prints it.
+pub(super) fn is_stack_frame(line: &str) -> bool {
+    let first = line.split_whitespace().next().unwrap_or_default();
+    let has_timestamp = first.bytes().filter(u8::is_ascii_digit).count() >= 6;
+    let is_call = first.starts_with(char::is_alphabetic)
+        && first.contains('.')
+        && first.contains('(')
+        && line.ends_with(')');
+    line.starts_with(char::is_whitespace) && !has_timestamp || is_call
+}
+
 /// From 0 to 4: how strongly the words of a line suggest a problem.
 pub(super) fn severity(line: &str) -> u8 {
     let line = line.to_ascii_lowercase();
@@ -60,6 +71,16 @@ pub(super) fn severity(line: &str) -> u8 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_indented_line_with_a_timestamp_is_no_stack_frame() {
+        let lines = [
+            "\tat a.B.c(B.java:1)",
+            "main.run(0x1, 0x2)",
+            "    2026-01-02T03:04:05Z [WARN] failed (3)",
+        ];
+        assert_eq!(lines.map(is_stack_frame), [true, true, false]);
+    }
 
     #[test]
     fn only_the_words_of_a_line_count() {
