@@ -193,7 +193,10 @@ impl Client {
                 _ => op.as_register().map(|request| request.key.0),
             };
             let text = format!("process {}: {}: {}", self.process, op.f, completion.text);
-            let node = &self.load.nodes[self.session.routed_to().unwrap_or(node)];
+            let node = self
+                .session
+                .receiver(node)
+                .map(|node| self.load.nodes[node].as_str());
             log.report(self.load.pen.clock().now_ns(), node, key, text);
         }
     }

@@ -125,9 +125,13 @@ impl NodeSession {
         self.routed_to.unwrap_or(self.at)
     }
 
-    /// The node that sent the last response, if the driver routes requests.
-    pub(super) fn routed_to(&self) -> Option<usize> {
-        self.routed_to
+    /// The node that received the last request of a client of `node`. If the driver routes requests, only a response shows it.
+    pub(super) fn receiver(&self, node: usize) -> Option<usize> {
+        if self.setup.driver.routes_requests() {
+            self.routed_to
+        } else {
+            Some(node)
+        }
     }
 
     /// Multiplies the timeout of all further calls.

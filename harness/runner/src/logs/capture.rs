@@ -33,8 +33,8 @@ const COMMAND_LOGS: [&str; 4] = ["actions", "after-start", "clients", "commands"
 pub(crate) struct ClientErrors(SyncSender<Entry>);
 
 impl ClientErrors {
-    pub(crate) fn report(&self, time_ns: u64, node: &str, key: Option<u64>, text: String) {
-        let mut entry = Entry::new(time_ns, Some(node), source::CLIENT, text);
+    pub(crate) fn report(&self, time_ns: u64, node: Option<&str>, key: Option<u64>, text: String) {
+        let mut entry = Entry::new(time_ns, node, source::CLIENT, text);
         entry.key = key.map(|key| key.to_string());
         let _ = self.0.try_send(entry);
     }
@@ -70,11 +70,7 @@ impl Capture {
             );
         }
         let named = files.iter().map(|(node, path)| {
-            let name = path
-                .file_name()
-                .unwrap_or_default()
-                .to_string_lossy()
-                .replace('*', "_");
+            let name = path.file_name().unwrap_or_default().to_string_lossy();
             // The suffix separates it from the other sources.
             follow(
                 Some(node),
@@ -155,7 +151,14 @@ impl Copier {
             }
             self.copies.flush(is_last)?;
             if is_last {
-                return Ok(());
+                let is_empty = self.errors.is_none() && self.copies.files.is_empty();
+                let problem =
+                    "no file that `logs` names has a line; give paths relative to the data directory";
+                return if is_empty {
+                    Err(io::Error::other(problem))
+                } else {
+                    Ok(())
+                };
             }
             rest = interval.max(began.elapsed().min(10 * interval) * REST_FACTOR);
         }

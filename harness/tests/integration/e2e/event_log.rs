@@ -97,7 +97,7 @@ fn log_files_and_floods_are_captured_as_limited_text() {
     crate::support::finish(run.env("SPLITBRAIN_MAX_LOG_MIB", "1").spawn().unwrap(), 0);
     let lines: Vec<String> = entries(&workspace, "--node n1 --grep red|True$")
         .into_iter()
-        .filter(|it| it.source == "_.log")
+        .filter(|it| it.source == "*.log")
         .map(|it| it.text)
         .collect();
     assert_eq!(lines, ["<b>red\u{fffd}", "is True"]);
