@@ -18,6 +18,20 @@ pub(crate) fn add(secret: &str) {
     lines
         .filter(|line| *line != secret && line.len() >= LINE_BYTES_MIN)
         .for_each(add);
+    add_form(secret);
+    // JSON logs escape it, and Go's encoder also escapes markup.
+    let quoted = serde_json::Value::from(secret).to_string();
+    let json = &quoted[1..quoted.len() - 1];
+    add_form(json);
+    add_form(
+        &json
+            .replace('&', "\\u0026")
+            .replace('<', "\\u003c")
+            .replace('>', "\\u003e"),
+    );
+}
+
+fn add_form(secret: &str) {
     if !secret.is_empty() && !known().iter().any(|known| known == secret) {
         let mut known = KNOWN.write().unwrap_or_else(PoisonError::into_inner);
         known.push(secret.to_owned());

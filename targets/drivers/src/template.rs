@@ -47,7 +47,8 @@ fn secret(state: &State<'_, '_>, name: &str) -> Result<String, Error> {
         }
         _ if state.lookup(SECRETS_OPTIONAL).is_some_and(|flag| flag.is_true()) => Ok(name.to_owned()),
         _ => {
-            let problem = format!("the environment variable {name} is not set; run `export {name}=VALUE`");
+            let problem =
+                format!("the environment variable {name} is not set, or is empty; run `export {name}=VALUE`");
             Err(Error::new(ErrorKind::MissingArgument, problem).with_source(std::env::VarError::NotPresent))
         }
     }

@@ -38,11 +38,16 @@ pub(crate) fn redacted_results(results: Results) -> Results {
     if known().is_empty() {
         return results;
     }
+    // The command has no value from the environment, and a weak secret may equal one of its words.
+    let command = results.command.clone();
     let document = redacted(
         serde_json::to_value(results).expect("results are plain data"),
         false,
     );
-    serde_json::from_value(document).expect("only free text has changed")
+    Results {
+        command,
+        ..serde_json::from_value(document).expect("only free text has changed")
+    }
 }
 
 /// Redacts the strings in a document. A name stays as it is, because a weak secret may equal one, but a log line is never a name.
