@@ -156,7 +156,10 @@ impl StatusCheck {
             (Some((_, Some(role))), Some(leader)) => {
                 leader.parse::<Value>().is_ok_and(|leader| leader == role)
             }
-            _ if response.status == 401 => return Err((UNAUTHORIZED, response.describe())),
+            _ if [401, 403].contains(&response.status) => {
+                let fix = "correct `token`, or `user` and `password`, in [client]";
+                return Err((UNAUTHORIZED, format!("{}; {fix}", response.describe())));
+            }
             _ if !response.is_success() => return Err(unavailable(response.describe())),
             (Some((role, _)), _) => {
                 return Err(malformed(format!(

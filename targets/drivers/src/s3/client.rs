@@ -80,7 +80,10 @@ fn accepted(response: Response) -> Result<Response, Lost> {
     Err(match response.status {
         403 => (
             UNAUTHORIZED,
-            format!("{text}; check `access-key`, `secret-key` and `region` in [client]"),
+            format!(
+                "{}; check `access-key`, `secret-key` and `region` in [client]",
+                text.trim_end_matches('.')
+            ),
         ),
         _ => (ErrorCode::CRASH, text),
     })
