@@ -95,7 +95,7 @@ mod tests {
         let status = standing("Zxid: 0x7\nMode: standalone\n", NodeId(1)).unwrap();
         assert_eq!(
             (status.role, status.term, status.applied),
-            (Role::Leader, 1, Version(7))
+            (Role::Leader, 0, Version(7))
         );
     }
 
