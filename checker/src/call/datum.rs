@@ -80,6 +80,14 @@ impl Datum {
         }
     }
 
+    /// The elements of a vector or list.
+    pub(crate) fn as_sequence(&self) -> Option<&[Datum]> {
+        match self {
+            Self::Vector(items) | Self::List(items) => Some(items),
+            _ => None,
+        }
+    }
+
     /// The value of a map's entry whose key is a keyword or string with this name.
     #[must_use]
     pub fn get(&self, name: &str) -> Option<&Datum> {

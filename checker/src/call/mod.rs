@@ -98,6 +98,23 @@ impl Calls {
 }
 
 impl Call {
+    /// The call at this position of a sequential history, which takes two nanoseconds and two events for each. It
+    /// succeeds and returns its argument.
+    pub(crate) fn sequential(at: u64, f: &str, value: Datum) -> Self {
+        Self {
+            process: Datum::Int(-1),
+            f: f.into(),
+            key: None,
+            argument: value.clone(),
+            answer: Some(value),
+            outcome: Outcome::Ok,
+            invoked_ns: 2 * at,
+            completed_ns: Some(2 * at + 1),
+            error: None,
+            events: (2 * at, Some(2 * at + 1)),
+        }
+    }
+
     /// The end of its interval: the completion time, or `None` if its outcome is unknown.
     #[must_use]
     pub fn end_ns(&self) -> Option<u64> {

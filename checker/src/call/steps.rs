@@ -7,27 +7,22 @@ use super::{Call, Datum};
 
 /// Whether a value is the steps of a transaction on registers, lists or counters.
 pub(super) fn is_transaction(value: &Datum) -> bool {
-    let is_step = |step: &Datum| match sequence(step) {
+    let is_step = |step: &Datum| match step.as_sequence() {
         Some([f, _, _] | [f, _, _, Datum::Int(_) | Datum::Nil]) => matches!(
             f.as_name(),
             Some("r" | "read" | "w" | "write" | "append" | "inc" | "increment")
         ),
         _ => false,
     };
-    sequence(value).is_some_and(|steps| !steps.is_empty() && steps.iter().all(is_step))
-}
-
-fn sequence(value: &Datum) -> Option<&[Datum]> {
-    match value {
-        Datum::Vector(items) | Datum::List(items) => Some(items),
-        _ => None,
-    }
+    value
+        .as_sequence()
+        .is_some_and(|steps| !steps.is_empty() && steps.iter().all(is_step))
 }
 
 /// Renames all transactions to `txn`, which the models expect, including those that are paired with a key.
 pub(crate) fn name_transactions(calls: &mut [Call]) {
     let txn: Arc<str> = "txn".into();
-    let is_keyed = |value: &Datum| matches!(sequence(value), Some([_, value]) if is_transaction(value));
+    let is_keyed = |value: &Datum| matches!(value.as_sequence(), Some([_, value]) if is_transaction(value));
     for call in calls {
         if is_transaction(&call.argument) || is_keyed(&call.argument) {
             call.f = Arc::clone(&txn);
@@ -41,7 +36,7 @@ pub(crate) fn spell_deletes(value: &mut Datum) {
         return;
     };
     if let [key, Datum::Vector(inner)] = &mut steps[..]
-        && sequence(key).is_none()
+        && key.as_sequence().is_none()
     {
         return inner.iter_mut().for_each(spell_delete);
     }
@@ -49,7 +44,7 @@ pub(crate) fn spell_deletes(value: &mut Datum) {
 }
 
 fn spell_delete(step: &mut Datum) {
-    if let Some([f, key] | [f, key, Datum::Nil]) = sequence(step)
+    if let Some([f, key] | [f, key, Datum::Nil]) = step.as_sequence()
         && matches!(f.as_name(), Some("delete" | "del" | "d"))
     {
         *step = Datum::Vector(vec![Datum::Keyword("w".into()), key.clone(), Datum::Nil]);

@@ -10,7 +10,7 @@
 //! | `plume`, `dbcop`, `cobra` | Sessions of transactions, as those isolation checkers read them |
 //!
 //! All but the last three are streamed. Apart from the parsed operations, only the text of one operation is in memory,
-//! and its size is limited.
+//! and its size is limited. A [`Stream`] does not keep the operations either.
 
 mod complete;
 mod detect;
@@ -22,6 +22,7 @@ mod fields;
 mod json;
 mod keys;
 mod knossos;
+mod lines;
 mod plain;
 mod plain_registers;
 mod registers;
@@ -37,6 +38,7 @@ use std::str::FromStr;
 
 pub use edn::edn_value;
 pub use export::{ExportError, KeyPart, Loss, each_key, export, export_calls};
+pub use lines::{Entry, Stream};
 pub use plain_registers::read_registers;
 pub use registers::to_registers;
 pub use sessions::read_cobra;
@@ -183,6 +185,10 @@ impl Imported {
     /// The line of an event of [`Content::Calls`], counted from 1.
     #[must_use]
     pub fn line_of(&self, event: u64) -> Option<u64> {
+        // The events of a stream are numbered by line.
+        if self.format == Format::ElleJson && self.lines.is_empty() {
+            return event.checked_add(1);
+        }
         let at = usize::try_from(event).ok()?;
         self.lines.get(at).map(|line| u64::from(*line))
     }

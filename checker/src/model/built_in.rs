@@ -11,11 +11,11 @@ use super::lock::{FencedLock, Lock};
 use super::lower::{BadCall, no_such};
 use super::multi_register::MultiRegister;
 use super::parts::{
-    by_one_response, check_parts, decide_parts, find_orders, verify_certificate, verify_parts,
+    by_one_response, check_parts, decide_parts, find_orders, names_cause, verify_certificate, verify_parts,
 };
 use super::queue::{Any, First, Last, Queue};
 use super::register::Register;
-use super::report::{CallReport, CallVerdict};
+use super::report::{CallReport, CallVerdict, CallsCounterexample};
 use super::rules::{self, Rule, RuleVerdict, as_calls};
 use super::set::Set;
 use super::{certify, initial, suggest};
@@ -222,17 +222,7 @@ impl BuiltIn {
     /// Whether [`check_eventual`](super::check_eventual) supports this model.
     #[must_use]
     pub fn is_eventual(self) -> bool {
-        self.eventual_rule().is_some()
-    }
-
-    /// The rule for eventual consistency.
-    pub(super) fn eventual_rule(self) -> Option<Rule> {
-        match self {
-            Self::Set | Self::Broadcast => Some(rules::eventual_set),
-            Self::Counter => Some(rules::eventual_counter),
-            Self::Queue => Some(rules::eventual_queue),
-            _ => None,
-        }
+        rules::eventual::<Calls>(self).is_some()
     }
 
     /// Checks that `initial` is a valid initial value for this model.
@@ -309,6 +299,15 @@ impl BuiltIn {
                 "the model `{self}` is not an object, so it has no linearizations"
             ))),
         }
+    }
+
+    /// Whether the reason of a counterexample of `calls` names a cause, rather than only the call that no order explains.
+    ///
+    /// # Errors
+    /// If a call does not belong to the model.
+    pub fn names_cause(self, calls: &Calls, found: &CallsCounterexample) -> Result<bool, BadCall> {
+        self.lower()
+            .map_or(Ok(true), |lower| names_cause(lower, calls, found))
     }
 
     /// A certificate of `verdict` for `calls`. `None` if the verdict is inconclusive, or the model is an invariant.

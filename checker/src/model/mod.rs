@@ -80,6 +80,7 @@ mod search;
 mod sequence;
 mod set;
 mod shrink;
+pub mod stream;
 mod subject;
 mod suggest;
 mod tied;

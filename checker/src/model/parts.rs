@@ -125,6 +125,16 @@ pub(super) fn by_one_response(
         .then_some(proof))
 }
 
+/// Whether the model names a cause for a counterexample.
+pub(super) fn names_cause(lower: Lower, calls: &Calls, found: &CallsCounterexample) -> Result<bool, BadCall> {
+    let cause = |part: &dyn AnyPart| {
+        let op = |call: &u32| part.calls().binary_search(call).ok().map(|op| op as u32);
+        let shown: Vec<u32> = found.calls.iter().map(op).collect::<Option<_>>()?;
+        part.why(calls, op(&found.culprit)?, &shown)
+    };
+    Ok((lower(calls)?.iter()).any(|part| part.label() == found.object && cause(&**part).is_some()))
+}
+
 /// Maps `items`, optionally in parallel, with a separate budget counter for each.
 fn each<T: Send, R: Send>(
     in_parallel: bool,

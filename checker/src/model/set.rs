@@ -118,11 +118,10 @@ impl Model for Set {
 
 impl Named for Set {
     fn parts(calls: &Calls) -> Result<Vec<Part<Self>>, BadCall> {
-        let is_read = |call: &Call| matches!(&*call.f, "read" | "read-all");
         let alone = !calls
             .calls
             .iter()
-            .any(|call| is_read(call) && answer(call).is_some());
+            .any(|call| is_read(&call.f) && answer(call).is_some());
         let mut symbols = Symbols::new();
         let objects = objects(calls, |call| {
             let Some(op) = op(call, &mut symbols)? else {
@@ -258,6 +257,21 @@ pub(super) fn is_addition(f: &str) -> bool {
     matches!(f, "add" | "write" | "w" | "insert" | "broadcast")
 }
 
+/// Whether a function of this name returns all elements of a set.
+pub(super) fn is_read(f: &str) -> bool {
+    matches!(f, "read" | "read-all")
+}
+
+/// The elements in the result of a read.
+pub(super) fn elements<'a>(call: &Call, result: &'a Datum) -> Result<Vec<&'a Datum>, String> {
+    match result {
+        Datum::Nil => Ok(Vec::new()),
+        all => all
+            .elements()
+            .ok_or_else(|| wrong_value(call, "a collection", all)),
+    }
+}
+
 /// The duplicate elements of a sorted list.
 pub(super) fn doubled(all: &[u32]) -> impl Iterator<Item = u32> {
     all.windows(2)
@@ -265,7 +279,7 @@ pub(super) fn doubled(all: &[u32]) -> impl Iterator<Item = u32> {
         .map(|pair| pair[0])
 }
 
-fn op(call: &Call, symbols: &mut Symbols) -> Result<Option<Op>, String> {
+pub(super) fn op(call: &Call, symbols: &mut Symbols) -> Result<Option<Op>, String> {
     Ok(match &*call.f {
         f if is_addition(f) => may_have_happened(call).then(|| Op::Add(symbols.number(&call.argument))),
         "remove" => may_have_happened(call).then(|| Op::Remove(symbols.number(&call.argument))),
@@ -274,12 +288,9 @@ fn op(call: &Call, symbols: &mut Symbols) -> Result<Option<Op>, String> {
             Some(other) => return Err(wrong_value(call, "true or false", other)),
             None => None,
         },
-        "read" | "read-all" => match answer(call) {
-            Some(Datum::Nil) => Some(Op::Read(Box::new([]))),
+        f if is_read(f) => match answer(call) {
             Some(all) => {
-                let elements = all
-                    .elements()
-                    .ok_or_else(|| wrong_value(call, "a collection", all))?;
+                let elements = elements(call, all)?;
                 let mut elements: Vec<u32> =
                     elements.into_iter().map(|value| symbols.number(value)).collect();
                 elements.sort_unstable();

@@ -58,16 +58,7 @@ impl Model for Counter {
 impl Named for Counter {
     fn parts(calls: &Calls) -> Result<Vec<Part<Self>>, BadCall> {
         let is_keyed = calls.calls.iter().all(|call| added_to(call).is_some());
-        let objects = objects(calls, |call| match added_to(call).filter(|_| is_keyed) {
-            Some((key, argument)) => {
-                let call = Call {
-                    argument: argument.clone(),
-                    ..call.clone()
-                };
-                Ok(op(&call)?.map(|op| (Some(key.clone()), op)))
-            }
-            None => Ok(op(call)?.map(|op| (call.key.clone(), op))),
-        })?;
+        let objects = objects(calls, |call| keyed_op(call, is_keyed))?;
         let initial = calls.initial.as_ref().and_then(Datum::as_int).unwrap_or(0);
         let part = |object: Object<Op>| {
             let total = object.ops.iter().try_fold(initial, |sum, op| match op.op {
@@ -159,13 +150,27 @@ fn bounds(case: &Case<'_, Op>, read: Option<&TimedOp<Op>>, count: i64) -> (i128,
 
 /// The key and amount of an `add [key number]`. Without reads, the only sign of keys is that a counter cannot add a
 /// pair.
-fn added_to(call: &Call) -> Option<(&Datum, &Datum)> {
+pub(super) fn added_to(call: &Call) -> Option<(&Datum, &Datum)> {
     match &call.argument {
         Datum::Vector(pair) if call.key.is_none() && &*call.f == "add" => match &pair[..] {
             [key, number] => Some((key, number)),
             _ => None,
         },
         _ => None,
+    }
+}
+
+/// The key and the operation of a call. `is_keyed` says that every call of the history is an `add [key number]`.
+pub(super) fn keyed_op(call: &Call, is_keyed: bool) -> Result<Option<(Option<Datum>, Op)>, String> {
+    match added_to(call).filter(|_| is_keyed) {
+        Some((key, argument)) => {
+            let call = Call {
+                argument: argument.clone(),
+                ..call.clone()
+            };
+            Ok(op(&call)?.map(|op| (Some(key.clone()), op)))
+        }
+        None => Ok(op(call)?.map(|op| (call.key.clone(), op))),
     }
 }
 

@@ -6,25 +6,25 @@ use std::cmp::Reverse;
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use super::{Example, Findings, RuleReport, Stop, Whole, numbered};
+use super::table::Objects;
+use super::{Example, Findings, RuleReport, Source, Stop, Whole, numbered};
 use crate::call::{Call, Datum};
 use crate::model::BuiltIn;
 use crate::model::lower::{BadCall, answer, no_such, wrong_value};
 use crate::model::why::value;
 
 /// Checks with Jepsen's default, that no account may be overdrawn.
-pub(in crate::model) fn check(whole: &Whole<'_>) -> Result<RuleReport, Stop> {
-    judge(whole, false)
+pub(in crate::model) fn check(whole: &Whole<'_, impl Source>) -> Result<RuleReport, Stop> {
+    check_banks(whole, false)
 }
 
 /// Checks with overdrafts allowed.
-pub(in crate::model) fn check_with_overdrafts(whole: &Whole<'_>) -> Result<RuleReport, Stop> {
-    judge(whole, true)
+pub(in crate::model) fn check_with_overdrafts(whole: &Whole<'_, impl Source>) -> Result<RuleReport, Stop> {
+    check_banks(whole, true)
 }
 
 /// What a read showed.
 struct Shown {
-    at: u32,
     total: i128,
     /// Whether all accounts had a balance, so that the total counts.
     is_whole: bool,
@@ -32,30 +32,45 @@ struct Shown {
     overdrawn: Option<(Datum, i64)>,
 }
 
+/// The reads of one bank that have the same total.
+#[derive(Default)]
+struct Reads {
+    count: u64,
+    first: u32,
+    /// The read before the first, which has another total.
+    previous: Option<u32>,
+    /// How many show an overdraft, and the first of these with the account and its balance.
+    overdrafts: u64,
+    overdrawn: Option<(u32, Datum, i64)>,
+}
+
+#[derive(Default)]
+struct Bank {
+    reads: u64,
+    by_total: FxHashMap<i128, Reads>,
+    /// The last read with a total.
+    last: Option<u32>,
+}
+
 const KINDS: [&str; 4] = ["wrong-total", "no-balance", "unknown-account", "overdrawn"];
 
-fn judge(whole: &Whole<'_>, may_overdraw: bool) -> Result<RuleReport, Stop> {
-    let calls = &whole.calls.calls;
+fn check_banks(whole: &Whole<'_, impl Source>, may_overdraw: bool) -> Result<RuleReport, Stop> {
     let mut findings = Findings::new(&["reads"], &KINDS);
-    let initial = whole.calls.initial.as_ref();
+    let initial = whole.calls.initial();
     let accounts = initial.filter(|initial| initial.as_int().is_none());
     let accounts: Option<FxHashSet<Datum>> =
         accounts.map(|accounts| entries(accounts).map(|(account, _)| known_by(&account)).collect());
-    let mut places: FxHashMap<&Option<Datum>, usize> = FxHashMap::default();
-    let mut banks: Vec<Vec<Shown>> = Vec::new();
-    for (at, call) in (0..).zip(calls) {
-        whole.budget.spend(at as usize * size_of::<Shown>())?;
-        let place = *places.entry(&call.key).or_insert(banks.len());
-        if place == banks.len() {
-            banks.push(Vec::new());
+    let mut banks = Objects::<Bank>::default();
+    whole.calls.each(|at, call| {
+        let (bank, bad) = (banks.entry(&call.key), |why| BadCall::of(at, call, why));
+        if let Some(balances) = read(call).map_err(bad)? {
+            bank.note(
+                at,
+                show(at, call, balances, accounts.as_ref(), &mut findings).map_err(bad)?,
+            );
         }
-        let shown = read(call).and_then(|balances| {
-            balances
-                .map(|balances| show(at, call, balances, accounts.as_ref(), &mut findings))
-                .transpose()
-        });
-        banks[place].extend(shown.map_err(|why| BadCall::of(at, call, why))?);
-    }
+        Ok(whole.budget.spend(2 * bank.by_total.len() * size_of::<Reads>())?)
+    })?;
     let held = |accounts: &Datum| {
         entries(accounts)
             .filter_map(|(_, held)| held.as_int())
@@ -63,32 +78,81 @@ fn judge(whole: &Whole<'_>, may_overdraw: bool) -> Result<RuleReport, Stop> {
             .sum()
     };
     let certain = initial.map(|initial| initial.as_int().map_or_else(|| held(initial), i128::from));
-    for reads in &banks {
-        findings.count("reads", reads.len() as u64);
-        let total = certain.or_else(|| usual_total(reads));
-        for shown in reads.iter().filter(|shown| shown.is_whole) {
-            if let Some(total) = total.filter(|total| shown.total != *total) {
-                findings.found("wrong-total", || {
-                    wrong_total(calls, reads, shown, total, certain.is_some())
-                });
-            } else if let (Some((account, balance)), false) = (&shown.overdrawn, may_overdraw) {
-                findings.found("overdrawn", || {
-                    let (who, account) = (&calls[shown.at as usize].process, value(account));
-                    Example {
-                        allowed_by: Some(BuiltIn::OverdraftBank),
-                        ..Example::new(
-                            [shown.at],
-                            format!("process {who} read {balance} in account {account}"),
-                        )
-                    }
-                });
-            }
-        }
-        if certain.is_none() && reads.len() == 1 {
+    for (_, bank) in &banks.list {
+        findings.count("reads", bank.reads);
+        if certain.is_none() && bank.reads == 1 {
             findings.warn(ONE_READ);
         }
+        let Some(total) = certain.or_else(|| bank.usual_total()) else {
+            continue;
+        };
+        bank.report_wrong_totals(whole.calls, total, certain.is_some(), &mut findings);
+        if let Some(reads) = bank.by_total.get(&total).filter(|_| !may_overdraw)
+            && let Some((at, account, balance)) = &reads.overdrawn
+        {
+            findings.found_many("overdrawn", reads.overdrafts, || {
+                let (who, account) = (whole.calls.who(*at), value(account));
+                Example {
+                    allowed_by: Some(BuiltIn::OverdraftBank),
+                    ..Example::new([*at], format!("{who} read {balance} in account {account}"))
+                }
+            });
+        }
     }
-    Ok(findings.report(banks.len()))
+    Ok(findings.report(banks.list.len()))
+}
+
+impl Bank {
+    fn note(&mut self, at: u32, shown: Shown) {
+        self.reads += 1;
+        if !shown.is_whole {
+            return;
+        }
+        let previous = self.last.replace(at);
+        let reads = self.by_total.entry(shown.total).or_insert_with(|| Reads {
+            first: at,
+            previous,
+            ..Reads::default()
+        });
+        reads.count += 1;
+        if let Some((account, balance)) = shown.overdrawn {
+            reads.overdrafts += 1;
+            reads.overdrawn.get_or_insert((at, account, balance));
+        }
+    }
+
+    /// The most frequent total. Ties go to the one that was read first.
+    fn usual_total(&self) -> Option<i128> {
+        let usual = (self.by_total.iter()).max_by_key(|(_, reads)| (reads.count, Reverse(reads.first)));
+        usual.map(|(total, _)| *total)
+    }
+
+    fn report_wrong_totals(
+        &self,
+        calls: &impl Source,
+        total: i128,
+        is_certain: bool,
+        findings: &mut Findings,
+    ) {
+        let wrong = || self.by_total.iter().filter(|(sum, _)| **sum != total);
+        let Some((sum, reads)) = wrong().min_by_key(|(_, reads)| reads.first) else {
+            return;
+        };
+        findings.found_many("wrong-total", wrong().map(|(_, reads)| reads.count).sum(), || {
+            let fact = format!("{}'s read sums to {sum}, not {total}", calls.who(reads.first));
+            if is_certain {
+                return Example::new([reads.first], fact + " as the accounts did initially");
+            }
+            let usual = &self.by_total[&total];
+            let as_others = match usual.count {
+                1 => "another read does".to_owned(),
+                count => format!("{count} other reads do"),
+            };
+            let reason = format!("{fact} as {as_others}, and transfers never change the total");
+            // An earlier read makes a clearer explanation.
+            Example::new([reads.previous.unwrap_or(usual.first), reads.first], reason)
+        });
+    }
 }
 
 const ONE_READ: &str = "only one read of some bank completed, so its total cannot be compared with another; specify the \
@@ -104,7 +168,6 @@ fn show(
 ) -> Result<Shown, String> {
     let who = &call.process;
     let mut shown = Shown {
-        at,
         total: 0,
         is_whole: true,
         overdrawn: None,
@@ -140,41 +203,6 @@ fn show(
         }
     }
     Ok(shown)
-}
-
-/// The most frequent total. Ties go to the one that was read first.
-fn usual_total(reads: &[Shown]) -> Option<i128> {
-    let mut times: FxHashMap<i128, (usize, Reverse<u32>)> = FxHashMap::default();
-    for shown in reads.iter().filter(|shown| shown.is_whole) {
-        let known = times.entry(shown.total).or_insert((0, Reverse(shown.at)));
-        known.0 += 1;
-    }
-    times
-        .into_iter()
-        .max_by_key(|(_, times)| *times)
-        .map(|(total, _)| total)
-}
-
-fn wrong_total(calls: &[Call], reads: &[Shown], shown: &Shown, total: i128, is_certain: bool) -> Example {
-    let who = |shown: &Shown| format!("process {}", calls[shown.at as usize].process);
-    let sum = format!("{}'s read sums to {}, not {total}", who(shown), shown.total);
-    if is_certain {
-        return Example::new([shown.at], sum + " as the accounts did initially");
-    }
-    let others = reads
-        .iter()
-        .filter(|other| other.is_whole && other.total == total);
-    // An earlier read makes a clearer explanation.
-    let other = others.clone().rfind(|other| other.at < shown.at);
-    let other = other
-        .or_else(|| others.clone().next())
-        .expect("some read has the usual total");
-    let as_others = match others.count() {
-        1 => "another read does".to_owned(),
-        count => format!("{count} other reads do"),
-    };
-    let reason = format!("{sum} as {as_others}, and transfers never change the total");
-    Example::new([other.at, shown.at], reason)
 }
 
 /// The balances that a call returned, if it did.

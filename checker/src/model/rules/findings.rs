@@ -2,6 +2,7 @@
 //! verdict.
 
 use super::{RuleReport, RuleVerdict, Violation};
+use crate::call::Datum;
 use crate::model::{BuiltIn, CallsCounterexample};
 
 /// An example of a violation.
@@ -25,9 +26,17 @@ impl Example {
         Self {
             object: None,
             reason,
-            culprit: *calls.last().expect("something shows it"),
+            culprit: *calls.last().expect("an example has a call"),
             calls,
             allowed_by: None,
+        }
+    }
+
+    /// The same example, on the object with this key.
+    pub(in crate::model) fn on(self, key: Option<&Datum>) -> Self {
+        Self {
+            object: key.map(ToString::to_string),
+            ..self
         }
     }
 }
@@ -58,12 +67,19 @@ impl Findings {
         found.expect("the rule named its figures").1 += more;
     }
 
-    /// Counts a violation. An example is built only for the first of each type.
+    /// Counts a violation. An example is built only for the first one of the most severe type so far.
     pub(in crate::model) fn found(&mut self, kind: &str, example: impl FnOnce() -> Example) {
-        let found = self.kinds.iter_mut().find(|(name, ..)| *name == kind);
-        let (_, count, first) = found.expect("the rule named its kinds");
-        *count += 1;
-        first.get_or_insert_with(example);
+        self.found_many(kind, 1, example);
+    }
+
+    /// Counts several violations of one type.
+    pub(in crate::model) fn found_many(&mut self, kind: &str, count: u64, example: impl FnOnce() -> Example) {
+        let rank = self.kinds.iter().position(|(name, ..)| *name == kind);
+        let rank = rank.expect("the rule named its kinds");
+        self.kinds[rank].1 += count;
+        if self.kinds[..=rank].iter().all(|(.., example)| example.is_none()) {
+            self.kinds[rank].2 = Some(example());
+        }
     }
 
     /// Makes the verdict unknown unless there is a violation. The first reason is reported.

@@ -1,19 +1,20 @@
-//! Checking numbers that must increase from call to call, such as lock tokens and revisions.
+//! Checks numbers that must increase from call to call, such as lock tokens and revisions.
 
-use crate::budget::{Budget, Spent};
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+
 use crate::call::Call;
-use crate::sort::SortByInts;
 
 /// The number that a call received.
+#[derive(Clone, Copy)]
 pub(super) struct Given {
     pub(super) number: i64,
     pub(super) at: u32,
     start_ns: u64,
-    end_ns: u64,
+    pub(super) end_ns: u64,
 }
 
 impl Given {
-    /// What this call was given, if it returned.
     pub(super) fn to(at: u32, call: &Call, number: i64) -> Self {
         Self {
             number,
@@ -24,26 +25,29 @@ impl Given {
     }
 }
 
-/// Every call whose number is not greater than that of a call which completed before it began, paired with the greatest
-/// such call.
-pub(super) fn went_back(given: &[Given], budget: &Budget) -> Result<Vec<(u32, u32)>, Spent> {
-    budget.spend(given.len() * 2 * size_of::<&Given>())?;
-    let (mut by_start, mut by_end): (Vec<&Given>, Vec<&Given>) =
-        (given.iter().collect(), given.iter().collect());
-    by_start.sort_by_ints(|call| call.start_ns);
-    by_end.sort_by_ints(|call| call.end_ns);
-    let (mut ended, mut greatest) = (by_end.into_iter().peekable(), None::<&Given>);
-    let mut found = Vec::new();
-    for call in by_start {
-        while let Some(before) = ended.next_if(|before| before.end_ns < call.start_ns) {
-            greatest = match greatest {
-                Some(known) if known.number >= before.number => greatest,
-                _ => Some(before),
-            };
+/// Compares each number with those of the calls that completed before its call began.
+#[derive(Default)]
+pub(super) struct Growing {
+    /// The end, the position and the number of each call that may overlap the next one.
+    open: BinaryHeap<Reverse<(u64, u32, i64)>>,
+    /// Of the earlier calls, the first with the greatest number.
+    greatest: Option<(u64, u32, i64)>,
+}
+
+impl Growing {
+    /// Takes the calls in invocation order. If the number did not increase, returns the position and the number of the
+    /// earlier call.
+    pub(super) fn note(&mut self, given: &Given) -> Option<(u32, i64)> {
+        while let Some(&Reverse(ended @ (end_ns, _, number))) = self.open.peek()
+            && end_ns < given.start_ns
+        {
+            self.open.pop();
+            self.greatest = self.greatest.filter(|known| known.2 >= number).or(Some(ended));
         }
-        if let Some(before) = greatest.filter(|before| before.number >= call.number) {
-            found.push((before.at, call.at));
+        if given.end_ns < u64::MAX {
+            self.open.push(Reverse((given.end_ns, given.at, given.number)));
         }
+        let (end_ns, at, number) = self.greatest?;
+        (end_ns < given.start_ns && number >= given.number).then_some((at, number))
     }
-    Ok(found)
 }

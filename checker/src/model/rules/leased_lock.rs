@@ -3,180 +3,230 @@
 //! locking", 2016). Each acquisition returns a greater token than all earlier ones. No lock is granted before the
 //! previous lease has expired or been released, which is checked if `acquire` is invoked with the lease in
 //! milliseconds. No update is lost: each holder increments the register, so no two write the same value.
+//!
+//! The first pass finds the least token and value that each part of the history mentions. The second pass can then drop
+//! the tokens and values that no later call mentions, so its memory does not grow with a correct history.
+
+use std::collections::BTreeMap;
 
 use rustc_hash::FxHashMap;
 
-use super::growing::{Given, went_back};
-use super::{Example, Findings, RuleReport, Stop, Whole};
-use crate::call::{Call, Calls, Datum, Process};
+use super::growing::{Given, Growing};
+use super::table::Objects;
+use super::{Example, Findings, RuleReport, Source, Stop, Whole};
+use crate::call::{Call, Datum, Process};
 use crate::model::lower::{BadCall, answer, int, no_such};
-use crate::sort::SortByInts;
 
-/// The maximum memory per operation: entries in three tables, and a token.
-const BYTES_PER_OP: usize = 256;
+/// The number of operations on one lock in a part.
+const PART_OPS: usize = if cfg!(test) { 2 } else { 1024 };
+/// The memory of an acquisition, a write or a release.
+const BYTES_PER_ENTRY: usize = 96;
 
 const LEASES_UNCHECKED: &str = "overlapping leases were not checked, because their duration is unknown";
 
-/// What is known of a lock.
-#[derive(Default)]
-struct Lock<'a> {
-    /// The first call that was given each token, and the first that wrote each value.
-    holders: FxHashMap<i64, u32>,
-    written: FxHashMap<i64, u32>,
-    tokens: Vec<Given>,
-    /// When each token was first released.
-    released: FxHashMap<i64, u64>,
-    /// How each process got the lock last, and by which acquisition each value was written.
-    last: FxHashMap<&'a Process, u32>,
-    by: FxHashMap<u32, u32>,
+enum Op {
+    /// With the token that it returned.
+    Acquire(i64),
+    Release(i64),
+    Write(i64),
 }
 
-pub(in crate::model) fn check(whole: &Whole<'_>) -> Result<RuleReport, Stop> {
-    let calls = &whole.calls.calls;
+fn op(at: u32, call: &Call) -> Result<Option<Op>, BadCall> {
+    let op = match (&*call.f, answer(call)) {
+        ("acquire", Some(token)) => int(call, token).map(|token| Some(Op::Acquire(token))),
+        ("write", Some(_)) => int(call, &call.argument).map(|value| Some(Op::Write(value))),
+        ("release", _) => Ok(call.argument.as_int().map(Op::Release)),
+        ("acquire" | "write" | "read", _) => Ok(None),
+        _ => Err(no_such("leased-lock", call, "acquire, read, write and release")),
+    };
+    op.map_err(|why| BadCall::of(at, call, why))
+}
+
+pub(in crate::model) fn check(whole: &Whole<'_, impl Source>) -> Result<RuleReport, Stop> {
     let mut findings = Findings::new(
         &["acquired", "written"],
         &["lost-update", "repeated-token", "token-went-back", "held-twice"],
     );
-    let mut places: FxHashMap<&Option<Datum>, usize> = FxHashMap::default();
-    let mut locks: Vec<Lock<'_>> = Vec::new();
-    for (at, call) in (0..).zip(calls) {
-        whole.budget.spend(at as usize * BYTES_PER_OP)?;
-        let place = *places.entry(&call.key).or_insert(locks.len());
-        if place == locks.len() {
-            locks.push(Lock::default());
+    let (calls, mut locks, mut entries) = (whole.calls, Objects::<Lock>::default(), 0);
+    calls.each(|at, call| {
+        let floors = &mut locks.entry(&call.key).floors;
+        op(at, call)?.iter().for_each(|op| floors.note(op));
+        Ok(whole.budget.spend(0)?)
+    })?;
+    locks.list.iter_mut().for_each(|(_, lock)| lock.floors.finish());
+    calls.each(|at, call| {
+        let lock = locks.entry(&call.key);
+        entries -= lock.entries();
+        if let Some(op) = op(at, call)? {
+            lock.note(calls, (at, call), &op, &mut findings);
         }
-        note(&mut locks[place], calls, at, &mut findings).map_err(|why| BadCall::of(at, call, why))?;
+        entries += lock.entries();
+        Ok(whole.budget.spend(entries * BYTES_PER_ENTRY)?)
+    })?;
+    for (key, lock) in &mut locks.list {
+        lock.check_holders(calls, key.as_ref(), None, &mut findings);
     }
-    for lock in &locks {
-        lock.find_second_holders(whole.calls, &mut findings);
-        for (before, at) in went_back(&lock.tokens, &whole.budget)? {
-            let token = |at: u32| answer(&calls[at as usize]).and_then(Datum::as_int);
-            // The same one was found above.
-            if token(before) == token(at) {
-                continue;
-            }
+    Ok(findings.report(locks.list.len()))
+}
+
+/// For each part of the operations on a lock, the least token and the least value in it. After [`Self::finish`], these
+/// include all later parts.
+#[derive(Default)]
+struct Floors {
+    parts: Vec<(i64, i64)>,
+    ops: usize,
+}
+
+impl Floors {
+    fn note(&mut self, op: &Op) {
+        let part = self.ops / PART_OPS;
+        self.ops += 1;
+        self.parts.resize(part + 1, (i64::MAX, i64::MAX));
+        let (least_token, least_value) = &mut self.parts[part];
+        match *op {
+            Op::Acquire(token) | Op::Release(token) => *least_token = token.min(*least_token),
+            Op::Write(value) => *least_value = value.min(*least_value),
+        }
+    }
+
+    fn finish(&mut self) {
+        let mut later = (i64::MAX, i64::MAX);
+        for part in self.parts.iter_mut().rev() {
+            later = (part.0.min(later.0), part.1.min(later.1));
+            *part = later;
+        }
+    }
+}
+
+#[derive(Default)]
+struct Lock {
+    floors: Floors,
+    /// The number of operations so far.
+    ops: usize,
+    tokens: Growing,
+    /// By token and position, the end of each acquisition and the earliest time at which its lease can expire.
+    grants: BTreeMap<(i64, u32), (u64, u64)>,
+    /// When each token was first released.
+    released_ns: BTreeMap<i64, u64>,
+    /// Until when the acquisitions that have left `grants` certainly hold the lock, and which of them does.
+    held: Option<(u64, u32)>,
+    /// The position and the token of the last acquisition of each process.
+    last: FxHashMap<Process, (u32, i64)>,
+    /// The last write of each value, and the acquisition before it.
+    written: BTreeMap<i64, (u32, Option<(u32, i64)>)>,
+}
+
+impl Lock {
+    fn entries(&self) -> usize {
+        self.grants.len() + self.released_ns.len() + self.written.len()
+    }
+
+    fn note(&mut self, calls: &impl Source, (at, call): (u32, &Call), op: &Op, findings: &mut Findings) {
+        if self.ops.is_multiple_of(PART_OPS)
+            && let Some(&(token, value)) = self.floors.parts.get(self.ops / PART_OPS)
+        {
+            self.check_holders(calls, call.key.as_ref(), Some(token), findings);
+            self.released_ns = self.released_ns.split_off(&token);
+            self.written = self.written.split_off(&value);
+        }
+        self.ops += 1;
+        match *op {
+            Op::Acquire(token) => self.acquire(calls, at, call, token, findings),
+            Op::Release(token) => _ = self.released_ns.entry(token).or_insert(call.invoked_ns),
+            Op::Write(value) => self.write(calls, at, call, value, findings),
+        }
+    }
+
+    fn acquire(&mut self, calls: &impl Source, at: u32, call: &Call, token: i64, findings: &mut Findings) {
+        findings.count("acquired", 1);
+        let lease_ms = call.argument.as_int().and_then(|lease| u64::try_from(lease).ok());
+        if lease_ms.is_none() {
+            findings.warn(LEASES_UNCHECKED);
+        }
+        // A lease begins no earlier than the invocation of its acquisition.
+        let expiry_ns = match lease_ms.unwrap_or(0) {
+            // Event numbers measure no duration, so only a release is known to end the lease.
+            1.. if !calls.has_times() => u64::MAX,
+            lease_ms => call.invoked_ns.saturating_add(lease_ms.saturating_mul(1_000_000)),
+        };
+        let grant = Given::to(at, call, token);
+        self.grants.insert((token, at), (grant.end_ns, expiry_ns));
+        self.last.insert(call.process.clone(), (at, token));
+        // `check_holders` reports equal tokens.
+        if let Some((before, old)) = self.tokens.note(&grant).filter(|(_, old)| *old != token) {
             findings.found("token-went-back", || {
-                let [old, new] = [before, at].map(|at| token(at).unwrap_or_default());
-                let (later, earlier) = (who(calls, at), who(calls, before));
+                let (later, earlier) = (calls.who(at), calls.who(before));
                 let reason = format!(
-                    "{later} was given the token {new}, though {earlier} had been given {old} before"
+                    "{later} was given the token {token}, though {earlier} had been given {old} before"
                 );
-                example(calls, vec![before, at], reason)
+                Example::new([before, at], reason).on(call.key.as_ref())
             });
         }
     }
-    Ok(findings.report(locks.len()))
-}
 
-impl Lock<'_> {
-    /// Finds acquisitions that completed before an earlier holder's lease could have expired or its release began. A
-    /// lease begins no earlier than the invocation of its acquisition.
-    fn find_second_holders(&self, history: &Calls, findings: &mut Findings) {
-        let calls = &history.calls;
-        let mut held: Vec<(i64, u32)> = self.holders.iter().map(|(token, at)| (*token, *at)).collect();
-        held.sort_by_ints(|holder| *holder);
-        let mut last: Option<(u64, u32)> = None;
-        for (token, at) in held {
-            let call = &calls[at as usize];
-            if let (Some((until, before)), Some(end)) = (last, call.end_ns())
-                && end < until
-            {
-                let granted = || {
+    fn write(&mut self, calls: &impl Source, at: u32, call: &Call, value: i64, findings: &mut Findings) {
+        findings.count("written", 1);
+        let grant = self.last.get(&call.process).copied();
+        let Some((first, first_grant)) = self.written.insert(value, (at, grant)) else {
+            return;
+        };
+        findings.found("lost-update", || {
+            let grants = [first_grant, grant];
+            let advice = match grants {
+                [Some((_, one)), Some((_, other))] if one != other => {
+                    "; checking fencing tokens would have rejected the older one"
+                }
+                _ => "",
+            };
+            let (one, other, before) = (calls.who(first), calls.who(at), value.wrapping_sub(1));
+            let reason = format!(
+                "{one} and {other} both wrote {value} over {before}, so one of the two updates is lost: the lock \
+                 did not provide mutual exclusion{advice}"
+            );
+            let grants = grants.into_iter().flatten().map(|(at, _)| at);
+            Example::new(grants.chain([first, at]).collect::<Vec<_>>(), reason).on(call.key.as_ref())
+        });
+    }
+
+    /// Checks and drops the acquisitions whose tokens are below `floor`, or all of them. It finds repeated tokens, and
+    /// acquisitions that completed before an earlier holder's lease could have expired or its release began.
+    fn check_holders(
+        &mut self,
+        calls: &impl Source,
+        key: Option<&Datum>,
+        floor: Option<i64>,
+        findings: &mut Findings,
+    ) {
+        let later = floor.map_or_else(BTreeMap::new, |floor| self.grants.split_off(&(floor, 0)));
+        let mut grants = std::mem::replace(&mut self.grants, later).into_iter().peekable();
+        while let Some(((token, at), (end_ns, expiry_ns))) = grants.next() {
+            if let Some(&((_, next), _)) = grants.peek().filter(|((next, _), _)| *next == token) {
+                findings.found("repeated-token", || {
+                    let (one, other) = (calls.who(at), calls.who(next));
+                    let reason = format!("{one} and {other} were both given the token {token}");
+                    Example::new([at, next], reason).on(key)
+                });
+                continue;
+            }
+            if let Some((_, holder)) = self.held.filter(|(until_ns, _)| end_ns < *until_ns) {
+                let fact = || {
                     format!(
                         "{} was granted the lock while {} held it",
-                        who(calls, at),
-                        who(calls, before)
+                        calls.who(at),
+                        calls.who(holder)
                     )
                 };
-                match history.has_times {
+                match calls.has_times() {
                     true => findings.found("held-twice", || {
-                        example(calls, vec![before, at], format!("{} with an unexpired lease", granted()))
+                        Example::new([holder, at], fact() + " with an unexpired lease").on(key)
                     }),
                     false => findings.doubt(|| {
-                        format!("{}, and without timestamps its lease cannot be checked; record `:time` in nanoseconds", granted())
+                        fact() + ", and without timestamps its lease cannot be checked; record `:time` in nanoseconds"
                     }),
                 }
             }
-            let lease_ms = call.argument.as_int().and_then(|lease| u64::try_from(lease).ok());
-            if lease_ms.is_none() {
-                findings.warn(LEASES_UNCHECKED);
-            }
-            let over = match lease_ms.unwrap_or(0) {
-                // Event numbers measure no duration, so only a release is known to end the lease.
-                1.. if !history.has_times => u64::MAX,
-                lease_ms => call.invoked_ns.saturating_add(lease_ms.saturating_mul(1_000_000)),
-            };
-            let until = over.min(self.released.get(&token).copied().unwrap_or(u64::MAX));
-            last = last.max(Some((until, at)));
+            let released_ns = self.released_ns.get(&token).copied().unwrap_or(u64::MAX);
+            self.held = self.held.max(Some((released_ns.min(expiry_ns), at)));
         }
     }
-}
-
-fn who(calls: &[Call], at: u32) -> String {
-    format!("process {}", calls[at as usize].process)
-}
-
-fn example(calls: &[Call], shown: Vec<u32>, reason: String) -> Example {
-    let key = shown.last().and_then(|at| calls[*at as usize].key.as_ref());
-    Example {
-        object: key.map(ToString::to_string),
-        ..Example::new(shown, reason)
-    }
-}
-
-/// Adds a call to what is known of its lock.
-fn note<'a>(lock: &mut Lock<'a>, calls: &'a [Call], at: u32, findings: &mut Findings) -> Result<(), String> {
-    let call = &calls[at as usize];
-    match (&*call.f, answer(call)) {
-        ("acquire", Some(token)) => {
-            let token = int(call, token)?;
-            findings.count("acquired", 1);
-            if let Some(first) = lock.holders.insert(token, at) {
-                findings.found("repeated-token", || {
-                    let (one, other) = (who(calls, first), who(calls, at));
-                    let reason = format!("{one} and {other} were both given the token {token}");
-                    example(calls, vec![first, at], reason)
-                });
-            }
-            lock.tokens.push(Given::to(at, call, token));
-            lock.last.insert(&call.process, at);
-        }
-        ("write", Some(_)) => {
-            let value = int(call, &call.argument)?;
-            findings.count("written", 1);
-            lock.by
-                .extend(lock.last.get(&call.process).map(|acquired| (at, *acquired)));
-            if let Some(first) = lock.written.insert(value, at) {
-                findings.found("lost-update", || {
-                    let (one, other) = (who(calls, first), who(calls, at));
-                    let tokens =
-                        [first, at].map(|write| answer(&calls[*lock.by.get(&write)? as usize])?.as_int());
-                    let advice = match tokens {
-                        [Some(one), Some(other)] if one != other => {
-                            "; checking fencing tokens would have rejected the older one"
-                        }
-                        _ => "",
-                    };
-                    let before = value.wrapping_sub(1);
-                    let reason = format!(
-                        "{one} and {other} both wrote {value} over {before}, so one of the two updates is \
-                         lost: the lock did not provide mutual exclusion{advice}"
-                    );
-                    let acquired = [first, at]
-                        .into_iter()
-                        .filter_map(|write| lock.by.get(&write).copied());
-                    example(calls, acquired.chain([first, at]).collect(), reason)
-                });
-            }
-        }
-        ("release", _) => {
-            if let Some(token) = call.argument.as_int() {
-                let first = lock.released.entry(token).or_insert(call.invoked_ns);
-                *first = (*first).min(call.invoked_ns);
-            }
-        }
-        ("acquire" | "write" | "read", _) => {}
-        _ => return Err(no_such("leased-lock", call, "acquire, read, write and release")),
-    }
-    Ok(())
 }

@@ -4,7 +4,8 @@
 //! unknown and includes the reason.
 //!
 //! A rule is a function of the history ([`Rule`]) that records its results in [`Findings`]. Rules take O(n log n) time
-//! in the length of the history, except for [`check_sequential`], which searches.
+//! in the length of the history, except for [`check_sequential`], which searches. A rule that accepts any [`Source`]
+//! also checks histories that are too long to load.
 
 mod adya;
 mod bank;
@@ -20,6 +21,8 @@ mod long_fork;
 mod sequential;
 mod sessions;
 mod set_full;
+mod source;
+mod table;
 mod unique_ids;
 mod watch;
 
@@ -29,13 +32,15 @@ pub(super) use adya::{check as adya, key as adya_key};
 pub(super) use bank::{check as bank, check_with_overdrafts as overdraft_bank, is_accounts};
 pub(super) use causal_reverse::check as causal_reverse;
 pub(super) use echo::check as echo;
-pub(super) use eventual::{counter as eventual_counter, queue as eventual_queue, set as eventual_set};
+pub(super) use eventual::set as eventual_set;
 pub(super) use findings::{Example, Findings};
 pub(super) use kafka::{check as kafka, is_on_logs};
 pub(super) use leased_lock::check as leased_lock;
 pub(super) use long_fork::check as long_fork;
 pub(super) use sequential::check as sequential;
 pub(super) use set_full::check as set_full;
+pub(super) use source::Source;
+pub(super) use table::Table;
 pub(super) use unique_ids::check as unique_ids;
 pub(super) use watch::check as watch;
 
@@ -83,8 +88,8 @@ pub struct Violation {
 }
 
 /// The input of a rule and its budget.
-pub(super) struct Whole<'a> {
-    pub(super) calls: &'a Calls,
+pub(super) struct Whole<'a, S = Calls> {
+    pub(super) calls: &'a S,
     pub(super) marks: &'a Marks,
     pub(super) budget: Budget,
 }
@@ -93,6 +98,8 @@ pub(super) struct Whole<'a> {
 pub(super) enum Stop {
     Bad(BadCall),
     Spent(Spent),
+    /// The source failed, and reports the cause itself.
+    Unreadable,
 }
 
 impl From<BadCall> for Stop {
@@ -108,7 +115,32 @@ impl From<Spent> for Stop {
 }
 
 /// A rule.
-pub(super) type Rule = fn(&Whole<'_>) -> Result<RuleReport, Stop>;
+pub(super) type Rule<S = Calls> = fn(&Whole<'_, S>) -> Result<RuleReport, Stop>;
+
+/// The rule of `model`, if it accepts any source.
+pub(super) fn in_passes<S: Source>(model: BuiltIn) -> Option<Rule<S>> {
+    Some(match model {
+        BuiltIn::Bank => bank,
+        BuiltIn::OverdraftBank => overdraft_bank,
+        BuiltIn::UniqueIds => unique_ids,
+        BuiltIn::Kafka => kafka,
+        BuiltIn::Broadcast => eventual_set,
+        BuiltIn::LeasedLock => leased_lock,
+        BuiltIn::Watch => watch,
+        BuiltIn::Echo => echo,
+        _ => return None,
+    })
+}
+
+/// The rule for the eventual consistency of `model`.
+pub(super) fn eventual<S: Source>(model: BuiltIn) -> Option<Rule<S>> {
+    Some(match model {
+        BuiltIn::Set | BuiltIn::Broadcast => eventual::set,
+        BuiltIn::Counter => eventual::counter,
+        BuiltIn::Queue => eventual::queue,
+        _ => return None,
+    })
+}
 
 /// Checks `calls` against the rule of `model`, within the limits of `options`. `marks` holds the additional information
 /// from the history file.
@@ -143,7 +175,7 @@ pub fn check_eventual(
     model: BuiltIn,
     options: &Options,
 ) -> Result<RuleReport, BadCall> {
-    let rule = model.eventual_rule();
+    let rule = eventual::<Calls>(model);
     run(
         calls,
         marks,
@@ -205,20 +237,27 @@ fn run(
         marks,
         budget: Budget::new(deadline, options.memory_limit_bytes),
     };
-    match rule(&whole) {
-        Ok(report) if calls.calls.is_empty() => Ok(RuleReport {
-            verdict: RuleVerdict::Unknown("there are no ops to check".to_owned()),
-            ..report
-        }),
-        Ok(report) => Ok(report),
-        Err(Stop::Bad(bad)) => Err(bad),
-        Err(Stop::Spent(spent)) => Ok(RuleReport {
-            verdict: RuleVerdict::Unknown(format!("{spent} before there was a verdict")),
-            objects: 1,
-            counts: Vec::new(),
-            warnings: Vec::new(),
-        }),
-    }
+    conclude(rule(&whole), calls.calls.is_empty())
+}
+
+/// The report for the result of a rule. An empty history and a rule that did not finish have no verdict.
+pub(super) fn conclude(result: Result<RuleReport, Stop>, is_empty: bool) -> Result<RuleReport, BadCall> {
+    let why = match result {
+        Ok(report) if is_empty => {
+            let verdict = RuleVerdict::Unknown("there are no ops to check".to_owned());
+            return Ok(RuleReport { verdict, ..report });
+        }
+        Ok(report) => return Ok(report),
+        Err(Stop::Bad(bad)) => return Err(bad),
+        Err(Stop::Spent(spent)) => format!("{spent} before there was a verdict"),
+        Err(Stop::Unreadable) => "the history could not be read".to_owned(),
+    };
+    Ok(RuleReport {
+        verdict: RuleVerdict::Unknown(why),
+        objects: 1,
+        counts: Vec::new(),
+        warnings: Vec::new(),
+    })
 }
 
 /// Converts a rule's verdict to a [`CallReport`], which then has no linearizations and no reason for an unknown

@@ -1,9 +1,14 @@
 //! Unique IDs: `generate` never returns the same ID twice, to any process. This is the rule of the `unique-ids`
 //! workloads of Jepsen and Maelstrom.
+//!
+//! The first pass keeps only a hash of each ID. A second pass compares the IDs whose hashes are equal.
 
-use rustc_hash::FxHashMap;
+use std::cmp::Reverse;
+use std::hash::BuildHasher;
 
-use super::{Example, Findings, RuleReport, Stop, Whole};
+use rustc_hash::{FxBuildHasher, FxHashMap, FxHashSet};
+
+use super::{Example, Findings, RuleReport, Source, Stop, Whole};
 use crate::call::{Call, Datum};
 use crate::model::lower::{BadCall, answer, no_such};
 use crate::model::why::value;
@@ -11,62 +16,59 @@ use crate::model::why::value;
 /// The maximum number of calls shown for one duplicate ID.
 const SHOWN_MAX: usize = 8;
 
-/// An upper bound on the memory per op: one entry in the table of IDs.
-const BYTES_PER_OP: usize = 64;
+/// The memory of an ID whose hash is not unique.
+const BYTES_PER_CANDIDATE: usize = 192;
 
-pub(in crate::model) fn check(whole: &Whole<'_>) -> Result<RuleReport, Stop> {
-    let calls = &whole.calls.calls;
+pub(in crate::model) fn check(whole: &Whole<'_, impl Source>) -> Result<RuleReport, Stop> {
     let mut findings = Findings::new(&["generated"], &["duplicated"]);
-    // The number of occurrences of each ID.
-    let mut times: FxHashMap<&Datum, u32> = FxHashMap::default();
-    for (at, call) in (0..).zip(calls) {
-        whole.budget.spend(at as usize * BYTES_PER_OP)?;
-        if let Some(id) = id(call).map_err(|why| BadCall::of(at, call, why))? {
-            *times.entry(id).or_default() += 1;
-        }
+    let mut hashes: Vec<u64> = Vec::new();
+    whole.calls.each(|at, call| {
+        hashes.extend(id(at, call)?.map(|id| FxBuildHasher.hash_one(id)));
+        Ok(whole.budget.spend(size_of_val(&hashes[..]))?)
+    })?;
+    findings.count("generated", hashes.len() as u64);
+    hashes.sort_unstable();
+    let repeated = hashes.windows(2).filter(|pair| pair[0] == pair[1]);
+    let repeated: FxHashSet<u64> = repeated.map(|pair| pair[0]).collect();
+    drop(hashes);
+    // The number of occurrences of each candidate, and its first calls.
+    let mut candidates: FxHashMap<Datum, (usize, Vec<u32>)> = FxHashMap::default();
+    if !repeated.is_empty() {
+        whole.calls.each(|at, call| {
+            if let Some(id) = id(at, call)?.filter(|id| repeated.contains(&FxBuildHasher.hash_one(id))) {
+                let (times, shown) = candidates.entry(id.clone()).or_default();
+                *times += 1;
+                shown.extend((*times <= SHOWN_MAX).then_some(at));
+            }
+            Ok(whole.budget.spend(candidates.len() * BYTES_PER_CANDIDATE)?)
+        })?;
     }
-    findings.count("generated", times.values().map(|times| u64::from(*times)).sum());
-    let most = times.values().copied().max().unwrap_or(0);
-    if most > 1 {
-        let of = |call: &Call| id(call).ok().flatten().map_or(0, |id| times[id]);
-        // The first of the most frequent IDs.
-        let first = calls
-            .iter()
-            .find(|call| of(call) == most)
-            .and_then(|call| id(call).ok()?);
-        let first = first.expect("it came with a call");
-        findings.found("duplicated", || {
-            let same = (0..)
-                .zip(calls)
-                .filter(|(_, call)| matches!(id(call), Ok(Some(id)) if id == first));
-            let shown: Vec<(u32, &Call)> = same.take(SHOWN_MAX).collect();
-            let who: Vec<String> = shown
-                .iter()
-                .map(|(_, call)| format!("process {}", call.process))
-                .collect();
-            let more = match most as usize - shown.len() {
+    candidates.retain(|_, (times, _)| *times > 1);
+    let most_frequent = (candidates.iter()).max_by_key(|(_, (times, shown))| (*times, Reverse(shown[0])));
+    if let Some((id, (times, shown))) = most_frequent {
+        // Each ID counts once, regardless of how often it occurred.
+        findings.found_many("duplicated", candidates.len() as u64, || {
+            let who: Vec<String> = shown.iter().map(|at| whole.calls.who(*at)).collect();
+            let more = match times - shown.len() {
                 0 => String::new(),
                 more => format!(" and {more} more"),
             };
-            let who = format!("{}{more}", who.join(", "));
-            let reason = format!("{} was generated {most} times: for {who}", value(first));
-            Example::new(shown.into_iter().map(|(at, _)| at).collect::<Vec<_>>(), reason)
+            let (id, who) = (value(id), who.join(", "));
+            Example::new(
+                &shown[..],
+                format!("{id} was generated {times} times: for {who}{more}"),
+            )
         });
-        // Each ID counts once, regardless of how often it occurred.
-        for _ in 1..times.values().filter(|times| **times > 1).count() {
-            findings.found("duplicated", || unreachable!("there is an example"));
-        }
     }
     Ok(findings.report(1))
 }
 
 /// The ID that a call returned, if any.
-fn id(call: &Call) -> Result<Option<&Datum>, String> {
-    if &*call.f != "generate" {
-        return Err(no_such("unique-ids", call, "generate"));
-    }
-    match answer(call) {
-        Some(Datum::Nil) => Err("`generate` returned no id".to_owned()),
-        answer => Ok(answer),
-    }
+fn id(at: u32, call: &Call) -> Result<Option<&Datum>, BadCall> {
+    let why = match (&*call.f, answer(call)) {
+        ("generate", Some(Datum::Nil)) => "`generate` returned no id".to_owned(),
+        ("generate", id) => return Ok(id),
+        _ => no_such("unique-ids", call, "generate"),
+    };
+    Err(BadCall::of(at, call, why))
 }

@@ -1,164 +1,207 @@
-//! A counter that is added to.
+//! A counter. The first pass checks the bounds of every read and finds the final reads. The second collects the
+//! additions that these may or may not include.
+
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
 
 use super::totals::{self, Limit, Totals};
-use super::{Finals, NOT_CONVERGED, NOT_FINAL, doubt_end};
+use super::{Finals, NOT_CONVERGED, NOT_FINAL, Read, interval, no_final_read};
 use crate::budget::Budget;
-use crate::model::counter::{Counter, Op};
-use crate::model::lower::{Named, Part};
-use crate::model::rules::{Example, Findings, RuleReport, Stop, Whole};
+use crate::call::Datum;
+use crate::model::counter::{Op, added_to, keyed_op};
+use crate::model::lower::BadCall;
+use crate::model::rules::table::Objects;
+use crate::model::rules::{Example, Findings, RuleReport, Source, Stop, Whole};
 use crate::sort::SortByInts;
 
-pub(in crate::model) fn check(whole: &Whole<'_>) -> Result<RuleReport, Stop> {
+pub(in crate::model) fn check(whole: &Whole<'_, impl Source>) -> Result<RuleReport, Stop> {
     let mut findings = Findings::new(&["acknowledged", "reads"], &["wrong-total", "impossible"]);
-    let parts = Counter::parts(whole.calls)?;
-    for part in &parts {
-        judge(whole, part, &mut findings)?;
+    let (calls, mut counters) = (whole.calls, Objects::<Counter>::default());
+    let is_keyed = !calls.any(|call| added_to(call).is_none())?;
+    calls.each(|at, call| {
+        let Some((key, op)) = keyed_op(call, is_keyed).map_err(|why| BadCall::of(at, call, why))? else {
+            return Ok(());
+        };
+        let (counter, (start_ns, end_ns)) = (counters.entry(&key), interval(call));
+        counter.check_bounds(calls, key.as_ref(), Some(start_ns), &mut findings);
+        match op {
+            Op::Add(more) => {
+                findings.count("acknowledged", end_ns.is_some().into());
+                counter.low += i128::from(more.min(0));
+                counter.high += i128::from(more.max(0));
+                counter.finals.note_update(whole.marks, call);
+            }
+            Op::Read(seen) => {
+                findings.count("reads", end_ns.is_some().into());
+                counter
+                    .open
+                    .extend(end_ns.map(|end_ns| Reverse((end_ns, at, seen))));
+                counter.finals.note_read(whole.marks, at, call, seen);
+            }
+        }
+        Ok(whole.budget.spend(0)?)
+    })?;
+    for (key, counter) in &mut counters.list {
+        counter.check_bounds(calls, key.as_ref(), None, &mut findings);
+        counter.finals.finish(whole.marks);
     }
-    if parts.is_empty() {
-        doubt_end(whole.marks.has_finals(), &mut findings);
+    calls.each(|_, call| {
+        if let Ok(Some((key, Op::Add(more)))) = keyed_op(call, is_keyed) {
+            counters.entry(&key).collect(more, interval(call));
+        }
+        Ok(whole.budget.spend(0)?)
+    })?;
+    let objects = counters.list.len();
+    for (key, mut counter) in counters.list {
+        counter.check_finals(whole, key.as_ref(), &mut findings);
+        counter.check_convergence(&mut findings);
     }
-    Ok(findings.report(parts.len()))
+    if objects == 0 {
+        no_final_read(whole.marks, &mut findings);
+    }
+    Ok(findings.report(objects))
 }
 
-fn judge(whole: &Whole<'_>, part: &Part<Counter>, findings: &mut Findings) -> Result<(), Stop> {
-    let who = |at: usize| format!("process {}", whole.calls.calls[part.calls[at] as usize].process);
-    let example = |at: usize, reason: String| Example {
-        object: part.label.clone(),
-        ..Example::new([part.calls[at]], reason)
-    };
-    let initial = i128::from(part.model.initial);
-    // A read may have seen any of the additions that began before it returned. Ops stand in the order of their invocation.
-    let mut by_end: Vec<(u64, usize, i64)> = Vec::new();
-    for (at, op) in part.ops.iter().enumerate() {
-        match (&op.op, op.end_ns) {
-            (Op::Read(seen), Some(end)) => by_end.push((end, at, *seen)),
-            (Op::Add(_), Some(_)) => findings.count("acknowledged", 1),
-            _ => {}
+fn initial(calls: &impl Source) -> i128 {
+    calls.initial().and_then(Datum::as_int).unwrap_or(0).into()
+}
+
+#[derive(Default)]
+struct Counter {
+    /// The sums of the negative and of the positive additions so far.
+    low: i128,
+    high: i128,
+    /// The end, the position and the result of each read that may include later additions.
+    open: BinaryHeap<Reverse<(u64, u32, i64)>>,
+    finals: Finals<i64>,
+    /// The sum of the additions that returned before the first final read began, and the other additions.
+    early_sum: i128,
+    late: Vec<Addition>,
+}
+
+impl Counter {
+    /// Checks the reads that ended before `now_ns`, or all of them. A read may include any addition that began before
+    /// it returned.
+    fn check_bounds(
+        &mut self,
+        calls: &impl Source,
+        key: Option<&Datum>,
+        now_ns: Option<u64>,
+        findings: &mut Findings,
+    ) {
+        while let Some(&Reverse((end_ns, at, seen))) = self.open.peek()
+            && now_ns.is_none_or(|now_ns| end_ns < now_ns)
+        {
+            self.open.pop();
+            let (low, high) = (initial(calls) + self.low, initial(calls) + self.high);
+            if !(low..=high).contains(&i128::from(seen)) {
+                findings.found("impossible", || {
+                    let reason = format!(
+                        "{} read {seen}, but the increments up to then sum to between {low} and {high}",
+                        calls.who(at)
+                    );
+                    Example::new([at], reason).on(key)
+                });
+            }
         }
     }
-    by_end.sort_by_ints(|(end, ..)| *end);
-    findings.count("reads", by_end.len() as u64);
-    let mut adds = part.ops.iter().filter_map(|op| match op.op {
-        Op::Add(more) => Some((op.start_ns, i128::from(more))),
-        Op::Read(_) => None,
-    });
-    let mut next = adds.next();
-    let (mut low, mut high) = (initial, initial);
-    for (end, at, seen) in by_end {
-        whole.budget.spend(0)?;
-        while let Some((_, more)) = next.filter(|(start, _)| *start <= end) {
-            (low, high) = (low + more.min(0), high + more.max(0));
-            next = adds.next();
+
+    fn collect(&mut self, more: i64, (start_ns, end_ns): (u64, Option<u64>)) {
+        let end_ns = end_ns.unwrap_or(u64::MAX);
+        match self.finals.reads.first() {
+            None => {}
+            Some(read) if end_ns < read.start_ns => self.early_sum += i128::from(more),
+            Some(_) => self.late.push(Addition {
+                start_ns,
+                end_ns,
+                more,
+            }),
         }
-        if !(low..=high).contains(&i128::from(seen)) {
-            findings.found("impossible", || {
-                let reason = format!(
-                    "{} read {seen}, but the increments up to then sum to between {low} and {high}",
-                    who(at)
-                );
-                example(at, reason)
+    }
+
+    fn check_finals(&mut self, whole: &Whole<'_, impl Source>, key: Option<&Datum>, findings: &mut Findings) {
+        if self.finals.reads.is_empty() {
+            no_final_read(whole.marks, findings);
+        }
+        let mut added = Added::new(
+            initial(whole.calls) + self.early_sum,
+            std::mem::take(&mut self.late),
+        );
+        // A read that returned later may include more additions.
+        let mut reads: Vec<&Read<i64>> = self.finals.reads.iter().collect();
+        reads.sort_by_ints(|read| read.end_ns);
+        for read in reads {
+            let fact = || format!("process {}'s final read returned {}", read.process, read.value);
+            let missed = match added.miss(read.value.into(), (read.start_ns, read.end_ns), &whole.budget) {
+                Ok(None) => continue,
+                Ok(Some(missed)) => missed,
+                // The violations that were already found remain valid.
+                Err(Limit::Spent(spent)) => {
+                    return findings.doubt(|| format!("{spent} before there was a verdict"));
+                }
+                Err(Limit::Sums) => {
+                    return findings.doubt(|| {
+                        format!(
+                            "{}, and indeterminate increments allow too many totals to check it",
+                            fact()
+                        )
+                    });
+                }
+            };
+            let reason = || {
+                let some = match missed.open {
+                    0 => String::new(),
+                    1 => ", with or without one indeterminate increment".to_owned(),
+                    open => format!(", with or without any of {open} indeterminate increments"),
+                };
+                format!("{}, but the increments sum to {}{some}", fact(), missed.certain)
+            };
+            match whole.marks.has_finals() {
+                true => findings.found("wrong-total", || Example::new([read.at], reason()).on(key)),
+                false => findings.doubt(|| format!("{}; {NOT_FINAL}", reason())),
+            }
+        }
+    }
+
+    /// Checks that the last read of each process agrees with the other final reads.
+    fn check_convergence(&self, findings: &mut Findings) {
+        let settled = || self.finals.settled.iter().map(|index| &self.finals.reads[*index]);
+        let high = match self.low {
+            // Without decrements, no later read may return less than an earlier one.
+            0 => self.finals.reads.iter().max_by_key(|read| read.value),
+            _ => settled().max_by_key(|read| read.value),
+        };
+        if let Some((low, high)) = settled().min_by_key(|read| read.value).zip(high)
+            && low.value < high.value
+        {
+            findings.doubt(|| {
+                format!(
+                    "process {}'s last read returned {}, but a final read of process {} returned {}, so {NOT_CONVERGED}",
+                    low.process, low.value, high.process, high.value
+                )
             });
         }
     }
-    let finals = Finals::of(whole, &part.ops, &part.calls, |op| matches!(op, Op::Read(_)));
-    finals.doubt(findings);
-    let mut added = Added::of(part);
-    // Who returned later may have seen more.
-    let mut reads = finals.reads.clone();
-    reads.sort_by_ints(|read| part.ops[*read].end_ns);
-    for read in reads {
-        let (Op::Read(seen), Some(end_ns)) = (&part.ops[read].op, part.ops[read].end_ns) else {
-            continue;
-        };
-        let interval = (part.ops[read].start_ns, end_ns);
-        let missed = match added.miss(i128::from(*seen), interval, &whole.budget) {
-            Ok(None) => continue,
-            Ok(Some(missed)) => missed,
-            // What was found before is wrong all the same.
-            Err(Limit::Spent(spent)) => {
-                findings.doubt(|| format!("{spent} before there was a verdict"));
-                break;
-            }
-            Err(Limit::Sums) => {
-                findings.doubt(|| {
-                    let who = who(read);
-                    format!(
-                        "{who}'s final read returned {seen}, and indeterminate increments allow too many \
-                         totals to check it"
-                    )
-                });
-                break;
-            }
-        };
-        let reason = || {
-            let some = match missed.open {
-                0 => String::new(),
-                1 => ", with or without one indeterminate increment".to_owned(),
-                open => format!(", with or without any of {open} indeterminate increments"),
-            };
-            let (who, certain) = (who(read), missed.certain);
-            format!("{who}'s final read returned {seen}, but the increments sum to {certain}{some}")
-        };
-        match finals.are_marked {
-            true => findings.found("wrong-total", || example(read, reason())),
-            false => findings.doubt(|| format!("{}; {NOT_FINAL}", reason())),
-        }
-    }
-    if let Some([(one, low), (other, high)]) = disagreement(part, &finals) {
-        findings.doubt(|| {
-            format!(
-                "{}'s last read returned {low}, but a final read of {} returned {high}, so {NOT_CONVERGED}",
-                who(one),
-                who(other)
-            )
-        });
-    }
-    Ok(())
-}
-
-/// The last read of a process, and a final read that it should have agreed with, each with its value.
-fn disagreement(part: &Part<Counter>, finals: &Finals) -> Option<[(usize, i64); 2]> {
-    let with_value = |at: &usize| match part.ops[*at].op {
-        Op::Read(seen) => Some((*at, seen)),
-        Op::Add(_) => None,
-    };
-    // Without decrements, no later read may return less than an earlier one.
-    let only_grows = part.ops.iter().all(|op| !matches!(op.op, Op::Add(..0)));
-    let others = if only_grows {
-        &finals.reads
-    } else {
-        &finals.settled
-    };
-    let low = finals
-        .settled
-        .iter()
-        .filter_map(with_value)
-        .min_by_key(|(_, seen)| *seen)?;
-    let high = others
-        .iter()
-        .filter_map(with_value)
-        .max_by_key(|(_, seen)| *seen)?;
-    (low.1 < high.1).then_some([low, high])
 }
 
 /// What a read should have shown.
 struct Missed {
-    /// What had been acknowledged when it began, and what was there at first.
+    /// The initial value plus the additions that were acknowledged before it began.
     certain: i128,
-    /// How many additions it may have seen or not.
+    /// The number of additions that it may or may not include.
     open: usize,
 }
 
 /// The additions to a counter, for reads in the order of their ends.
 struct Added {
     initial: i128,
-    /// Of those that returned the ends in order, each with the sum of all up to it.
+    /// The ends of those that returned, in order, each with the sum up to it.
     sums: Vec<(u64, i128)>,
     /// Those that returned, in the order of their starts, each with the latest end up to it.
     returned: Vec<(Addition, u64)>,
     /// Those of unknown outcome, in the order of their starts.
     unknown: Vec<Addition>,
-    /// So many of them began before the last read ended, and what those can make, but for `waiting`.
+    /// How many of them began before the last read ended, and their possible sums, excluding `waiting`.
     begun: usize,
     totals: Totals,
     waiting: Vec<i64>,
@@ -167,24 +210,17 @@ struct Added {
 #[derive(Clone, Copy)]
 struct Addition {
     start_ns: u64,
-    /// When it returned; never, where that is not known.
+    /// `u64::MAX` if it is indeterminate.
     end_ns: u64,
     more: i64,
 }
 
 impl Added {
-    /// Ops stand in the order of their starts.
-    fn of(part: &Part<Counter>) -> Self {
-        let additions = part.ops.iter().filter_map(|op| match op.op {
-            Op::Add(more) => Some(Addition {
-                start_ns: op.start_ns,
-                end_ns: op.end_ns.unwrap_or(u64::MAX),
-                more,
-            }),
-            Op::Read(_) => None,
-        });
-        let (unknown, returned): (Vec<_>, Vec<_>) =
-            additions.partition(|addition| addition.end_ns == u64::MAX);
+    /// `additions` are in invocation order.
+    fn new(initial: i128, additions: Vec<Addition>) -> Self {
+        let (unknown, returned): (Vec<_>, Vec<_>) = additions
+            .into_iter()
+            .partition(|addition| addition.end_ns == u64::MAX);
         let mut sums: Vec<(u64, i128)> = (returned.iter())
             .map(|addition| (addition.end_ns, i128::from(addition.more)))
             .collect();
@@ -199,7 +235,7 @@ impl Added {
             (addition, latest)
         };
         Self {
-            initial: i128::from(part.model.initial),
+            initial,
             sums,
             returned: returned.into_iter().map(with_latest).collect(),
             unknown,
@@ -227,7 +263,7 @@ impl Added {
         );
         self.begun = begun;
         budget.spend(0)?;
-        // Whatever is open need not have come.
+        // The open additions need not have taken effect.
         if seen == certain {
             return Ok(None);
         }

@@ -1,11 +1,10 @@
-//! What is there in the end: sets and counters that need not show an update at once, but must when all has come to rest. It is what
-//! Maelstrom's `g-set`, `broadcast`, `g-counter` and `pn-counter` promise.
+//! Eventual consistency: sets, counters and queues that need not show an update immediately, but must show it after
+//! recovery. Maelstrom's `g-set`, `broadcast`, `g-counter` and `pn-counter` promise this.
 //!
-//! That something comes in the end no finite history can refute, but for the reads of which its file says that they are final
-//! (`:final? true`, as Maelstrom writes them): all must show what had been acknowledged before they began. Where none is
-//! marked, the last read of each process counts that began after the last update had returned. If these have all, it has
-//! come; if one lacks something, that may yet come, and the verdict is unknown. What nobody may have put in by then is wrong in
-//! whatever read.
+//! A finite history can refute that only with reads that are marked as final (`:final? true`, as Maelstrom writes
+//! them). These must show every update that was acknowledged before they began. If no read is marked, the last read of
+//! each process is used, provided that it began after the last update. An update that such a read lacks may still
+//! arrive, so the verdict is unknown. A value that no update can have produced is a violation in any read.
 
 mod counter;
 mod queue;
@@ -18,65 +17,85 @@ pub(in crate::model) use counter::check as counter;
 pub(in crate::model) use queue::check as queue;
 pub(in crate::model) use set::check as set;
 
-use super::{Findings, Whole};
-use crate::call::Datum;
-use crate::model::TimedOp;
+use super::Findings;
+use crate::call::{Call, Marks, Process};
+use crate::history::sane_interval;
 
-/// The reads of an object that show what it came to, by their positions in it, and whether their file says so.
-struct Finals {
-    reads: Vec<usize>,
-    are_marked: bool,
-    /// Of those that began after the last update, the last of each process. Replicas that have converged return the same in all.
+fn interval(call: &Call) -> (u64, Option<u64>) {
+    sane_interval(call.invoked_ns, call.end_ns())
+}
+
+/// A read that completed.
+struct Read<T> {
+    at: u32,
+    process: Process,
+    start_ns: u64,
+    end_ns: u64,
+    value: T,
+}
+
+/// The reads that show the final state of an object. They are known after [`Self::finish`].
+#[derive(Default)]
+struct Finals<T> {
+    /// In invocation order.
+    reads: Vec<Read<T>>,
+    /// The indices in `reads` of the last read of each process, if it began after the last update. These agree if the
+    /// replicas have converged.
     settled: Vec<usize>,
+    last_update_ns: Option<u64>,
 }
 
-impl Finals {
-    fn of<O>(whole: &Whole<'_>, ops: &[TimedOp<O>], calls: &[u32], is_read: impl Fn(&O) -> bool) -> Self {
-        let call = |at: usize| &whole.calls.calls[calls[at] as usize];
-        let returned = (0..ops.len()).filter(|at| is_read(&ops[*at].op) && ops[*at].end_ns.is_some());
-        let are_marked = whole.marks.has_finals();
-        let marked: Vec<usize> = returned
-            .filter(|at| !are_marked || whole.marks.is_final(call(*at)))
-            .collect();
-        let updates = ops.iter().filter(|op| !is_read(&op.op));
-        let rest_ns = updates.map(|op| op.end_ns.unwrap_or(op.start_ns)).max();
-        let mut last: FxHashMap<&Datum, usize> = FxHashMap::default();
-        for at in marked
-            .iter()
-            .filter(|at| rest_ns.is_none_or(|rest| rest < ops[**at].start_ns))
+impl<T> Finals<T> {
+    fn note_update(&mut self, marks: &Marks, call: &Call) {
+        let (start_ns, end_ns) = interval(call);
+        self.last_update_ns = self.last_update_ns.max(end_ns.or(Some(start_ns)));
+        if !marks.has_finals() {
+            self.reads.clear();
+        }
+    }
+
+    fn note_read(&mut self, marks: &Marks, at: u32, call: &Call, value: T) {
+        if let (start_ns, Some(end_ns)) = interval(call)
+            && (!marks.has_finals() || marks.is_final(call))
         {
-            last.insert(&call(*at).process, *at);
-        }
-        let mut settled: Vec<usize> = last.into_values().collect();
-        settled.sort_unstable();
-        let reads = if are_marked { marked } else { settled.clone() };
-        Self {
-            reads,
-            are_marked,
-            settled,
+            self.reads.push(Read {
+                at,
+                process: call.process.clone(),
+                start_ns,
+                end_ns,
+                value,
+            });
         }
     }
 
-    /// Notes where there is none.
-    fn doubt(&self, findings: &mut Findings) {
-        if self.reads.is_empty() {
-            doubt_end(self.are_marked, findings);
+    fn finish(&mut self, marks: &Marks) {
+        let late = (0..).zip(&self.reads);
+        let late = late.filter(|(_, read)| self.last_update_ns < Some(read.start_ns));
+        let last: FxHashMap<&Process, usize> = late.map(|(index, read)| (&read.process, index)).collect();
+        self.settled = last.into_values().collect();
+        self.settled.sort_unstable();
+        if !marks.has_finals() {
+            let all = (0..).zip(std::mem::take(&mut self.reads));
+            let settled = all.filter(|(index, _)| self.settled.binary_search(index).is_ok());
+            self.reads = settled.map(|(_, read)| read).collect();
+            self.settled = (0..self.reads.len()).collect();
         }
     }
 }
 
-/// Notes that no read counts.
-fn doubt_end(are_marked: bool, findings: &mut Findings) {
-    let which = match are_marked {
+/// Makes the verdict unknown, because no read shows the final state.
+fn no_final_read(marks: &Marks, findings: &mut Findings) {
+    let which = match marks.has_finals() {
         true => "no read marked as final completed",
         false => "no read began after the last update had returned",
     };
     findings.doubt(|| format!("{which}, so the final state is unknown"));
 }
 
-/// An indeterminate update may take effect at any time, even during the final reads, so a disagreement about it is no violation.
+/// An indeterminate update may take effect at any time, even during the final reads, so a disagreement about it is not
+/// a violation.
 const NOT_CONVERGED: &str =
     "the replicas have not been shown to converge; repeat the final reads until they agree";
 
-/// Why what a last read lacks is no violation where nothing says that it is final.
+/// Why an update that is missing from an unmarked read is not a violation.
 const NOT_FINAL: &str = "no read is marked as final with `:final? true`, so it may have arrived later";

@@ -1,178 +1,193 @@
-//! A queue from which everything that was put in comes out, at least once and in any order: the rule of Jepsen's `total-queue`. It
-//! can be told where somebody found the queue empty when nothing more was put in, as a `drain` does.
+//! A queue that delivers every element at least once, in any order: the rule of Jepsen's `total-queue`. A loss is
+//! certain only if an operation found the queue empty after the last enqueue, as a `drain` does.
 
 use rustc_hash::FxHashMap;
 
 use crate::call::{Call, Datum};
 use crate::history::Outcome;
 use crate::model::lower::{BadCall, inserts_nil, no_such};
-use crate::model::rules::{Example, Findings, RuleReport, Stop, Whole};
+use crate::model::rules::table::{Objects, Table};
+use crate::model::rules::{Example, Findings, RuleReport, Source, Stop, Whole};
 use crate::model::why::{deed, value};
 
-/// What a call did.
-enum Deed<'a> {
+enum Op<'a> {
     Insert(&'a Datum),
     Remove(&'a Datum),
-    /// It returned, and found nothing.
+    /// A dequeue that found the queue empty.
     Empty,
-    /// Nobody knows what it removed.
-    RemoveSome,
+    /// An indeterminate dequeue.
+    RemoveUnknown,
 }
 
-fn of(call: &Call) -> Result<Option<Deed<'_>>, String> {
+fn op(call: &Call) -> Result<Option<Op<'_>>, String> {
     Ok(match (&*call.f, call.outcome) {
         ("enqueue" | "dequeue", Outcome::Fail) => None,
         ("enqueue", _) if call.argument == Datum::Nil => return Err(inserts_nil(call)),
-        ("enqueue", _) => Some(Deed::Insert(&call.argument)),
-        ("dequeue", Outcome::Info) => Some(Deed::RemoveSome),
+        ("enqueue", _) => Some(Op::Insert(&call.argument)),
+        ("dequeue", Outcome::Info) => Some(Op::RemoveUnknown),
         ("dequeue", _) => Some(match call.answer.as_ref().unwrap_or(&Datum::Nil) {
-            Datum::Nil => Deed::Empty,
-            element => Deed::Remove(element),
+            Datum::Nil => Op::Empty,
+            element => Op::Remove(element),
         }),
         _ => return Err(no_such("queue", call, "enqueue, dequeue and drain")),
     })
 }
 
-/// An element of a queue.
-#[derive(Default)]
+/// How often an element may have been inserted, was acknowledged, and was removed.
+#[derive(Clone, Copy, Default, PartialEq)]
 struct Element {
-    /// The first call that may have put it in, and how many did.
-    first: Option<u32>,
-    inserted: u64,
-    /// The last that was acknowledged, and how many were.
-    last: Option<u32>,
-    acknowledged: u64,
-    removed: u64,
+    inserted: u32,
+    acknowledged: u32,
+    removed: u32,
 }
 
-/// A queue as a whole.
 #[derive(Default)]
 struct Queue {
-    /// When the last insertion ended, or began that never did.
-    rest_ns: Option<u64>,
-    /// The last call that found it empty.
-    empty: Option<u32>,
+    elements: Table<(), Element>,
+    /// By element, the dequeues that no enqueue explains so far, each with its end.
+    unexplained: FxHashMap<Datum, Vec<(u32, Option<u64>)>>,
+    /// The end of the last insertion, or its start if it has none.
+    last_insertion_ns: Option<u64>,
+    /// The last call that found it empty, and its start.
+    empty: Option<(u32, u64)>,
     /// The indeterminate dequeues. Each may have removed one element.
     indeterminate: Vec<u32>,
-    /// How many acknowledged elements were never dequeued.
+    /// The number of acknowledged elements that were never dequeued.
     missing: u64,
+    /// How many of these have been reported, and the enqueues of those that indeterminate dequeues account for.
+    reported: u64,
+    excused: Vec<u32>,
 }
 
-/// What an element takes, with its entry in a table.
-const BYTES_PER_ELEMENT: usize = 128;
-
-pub(in crate::model) fn check(whole: &Whole<'_>) -> Result<RuleReport, Stop> {
-    let calls = &whole.calls.calls;
+pub(in crate::model) fn check(whole: &Whole<'_, impl Source>) -> Result<RuleReport, Stop> {
     let figures = ["acknowledged", "removed", "recovered", "duplicated"];
     let mut findings = Findings::new(&figures, &["lost", "unexpected"]);
-    let mut queues: FxHashMap<&Option<Datum>, Queue> = FxHashMap::default();
-    let mut places: FxHashMap<(&Option<Datum>, &Datum), usize> = FxHashMap::default();
-    let mut elements: Vec<(&Option<Datum>, &Datum, Element)> = Vec::new();
-    for (at, call) in (0..).zip(calls) {
-        whole.budget.spend(elements.len() * BYTES_PER_ELEMENT)?;
-        let Some(deed) = of(call).map_err(|why| BadCall::of(at, call, why))? else {
-            continue;
-        };
-        let queue = queues.entry(&call.key).or_default();
-        let (element, is_inserted) = match deed {
-            Deed::Insert(element) => (element, true),
-            Deed::Remove(element) => (element, false),
-            Deed::Empty => {
-                queue.empty = Some(at);
-                continue;
-            }
-            Deed::RemoveSome => {
-                queue.indeterminate.push(at);
-                continue;
-            }
-        };
-        let place = *places.entry((&call.key, element)).or_insert(elements.len());
-        if place == elements.len() {
-            elements.push((&call.key, element, Element::default()));
+    let (mut queues, mut bytes) = (Objects::<Queue>::default(), 0);
+    whole.calls.each(|at, call| {
+        if let Some(op) = op(call).map_err(|why| BadCall::of(at, call, why))? {
+            let queue = queues.entry(&call.key);
+            bytes -= queue.elements.bytes();
+            queue.note(at, call, &op);
+            bytes += queue.elements.bytes();
         }
-        let known = &mut elements[place].2;
-        if is_inserted {
-            queue.rest_ns = queue.rest_ns.max(Some(call.end_ns().unwrap_or(call.invoked_ns)));
-            known.first.get_or_insert(at);
-            known.inserted += 1;
-            if call.outcome == Outcome::Ok {
-                (known.last, known.acknowledged) = (Some(at), known.acknowledged + 1);
+        Ok(whole.budget.spend(bytes)?)
+    })?;
+    for (_, queue) in &mut queues.list {
+        queue.count(&mut findings);
+        queue.report_unexpected(whole.calls, &mut findings);
+    }
+    if queues.list.iter().any(|(_, queue)| queue.missing > 0) {
+        whole.calls.each(|at, call| {
+            if let (Ok(Some(Op::Insert(_))), Outcome::Ok) = (op(call), call.outcome) {
+                (queues.entry(&call.key)).report_missing(whole.calls, at, call, &mut findings);
             }
-        } else {
-            known.removed += 1;
+            Ok(whole.budget.spend(0)?)
+        })?;
+    }
+    Ok(findings.report(queues.list.len()))
+}
+
+impl Queue {
+    fn note(&mut self, at: u32, call: &Call, op: &Op<'_>) {
+        match op {
+            Op::Insert(name) => {
+                let element = self.elements.entry((), name);
+                element.inserted += 1;
+                element.acknowledged += u32::from(call.outcome == Outcome::Ok);
+                self.last_insertion_ns = self
+                    .last_insertion_ns
+                    .max(call.end_ns().or(Some(call.invoked_ns)));
+                if element.inserted == 1
+                    && let Some((name, mut dequeues)) = self.unexplained.remove_entry(name)
+                {
+                    dequeues.retain(|(_, end_ns)| *end_ns < Some(call.invoked_ns));
+                    self.unexplained
+                        .extend((!dequeues.is_empty()).then_some((name, dequeues)));
+                }
+            }
+            Op::Remove(name) => {
+                let element = self.elements.entry((), name);
+                element.removed += 1;
+                if element.inserted == 0 {
+                    let dequeues = self.unexplained.entry((*name).clone()).or_default();
+                    dequeues.push((at, call.end_ns()));
+                }
+            }
+            Op::Empty => self.empty = Some((at, call.invoked_ns)),
+            Op::RemoveUnknown => self.indeterminate.push(at),
         }
     }
-    for (at, call) in (0..).zip(calls) {
-        whole.budget.spend(0)?;
-        let Ok(Some(Deed::Remove(element))) = of(call) else {
-            continue;
-        };
-        let first = elements[places[&(&call.key, element)]].2.first;
-        if first.is_none_or(|first| call.end_ns() < Some(calls[first as usize].invoked_ns)) {
-            findings.found("unexpected", || {
-                let (who, element) = (&call.process, value(element));
+
+    fn count(&mut self, findings: &mut Findings) {
+        let (mut acknowledged, mut removed, mut recovered, mut duplicated) = (0, 0, 0, 0);
+        for (.., it) in self.elements.iter() {
+            acknowledged += u64::from(it.acknowledged);
+            removed += u64::from(it.removed);
+            recovered += u64::from(it.removed.min(it.inserted).saturating_sub(it.acknowledged));
+            duplicated += u64::from(it.removed.saturating_sub(it.inserted.max(1)));
+            self.missing += u64::from(it.acknowledged.saturating_sub(it.removed));
+        }
+        findings.count("acknowledged", acknowledged);
+        findings.count("removed", removed);
+        findings.count("recovered", recovered);
+        findings.count("duplicated", duplicated);
+    }
+
+    fn report_unexpected(&self, calls: &impl Source, findings: &mut Findings) {
+        let dequeues = self.unexplained.iter();
+        let dequeues = dequeues.flat_map(|(name, dequeues)| dequeues.iter().map(move |(at, _)| (*at, name)));
+        if let Some((at, name)) = dequeues.clone().min() {
+            findings.found_many("unexpected", dequeues.count() as u64, || {
+                let (who, name) = (calls.who(at), value(name));
                 Example::new(
                     [at],
-                    format!("process {who} dequeued {element}, which no op could have enqueued by then"),
+                    format!("{who} dequeued {name}, which no op could have enqueued by then"),
                 )
             });
         }
     }
-    for (key, _, element) in &elements {
-        queues.entry(*key).or_default().missing += element.acknowledged.saturating_sub(element.removed);
-    }
-    // By queue, the missing elements so far, and the enqueues of those that indeterminate dequeues account for.
-    let mut excused: FxHashMap<&Option<Datum>, (u64, Vec<u32>)> = FxHashMap::default();
-    for (key, name, element) in &elements {
-        findings.count("acknowledged", element.acknowledged);
-        findings.count("removed", element.removed);
-        let came = element.removed.min(element.inserted);
-        findings.count("recovered", came.saturating_sub(element.acknowledged));
-        findings.count(
-            "duplicated",
-            element.removed.saturating_sub(element.inserted.max(1)),
-        );
-        let Some(last) = element.last.filter(|_| element.removed < element.acknowledged) else {
-            continue;
+
+    /// Reports the element of an acknowledged enqueue, if it is missing.
+    fn report_missing(&mut self, calls: &impl Source, at: u32, enqueue: &Call, findings: &mut Findings) {
+        let element = self.elements.entry((), &enqueue.argument);
+        let missing = element.acknowledged.saturating_sub(element.removed);
+        if missing == 0 {
+            return;
+        }
+        // An element that was enqueued repeatedly is reported once.
+        element.removed = element.acknowledged;
+        self.reported += u64::from(missing);
+        let hidden = self.indeterminate.len() as u64;
+        let name = || value(&enqueue.argument);
+        let fact = || {
+            format!(
+                "{} was acknowledged, but {} was never dequeued",
+                deed(enqueue),
+                name()
+            )
         };
-        let queue = &queues[*key];
-        let hidden = queue.indeterminate.len() as u64;
-        let is_late = |empty: &u32| queue.rest_ns < Some(calls[*empty as usize].invoked_ns);
-        let told = format!(
-            "{} was acknowledged, but {} was never dequeued",
-            deed(&calls[last as usize]),
-            value(name)
-        );
-        match queue.empty.filter(is_late) {
-            Some(empty) if queue.missing > hidden => {
-                let (count, sends) = excused.entry(*key).or_default();
-                *count += element.acknowledged - element.removed;
-                if *count <= hidden {
-                    sends.push(last);
-                    continue;
-                }
-                findings.found("lost", || {
-                    let who = &calls[empty as usize].process;
-                    let reason = match hidden {
-                        0 => format!("{told}, though process {who} found the queue empty at the end"),
-                        _ => format!(
-                            "{} acknowledged elements were never dequeued, such as {}, though process {who} found the queue \
-                             empty at the end, and indeterminate dequeues can have removed only {hidden}",
-                            queue.missing,
-                            value(name)
-                        ),
-                    };
-                    Example::new([&sends[..], &queue.indeterminate, &[last, empty]].concat(), reason)
-                });
-            }
-            Some(_) => findings.doubt(|| format!("{told}; but an indeterminate dequeue may have removed it")),
+        match (self.empty).filter(|(_, start_ns)| self.last_insertion_ns < Some(*start_ns)) {
             None => findings.doubt(|| {
-                format!(
-                    "{told}; but no op found the queue empty after the last enqueue, so it may still be \
-                     there"
-                )
+                let fact = fact();
+                format!("{fact}; but no op found the queue empty after the last enqueue, so it may still be there")
+            }),
+            Some(_) if self.missing <= hidden => {
+                findings.doubt(|| format!("{}; but an indeterminate dequeue may have removed it", fact()));
+            }
+            Some(_) if self.reported <= hidden => self.excused.push(at),
+            Some((empty, _)) => findings.found("lost", || {
+                let who = calls.who(empty);
+                let reason = match hidden {
+                    0 => format!("{}, though {who} found the queue empty at the end", fact()),
+                    _ => format!(
+                        "{} acknowledged elements were never dequeued, such as {}, though {who} found the queue \
+                         empty at the end, and indeterminate dequeues can have removed only {hidden}",
+                        self.missing,
+                        name()
+                    ),
+                };
+                Example::new([&self.excused[..], &self.indeterminate, &[at, empty]].concat(), reason)
             }),
         }
     }
-    Ok(findings.report(queues.len()))
 }

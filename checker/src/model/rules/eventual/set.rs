@@ -1,164 +1,186 @@
-//! A set to which elements are added.
+//! A grow-only set. The first pass records the additions, and the second compares the reads with them.
 
-use rustc_hash::FxHashMap;
-
-use super::{Finals, NOT_CONVERGED, NOT_FINAL, doubt_end};
-use crate::model::lower::{BadCall, Named, Part};
-use crate::model::rules::{Example, Findings, RuleReport, Stop, Whole};
-use crate::model::set::{Op, Set, doubled};
+use super::{Finals, NOT_CONVERGED, NOT_FINAL, interval, no_final_read};
+use crate::call::{Call, Datum};
+use crate::model::lower::{BadCall, Symbols, answer, may_have_happened};
+use crate::model::rules::table::{Objects, OptionalCall, Table};
+use crate::model::rules::{Example, Findings, RuleReport, Source, Stop, Whole};
+use crate::model::set::{self, is_addition, is_read};
 use crate::model::why::{deed, value};
-use crate::sort::SortByInts;
 
-pub(in crate::model) fn check(whole: &Whole<'_>) -> Result<RuleReport, Stop> {
+const UNSUPPORTED: &str = "the final state of a set can be checked only with `add` and `read` of the whole set, because \
+    removals may overtake additions";
+
+pub(in crate::model) fn check(whole: &Whole<'_, impl Source>) -> Result<RuleReport, Stop> {
     let figures = ["added", "acknowledged", "recovered"];
     let mut findings = Findings::new(&figures, &["lost", "missing", "unexpected", "duplicated"]);
-    let parts = Set::parts(whole.calls)?;
-    for part in &parts {
-        judge(whole, part, &mut findings)?;
+    let (mut sets, mut symbols, mut bytes) = (Objects::<Set>::default(), Symbols::new(), 0);
+    whole.calls.each(|at, call| {
+        let bad = |why| BadCall::of(at, call, why);
+        if is_addition(&call.f) && may_have_happened(call) {
+            let set = sets.entry(&call.key);
+            bytes -= set.elements.bytes();
+            set.add(at, call);
+            bytes += set.elements.bytes();
+            set.finals.note_update(whole.marks, call);
+        } else if is_read(&call.f) && answer(call).is_some() {
+            sets.entry(&call.key).finals.note_read(whole.marks, at, call, ());
+        } else if set::op(call, &mut symbols).map_err(bad)?.is_some() {
+            return Err(bad(UNSUPPORTED.to_owned()).into());
+        }
+        Ok(whole.budget.spend(bytes)?)
+    })?;
+    for (_, set) in &mut sets.list {
+        set.finals.finish(whole.marks);
+        set.find_due_reads();
     }
-    if parts.is_empty() {
-        doubt_end(whole.marks.has_finals(), &mut findings);
+    whole.calls.each(|at, call| {
+        if let Some(result) = answer(call).filter(|_| is_read(&call.f)) {
+            let elements = set::elements(call, result).map_err(|why| BadCall::of(at, call, why))?;
+            let set = sets.entry(&call.key);
+            whole
+                .budget
+                .spend_steps(1 + elements.len(), set.elements.bytes())?;
+            set.read(at, call, &elements, &mut findings);
+        }
+        Ok(())
+    })?;
+    for (key, set) in &sets.list {
+        set.report(whole, key.as_ref(), &mut findings);
     }
-    Ok(findings.report(parts.len()))
+    if sets.list.is_empty() {
+        no_final_read(whole.marks, &mut findings);
+    }
+    Ok(findings.report(sets.list.len()))
 }
 
-/// The addition of an element: the first that was invoked, and the first that was acknowledged.
-struct Added {
-    first: usize,
-    acknowledged: Option<usize>,
-    /// In how many of the final reads it is.
-    shown: usize,
+#[derive(Clone, Copy, Default, PartialEq)]
+struct Element {
+    /// Its first addition, and when that was invoked.
+    first: OptionalCall,
+    first_ns: u64,
+    /// The addition that was acknowledged first, and when.
+    acknowledged: OptionalCall,
+    acknowledged_ns: u64,
+    /// The last read that returned it.
+    read: OptionalCall,
+    /// The number of final reads that returned it.
+    shown: u32,
+    /// The first read that should return it and has not: an index of [`Finals::reads`] if it was acknowledged, and of
+    /// [`Finals::settled`] otherwise.
+    due: u32,
 }
 
-fn judge(whole: &Whole<'_>, part: &Part<Set>, findings: &mut Findings) -> Result<(), Stop> {
-    let call = |at: usize| &whole.calls.calls[part.calls[at] as usize];
-    let position = |at: usize| part.calls[at];
-    let example = |calls: &[usize], reason: String| Example {
-        object: part.label.clone(),
-        ..Example::new(calls.iter().map(|at| position(*at)).collect::<Vec<_>>(), reason)
-    };
-    let name = |element: u32| value(part.model.name(element));
-    let mut added: FxHashMap<u32, Added> = FxHashMap::default();
-    for (at, op) in part.ops.iter().enumerate() {
-        whole.budget.spend(added.len() * 64)?;
-        match op.op {
-            Op::Add(element) => {
-                let known = added.entry(element).or_insert(Added {
-                    first: at,
-                    acknowledged: None,
-                    shown: 0,
-                });
-                if let Some(end) = op.end_ns
-                    && known
-                        .acknowledged
-                        .is_none_or(|other| Some(end) < part.ops[other].end_ns)
-                {
-                    known.acknowledged = Some(at);
-                }
-            }
-            Op::Read(_) => {}
-            _ => {
-                let why = "the final state of a set can be checked only with `add` and `read` of the whole set, \
-                     because removals may overtake additions";
-                return Err(BadCall::of(position(at), call(at), why.to_owned()).into());
+#[derive(Default)]
+struct Set {
+    elements: Table<(), Element>,
+    finals: Finals<()>,
+}
+
+impl Set {
+    fn add(&mut self, at: u32, call: &Call) {
+        let (element, (start_ns, end_ns)) = (self.elements.entry((), &call.argument), interval(call));
+        if element.first.get().is_none() {
+            (element.first, element.first_ns) = (OptionalCall::some(at), start_ns);
+        }
+        if let Some(end_ns) = end_ns
+            && (element.acknowledged.get().is_none() || end_ns < element.acknowledged_ns)
+        {
+            (element.acknowledged, element.acknowledged_ns) = (OptionalCall::some(at), end_ns);
+        }
+    }
+
+    fn find_due_reads(&mut self) {
+        for element in self.elements.values_mut() {
+            if element.acknowledged.get().is_some() {
+                let reads = &self.finals.reads;
+                element.due = reads.partition_point(|read| read.start_ns <= element.acknowledged_ns) as u32;
             }
         }
     }
-    let finals = Finals::of(whole, &part.ops, &part.calls, |op| matches!(op, Op::Read(_)));
-    let mut is_final = finals.reads.iter().copied().peekable();
-    for (at, op) in part.ops.iter().enumerate() {
-        let Op::Read(all) = &op.op else { continue };
-        whole.budget.spend_steps(1 + all.len(), 0)?;
-        let who = &call(at).process;
-        let is_final = is_final.next_if_eq(&at).is_some();
-        for element in doubled(all) {
-            findings.found("duplicated", || {
-                let element = name(element);
-                example(
-                    &[at],
-                    format!("process {who}'s read has {element} twice, but a set has no duplicates"),
+
+    fn read(&mut self, at: u32, call: &Call, elements: &[&Datum], findings: &mut Findings) {
+        let example = |name: &Datum, rest: &str| {
+            let reason = format!("process {}'s read has {}{rest}", call.process, value(name));
+            Example::new([at], reason).on(call.key.as_ref())
+        };
+        let as_final = self.finals.reads.binary_search_by_key(&at, |read| read.at).ok();
+        let as_settled = as_final.and_then(|index| self.finals.settled.binary_search(&index).ok());
+        let end_ns = interval(call).1.unwrap_or(u64::MAX);
+        for name in elements {
+            let element = self.elements.entry((), name);
+            if std::mem::replace(&mut element.read, OptionalCall::some(at)).get() == Some(at) {
+                findings.found("duplicated", || {
+                    example(name, " twice, but a set has no duplicates")
+                });
+                continue;
+            }
+            if element.first.get().is_none() || end_ns < element.first_ns {
+                findings.found("unexpected", || {
+                    example(name, ", which no op could have added by then")
+                });
+            } else {
+                element.shown += u32::from(as_final.is_some());
+            }
+            let index = element.acknowledged.get().map_or(as_settled, |_| as_final);
+            element.due += u32::from(index == Some(element.due as usize));
+        }
+    }
+
+    fn report(&self, whole: &Whole<'_, impl Source>, key: Option<&Datum>, findings: &mut Findings) {
+        let (reads, settled) = (&self.finals.reads, &self.finals.settled);
+        if reads.is_empty() {
+            no_final_read(whole.marks, findings);
+        }
+        let (mut added, mut acknowledged, mut recovered) = (0, 0, 0);
+        // Additions, each with a read that lacks its element.
+        let (mut lacking, mut disputed) = (Vec::new(), Vec::new());
+        for (.., element) in self.elements.iter() {
+            let (Some(first), due) = (element.first.get(), element.due as usize) else {
+                continue;
+            };
+            added += 1;
+            if let Some(add) = element.acknowledged.get() {
+                acknowledged += 1;
+                lacking.extend((due < reads.len()).then_some((add, element.due, element.shown)));
+            } else if element.shown > 0 {
+                recovered += 1;
+                disputed.extend(settled.get(due).map(|read| (first, *read)));
+            }
+        }
+        findings.count("added", added);
+        findings.count("acknowledged", acknowledged);
+        findings.count("recovered", recovered);
+        lacking.sort_unstable();
+        for (add, read, shown) in lacking {
+            let read = &reads[read as usize];
+            let reason = |which: &str| {
+                let (who, add) = (&read.process, whole.calls.call(add));
+                let (element, adder) = (value(&add.argument), deed(&add));
+                let others = match shown {
+                    0 => "no final read has it".to_owned(),
+                    1 => "another has it".to_owned(),
+                    shown => format!("{shown} others have it"),
+                };
+                format!(
+                    "process {who}'s {which} read lacks {element}, though {adder} had returned before it began; {others}"
+                )
+            };
+            if whole.marks.has_finals() {
+                let kind = if shown == 0 { "lost" } else { "missing" };
+                findings.found(kind, || Example::new([add, read.at], reason("final")).on(key));
+            } else {
+                findings.doubt(|| format!("{}; {NOT_FINAL}", reason("last")));
+            }
+        }
+        if let Some((add, read)) = disputed.into_iter().min() {
+            findings.doubt(|| {
+                let (who, add) = (&reads[read].process, whole.calls.call(add));
+                let (element, adder) = (value(&add.argument), deed(&add));
+                format!(
+                    "process {who}'s last read lacks {element}, which another final read has from {adder}, so {NOT_CONVERGED}"
                 )
             });
         }
-        // An element that is there twice is in one read all the same.
-        for element in all.chunk_by(|a, b| a == b).map(|same| &same[0]) {
-            match added.get_mut(element) {
-                Some(add) if Some(part.ops[add.first].start_ns) <= op.end_ns => {
-                    add.shown += usize::from(is_final);
-                }
-                _ => findings.found("unexpected", || {
-                    let element = name(*element);
-                    let reason =
-                        format!("process {who}'s read has {element}, which no op could have added by then");
-                    example(&[at], reason)
-                }),
-            }
-        }
     }
-    finals.doubt(findings);
-    findings.count("added", added.len() as u64);
-    let mut disputed: Vec<(usize, u32)> = Vec::new();
-    let mut lacking: Vec<(&u32, &Added, usize)> = Vec::new();
-    for (element, add) in &added {
-        let Some(acknowledged) = add.acknowledged else {
-            findings.count("recovered", u64::from(add.shown > 0));
-            disputed.extend(
-                (1..finals.reads.len())
-                    .contains(&add.shown)
-                    .then_some((add.first, *element)),
-            );
-            continue;
-        };
-        findings.count("acknowledged", 1);
-        if add.shown < finals.reads.len() {
-            lacking.push((element, add, acknowledged));
-        }
-    }
-    lacking.sort_by_ints(|(_, _, acknowledged)| *acknowledged);
-    for (element, add, acknowledged) in lacking {
-        whole.budget.spend(0)?;
-        let lacks = |read: &&usize| {
-            let Op::Read(all) = &part.ops[**read].op else {
-                return false;
-            };
-            part.ops[acknowledged].end_ns < Some(part.ops[**read].start_ns)
-                && all.binary_search(element).is_err()
-        };
-        let Some(read) = finals.reads.iter().find(lacks).copied() else {
-            continue;
-        };
-        let reason = || {
-            let (who, element) = (&call(read).process, name(*element));
-            let also = match add.shown {
-                0 => "no final read has it".to_owned(),
-                1 => "another has it".to_owned(),
-                shown => format!("{shown} others have it"),
-            };
-            let adder = deed(call(acknowledged));
-            format!(
-                "process {who}'s final read lacks {element}, though {adder} had returned before it began; {also}"
-            )
-        };
-        if finals.are_marked {
-            let kind = if add.shown == 0 { "lost" } else { "missing" };
-            findings.found(kind, || example(&[acknowledged, read], reason()));
-        } else {
-            findings.doubt(|| format!("{}; {NOT_FINAL}", reason().replacen("final read", "last read", 1)));
-            // One doubt is told.
-            break;
-        }
-    }
-    disputed.sort_unstable();
-    for (add, element) in disputed {
-        whole.budget.spend_steps(finals.settled.len(), 0)?;
-        let lacks = |read: &&usize| matches!(&part.ops[**read].op, Op::Read(all) if all.binary_search(&element).is_err());
-        if let Some(read) = finals.settled.iter().find(lacks) {
-            findings.doubt(|| {
-                let (who, element, adder) = (&call(*read).process, name(element), deed(call(add)));
-                format!("process {who}'s last read lacks {element}, which another final read has from {adder}, so {NOT_CONVERGED}")
-            });
-            break;
-        }
-    }
-    Ok(())
 }

@@ -4,13 +4,11 @@ use rustc_hash::FxHashMap;
 
 use super::log::Logs;
 use super::steps::name;
-use super::{Step, Whole, who};
-use crate::call::{Call, Datum};
+use super::{Step, who};
+use crate::call::{Call, Marks, Process};
 use crate::history::Outcome;
-use crate::model::rules::{Example, Findings, Stop};
+use crate::model::rules::{Example, Findings};
 
-/// The memory of a consumer's position in one log.
-const BYTES_PER_LOG: usize = 64;
 /// The offset of a consumer that has moved to the beginning of a log.
 const BEGINNING: i64 = i64::MIN;
 
@@ -29,38 +27,57 @@ struct Consumer {
     may_subscribe: bool,
 }
 
-/// By log, the greatest offset up to which one consumer has read it from its beginning, and the call that returned it.
-pub(super) type Scans = FxHashMap<u32, (i64, u32)>;
+pub(super) struct Consumers {
+    /// A process that has not assigned itself any log may have inherited a subscription.
+    has_subscriptions: bool,
+    consumers: FxHashMap<Process, Consumer>,
+    gaps: Gaps,
+    /// By log, the greatest offset up to which one consumer has read it from its beginning, and the call that returned it.
+    pub(super) scans: FxHashMap<u32, (i64, u32)>,
+}
 
-pub(super) fn follow(
-    whole: &Whole<'_>,
-    all: &[Vec<Step<'_>>],
-    logs: &mut Logs<'_>,
-    findings: &mut Findings,
-) -> Result<Scans, Stop> {
-    let calls = &whole.calls.calls;
-    // A process that has not assigned itself any log may have inherited a subscription.
-    let new_consumer = {
-        let may_subscribe = calls.iter().any(|call| &*call.f == "subscribe");
-        move || Consumer {
-            positions: FxHashMap::default(),
-            may_subscribe,
+impl Consumers {
+    pub(super) fn new(logs: &Logs, has_subscriptions: bool) -> Self {
+        Self {
+            has_subscriptions,
+            consumers: FxHashMap::default(),
+            gaps: Gaps::new(logs),
+            scans: FxHashMap::default(),
         }
-    };
-    let mut gaps = Gaps::new(logs);
-    let mut consumers: FxHashMap<&Datum, Consumer> = FxHashMap::default();
-    let mut scans = Scans::default();
-    for (at, (call, steps)) in (0..).zip(calls.iter().zip(all)) {
-        let consumer = consumers.entry(&call.process).or_insert_with(new_consumer);
+    }
+
+    /// The call that skipped a message which no poll returned.
+    pub(super) fn passed(&self, message: u32) -> Option<u32> {
+        self.gaps.passed.get(&message).copied()
+    }
+
+    pub(super) fn follow(
+        &mut self,
+        marks: &Marks,
+        (at, call): (u32, &Call),
+        steps: &[Step<'_>],
+        logs: &mut Logs,
+        findings: &mut Findings,
+    ) {
+        match &*call.f {
+            "send" | "commit" => return,
+            "crash" => _ = self.consumers.remove(&call.process),
+            _ => {}
+        }
+        let consumer = self
+            .consumers
+            .entry(call.process.clone())
+            .or_insert_with(|| Consumer {
+                positions: FxHashMap::default(),
+                may_subscribe: self.has_subscriptions,
+            });
         let is_ok = call.outcome == Outcome::Ok;
         match &*call.f {
-            "send" | "commit" => continue,
-            "crash" => *consumer = new_consumer(),
             "subscribe" => consumer.may_subscribe = true,
             "assign" if is_ok => {
                 consumer.may_subscribe = false;
                 consumer.positions.clear();
-                if whole.marks.seeks_to_beginning(call) {
+                if marks.seeks_to_beginning(call) {
                     let start = Position {
                         offset: BEGINNING,
                         call: at,
@@ -85,7 +102,6 @@ pub(super) fn follow(
             for polled in polled.iter().flatten() {
                 let log = logs.number(&polled.log);
                 for (offset, _) in &polled.messages {
-                    whole.budget.spend(consumer.positions.len() * BYTES_PER_LOG)?;
                     let last = consumer.positions.remove(&log);
                     let Some(offset) = *offset else { continue };
                     let is_from_beginning = last.is_some_and(|last| last.is_from_beginning);
@@ -96,23 +112,20 @@ pub(super) fn follow(
                     };
                     consumer.positions.insert(log, next);
                     if let Some(last) = last {
-                        gaps.check(logs, log, (last, next), call, findings);
+                        self.gaps.check(logs, log, (last, next), call, findings);
                     }
-                    if is_from_beginning && scans.get(&log).is_none_or(|(reached, _)| *reached < offset) {
-                        scans.insert(log, (offset, at));
+                    if is_from_beginning && self.scans.get(&log).is_none_or(|(reached, _)| *reached < offset)
+                    {
+                        self.scans.insert(log, (offset, at));
                     }
                 }
             }
         }
         if !is_ok {
             // The consumer may or may not have returned to its previous position.
-            consumer.positions.clear();
+            consumer.positions = FxHashMap::default();
         }
     }
-    for (message, by) in gaps.passed {
-        logs.messages[message as usize].passed.get_or_insert(by);
-    }
-    Ok(scans)
 }
 
 /// Checks what lies between two consecutive messages of a consumer.
@@ -124,20 +137,20 @@ struct Gaps {
 }
 
 impl Gaps {
-    fn new(logs: &Logs<'_>) -> Self {
+    fn new(logs: &Logs) -> Self {
         let unseen = |log: &Vec<(i64, u32)>| {
             let is_unseen = |(_, message): &&(i64, u32)| !logs.messages[*message as usize].is_seen;
             log.iter().filter(is_unseen).copied().collect()
         };
         Self {
-            unseen: logs.standing.iter().map(unseen).collect(),
+            unseen: logs.placed.iter().map(unseen).collect(),
             passed: FxHashMap::default(),
         }
     }
 
     fn check(
         &mut self,
-        logs: &Logs<'_>,
+        logs: &Logs,
         log: u32,
         (last, next): (Position, Position),
         call: &Call,
@@ -152,7 +165,7 @@ impl Gaps {
                 Example::new([last.call, next.call], reason)
             });
         }
-        let skipped = between(&logs.standing[log as usize], from, to);
+        let skipped = between(&logs.placed[log as usize], from, to);
         let lost = between(&self.unseen[log as usize], from, to);
         for (_, message) in lost {
             self.passed.entry(*message).or_insert(next.call);
@@ -160,18 +173,18 @@ impl Gaps {
         if skipped.len() > lost.len() {
             findings.found("skipped", || {
                 let is_seen = |(_, message): &&(i64, u32)| logs.messages[*message as usize].is_seen;
-                let (offset, message) = skipped.iter().find(is_seen).expect("there are more than are unseen");
-                let message = &logs.messages[*message as usize];
+                let (offset, number) = skipped.iter().find(is_seen).expect("there are more than are unseen");
+                let message = &logs.messages[*number as usize];
                 let from = match from {
                     BEGINNING => "from the beginning".to_owned(),
                     from => format!("from offset {from}"),
                 };
                 let reason = format!(
                     "{} was skipped: {} went {from} to offset {to}, but the message is between them, at offset {offset}",
-                    logs.describe(message),
+                    logs.describe(*number),
                     who(call)
                 );
-                let other = message.polled.or(message.acknowledged);
+                let other = message.polled.get().or(message.acknowledged.get());
                 Example::new(other.into_iter().chain([last.call, next.call]).collect::<Vec<_>>(), reason)
             });
         }

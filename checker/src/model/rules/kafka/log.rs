@@ -1,229 +1,135 @@
-//! What the logs hold: each message with who sent it, where it stands, and who polled it.
+//! The content of the logs: each message with its sender, its offset and its first poll.
+
+use std::collections::BTreeMap;
 
 use rustc_hash::FxHashMap;
 
 use super::transactions::Dependencies;
-use super::{Step, Whole, who};
+use super::{Step, who};
 use crate::call::{Call, Datum};
 use crate::history::Outcome;
-use crate::model::rules::{Example, Findings, Stop};
+use crate::model::rules::table::{OptionalCall, Table};
+use crate::model::rules::{Example, Findings, Source};
 use crate::model::why::value;
 use crate::sort::SortByInts;
 
 /// A message of a log.
-pub(super) struct Message<'a> {
+#[derive(Default)]
+pub(super) struct Message {
     pub(super) log: u32,
-    pub(super) text: &'a Datum,
     /// How many sends of it did not fail.
     pub(super) sends: u32,
-    /// The first of these that was invoked; else one that failed, if any was.
-    pub(super) sender: Option<u32>,
+    /// The first of these, or else a send that failed.
+    pub(super) sender: OptionalCall,
+    /// The invocation time of the first send that did not fail.
+    pub(super) sent_ns: u64,
     /// The first send that was acknowledged.
-    pub(super) acknowledged: Option<u32>,
-    /// An indeterminate send of it that committed, and the poll that proves it.
-    pub(super) implied: Option<(u32, u32)>,
-    /// The first poll that succeeded and returned it.
-    pub(super) polled: Option<u32>,
-    /// When the last such poll ended.
-    pub(super) last_polled_ns: Option<u64>,
-    /// Whether any call returned it, whatever became of that.
+    pub(super) acknowledged: OptionalCall,
+    /// The first successful poll that returned it, and the end of the last.
+    pub(super) polled: OptionalCall,
+    pub(super) last_polled_ns: u64,
+    /// Whether any call returned it, whatever its outcome.
     pub(super) is_seen: bool,
-    /// Where it stands: the first offset that was told.
-    pub(super) offset: Option<i64>,
-    /// The call that passed over it, though it stood there.
-    pub(super) passed: Option<u32>,
-}
-
-/// That a call told that a message stands at an offset.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Place {
-    log: u32,
+    /// Its least offset, and the first call that reported that.
     offset: i64,
-    message: u32,
-    call: u32,
+    placed_by: OptionalCall,
 }
 
-/// What is said of a message that nobody has sent, as far as that counts.
+impl Message {
+    pub(super) fn offset(&self) -> Option<i64> {
+        self.placed_by.get().map(|_| self.offset)
+    }
+}
+
 const NOT_THERE: &str = "should not be there";
 
-/// What a send, a message and a place take at most, with their entries in tables.
-const BYTES_PER_STEP: usize = 256;
+/// The memory of a message with its position in a log, or of a further offset.
+const BYTES_PER_MESSAGE: usize = size_of::<Message>() + size_of::<(i64, u32)>();
 
-pub(super) struct Logs<'a> {
+/// Logs and messages are numbered in order of first occurrence.
+#[derive(Default)]
+pub(super) struct Logs {
     numbers: FxHashMap<Datum, u32>,
     names: Vec<Datum>,
-    by_text: FxHashMap<(u32, &'a Datum), u32>,
-    pub(super) messages: Vec<Message<'a>>,
-    places: Vec<Place>,
-    /// Per log the offsets and messages of those that certainly stand there, in order.
-    pub(super) standing: Vec<Vec<(i64, u32)>>,
+    /// By log and text, the number of a message plus 1.
+    by_text: Table<u32, u32>,
+    pub(super) messages: Vec<Message>,
+    /// The messages that have further offsets, with the first call that reported each.
+    further: BTreeMap<(u32, i64), u32>,
+    /// By log, the offsets and the messages that are certainly there, in order. See [`Self::sort`].
+    pub(super) placed: Vec<Vec<(i64, u32)>>,
 }
 
-impl<'a> Logs<'a> {
-    /// The logs by what was sent to them.
-    pub(super) fn sent(
-        whole: &Whole<'a>,
-        all: &[Vec<Step<'a>>],
-        dependencies: &Dependencies,
-        findings: &mut Findings,
-    ) -> Result<Self, Stop> {
-        let mut logs = Self {
-            numbers: FxHashMap::default(),
-            names: Vec::new(),
-            by_text: FxHashMap::default(),
-            messages: Vec::new(),
-            places: Vec::new(),
-            standing: Vec::new(),
-        };
-        // What each call sent: its log, and the least and the greatest offset there.
-        let mut spans: Vec<Span> = Vec::new();
-        for (at, (call, steps)) in (0..).zip(whole.calls.calls.iter().zip(all)) {
-            let first = spans.len();
-            let proof = dependencies.proof_of_commit(&whole.calls.calls, at);
-            for step in steps {
-                whole.budget.spend(logs.messages.len() * BYTES_PER_STEP)?;
-                let Step::Send { log, message, offset } = step else {
-                    continue;
-                };
-                let log = logs.number(log);
-                let number = logs.message(log, message);
-                let message = &mut logs.messages[number as usize];
-                if call.outcome == Outcome::Fail {
-                    message.sender.get_or_insert(at);
-                    continue;
-                }
-                if message.sends == 0 {
-                    message.sender = Some(at);
-                }
-                message.sends += 1;
-                match (call.outcome, proof) {
-                    (Outcome::Ok, _) => _ = message.acknowledged.get_or_insert(at),
-                    (_, Some(proof)) => _ = message.implied.get_or_insert((at, proof)),
-                    (_, None) => continue,
-                }
-                let Some(offset) = *offset else { continue };
-                logs.places.push(Place {
-                    log,
-                    offset,
-                    message: number,
-                    call: at,
-                });
-                match spans[first..].iter_mut().find(|span| span.log == log) {
-                    Some(span) if offset <= span.last => {
-                        let (last, text) = (span.last, logs.messages[number as usize].text);
-                        findings.found("reordered", || {
-                            let (who, text, log) = (who(call), value(text), logs.name(log));
-                            let reason = format!(
-                                "log {log} is out of order: {who} sent {text} last, but it is at offset \
-                                 {offset}, not after {last}"
-                            );
-                            Example::new([at], reason)
-                        });
-                        span.least = span.least.min(offset);
-                    }
-                    Some(span) => span.last = offset,
-                    None => spans.push(Span {
-                        log,
-                        least: offset,
-                        last: offset,
-                        call: at,
-                    }),
-                }
-            }
-        }
-        logs.in_real_time(&spans, whole, findings)?;
-        Ok(logs)
+impl Logs {
+    pub(super) fn bytes(&self) -> usize {
+        self.by_text.bytes() + (self.messages.len() + self.further.len()) * BYTES_PER_MESSAGE
     }
 
-    /// That what was sent when something else had been acknowledged stands after it.
-    fn in_real_time(&self, spans: &[Span], whole: &Whole<'_>, findings: &mut Findings) -> Result<(), Stop> {
-        let calls = &whole.calls.calls;
-        let end = |span: &Span| calls[span.call as usize].end_ns().unwrap_or(u64::MAX);
-        let mut by_end: Vec<&Span> = spans.iter().collect();
-        by_end.sort_by_ints(|span| (end(span), span.call));
-        let mut by_end = by_end.into_iter().peekable();
-        // Per log the send that stands last of all that had returned.
-        let mut last: Vec<Option<&Span>> = vec![None; self.names.len()];
-        for span in spans {
-            whole.budget.spend(size_of_val(spans))?;
-            let call = &calls[span.call as usize];
-            while let Some(returned) = by_end.next_if(|other| end(other) < call.invoked_ns) {
-                let last = &mut last[returned.log as usize];
-                if last.is_none_or(|last| last.last < returned.last) {
-                    *last = Some(returned);
-                }
-            }
-            if let Some(before) = last[span.log as usize].filter(|before| before.last > span.least) {
-                findings.found("reordered", || {
-                    let reason = format!(
-                        "log {} is out of order: the message that {} sent is at offset {}, though {} had \
-                         received offset {} before that send began",
-                        self.name(span.log),
-                        who(call),
-                        span.least,
-                        who(&calls[before.call as usize]),
-                        before.last
-                    );
-                    Example::new([before.call, span.call], reason)
-                });
-            }
+    /// Records that a call reported a message at an offset.
+    pub(super) fn place(&mut self, number: u32, offset: i64, at: u32) {
+        let message = &mut self.messages[number as usize];
+        let new = (offset, at);
+        let old = message.placed_by.get().map_or(new, |by| (message.offset, by));
+        let (least, other) = (old.min(new), old.max(new));
+        (message.offset, message.placed_by) = (least.0, OptionalCall::some(least.1));
+        if other.0 != least.0 {
+            let by = self.further.entry((number, other.0)).or_insert(other.1);
+            *by = other.1.min(*by);
         }
-        Ok(())
     }
 
-    /// Puts in what was polled, and finds what should not have been.
+    /// The first call that reported a message at one of its offsets.
+    fn placed_by(&self, number: u32, offset: i64) -> u32 {
+        let further = self.further.get(&(number, offset)).copied();
+        (further.or(self.messages[number as usize].placed_by.get())).expect("the message has this offset")
+    }
+
+    /// Records what a call polled. All sends must have been recorded.
     pub(super) fn poll(
         &mut self,
-        whole: &Whole<'a>,
-        all: &[Vec<Step<'a>>],
+        calls: &impl Source,
+        (at, call): (u32, &Call),
+        steps: &[Step<'_>],
+        dependencies: &mut Dependencies,
         findings: &mut Findings,
-    ) -> Result<(), Stop> {
-        let calls = &whole.calls.calls;
-        for (at, (call, steps)) in (0..).zip(calls.iter().zip(all)) {
-            let is_ok = call.outcome == Outcome::Ok;
-            for step in steps {
-                let Step::Poll(Some(polled)) = step else { continue };
-                for polled in polled {
-                    let log = self.number(&polled.log);
-                    for &(offset, text) in &polled.messages {
-                        whole
-                            .budget
-                            .spend((self.places.len() + self.messages.len()) * BYTES_PER_STEP)?;
-                        let number = self.message(log, text);
-                        self.messages[number as usize].is_seen = true;
-                        if is_ok {
-                            let offset = offset.map(|offset| Place {
-                                log,
-                                offset,
-                                message: number,
-                                call: at,
-                            });
-                            self.places.extend(offset);
-                            self.returned(calls, number, at, findings);
-                        }
+    ) {
+        for step in steps {
+            let Step::Poll(Some(polled)) = step else { continue };
+            for polled in polled {
+                let log = self.number(&polled.log);
+                for &(offset, text) in &polled.messages {
+                    let number = self.message(log, text);
+                    self.messages[number as usize].is_seen = true;
+                    dependencies.note_poll(at, call, &self.messages[number as usize]);
+                    if call.outcome == Outcome::Ok {
+                        offset
+                            .into_iter()
+                            .for_each(|offset| self.place(number, offset, at));
+                        self.returned(calls, number, (at, call), findings);
                     }
                 }
             }
         }
-        Ok(())
     }
 
-    /// Notes that a poll returned a message, and finds out whether that cannot have been there.
-    fn returned(&mut self, calls: &[Call], number: u32, at: u32, findings: &mut Findings) {
+    /// Records that a successful poll returned a message, and checks that the message can have been there.
+    fn returned(
+        &mut self,
+        calls: &impl Source,
+        number: u32,
+        (at, poll): (u32, &Call),
+        findings: &mut Findings,
+    ) {
         let message = &mut self.messages[number as usize];
-        let is_known = message.polled.is_some();
-        message.polled.get_or_insert(at);
-        message.last_polled_ns = message.last_polled_ns.max(calls[at as usize].end_ns());
+        let is_known = message.polled.get().is_some();
+        message.polled.set_first(at);
+        message.last_polled_ns = message.last_polled_ns.max(poll.end_ns().unwrap_or(u64::MAX));
         let message = &self.messages[number as usize];
-        let poll = &calls[at as usize];
-        let told = |what: &str| format!("{} {what}: {} returned it", self.describe(message), who(poll));
-        let own = |sender: u32| who(&calls[sender as usize]);
-        if message.sender == Some(at) && message.sends > 0 {
+        let fact = |what: &str| format!("{} {what}: {} returned it", self.describe(number), who(poll));
+        let own = |sender: u32| who(&calls.call(sender));
+        if message.sender.get() == Some(at) && message.sends > 0 {
             findings.found("uncommitted", || {
-                let reason = format!(
-                    "{}, which had sent it itself and not yet committed",
-                    told("was read too early")
-                );
+                let reason = fact("was read too early") + ", which had sent it itself and not yet committed";
                 Example::new([at], reason)
             });
         }
@@ -231,19 +137,18 @@ impl<'a> Logs<'a> {
         if is_known {
             return;
         }
-        let is_later = |sender: u32| poll.end_ns() < Some(calls[sender as usize].invoked_ns);
-        match message.sender {
+        match message.sender.get() {
             Some(sender) if message.sends == 0 => findings.found("aborted", || {
-                let reason = format!("{}, though {} of it had failed", told(NOT_THERE), own(sender));
+                let reason = format!("{}, though {} of it had failed", fact(NOT_THERE), own(sender));
                 Example::new([sender, at], reason)
             }),
             None => findings.found("unexpected", || {
-                Example::new([at], format!("{}, but it was never sent", told(NOT_THERE)))
+                Example::new([at], fact(NOT_THERE) + ", but it was never sent")
             }),
-            Some(sender) if is_later(sender) => findings.found("unexpected", || {
+            Some(sender) if poll.end_ns() < Some(message.sent_ns) => findings.found("unexpected", || {
                 let reason = format!(
                     "{} before {} of it began, which was the first",
-                    told("was read too early"),
+                    fact("was read too early"),
                     own(sender)
                 );
                 Example::new([sender, at], reason)
@@ -252,69 +157,67 @@ impl<'a> Logs<'a> {
         }
     }
 
-    /// Finds offsets that hold several messages, and messages that stand at several offsets.
-    pub(super) fn place(&mut self, whole: &Whole<'_>, findings: &mut Findings) -> Result<(), Stop> {
-        let calls = &whole.calls.calls;
-        whole.budget.spend_steps(self.places.len(), 0)?;
-        self.places.sort_unstable();
-        self.places
-            .dedup_by_key(|place| (place.log, place.offset, place.message));
-        self.standing = vec![Vec::new(); self.names.len()];
-        for same in self
-            .places
-            .chunk_by(|a, b| (a.log, a.offset) == (b.log, b.offset))
-        {
-            let Place { log, offset, .. } = same[0];
-            self.standing[log as usize].extend(same.iter().map(|place| (offset, place.message)));
-            if let [one, other, ..] = same {
+    /// Sorts the messages by offset. Finds offsets that hold several messages, and messages that have several offsets.
+    pub(super) fn sort(&mut self, calls: &impl Source, findings: &mut Findings) {
+        self.placed = vec![Vec::new(); self.names.len()];
+        let least = (0..).zip(&self.messages);
+        let least = least.filter_map(|(number, message)| Some((number, message.offset()?)));
+        for (number, offset) in least.chain(self.further.keys().copied()) {
+            self.placed[self.messages[number as usize].log as usize].push((offset, number));
+        }
+        self.placed.iter_mut().for_each(|log| log.sort_unstable());
+        // Two offsets and messages in the order in which they were reported, each with the call and its description.
+        let reports = |both: [(i64, u32); 2]| {
+            let mut both = both.map(|(offset, number)| (offset, number, self.placed_by(number, offset)));
+            both.sort_by_ints(|(.., at)| calls.call(*at).end_ns());
+            both.map(|(offset, number, at)| (offset, number, at, who(&calls.call(at))))
+        };
+        for (log, placed) in (0..).zip(&self.placed) {
+            for same in placed.chunk_by(|a, b| a.0 == b.0).filter(|same| same.len() > 1) {
                 findings.found("inconsistent-offset", || {
-                    let mut both = [one, other];
-                    both.sort_by_ints(|place| calls[place.call as usize].end_ns());
-                    let told = both.map(|place| {
-                        let text = value(self.messages[place.message as usize].text);
-                        format!("{text} by {}", who(&calls[place.call as usize]))
-                    });
+                    let [(offset, one, first, by), (_, other, second, other_by)] = reports([same[0], same[1]]);
+                    let (log, one, other) = (self.name(log), self.text(one), self.text(other));
                     let reason = format!(
-                        "log {} has several messages at offset {offset}: {}",
-                        self.name(log),
-                        told.join(", and ")
+                        "log {log} has several messages at offset {offset}: {one} by {by}, and {other} by {other_by}"
                     );
-                    Example::new(both.map(|place| place.call), reason)
+                    Example::new([first, second], reason)
                 });
             }
         }
-        let mut by_message: Vec<&Place> = self.places.iter().collect();
-        by_message.sort_by_ints(|place| (place.message, place.offset));
-        for same in by_message.chunk_by(|a, b| a.message == b.message) {
-            let message = &mut self.messages[same[0].message as usize];
-            message.offset = Some(same[0].offset);
-            // What nobody sent has been found already.
-            if same.len() > message.sends.max(1) as usize {
-                let message = &self.messages[same[0].message as usize];
+        let further: Vec<(u32, i64)> = self.further.keys().copied().collect();
+        for same in further.chunk_by(|a, b| a.0 == b.0) {
+            let ((number, next), places) = (same[0], same.len() + 1);
+            let message = &self.messages[number as usize];
+            // A message that was never sent has already been reported.
+            if places > message.sends.max(1) as usize {
                 findings.found("duplicated", || {
-                    let mut both = [same[0], same[1]];
-                    both.sort_by_ints(|place| calls[place.call as usize].end_ns());
-                    let told =
-                        both.map(|place| format!("{} by {}", place.offset, who(&calls[place.call as usize])));
-                    let (described, places) = (self.describe(message), same.len());
+                    let [(one, _, first, by), (other, _, second, other_by)] =
+                        reports([(message.offset, number), (next, number)]);
                     let times = match message.sends {
                         0 | 1 => "once".to_owned(),
                         times => format!("{times} times"),
                     };
-                    let told = told.join(", and at ");
                     let reason = format!(
-                        "{described} appears {places} times, though it was sent {times}: at offset {told}"
+                        "{} appears {places} times, though it was sent {times}: at offset {one} by {by}, and at \
+                         {other} by {other_by}",
+                        self.describe(number)
                     );
-                    Example::new(both.map(|place| place.call), reason)
+                    Example::new([first, second], reason)
                 });
             }
         }
-        Ok(())
     }
 
-    pub(super) fn find(&self, log: &Datum, text: &'a Datum) -> Option<&Message<'a>> {
-        let number = self.by_text.get(&(*self.numbers.get(log)?, text))?;
-        Some(&self.messages[*number as usize])
+    /// The number and the message of a step, if it is a send.
+    pub(super) fn sent_by(&self, step: &Step<'_>) -> Option<(u32, &Message)> {
+        let Step::Send { log, message, .. } = step else {
+            return None;
+        };
+        let number = self
+            .by_text
+            .get(*self.numbers.get(&**log)?, message)
+            .checked_sub(1)?;
+        Some((number, &self.messages[number as usize]))
     }
 
     pub(super) fn count(&self) -> usize {
@@ -322,15 +225,17 @@ impl<'a> Logs<'a> {
     }
 
     /// `message 7 of log 3`.
-    pub(super) fn describe(&self, message: &Message<'_>) -> String {
-        format!(
-            "message {} of log {}",
-            value(message.text),
-            self.name(message.log)
-        )
+    pub(super) fn describe(&self, number: u32) -> String {
+        let log = self.name(self.messages[number as usize].log);
+        format!("message {} of log {log}", self.text(number))
     }
 
-    /// What a log is called.
+    /// The text of a message. This searches all messages.
+    pub(super) fn text(&self, number: u32) -> String {
+        let entry = self.by_text.iter().find(|(.., found)| **found == number + 1);
+        value(&entry.expect("every message has a text").1)
+    }
+
     pub(super) fn name(&self, log: u32) -> String {
         value(&self.names[log as usize])
     }
@@ -345,33 +250,15 @@ impl<'a> Logs<'a> {
         number
     }
 
-    pub(super) fn message(&mut self, log: u32, text: &'a Datum) -> u32 {
-        let next = u32::try_from(self.messages.len()).expect("a memory limit is reached before that");
-        let number = *self.by_text.entry((log, text)).or_insert(next);
-        if number == next {
+    pub(super) fn message(&mut self, log: u32, text: &Datum) -> u32 {
+        let entry = self.by_text.entry(log, text);
+        if *entry == 0 {
             self.messages.push(Message {
                 log,
-                text,
-                sends: 0,
-                sender: None,
-                acknowledged: None,
-                implied: None,
-                polled: None,
-                last_polled_ns: None,
-                is_seen: false,
-                offset: None,
-                passed: None,
+                ..Message::default()
             });
+            *entry = u32::try_from(self.messages.len()).expect("a memory limit is reached before that");
         }
-        number
+        *entry - 1
     }
-}
-
-/// What a call sent to one log.
-#[derive(Clone, Copy)]
-struct Span {
-    log: u32,
-    least: i64,
-    last: i64,
-    call: u32,
 }

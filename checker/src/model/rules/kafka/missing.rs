@@ -1,168 +1,180 @@
 //! Messages that are known to be in a log, but that no poll returned.
 
-use super::consumers::Scans;
-use super::log::{Logs, Message};
-use super::{Step, Whole, who};
-use crate::call::Call;
-use crate::model::rules::{Example, Findings, Stop};
+use std::collections::BTreeMap;
 
-pub(super) fn find<'a>(
-    whole: &Whole<'_>,
-    all: &[Vec<Step<'a>>],
-    logs: &Logs<'a>,
-    scans: &Scans,
-    findings: &mut Findings,
-) -> Result<(), Stop> {
-    let calls = &whole.calls.calls;
-    // By log, the greatest offset that a successful poll returned, and that poll.
-    let furthest = logs.standing.iter().map(|log| {
-        log.iter()
-            .rev()
-            .find_map(|(offset, message)| Some((*offset, logs.messages[*message as usize].polled?)))
-    });
-    let furthest: Vec<Option<(i64, u32)>> = furthest.collect();
-    // The end of the last poll that may have consumed messages without returning them.
-    let hides =
-        |(_, steps): &(&Call, &Vec<Step<'_>>)| steps.iter().any(|step| matches!(step, Step::Poll(None)));
-    let hidden = calls.iter().zip(all).filter(hides);
-    let hidden = hidden.map(|(call, _)| call.end_ns().unwrap_or(u64::MAX)).max();
-    let (later_sends, mut tail) = (LaterSends::new(calls, logs), Vec::new());
-    for message in &logs.messages {
-        whole.budget.spend(0)?;
-        let is_polled = u64::from(message.polled.is_some());
-        findings.count("polled", is_polled);
-        match message.acknowledged {
-            Some(_) => findings.count("acknowledged", 1),
-            None => findings.count("recovered", is_polled),
-        }
-        let committed = message
-            .acknowledged
-            .map(|sender| (sender, sender))
-            .or(message.implied);
-        let Some((sender, proof)) = committed.filter(|_| !message.is_seen) else {
-            continue;
-        };
-        // The message is at this offset, or before it.
-        let bound = message.offset.or_else(|| {
-            let later = later_sends.least_offset(message.log, calls[proof as usize].end_ns()?);
-            later
-                .into_iter()
-                .chain(successor(&all[sender as usize], message, logs))
-                .min()?
-                .checked_sub(1)
-        });
-        let is_beyond = |(offset, _): &(i64, u32)| bound.is_some_and(|bound| bound < *offset);
-        // For a message with an offset, `passed` has this evidence.
-        let scan = scans
-            .get(&message.log)
-            .copied()
-            .filter(|scan| message.offset.is_none() && is_beyond(scan));
-        let Some((last, reader)) = scan.or(furthest[message.log as usize].filter(is_beyond)) else {
-            findings.count("unseen", 1);
-            tail.push(message);
-            continue;
-        };
-        let describe = |what: &str| {
-            let (sent, described) = (who(&calls[sender as usize]), logs.describe(message));
-            let place = message
-                .offset
-                .map_or(String::new(), |offset| format!(" at offset {offset}"));
-            let evidence = match message.acknowledged {
-                Some(_) => format!("{sent} was acknowledged{place}"),
-                None => format!(
-                    "{sent} sent it{place} and committed, because {} returned another of its messages",
-                    who(&calls[proof as usize])
-                ),
-            };
-            let skip = match message.passed {
-                Some(by) => format!("{} went past it", who(&calls[by as usize])),
-                None => format!("{} advanced to offset {last}", who(&calls[reader as usize])),
-            };
-            format!("{described} {what}: {evidence}, but no poll returned it, though {skip}")
-        };
-        let was_skipped = message.passed.is_some() || scan.is_some();
-        if !was_skipped && message.acknowledged.is_none() {
-            findings.count("unseen", 1);
-            findings.doubt(|| {
-                format!(
-                    "{}; but that consumer may have started after it",
-                    describe("may be lost")
-                )
-            });
-        } else if was_skipped || hidden.is_none_or(|end| end < calls[sender as usize].invoked_ns) {
-            let kind = if message.acknowledged.is_some() {
-                "lost"
-            } else {
-                "torn"
-            };
-            findings.found(kind, || {
-                Example::new(
-                    [sender, proof, message.passed.unwrap_or(reader)],
-                    describe("was lost"),
-                )
-            });
-        } else {
-            findings.count("unseen", 1);
-            findings.doubt(|| {
-                format!(
-                    "{}; but a poll that did not succeed may have consumed it",
-                    describe("may be lost")
-                )
-            });
-        }
-    }
-    if let Some(first) = tail.first() {
-        findings.doubt(|| {
-            let others = match tail.len() - 1 {
-                0 => String::new(),
-                more => format!(" or {more} more"),
-            };
-            format!("no poll returned the committed {}{others}, so the end of a log may be lost; poll every log to its end", logs.describe(first))
-        });
-    }
-    Ok(())
+use super::consumers::Consumers;
+use super::log::{Logs, Message};
+use super::transactions::Dependencies;
+use super::{Step, who};
+use crate::call::Call;
+use crate::history::Outcome;
+use crate::model::rules::{Example, Findings, Source};
+
+/// The committed send of a message that no poll returned.
+struct Unseen {
+    sender: u32,
+    sent_ns: u64,
+    /// The call that proves the commit, which is the sender if it was acknowledged, and its end.
+    proof: (u32, Option<u64>),
+    /// The least offset of the messages that the same transaction sent to the same log afterwards.
+    successor: Option<i64>,
 }
 
-/// The least offset of the messages that the same transaction sent to the same log afterwards.
-fn successor<'a>(steps: &[Step<'a>], message: &Message<'a>, logs: &Logs<'a>) -> Option<i64> {
-    let sent = steps.iter().filter_map(|step| match step {
-        Step::Send { log, message, .. } => logs.find(log, message),
-        Step::Poll(_) => None,
-    });
-    let later = sent.skip_while(|other| !std::ptr::eq(*other, message));
-    later
-        .filter(|other| other.log == message.log && other.sends == 1)
-        .filter_map(|other| other.offset)
-        .min()
+#[derive(Default)]
+pub(super) struct Missing {
+    /// By message.
+    unseen: BTreeMap<u32, Unseen>,
+    /// The end of the last poll that may have consumed messages without returning them.
+    hidden_ns: Option<u64>,
+}
+
+impl Missing {
+    pub(super) fn note(
+        &mut self,
+        (at, call): (u32, &Call),
+        steps: &[Step<'_>],
+        logs: &Logs,
+        dependencies: &Dependencies,
+    ) {
+        if steps.iter().any(|step| matches!(step, Step::Poll(None))) {
+            self.hidden_ns = self.hidden_ns.max(Some(call.end_ns().unwrap_or(u64::MAX)));
+        }
+        let mut sent = steps.iter().filter_map(|step| logs.sent_by(step));
+        while let Some((number, message)) = sent.next() {
+            let proof = match message.acknowledged.get() {
+                _ if message.is_seen => None,
+                Some(sender) => (sender == at).then_some((at, call.end_ns())),
+                None => dependencies
+                    .proof_of_commit(at)
+                    .filter(|_| call.outcome == Outcome::Info),
+            };
+            let Some(proof) = proof else { continue };
+            let later = sent.clone().map(|(_, other)| other);
+            let later = later.filter(|other| other.log == message.log && other.sends == 1);
+            self.unseen.entry(number).or_insert_with(|| Unseen {
+                sender: at,
+                sent_ns: call.invoked_ns,
+                proof,
+                successor: later.filter_map(Message::offset).min(),
+            });
+        }
+    }
+
+    pub(super) fn report(
+        &self,
+        calls: &impl Source,
+        logs: &Logs,
+        consumers: &Consumers,
+        findings: &mut Findings,
+    ) {
+        for message in &logs.messages {
+            let is_polled = u64::from(message.polled.get().is_some());
+            findings.count("polled", is_polled);
+            match message.acknowledged.get() {
+                Some(_) => findings.count("acknowledged", 1),
+                None => findings.count("recovered", is_polled),
+            }
+        }
+        if self.unseen.is_empty() {
+            return;
+        }
+        // By log, the greatest offset that a successful poll returned, and that poll.
+        let furthest = logs.placed.iter().map(|log| {
+            log.iter()
+                .rev()
+                .find_map(|(offset, message)| Some((*offset, logs.messages[*message as usize].polled.get()?)))
+        });
+        let furthest: Vec<Option<(i64, u32)>> = furthest.collect();
+        let (later_sends, mut tail) = (LaterSends::new(logs), Vec::new());
+        for (&number, unseen) in &self.unseen {
+            let message = &logs.messages[number as usize];
+            // The message is at this offset, or before it.
+            let bound = message.offset().or_else(|| {
+                let later = later_sends.least_offset(message.log, unseen.proof.1?);
+                later.into_iter().chain(unseen.successor).min()?.checked_sub(1)
+            });
+            let is_beyond = |(offset, _): &(i64, u32)| bound.is_some_and(|bound| bound < *offset);
+            // For a message with an offset, `passed` has this evidence.
+            let scan = consumers.scans.get(&message.log).copied();
+            let scan = scan.filter(|scan| message.offset().is_none() && is_beyond(scan));
+            let Some((last, reader)) = scan.or(furthest[message.log as usize].filter(is_beyond)) else {
+                tail.push(number);
+                continue;
+            };
+            let passed = consumers.passed(number);
+            let describe = |what: &str| {
+                let skip = match passed {
+                    Some(by) => format!("{} went past it", who(&calls.call(by))),
+                    None => format!("{} advanced to offset {last}", who(&calls.call(reader))),
+                };
+                let (described, evidence) = (logs.describe(number), unseen.evidence(calls, message));
+                format!("{described} {what}: {evidence}, but no poll returned it, though {skip}")
+            };
+            let is_acknowledged = message.acknowledged.get().is_some();
+            let excuse = match passed.is_some() || scan.is_some() {
+                false if !is_acknowledged => "that consumer may have started after it",
+                false if self.hidden_ns >= Some(unseen.sent_ns) => {
+                    "a poll that did not succeed may have consumed it"
+                }
+                _ => {
+                    let shown = [unseen.sender, unseen.proof.0, passed.unwrap_or(reader)];
+                    let kind = if is_acknowledged { "lost" } else { "torn" };
+                    findings.found(kind, || Example::new(shown, describe("was lost")));
+                    continue;
+                }
+            };
+            findings.count("unseen", 1);
+            findings.doubt(|| format!("{}; but {excuse}", describe("may be lost")));
+        }
+        findings.count("unseen", tail.len() as u64);
+        if let Some(first) = tail.first() {
+            findings.doubt(|| {
+                let others = match tail.len() - 1 {
+                    0 => String::new(),
+                    more => format!(" or {more} more"),
+                };
+                format!("no poll returned the committed {}{others}, so the end of a log may be lost; poll every log to its end", logs.describe(*first))
+            });
+        }
+    }
+}
+
+impl Unseen {
+    /// Why its message must be in the log.
+    fn evidence(&self, calls: &impl Source, message: &Message) -> String {
+        let sent = who(&calls.call(self.sender));
+        let place = (message.offset()).map_or(String::new(), |offset| format!(" at offset {offset}"));
+        match message.acknowledged.get() {
+            Some(_) => format!("{sent} was acknowledged{place}"),
+            None => format!(
+                "{sent} sent it{place} and committed, because {} returned another of its messages",
+                who(&calls.call(self.proof.0))
+            ),
+        }
+    }
 }
 
 /// By log, the invocations and offsets of sends, both ascending.
 struct LaterSends(Vec<Vec<(u64, i64)>>);
 
 impl LaterSends {
-    fn new(calls: &[Call], logs: &Logs<'_>) -> Self {
+    fn new(logs: &Logs) -> Self {
         let of_log = |log: &Vec<(i64, u32)>| {
             let sent = |(offset, message): &(i64, u32)| {
                 let message = &logs.messages[*message as usize];
-                Some((
-                    calls[message.sender.filter(|_| message.sends > 0)? as usize].invoked_ns,
-                    *offset,
-                ))
+                (message.sends > 0).then_some((message.sent_ns, *offset))
             };
-            // In the order of offsets, only a send that began after all before it can be the answer.
+            // In the order of offsets, only a send that began after all before it can be the result.
             let mut sends: Vec<(u64, i64)> = log.iter().filter_map(sent).collect();
             sends.dedup_by(|later, kept| later.0 <= kept.0);
             sends
         };
-        Self(logs.standing.iter().map(of_log).collect())
+        Self(logs.placed.iter().map(of_log).collect())
     }
 
     fn least_offset(&self, log: u32, after_ns: u64) -> Option<i64> {
         let sends = &self.0[log as usize];
-        Some(
-            sends
-                .get(sends.partition_point(|(invoked_ns, _)| *invoked_ns <= after_ns))?
-                .1,
-        )
+        let first = sends.get(sends.partition_point(|(invoked_ns, _)| *invoked_ns <= after_ns))?;
+        Some(first.1)
     }
 }

@@ -13,13 +13,19 @@ mod consumers;
 mod final_polls;
 mod log;
 mod missing;
+mod sends;
 mod steps;
 mod transactions;
 
-use super::{Findings, RuleReport, Stop, Whole};
+use super::{Findings, RuleReport, Source, Stop, Whole};
 use crate::call::Call;
+use crate::history::Outcome;
 use crate::model::lower::BadCall;
+use consumers::Consumers;
+use final_polls::FinalPolls;
 use log::Logs;
+use missing::Missing;
+use sends::Sends;
 use steps::{Step, steps};
 use transactions::Dependencies;
 
@@ -37,30 +43,81 @@ const KINDS: [&str; 10] = [
     "G1c",
 ];
 
-/// The memory of a call's steps, without the messages that it polled.
-const BYTES_PER_CALL: usize = 128;
+/// What the later passes must know about the whole history.
+#[derive(Default)]
+struct Summary {
+    has_subscriptions: bool,
+    has_transactions: bool,
+    /// Whether some call both sends and polls.
+    has_mixed_calls: bool,
+    /// The end of the last send that did not fail, or its start if it has none.
+    last_send_ns: Option<u64>,
+}
 
-pub(in crate::model) fn check(whole: &Whole<'_>) -> Result<RuleReport, Stop> {
-    let mut findings = Findings::new(&FIGURES, &KINDS);
-    let mut all = Vec::with_capacity(whole.calls.calls.len());
-    for (at, call) in (0..).zip(&whole.calls.calls) {
-        whole.budget.spend(all.len() * BYTES_PER_CALL)?;
-        all.push(steps(call).map_err(|why| BadCall::of(at, call, why))?);
+impl Summary {
+    fn note(&mut self, call: &Call, steps: &[Step<'_>]) {
+        let sends = steps
+            .iter()
+            .filter(|step| matches!(step, Step::Send { .. }))
+            .count();
+        self.has_subscriptions |= &*call.f == "subscribe";
+        self.has_transactions |= steps.len() > 1;
+        self.has_mixed_calls |= (1..steps.len()).contains(&sends);
+        if sends > 0 && call.outcome != Outcome::Fail {
+            self.last_send_ns = self.last_send_ns.max(call.end_ns().or(Some(call.invoked_ns)));
+        }
     }
-    let dependencies = Dependencies::new(whole, &all)?;
+}
+
+/// Makes three passes: over the sends, over the polled messages, and over what each consumer skipped.
+pub(in crate::model) fn check(whole: &Whole<'_, impl Source>) -> Result<RuleReport, Stop> {
+    let (calls, mut findings) = (whole.calls, Findings::new(&FIGURES, &KINDS));
+    let (mut logs, mut sends, mut summary) = (Logs::default(), Sends::default(), Summary::default());
+    pass(whole, |at, call, steps| {
+        summary.note(call, steps);
+        sends.note(calls, (at, call), steps, &mut logs, &mut findings);
+        logs.bytes()
+    })?;
+    let mut dependencies = Dependencies::new(summary.has_mixed_calls);
+    pass(whole, |at, call, steps| {
+        dependencies.note_call(at, call);
+        logs.poll(calls, (at, call), steps, &mut dependencies, &mut findings);
+        logs.bytes() + dependencies.bytes()
+    })?;
     dependencies.find_cycles(whole, &mut findings)?;
-    let mut logs = Logs::sent(whole, &all, &dependencies, &mut findings)?;
-    drop(dependencies);
-    logs.poll(whole, &all, &mut findings)?;
-    logs.place(whole, &mut findings)?;
-    transactions::find_reordered_sends(whole, &all, &logs, &mut findings)?;
-    let scans = consumers::follow(whole, &all, &mut logs, &mut findings)?;
-    missing::find(whole, &all, &logs, &scans, &mut findings)?;
-    final_polls::check(whole, &all, &mut logs, &mut findings);
-    if all.iter().any(|steps| steps.len() > 1) {
+    sends.finish(calls, &dependencies, &mut logs, &mut findings);
+    logs.sort(calls, &mut findings);
+    let mut consumers = Consumers::new(&logs, summary.has_subscriptions);
+    let (mut missing, mut final_polls) = (Missing::default(), FinalPolls::default());
+    pass(whole, |at, call, steps| {
+        transactions::find_reordered_sends((at, call), steps, &logs, &mut findings);
+        consumers.follow(whole.marks, (at, call), steps, &mut logs, &mut findings);
+        missing.note((at, call), steps, &logs, &dependencies);
+        if Some(call.invoked_ns) > summary.last_send_ns {
+            final_polls.note(whole.marks, call, steps);
+        }
+        logs.bytes()
+    })?;
+    missing.report(calls, &logs, &consumers, &mut findings);
+    final_polls.report(&mut logs, &mut findings);
+    if summary.has_transactions {
         findings.warn("cycles with write-write dependencies (G0) were not checked, because Kafka interleaves the sends of transactions");
     }
     Ok(findings.report(logs.count()))
+}
+
+/// Visits each call with its steps. `visit` returns the memory in use.
+fn pass(
+    whole: &Whole<'_, impl Source>,
+    mut visit: impl FnMut(u32, &Call, &[Step<'_>]) -> usize,
+) -> Result<(), Stop> {
+    whole.calls.each(|at, call| {
+        let steps = steps(call).map_err(|why| BadCall::of(at, call, why))?;
+        let bytes = visit(at, call, &steps);
+        Ok(whole
+            .budget
+            .spend_steps(1 + steps.iter().map(Step::messages).sum::<usize>(), bytes)?)
+    })
 }
 
 /// Whether a call is an operation on logs.

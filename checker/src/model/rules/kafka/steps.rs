@@ -11,14 +11,24 @@ pub(super) enum Step<'a> {
     Send {
         log: Cow<'a, Datum>,
         message: &'a Datum,
-        /// Where it came to stand, if that was told.
+        /// Its offset, if that was reported.
         offset: Option<i64>,
     },
-    /// What came of each log, in order: offsets and messages. `None` where nobody was told.
+    /// The offsets and messages of each log, in order. `None` if the result is unknown.
     Poll(Option<Vec<Polled<'a>>>),
 }
 
-/// What a poll returned of one log.
+impl Step<'_> {
+    /// The number of messages that it sent or polled.
+    pub(super) fn messages(&self) -> usize {
+        match self {
+            Self::Send { .. } => 1,
+            Self::Poll(logs) => logs.iter().flatten().map(|log| log.messages.len()).sum(),
+        }
+    }
+}
+
+/// What a poll returned from one log.
 pub(super) struct Polled<'a> {
     pub(super) log: Cow<'a, Datum>,
     pub(super) messages: Vec<(Option<i64>, &'a Datum)>,
@@ -26,8 +36,8 @@ pub(super) struct Polled<'a> {
 
 const EXPECTED: &str = "a list of [:send key value] and [:poll {key [[offset value]]}]";
 
-/// The steps of a call; none where it is about the consumer alone. A call that did not succeed may still tell offsets, and what it
-/// polled.
+/// The steps of a call; none if it only concerns the consumer. A call that did not succeed may still report offsets
+/// and messages.
 pub(super) fn steps(call: &Call) -> Result<Vec<Step<'_>>, String> {
     match &*call.f {
         "send" | "poll" | "txn" => {}
@@ -40,22 +50,25 @@ pub(super) fn steps(call: &Call) -> Result<Vec<Step<'_>>, String> {
             ));
         }
     }
-    let told = call.answer.as_ref().filter(|answer| answer.elements().is_some());
-    let whole = told.unwrap_or(&call.argument);
+    let result = call
+        .answer
+        .as_ref()
+        .filter(|answer| answer.as_sequence().is_some());
+    let whole = result.unwrap_or(&call.argument);
     let bad = || wrong_value(call, EXPECTED, whole);
-    let asked = call.argument.elements().unwrap_or_default();
+    let asked = call.argument.as_sequence().unwrap_or_default();
     let mut steps = Vec::new();
-    for (at, step) in whole.elements().ok_or_else(bad)?.into_iter().enumerate() {
-        let step = step.elements().ok_or_else(bad)?;
+    for (at, step) in whole.as_sequence().ok_or_else(bad)?.iter().enumerate() {
+        let step = step.as_sequence().ok_or_else(bad)?;
         let (f, rest) = step.split_first().ok_or_else(bad)?;
         steps.push(match (f.as_name(), rest) {
             (Some("send"), [log, sent]) => {
-                let asked = asked.get(at).and_then(|asked| asked.elements()?.get(2).copied());
-                let (offset, message) = match (sent.elements().as_deref(), asked) {
-                    (Some([offset, message]), Some(asked)) if *message == asked => (place(offset), *message),
-                    (_, Some(asked)) if *sent == asked => (None, *sent),
-                    (Some([offset, message]), None) => (place(offset), *message),
-                    (_, None) => (None, *sent),
+                let asked = asked.get(at).and_then(|asked| asked.as_sequence()?.get(2));
+                let (offset, message) = match (sent.as_sequence(), asked) {
+                    (Some([offset, message]), Some(asked)) if message == asked => (place(offset), message),
+                    (_, Some(asked)) if sent == asked => (None, sent),
+                    (Some([offset, message]), None) => (place(offset), message),
+                    (_, None) => (None, sent),
                     (_, Some(asked)) => {
                         return Err(format!("a send of {asked} was completed by one of {sent}"));
                     }
@@ -76,13 +89,13 @@ pub(super) fn steps(call: &Call) -> Result<Vec<Step<'_>>, String> {
     Ok(steps)
 }
 
-/// Kafka tells -1 where nobody waited for the offset.
+/// Kafka reports -1 if the client did not wait for the offset.
 fn place(offset: &Datum) -> Option<i64> {
     offset.as_int().filter(|offset| *offset >= 0)
 }
 
 fn polled<'a>(log: &'a Datum, messages: &'a Datum) -> Option<Polled<'a>> {
-    let pair = |pair: &'a Datum| match pair.elements()?[..] {
+    let pair = |pair: &'a Datum| match pair.as_sequence()? {
         [offset, message] => Some((place(offset), message)),
         _ => None,
     };
@@ -96,7 +109,7 @@ fn polled<'a>(log: &'a Datum, messages: &'a Datum) -> Option<Polled<'a>> {
     })
 }
 
-/// What a log is known by: its number, though JSON has only strings as keys of maps.
+/// The name of a log. A numeric string stands for its number, because JSON has only strings as map keys.
 pub(super) fn name(log: &Datum) -> Cow<'_, Datum> {
     numbered(log).map_or(Cow::Borrowed(log), Cow::Owned)
 }
