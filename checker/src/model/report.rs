@@ -50,6 +50,7 @@ pub(super) const UNSPECIFIC: &str = "no order of the ops explains";
 
 impl CallsCounterexample {
     /// Whether the reason names a cause, rather than only the call that no order explains.
+    #[deprecated(note = "use `BuiltIn::names_cause`, which does not depend on the wording")]
     #[must_use]
     pub fn has_specific_reason(&self) -> bool {
         !self.reason.starts_with(UNSPECIFIC)

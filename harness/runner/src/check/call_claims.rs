@@ -3,15 +3,16 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::sync::Arc;
 
 use splitbrain_checker::call::{Call, Calls, Datum};
 use splitbrain_checker::codec::Imported;
 use splitbrain_checker::consistency::Consistency;
-use splitbrain_checker::history::{History, Op};
+use splitbrain_checker::history::{History, Op, ReadModeId};
 use splitbrain_reports::results::{Claim, ClaimVerdict, CounterexampleOp};
 
 use super::claim_checker::{ClaimChecker, Context, Finding};
-use super::{JudgeOptions, isolation, judge_calls, run_history};
+use super::{JudgeOptions, JudgedCalls, isolation, judge_calls, run_history};
 use crate::failure::Result;
 use crate::output;
 use crate::workload::abbreviate::shortened;
@@ -25,15 +26,65 @@ pub(super) fn advise_lower_rate(claim: &mut Claim, model: Model) {
     }
 }
 
-/// The reason why so few `reads` decide nothing. `errors` has the count of each pair of operation and error.
-pub(super) fn too_few_informative(reads: u64, errors: BTreeMap<(String, String), u64>) -> String {
-    let most_common = errors.into_iter().max_by_key(|(_, count)| *count);
-    let cause = most_common
-        .map(|((f, error), count)| format!("; {} of `{f}` ended with {error}", output::plural(count, "op")));
-    format!(
-        "too few informative ops to check: {reads}{}",
-        cause.unwrap_or_default()
-    )
+/// Only this many different errors are counted.
+const ERRORS_MAX: usize = 1000;
+
+/// The count of each pair of operation and error.
+#[derive(Default)]
+pub(super) struct Errors(BTreeMap<(Arc<str>, String), u64>);
+
+impl Errors {
+    pub(super) fn count(&mut self, call: &Call) {
+        let Some(error) = &call.error else { return };
+        let key = (call.f.clone(), error.to_string());
+        if self.0.len() < ERRORS_MAX || self.0.contains_key(&key) {
+            *self.0.entry(key).or_default() += 1;
+        }
+    }
+
+    /// The reason why so few `reads` decide nothing.
+    pub(super) fn too_few_informative(self, reads: u64) -> String {
+        let most_common = self.0.into_iter().max_by_key(|(_, count)| *count);
+        let cause = most_common.map_or(String::new(), |((f, error), count)| {
+            format!("; {} of `{f}` ended with {error}", output::plural(count, "op"))
+        });
+        format!("too few informative ops to check: {reads}{cause}")
+    }
+}
+
+/// Whether a call in this read mode is checked for `modes`: it is an update, or a read of one of them.
+pub(super) fn is_selected(ops: &Operations, call: &Call, mode: Option<ReadModeId>, modes: &[usize]) -> bool {
+    mode.is_some_and(|mode| modes.contains(&mode.0.into())) || (ops.effect)(call) != Effect::Reads
+}
+
+/// The finding for a verdict on `calls`, which are at these `positions` of the whole history.
+pub(super) fn finding(
+    ops: &Operations,
+    mut result: JudgedCalls,
+    calls: &[Call],
+    positions: &[u32],
+) -> Finding {
+    if let Some(found) = &mut result.counterexample {
+        let call = |op: &CounterexampleOp| &calls[op.index as usize];
+        let updates = found.ops.iter().map(call);
+        let updates: Vec<&Call> = updates
+            .filter(|call| (ops.effect)(call) == Effect::Writes)
+            .collect();
+        for op in &mut found.ops {
+            let short = ops.model.built_in().and_then(|_| shortened(call(op), &updates));
+            op.text = short.unwrap_or_else(|| op.text.clone());
+            op.index = u64::from(positions[op.index as usize]);
+        }
+    }
+    let anomaly = || format!("{}-{}", result.kind.unwrap_or("wrong"), ops.model);
+    Finding {
+        verdict: result.verdict,
+        anomaly: (result.verdict == ClaimVerdict::Invalid).then(anomaly),
+        shape: None,
+        reason: result.reason,
+        allowed: result.allowed,
+        counterexample: result.counterexample,
+    }
 }
 
 pub(super) struct CallClaims<'a> {
@@ -50,10 +101,7 @@ pub(super) struct CallClaims<'a> {
 impl CallClaims<'_> {
     /// All updates and the reads of these modes, each with its index in the whole history.
     fn part(&self, modes: &[usize]) -> (Cow<'_, Calls>, Vec<u32>) {
-        let is_included = |(call, op): &(&Call, &Op)| {
-            (self.ops.effect)(call) != Effect::Reads
-                || op.read_mode.is_some_and(|mode| modes.contains(&mode.0.into()))
-        };
+        let is_included = |(call, op): &(&Call, &Op)| is_selected(self.ops, call, op.read_mode, modes);
         let kept = (0..)
             .zip(self.calls.iter().zip(&self.history.ops))
             .filter(|(_, both)| is_included(both));
@@ -95,31 +143,11 @@ impl ClaimChecker for CallClaims<'_> {
         let is_searched =
             claim == Consistency::Linearizable.name() && model.is_eventual() && self.context.is_complete;
         let lost = if is_searched { Some(by(EVENTUAL)?) } else { None };
-        let mut judged = match lost.filter(|found| found.verdict == ClaimVerdict::Invalid) {
+        let result = match lost.filter(|found| found.verdict == ClaimVerdict::Invalid) {
             Some(lost) => lost,
             None => by(claim)?,
         };
-        if let Some(found) = &mut judged.counterexample {
-            let call = |op: &CounterexampleOp| &calls.calls[op.index as usize];
-            let updates = found.ops.iter().map(call);
-            let updates: Vec<&Call> = updates
-                .filter(|call| (self.ops.effect)(call) == Effect::Writes)
-                .collect();
-            for op in &mut found.ops {
-                let short = model.built_in().and_then(|_| shortened(call(op), &updates));
-                op.text = short.unwrap_or_else(|| op.text.clone());
-                op.index = u64::from(indices[op.index as usize]);
-            }
-        }
-        let anomaly = || format!("{}-{model}", judged.kind.unwrap_or("wrong"));
-        Ok(Finding {
-            verdict: judged.verdict,
-            anomaly: (judged.verdict == ClaimVerdict::Invalid).then(anomaly),
-            shape: None,
-            reason: judged.reason,
-            allowed: judged.allowed,
-            counterexample: judged.counterexample,
-        })
+        Ok(finding(self.ops, result, &calls.calls, &indices))
     }
 
     fn is_joint(&self, _claim: &str) -> bool {
@@ -127,13 +155,9 @@ impl ClaimChecker for CallClaims<'_> {
     }
 
     fn too_few_reads(&self, reads: u64) -> String {
-        let mut errors = BTreeMap::new();
-        for call in self.calls {
-            if let Some(error) = &call.error {
-                *errors.entry((call.f.to_string(), error.to_string())).or_default() += 1;
-            }
-        }
-        too_few_informative(reads, errors)
+        let mut errors = Errors::default();
+        self.calls.iter().for_each(|call| errors.count(call));
+        errors.too_few_informative(reads)
     }
 
     fn describe(&self, claim: &mut Claim, modes: &[usize], has_enough_reads: bool, limits: &JudgeOptions) {

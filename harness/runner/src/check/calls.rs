@@ -212,7 +212,7 @@ fn by_built_in(
         judged = strict.broken(calls).unwrap_or(judged);
     }
     if let (CallVerdict::Invalid(found), Some(strict)) = (&report.verdict, &strict)
-        && !found.has_specific_reason()
+        && model.names_cause(calls, found) == Ok(false)
         && let Some(mut specific) = strict.broken(calls)
     {
         specific
@@ -355,11 +355,5 @@ pub fn judge_calls(
 ) -> Result<JudgedCalls> {
     let options = options.by_claim(model, claim);
     let (_, judged) = judge(read, calls, file, Consistency::Linearizable, &options)?;
-    Ok(JudgedCalls {
-        verdict: judged.verdict,
-        reason: [vec![judged.reason], judged.warnings].concat().join("; "),
-        allowed: judged.allowed,
-        kind: judged.explanation.as_ref().and_then(Explanation::class),
-        counterexample: judged.counterexample,
-    })
+    Ok(judged.into())
 }

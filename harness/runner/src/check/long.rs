@@ -46,7 +46,12 @@ impl Outcome {
     /// Whether loading the whole history would decide a claim that is unknown.
     #[must_use]
     pub fn needs_whole(&self) -> bool {
-        (self.checked.claims.iter()).any(|claim| claim.reason == partition::KEYS_UNCHECKED)
+        self.run.omitted.keys_together
+    }
+
+    /// Whether the [`gap`](Self::gap) is due to a lack of memory.
+    pub(crate) fn is_out_of_memory(&self) -> bool {
+        self.run.omitted.part
     }
 }
 

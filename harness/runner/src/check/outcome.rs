@@ -103,3 +103,15 @@ pub struct JudgedCalls {
     /// The calls that show it, by their places in those that were judged.
     pub counterexample: Option<Counterexample>,
 }
+
+impl From<Judged> for JudgedCalls {
+    fn from(result: Judged) -> Self {
+        Self {
+            verdict: result.verdict,
+            reason: [vec![result.reason], result.warnings].concat().join("; "),
+            allowed: result.allowed,
+            kind: result.explanation.as_ref().and_then(Explanation::class),
+            counterexample: result.counterexample,
+        }
+    }
+}

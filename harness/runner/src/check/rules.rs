@@ -178,7 +178,20 @@ pub(super) fn by_custom(
 }
 
 pub(super) fn judged(calls: &Calls, report: RuleReport, rule: &str, model: Model, is_named: bool) -> Judged {
-    let ops = calls.calls.len();
+    let checked = (calls.calls.len(), observations::of_calls(calls, model));
+    of_excerpt(calls, checked, report, rule, model, is_named)
+}
+
+/// The same if `calls` need only include the counterexample. The history has `ops` operations, and `weakness` says why a
+/// valid verdict would be weak evidence.
+pub(super) fn of_excerpt(
+    calls: &Calls,
+    (ops, weakness): (usize, Option<&str>),
+    report: RuleReport,
+    rule: &str,
+    model: Model,
+    is_named: bool,
+) -> Judged {
     let RuleReport {
         verdict,
         objects,
@@ -204,9 +217,7 @@ pub(super) fn judged(calls: &Calls, report: RuleReport, rule: &str, model: Model
     match verdict {
         RuleVerdict::Valid => {
             judged.warnings = warnings;
-            judged
-                .warnings
-                .extend(observations::of_calls(calls, model).map(str::to_owned));
+            judged.warnings.extend(weakness.map(str::to_owned));
         }
         RuleVerdict::Unknown(why) => (judged.verdict, judged.reason) = (ClaimVerdict::Unknown, why),
         RuleVerdict::Invalid(violation) => {

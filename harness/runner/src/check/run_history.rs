@@ -40,6 +40,17 @@ pub struct RunHistory<'a> {
     imported: Option<(Cow<'a, Imported>, &'static Operations, PathBuf)>,
     /// If `history` is a sample of operations with JSON values, their descriptions.
     pub(super) sample_texts: Vec<String>,
+    /// If `history` is a sample of registers, what the check of its parts omitted.
+    pub(super) omitted: Omitted,
+}
+
+/// What the check of a long history of registers omitted.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Omitted {
+    /// A part did not fit into memory.
+    pub(super) part: bool,
+    /// A claim held on each key, but the keys were not checked together.
+    pub(super) keys_together: bool,
 }
 
 impl<'a> RunHistory<'a> {
@@ -98,6 +109,7 @@ impl<'a> RunHistory<'a> {
             imported: Some((imported, ops, file.to_owned())),
             sample_texts: Vec::new(),
             stale_reads: None,
+            omitted: Omitted::default(),
         }
     }
 
@@ -112,6 +124,7 @@ impl<'a> RunHistory<'a> {
     }
 
     /// Its operations, if they have JSON values.
+    #[cfg(test)]
     pub(super) fn calls(&self) -> Option<&Calls> {
         content(&self.imported.as_ref()?.0)
     }

@@ -81,13 +81,10 @@ pub(super) fn examine(
         });
         match outcome {
             Ok(outcome) => {
-                shortage = outcome.gap.map(|gap| {
-                    if gap == memory::SHORTAGE {
-                        out_of_memory(folder)
-                    } else {
-                        gap
-                    }
-                });
+                shortage = match outcome.is_out_of_memory() {
+                    true => Some(out_of_memory(folder)),
+                    false => outcome.gap,
+                };
                 (outcome.run, Ok(outcome.checked))
             }
             Err(failure) => (empty(), Err(failure)),

@@ -27,6 +27,7 @@ use super::claims::{Checked, check_claims_with, context};
 use super::long;
 use super::register_claims::too_few_reads;
 use super::results::stale_reads;
+use super::run_history::Omitted;
 use super::sessions::{clients_moved, is_reportable};
 use super::shared_versions::Ordered;
 use super::{JudgeOptions, RunHistory, memory, run_history};
@@ -45,7 +46,7 @@ const PART_OPS_MIN: u64 = 5_000;
 const BYTES_PER_OP: u64 = 600;
 
 /// The reason of a claim that only a check of the whole history can decide.
-pub(super) const KEYS_UNCHECKED: &str = "it held on each key, but the history is too long to check its keys together; run `splitbrain check` on the run directory, on a machine with more memory";
+const KEYS_UNCHECKED: &str = "it held on each key, but the history is too long to check its keys together; run `splitbrain check` on the run directory, on a machine with more memory";
 
 /// How many ops fit into the available memory.
 pub(super) fn ops_that_fit() -> u64 {
@@ -134,12 +135,17 @@ impl<'a> Parts<'a> {
             sample.push(index, op);
             true
         })?;
-        let gap = match self.visit(&mut progress, &mut sample, shared, shown, each) {
-            Ok(()) => progress.is_short.then(|| memory::SHORTAGE.to_owned()),
+        let visited = self.visit(&mut progress, &mut sample, shared, shown, each);
+        let is_short = visited.is_ok() && progress.is_short;
+        let gap = match visited {
+            Ok(()) => is_short.then(|| memory::SHORTAGE.to_owned()),
             Err(failure) if progress.checked.counterexample.is_some() => Some(failure.to_string()),
             Err(failure) => return Err(failure),
         };
-        progress.conclude(gap.as_deref());
+        let omitted = Omitted {
+            part: is_short,
+            keys_together: progress.conclude(gap.as_deref()),
+        };
         drop(progress.spill);
         let (history, stale) = sample.finish(empty(test));
         for (mode, claim) in (0..test.read_modes.len()).zip(&mut progress.checked.claims) {
@@ -154,7 +160,7 @@ impl<'a> Parts<'a> {
             }
         }
         let mut run = RunHistory::of_registers(history);
-        (run.warnings, run.stale_reads) = (warnings, Some(stale));
+        (run.warnings, run.stale_reads, run.omitted) = (warnings, Some(stale), omitted);
         Ok(long::Outcome {
             run,
             checked: progress.checked,
@@ -409,7 +415,9 @@ impl Progress<'_> {
     }
 
     /// Says of each read mode only what is known of the whole history. `gap` says why some ops were not checked.
-    fn conclude(&mut self, gap: Option<&str>) {
+    /// Returns whether a claim is unknown because the keys were not checked together.
+    fn conclude(&mut self, gap: Option<&str>) -> bool {
+        let mut needs_whole = false;
         if self.checked.claims.is_empty() {
             self.checked = Checked::empty(self.test);
         }
@@ -437,9 +445,11 @@ impl Progress<'_> {
                 if strongest != Some(Consistency::Linearizable) && self.floors.iter().any(is_doubtful) {
                     claim.verdict = ClaimVerdict::Unknown;
                     KEYS_UNCHECKED.clone_into(&mut claim.reason);
+                    needs_whole = true;
                 }
             }
         }
+        needs_whole
     }
 }
 

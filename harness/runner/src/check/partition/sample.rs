@@ -32,7 +32,7 @@ impl Sample {
         }
     }
 
-    /// Sees each op, in the order of their completions.
+    /// Sees each op, in the order of their invocations or their completions.
     pub(in crate::check) fn push(&mut self, index: OpIndex, op: &Op) {
         let mut is_kept = index.0.is_multiple_of(self.step);
         if op.outcome == Outcome::Ok {

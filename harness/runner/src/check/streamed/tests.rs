@@ -2,7 +2,7 @@ use serde_json::{Value, json};
 use splitbrain_checker::history::{Answer, Outcome, ProcessId};
 use splitbrain_reports::results::ClaimVerdict;
 
-use super::{Stage, Streamed, Suspects};
+use super::{Streamed, WINDOW_OPS};
 use crate::check::claim_checker::{ClaimChecker, Finding};
 use crate::check::claims::context;
 use crate::check::isolation::strongest_held;
@@ -10,12 +10,12 @@ use crate::check::{JudgeOptions, RunHistory};
 use crate::config::options::RunOptions;
 use crate::config::test_file::Test;
 use crate::history::{Buffer, Event, Response};
-use crate::workload::ops::{Effect, Op};
+use crate::workload::ops::{EVENTUAL, Effect, OWN_RULE, Op};
 use crate::workload::{Random, Thread};
 
 const LOAD_STEPS: u64 = 150;
 
-/// Serves every screened workload, and makes a mistake in about one of `odds` opportunities.
+/// Serves every streamed workload, and makes a mistake in about one of `odds` opportunities.
 struct Server {
     random: Random,
     odds: u64,
@@ -253,186 +253,173 @@ fn test_of(workload: &str) -> Test {
     crate::config::resolve(RunOptions::from_command(&line).unwrap()).unwrap()
 }
 
-fn assert_agrees(found: &Finding, expected: &Finding, whole: &RunHistory<'_>, case: &str) {
-    // Without final reads, only the whole check can accept the last read of each process instead.
-    if !found.reason.starts_with("no read marked as final") || expected.verdict == ClaimVerdict::Invalid {
-        assert_eq!(found.verdict, expected.verdict, "{case}: {found:?} {expected:?}");
-    }
-    for shown in found.counterexample.iter().flat_map(|found| &found.ops) {
-        assert_eq!(
-            shown.start_ns, whole.history.ops[shown.index as usize].invoked_ns,
-            "{case}"
-        );
-    }
+fn seeds(count: u64) -> std::ops::Range<u64> {
+    0..count * std::env::var("SPLITBRAIN_TEST_FACTOR").map_or(1, |factor| factor.parse().unwrap())
 }
 
-/// Compares the screen and its excerpt with a check of the whole history.
-fn agrees(workload: &str, claims: &[&str], seeds: u64) {
+/// What a comparison of streamed and loaded histories covered.
+#[derive(Debug, Default)]
+struct Coverage {
+    invalid: u64,
+    valid: u64,
+    /// The checks that had to load the history.
+    loaded: u64,
+}
+
+/// Checks that streamed and loaded histories get the same verdicts. A rule must also give the same explanation.
+fn compare(workload: &str, claims: &[&str], count: u64) -> Coverage {
     let (test, file) = (test_of(workload), tempfile::NamedTempFile::new().unwrap());
-    let factor = std::env::var("SPLITBRAIN_TEST_FACTOR").map_or(1, |factor| factor.parse().unwrap());
-    let (mut invalid, mut valid) = (0, 0);
-    for seed in 0..seeds * factor {
-        let limits = JudgeOptions::of_run(test.check_time_limit);
-        std::fs::write(&file, history(&test, seed)).unwrap();
-        let (whole, streamed) = (
-            RunHistory::read(&test, file.path()).unwrap(),
-            Streamed::of(&test, file.path()).unwrap(),
-        );
-        let checker = whole.checker(context(&test).unwrap());
-        for (claim, modes) in claims
-            .iter()
-            .flat_map(|claim| [(claim, &[0, 1][..]), (claim, &[1])])
-        {
-            let case = format!("{workload}, seed {seed}, {claim} {modes:?}");
-            let expected = checker.check(claim, modes, &limits).unwrap();
-            let found = streamed
-                .check_by_screen(claim, modes, &limits)
-                .unwrap()
-                .expect(&case);
-            assert_agrees(&found, &expected, &whole, &case);
-            invalid += u64::from(found.verdict == ClaimVerdict::Invalid);
-            valid += u64::from(found.verdict == ClaimVerdict::Valid);
-        }
-    }
-    assert!(
-        invalid * 8 > valid && valid * 8 > invalid,
-        "{workload}: {invalid} invalid, {valid} valid"
-    );
-}
-
-#[test]
-fn screens_of_sets_agree_with_the_checker() {
-    agrees("set", &["linearizable", "eventual"], 200);
-}
-
-#[test]
-fn screens_of_logs_agree_with_the_checker() {
-    agrees("log", &["own-rule"], 200);
-    agrees("watch", &["own-rule"], 120);
-}
-
-#[test]
-fn screens_of_independent_ops_agree_with_the_checker() {
-    for workload in ["bank", "echo", "unique-ids"] {
-        agrees(workload, &["own-rule"], 60);
-    }
-}
-
-/// Compares the verdicts with those of the whole history. Most valid histories must be decided without loading them.
-fn decides(workload: &str, claims: &[&str]) {
-    let (test, file) = (test_of(workload), tempfile::NamedTempFile::new().unwrap());
-    let factor = std::env::var("SPLITBRAIN_TEST_FACTOR").map_or(1, |factor| factor.parse().unwrap());
-    let (mut invalid, mut valid, mut loaded) = (0, 0, 0);
-    for seed in 0..100 * factor {
+    let mut coverage = Coverage::default();
+    for seed in seeds(count) {
         let limits = JudgeOptions::of_run(test.check_time_limit);
         std::fs::write(&file, history(&test, seed)).unwrap();
         let whole = RunHistory::read(&test, file.path()).unwrap();
         let checker = whole.checker(context(&test).unwrap());
         let Some(streamed) = Streamed::of(&test, file.path()) else {
-            loaded += 1;
+            coverage.loaded += 1;
             continue;
         };
-        for claim in claims {
-            let case = format!("{workload}, seed {seed}, {claim}");
-            let expected = checker.check(claim, &[0, 1], &limits).unwrap();
-            let found = streamed.check(claim, &[0, 1], &limits).unwrap();
-            assert_agrees(&found, &expected, &whole, &case);
-            invalid += u64::from(found.verdict == ClaimVerdict::Invalid);
-            if found.verdict == ClaimVerdict::Valid {
-                valid += 1;
-                let screened = streamed.check_by_screen(claim, &[0, 1], &limits).unwrap();
-                loaded += u64::from(streamed.cuts.is_empty() && screened.is_none());
-            } else if !streamed.cuts.is_empty() {
-                let model = streamed.ops.model.built_in().unwrap();
-                assert_eq!(
-                    streamed.strongest_held(&[0, 1], &limits),
-                    strongest_held(whole.calls().unwrap(), model, &limits),
-                    "{case}"
-                );
+        for (claim, modes) in claims
+            .iter()
+            .flat_map(|claim| [(*claim, &[0, 1][..]), (*claim, &[1])])
+        {
+            let case = format!("{workload}, seed {seed}, {claim} {modes:?}");
+            let expected = checker.check(claim, modes, &limits).unwrap();
+            let Ok(found) = streamed.check_streamed(claim, modes, &limits) else {
+                panic!("{case}: {:?}", streamed.check(claim, modes, &limits));
+            };
+            coverage.loaded += u64::from(found.is_none());
+            let found = found.unwrap_or_else(|| streamed.check(claim, modes, &limits).unwrap());
+            assert_eq!(found.verdict, expected.verdict, "{case}: {found:?} {expected:?}");
+            assert_refers_to(&whole, &found, &case);
+            if claim == EVENTUAL || claim == OWN_RULE {
+                assert_eq!(format!("{found:?}"), format!("{expected:?}"), "{case}");
+            } else if streamed.cuts.is_empty() {
+                assert_eq!(found.anomaly, expected.anomaly, "{case}");
+            } else if found.verdict != ClaimVerdict::Valid && modes.len() == 2 {
+                let strongest = strongest_held(whole.calls().unwrap(), streamed.model, &limits);
+                assert_eq!(streamed.strongest_held(modes, &limits), strongest, "{case}");
             }
+            coverage.invalid += u64::from(found.verdict == ClaimVerdict::Invalid);
+            coverage.valid += u64::from(found.verdict == ClaimVerdict::Valid);
         }
     }
+    let Coverage { invalid, valid, .. } = coverage;
     assert!(
-        invalid * 12 > valid && valid * 12 > invalid && loaded * 3 < valid,
-        "{workload}: {invalid} invalid, {valid} valid, {loaded} loaded"
+        invalid * 12 > valid && valid * 12 > invalid,
+        "{workload}: {coverage:?}"
     );
+    coverage
 }
 
-/// Stops each screen at arbitrary points of valid histories, as if it had given up there.
+fn assert_refers_to(whole: &RunHistory<'_>, found: &Finding, case: &str) {
+    for shown in found.counterexample.iter().flat_map(|found| &found.ops) {
+        let op = &whole.history.ops[shown.index as usize];
+        assert_eq!(shown.start_ns, op.invoked_ns, "{case}");
+    }
+}
+
+/// No history may be loaded.
+fn agrees(workload: &str, claims: &[&str], count: u64) {
+    assert_eq!(compare(workload, claims, count).loaded, 0, "{workload}");
+}
+
+/// Most histories must be decided without loading them.
+fn mostly_decides(workload: &str, claims: &[&str]) {
+    let coverage = compare(workload, claims, 100);
+    assert!(coverage.loaded * 3 < coverage.valid, "{workload}: {coverage:?}");
+}
+
 #[test]
-fn excerpts_of_valid_histories_show_no_violation() {
-    for workload in ["counter", "pn-counter", "queue", "fifo-queue", "lock"] {
-        let (test, file) = (test_of(workload), tempfile::NamedTempFile::new().unwrap());
-        let (claim, limits) = (
-            &test.read_modes[0].claim,
-            JudgeOptions::of_run(test.check_time_limit),
-        );
-        let mut valid = 0;
-        // With these seeds, the server makes no mistakes.
-        for seed in (3..400).step_by(4) {
-            std::fs::write(&file, history(&test, seed)).unwrap();
-            let streamed = Streamed::of(&test, file.path()).unwrap();
-            let (mut screen, mut suspects) = (streamed.screen(claim, &limits).unwrap(), Suspects::default());
-            let mut left = 20 + seed % 97;
-            streamed
-                .visit(&mut |entry, stage| {
-                    let went_on = match stage {
-                        _ if left == 0 => None,
-                        Stage::Invoked => screen.invoke(entry),
-                        Stage::Ended => screen.end(entry, &mut suspects),
-                    };
-                    left = went_on.map_or(0, |()| left - 1);
-                })
-                .unwrap();
-            suspects.add("tokens", &[0, 2, 3]);
-            let suspects = screen.locate().unwrap_or(suspects);
-            let found = streamed
-                .check_excerpt(screen, &suspects, claim, &[0, 1], &limits, false)
-                .unwrap();
-            if streamed.check_whole(claim, &[0, 1], &limits).unwrap().verdict == ClaimVerdict::Valid {
-                assert_eq!(
-                    found.verdict,
-                    ClaimVerdict::Valid,
-                    "{workload}, seed {seed}: {found:?}"
-                );
-                valid += 1;
-            }
-        }
-        assert!(valid > 10, "{workload}: {valid}");
+fn streamed_and_loaded_sets_agree() {
+    agrees("set", &["linearizable", EVENTUAL], 200);
+}
+
+#[test]
+fn streamed_and_loaded_logs_agree() {
+    agrees("log", &[OWN_RULE], 200);
+    agrees("watch", &[OWN_RULE], 120);
+}
+
+#[test]
+fn streamed_and_loaded_independent_ops_agree() {
+    for workload in ["bank", "echo", "unique-ids"] {
+        agrees(workload, &[OWN_RULE], 60);
     }
 }
 
 #[test]
-fn counters_agree_with_the_checker() {
+fn streamed_and_loaded_counters_agree() {
     for workload in ["counter", "pn-counter"] {
-        decides(workload, &["linearizable", "eventual"]);
+        agrees(workload, &[EVENTUAL], 100);
+        mostly_decides(workload, &["linearizable"]);
     }
 }
 
 #[test]
-fn queues_agree_with_the_checker() {
-    decides("queue", &["linearizable", "eventual"]);
-    decides("fifo-queue", &["linearizable"]);
+fn streamed_and_loaded_queues_agree() {
+    agrees("queue", &[EVENTUAL], 100);
+    for workload in ["queue", "fifo-queue"] {
+        mostly_decides(workload, &["linearizable"]);
+    }
 }
 
 #[test]
-fn locks_agree_with_the_checker() {
+fn streamed_and_loaded_locks_agree() {
     for workload in ["lock", "unfenced-lock"] {
-        decides(workload, &["own-rule"]);
+        agrees(workload, &[OWN_RULE], 100);
     }
 }
 
 #[test]
 fn parts_of_transactions_agree_with_the_whole() {
     for workload in ["list-append", "rw-register"] {
-        decides(
-            workload,
-            &[
-                "linearizable",
-                "strong-session-snapshot-isolation",
-                "read-committed",
-            ],
-        );
+        let claims = [
+            "linearizable",
+            "strong-session-snapshot-isolation",
+            "read-committed",
+        ];
+        mostly_decides(workload, &claims);
+    }
+}
+
+/// Takes the windows from other histories, as if the proof had failed at arbitrary points.
+#[test]
+fn excerpts_of_valid_histories_show_no_violation() {
+    for workload in ["set", "counter", "pn-counter", "queue", "fifo-queue"] {
+        let (test, claim) = (test_of(workload), "linearizable");
+        let mut checked = 0;
+        for seed in seeds(100) {
+            let limits = JudgeOptions::of_run(test.check_time_limit);
+            // The server makes the most mistakes with the first seed, and none with the second.
+            let files = [4 * seed, 4 * seed + 3].map(|seed| {
+                let file = tempfile::NamedTempFile::new().unwrap();
+                std::fs::write(&file, history(&test, seed)).unwrap();
+                file
+            });
+            let [faulty, correct] = files
+                .each_ref()
+                .map(|file| Streamed::of(&test, file.path()).unwrap());
+            let proof =
+                (faulty.select(&[0, 1], &limits)).linearize(faulty.model, WINDOW_OPS, &limits.limits());
+            let Some(Err(window)) = proof.unwrap() else {
+                continue;
+            };
+            if correct.check(claim, &[0, 1], &limits).unwrap().verdict != ClaimVerdict::Valid {
+                continue;
+            }
+            let selection = correct.select(&[0, 1], &limits);
+            for excerpt in [selection.excerpt(&window), selection.prefix(&window)] {
+                let found = correct.check_excerpt(&excerpt.unwrap(), claim, &limits).unwrap();
+                assert_ne!(
+                    found.verdict,
+                    ClaimVerdict::Invalid,
+                    "{workload}, seed {seed}: {found:?}"
+                );
+                checked += u64::from(found.verdict == ClaimVerdict::Valid);
+            }
+        }
+        assert!(checked > 20, "{workload}: {checked}");
     }
 }
 
@@ -465,22 +452,13 @@ fn a_sample_has_the_ops_and_descriptions_of_the_loaded_history() {
 }
 
 #[test]
-fn a_value_that_no_screen_expects_is_left_to_the_checker() {
+fn a_value_that_no_generator_produces_is_checked_like_any_other() {
     let (test, file) = (test_of("log"), tempfile::NamedTempFile::new().unwrap());
     let text = String::from_utf8(history(&test, 3)).unwrap();
     std::fs::write(&file, text.replacen("\"0\":[]", "\"0\":[[900,\"x\"]]", 1)).unwrap();
-    let (streamed, limits) = (
-        Streamed::of(&test, file.path()).unwrap(),
-        JudgeOptions::of_run(test.check_time_limit),
-    );
-    assert!(
-        streamed
-            .check_by_screen("own-rule", &[0, 1], &limits)
-            .unwrap()
-            .is_none()
-    );
-    assert_eq!(
-        streamed.check("own-rule", &[0, 1], &limits).unwrap().verdict,
-        ClaimVerdict::Invalid
-    );
+    let limits = JudgeOptions::of_run(test.check_time_limit);
+    let found = Streamed::of(&test, file.path())
+        .unwrap()
+        .check(OWN_RULE, &[0, 1], &limits);
+    assert_eq!(found.unwrap().verdict, ClaimVerdict::Invalid);
 }
