@@ -10,6 +10,7 @@ mod marks;
 mod number;
 mod pair;
 mod steps;
+mod transactions;
 
 pub use datum::Datum;
 pub use error::CallError;
@@ -18,6 +19,7 @@ pub use marks::Marks;
 pub(crate) use number::number;
 pub(crate) use pair::{CallEvent, CallsBuilder};
 pub(crate) use steps::{name_transactions, spell_deletes};
+pub use transactions::registers_as_transactions;
 
 use std::borrow::Cow;
 use std::fmt;

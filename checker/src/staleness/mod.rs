@@ -5,10 +5,12 @@
 //! was invoked. If ops report versions, values are ordered by version. Otherwise, unique values are ordered by
 //! real time: a value is newer than another if its write was invoked after the other value had been exhibited.
 
+mod stable;
 mod summary;
 mod values;
 mod versions;
 
+pub use stable::stable_latencies_ns;
 pub use summary::StalenessSummary;
 
 use std::time::{Duration, Instant};

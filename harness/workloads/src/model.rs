@@ -134,6 +134,12 @@ impl Model {
         !self.is_one_of(&[BuiltIn::Queue, BuiltIn::FifoQueue])
     }
 
+    /// Whether all of these calls are read-only operations of a built-in model.
+    #[must_use]
+    pub fn has_only_reads(self, calls: &[Call]) -> bool {
+        self.built_in().is_some() && calls.iter().all(|call| &*call.f == "read")
+    }
+
     /// Removes the lease durations from the calls, because they are meaningless once clocks have been skewed.
     pub fn ignore_durations(self, calls: &mut [Call]) {
         if self.is_one_of(&[BuiltIn::LeasedLock]) {

@@ -9,19 +9,13 @@ use splitbrain_checker::history::Outcome;
 use splitbrain_checker::model::{BadCall, CallsCounterexample};
 use splitbrain_reports::results::{Counterexample, CounterexampleOp};
 
-use super::transactions;
 use crate::failure::Failure;
+use crate::workload::abbreviate::{describe_transaction, names_keys};
 
 /// That a call is none of the model, with its line.
 pub fn bad_call(read: &Imported, file: &Path, bad: &BadCall) -> Failure {
     let line = read.line_of(bad.event).unwrap_or(0);
     Failure::Input(format!("{}:{line}: {bad}", file.display()))
-}
-
-/// Whether the value of a call that has no key names some itself. Else an object with a name is one element of a set or queue.
-fn names_keys(call: &Call) -> bool {
-    let is_pair = || matches!(&call.argument, Datum::Vector(pair) if pair.len() == 2);
-    &*call.f == "txn" || (&*call.f == "add" && is_pair())
 }
 
 /// A counterexample in the words of the results.
@@ -54,7 +48,7 @@ pub fn counterexample(calls: &Calls, found: &CallsCounterexample) -> Counterexam
             start_ns: call.invoked_ns,
             end_ns: call.end_ns(),
             culprit: *at == found.culprit,
-            in_short: transactions::in_words(call, &all),
+            in_short: describe_transaction(call, &all),
             counts_as: found.is_pending(calls, *at).then(|| "pending".to_owned()),
         }
     };

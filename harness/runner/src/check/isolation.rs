@@ -17,6 +17,7 @@ use super::counterexample::{bad_call, counterexample};
 use super::{Certified, JudgeOptions, Judged, observations, rules};
 use crate::config::catalog;
 use crate::failure::{Failure, Result};
+use crate::workload::Model;
 use crate::{names, output};
 
 /// The reason of a level that held over so many transactions, with the anomalies that it `allowed`.
@@ -107,7 +108,7 @@ pub fn judge(
     if !has_transactions(model) && !is_bank {
         return Err(refusal(file, level, &format!("objects of the model `{model}`")));
     }
-    if is_bank && calls.calls.iter().all(|call| &*call.f == "read") {
+    if is_bank && Model::from(model).has_only_reads(&calls.calls) {
         return Err(Failure::Usage(format!(
             "{} contains no transfers, so no isolation level can be checked; omit --consistency",
             file.display()

@@ -27,7 +27,6 @@ pub mod sessions;
 pub mod shared_versions;
 mod stable_latency;
 mod streamed;
-mod transactions;
 mod unversioned;
 
 pub use calls::judge_calls;

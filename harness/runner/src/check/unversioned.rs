@@ -1,13 +1,11 @@
 //! Models weaker than linearizability, on registers that report no versions.
 
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
-use splitbrain_checker::call::{Call, Calls, Datum};
+use splitbrain_checker::call::{Calls, registers_as_transactions};
 use splitbrain_checker::codec::Imported;
 use splitbrain_checker::consistency::Consistency;
-use splitbrain_checker::history::Outcome;
 use splitbrain_checker::model::{BuiltIn, RuleVerdict, check_sequential, check_sessions, decide_calls};
 use splitbrain_isolation::{Isolation, Level, Order, check_level};
 use splitbrain_reports::results::ClaimVerdict;
@@ -135,19 +133,12 @@ fn as_transactions(
             true,
         ));
     }
-    let mut txns = Calls {
-        calls: calls.calls.iter().map(|call| transaction(call, level)).collect(),
-        initial: calls.initial.clone(),
-        ..Calls::default()
-    };
-    let is_settled = settle_cas(&mut txns);
+    let (txns, is_exact) = registers_as_transactions(calls, level == SEQUENTIAL);
     let report = check_level(&txns, level, &isolation::limits(&options.for_part(2)))
         .map_err(|bad| bad_call(read, file, &bad))?;
     let mut judged = isolation::judged_by_calls(calls, &report, level);
     if judged.verdict == ClaimVerdict::Valid {
-        let is_compare =
-            |call: &Call| &*call.f == "cas" && call.outcome == Outcome::Fail && call.error.is_none();
-        if is_settled && !(calls.failed_cas_answers && calls.calls.iter().any(is_compare)) {
+        if is_exact {
             return Ok(held(calls));
         }
         judged.verdict = ClaimVerdict::Unknown;
@@ -155,59 +146,6 @@ fn as_transactions(
             .clone_into(&mut judged.reason);
     }
     Ok(judged)
-}
-
-/// The reads of a transaction of unknown outcome are ignored, and so would be what a cas expected. This commits each such cas
-/// whose value was seen, if it is the last op of its process. Returns whether that left no doubt.
-fn settle_cas(txns: &mut Calls) -> bool {
-    let steps = |call: &Call| -> Vec<(bool, Vec<Datum>)> {
-        let steps = call
-            .argument
-            .elements()
-            .unwrap_or_default()
-            .into_iter()
-            .filter_map(Datum::elements);
-        steps
-            .map(|step| {
-                (
-                    step[0].as_name() == Some("w"),
-                    vec![step[1].clone(), step[2].clone()],
-                )
-            })
-            .collect()
-    };
-    let (mut writers, mut seen, mut last) = (BTreeMap::<_, Vec<usize>>::new(), Vec::new(), BTreeMap::new());
-    for (at, call) in txns
-        .calls
-        .iter()
-        .enumerate()
-        .filter(|(_, call)| call.outcome != Outcome::Fail)
-    {
-        last.insert(call.process.clone(), at);
-        for (is_write, value) in steps(call) {
-            match is_write {
-                true => writers.entry(value).or_default().push(at),
-                false => seen.extend((call.outcome == Outcome::Ok).then_some(value)),
-            }
-        }
-    }
-    let mut is_settled = true;
-    while let Some(value) = seen.pop() {
-        let writers = writers.remove(&value).unwrap_or_default();
-        let is_only = writers.len() == 1 && value[1] != *txns.initial.as_ref().unwrap_or(&Datum::Nil);
-        for at in writers {
-            let call = &mut txns.calls[at];
-            if let (Outcome::Info, [(_, expected), _]) = (call.outcome, &steps(call)[..]) {
-                let is_last = last.get(&call.process) == Some(&at);
-                is_settled &= is_only && is_last;
-                if is_only && is_last {
-                    (call.outcome, call.completed_ns) = (Outcome::Ok, None);
-                    seen.push(expected.clone());
-                }
-            }
-        }
-    }
-    is_settled
 }
 
 /// Searches for a linearization, which proves every model, and for an interleaving. Returns `undecided` if that settles nothing.
@@ -241,25 +179,5 @@ fn held(calls: &Calls) -> Judged {
             .into_iter()
             .collect(),
         ..Judged::empty(ops, ClaimVerdict::Valid)
-    }
-}
-
-fn transaction(call: &Call, level: Level) -> Call {
-    let key = call.key.clone().unwrap_or(Datum::Symbol("the register".into()));
-    let step =
-        |f: &str, value: &Datum| Datum::Vector(vec![Datum::Keyword(f.into()), key.clone(), value.clone()]);
-    let value = Datum::Vector(match (&*call.f, call.argument.elements().as_deref()) {
-        // Only in a total order does this write change nothing.
-        ("cas", Some([from, to])) if from == to && level == SEQUENTIAL => vec![step("r", from)],
-        ("cas", Some([from, to])) => vec![step("r", from), step("w", to)],
-        ("read" | "r", _) => vec![step("r", call.answer.as_ref().unwrap_or(&Datum::Nil))],
-        _ => vec![step("w", &call.argument)],
-    });
-    Call {
-        f: "txn".into(),
-        key: None,
-        argument: value.clone(),
-        answer: Some(value),
-        ..call.clone()
     }
 }

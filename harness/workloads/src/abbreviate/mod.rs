@@ -1,7 +1,12 @@
-//! Short descriptions of operations with long or nested values: reads of collections, log messages and watch events.
+//! Short descriptions of operations with long or nested values: reads of collections, log messages, watch events and
+//! transactions.
+
+mod transactions;
 
 use splitbrain_checker::call::{Call, Datum};
 use splitbrain_checker::history::Outcome;
+
+pub use transactions::describe_transaction;
 
 /// The maximum number of elements that are shown in full.
 const ELEMENTS_SHOWN: usize = 12;
@@ -17,6 +22,14 @@ pub fn shortened(call: &Call, wanted: &[&Call]) -> Option<String> {
         "watch" => watch(call),
         _ => None,
     }
+}
+
+/// Whether the value of an operation without a key contains keys. Otherwise a named object is one element of a set or a
+/// queue.
+#[must_use]
+pub fn names_keys(call: &Call) -> bool {
+    let is_pair = || matches!(&call.argument, Datum::Vector(pair) if pair.len() == 2);
+    &*call.f == "txn" || (&*call.f == "add" && is_pair())
 }
 
 /// The result of a successful operation.

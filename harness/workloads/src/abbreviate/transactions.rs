@@ -1,4 +1,4 @@
-//! Transactions in words: what each read and wrote.
+//! Descriptions of transactions: what each read and wrote.
 
 use splitbrain_checker::call::{Call, Datum, excerpt};
 use splitbrain_checker::history::Outcome;
@@ -10,22 +10,20 @@ struct Step<'a> {
     value: &'a Datum,
 }
 
-/// `read 5 -> [… 17 42], append 43 to 5`. Of a long list the elements are told that one of `all` appended, since these are compared, and
-/// the last one. `None` if the call is none of reads and writes.
-pub(super) fn in_words(call: &Call, all: &[&Call]) -> Option<String> {
+/// Describes a transaction as `read 5 -> [… 17 42], append 43 to 5`. Of a long list, it shows the last element and those
+/// that one of `all` appended. `None` if the call is not a transaction of reads and writes.
+#[must_use]
+pub fn describe_transaction(call: &Call, all: &[&Call]) -> Option<String> {
     let is_ok = call.outcome == Outcome::Ok;
     let written: Vec<Step<'_>> = all.iter().filter_map(|call| steps(call)).flatten().collect();
-    let told = |step: Step<'_>| {
+    let describe = |step: Step<'_>| {
         let Step { f, key, value } = step;
         Some(match f {
             "r" | "read" if is_ok => {
-                let is_telling = |other: &&Step<'_>| !is_read(other.f) && other.key == key;
-                let telling: Vec<&Datum> = written
-                    .iter()
-                    .filter(is_telling)
-                    .map(|other| other.value)
-                    .collect();
-                format!("read {key} -> {}", excerpt(value, &telling))
+                let is_write = |other: &&Step<'_>| !is_read(other.f) && other.key == key;
+                let relevant: Vec<&Datum> =
+                    written.iter().filter(is_write).map(|other| other.value).collect();
+                format!("read {key} -> {}", excerpt(value, &relevant))
             }
             "r" | "read" => format!("read {key}"),
             "w" | "write" => format!("write {value} to {key}"),
@@ -34,19 +32,19 @@ pub(super) fn in_words(call: &Call, all: &[&Call]) -> Option<String> {
             _ => return None,
         })
     };
-    let told: Vec<String> = steps(call)?.into_iter().map(told).collect::<Option<_>>()?;
+    let texts: Vec<String> = steps(call)?.into_iter().map(describe).collect::<Option<_>>()?;
     let failed = match call.outcome {
         Outcome::Fail => "failed: ",
         _ => "",
     };
-    (!told.is_empty()).then(|| failed.to_owned() + &told.join(", "))
+    (!texts.is_empty()).then(|| failed.to_owned() + &texts.join(", "))
 }
 
 fn is_read(f: &str) -> bool {
     matches!(f, "r" | "read")
 }
 
-/// The steps of a transaction, with what was read where that is told.
+/// The steps of a transaction, with the results of its reads if it succeeded.
 fn steps(call: &Call) -> Option<Vec<Step<'_>>> {
     let answer = call.answer.as_ref().filter(|answer| answer.elements().is_some());
     let whole = answer
@@ -79,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_read_of_a_long_list_is_told_by_what_others_appended() {
+    fn a_read_of_a_long_list_shows_what_others_appended() {
         let calls = calls(
             "{:process 0, :type :invoke, :f :txn, :value [[:append 5 2] [:w :x 7]]}
             {:process 0, :type :ok, :f :txn, :value [[:append 5 2] [:w :x 7]]}
@@ -91,13 +89,16 @@ mod tests {
             {:process 3, :type :ok, :f :txn, :value [[:poll {}]]}",
         );
         let all: Vec<&Call> = calls.iter().collect();
-        let told: Vec<Option<String>> = calls.iter().map(|call| in_words(call, &all)).collect();
+        let texts: Vec<Option<String>> = calls
+            .iter()
+            .map(|call| describe_transaction(call, &all))
+            .collect();
         let expected = [
             Some("append 2 to 5, write 7 to :x"),
             Some("read 5 -> [… 2 … 8], append 9 to 5"),
             Some("failed: read 5"),
             None,
         ];
-        assert_eq!(told, expected.map(|text| text.map(str::to_owned)));
+        assert_eq!(texts, expected.map(|text| text.map(str::to_owned)));
     }
 }
