@@ -4,7 +4,7 @@
 //!
 //! | module | responsibility |
 //! |---|---|
-//! | [`exit`], [`failure`], [`host`], [`names`], [`output`], [`utc`] | errors, terminal output and other support |
+//! | [`encoded`], [`exit`], [`failure`], [`host`], [`names`], [`output`], [`utc`] | errors, terminal output and other support |
 //! | [`fetch`] | downloads released versions of systems, and unpacks images |
 //! | [`config`] | resolves options, names and files |
 //! | [`store`] | the directory of a run |
@@ -25,6 +25,7 @@ pub mod check;
 mod cluster;
 mod compat;
 pub mod config;
+pub mod encoded;
 pub mod exit;
 pub mod failure;
 mod faults;
@@ -48,4 +49,4 @@ use splitbrain_workloads::units;
 pub use cluster::supervisor::supervise;
 pub use compat::*;
 
-pub use cluster::recovery::OVERLOADED;
+pub use encoded::OVERLOADED;

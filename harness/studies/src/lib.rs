@@ -35,7 +35,7 @@ use splitbrain_runner::check::shared_versions;
 use splitbrain_runner::config::{catalog, claims, options, rerun, schedule_file, test_file, time_scale};
 use splitbrain_runner::store::system_files;
 use splitbrain_runner::{
-    check, config, exit, failure, fetch, load, names, output, report, run, store, utc, verdict,
+    check, config, encoded, exit, failure, fetch, load, names, output, report, run, store, utc, verdict,
 };
 use splitbrain_workloads as workload;
 use splitbrain_workloads::units;

@@ -14,6 +14,7 @@ use super::host_load::Strain;
 use super::nodes::Cluster;
 use super::view::{View, ask};
 use crate::config::time_scale::TimeScale;
+use crate::encoded::OVERLOADED;
 
 /// After this time a bundled system counts as never recovering. Its elections take less than a second.
 const NEVER: Duration = Duration::from_secs(30);
@@ -25,9 +26,6 @@ const LOADS_MAX: u32 = 5;
 const UNKNOWN_SPEED: Duration = Duration::from_secs(30);
 /// How often the host's disk is probed meanwhile.
 const PROBE_INTERVAL: Duration = Duration::from_secs(2);
-
-/// In the evidence of a run that would have violated the recovery claim on an idle machine.
-pub const OVERLOADED: &str = "the host may be overloaded";
 
 /// What became of a cluster once all faults were healed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

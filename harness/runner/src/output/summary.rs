@@ -9,6 +9,7 @@ use splitbrain_reports::results::{Claim, ClaimVerdict, EndedNode, Fault, Results
 use super::plural;
 use super::wrap::{paragraph, wrap};
 use super::{Table, badge, claim_glyph, counterexample};
+use crate::encoded::NoteKind;
 
 /// The end of a run in the terminal: verdict, claims, faults, and where everything is.
 #[must_use]
@@ -49,10 +50,7 @@ pub fn summary_with(results: &Results, cause: &Cause, folder: &Path, width: usiz
         parts.push(load(results, width));
     } else {
         // Which container a node is, and why it may have failed.
-        let notes = results
-            .notes
-            .iter()
-            .filter(|note| note.starts_with("image ") || note.starts_with("hint: "));
+        let notes = results.notes.iter().filter(|note| NoteKind::of(note).is_some());
         parts.extend(
             notes
                 .map(|note| paragraph(note, 0, width))

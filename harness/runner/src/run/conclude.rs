@@ -232,7 +232,7 @@ pub(super) fn conclude(
                 .iter()
                 .any(|it| it.verdict == ClaimVerdict::Unknown)
         {
-            results.notes.push(notes::UNDECIDED.to_owned());
+            results.notes.push(notes::undecided());
         }
     }
     results

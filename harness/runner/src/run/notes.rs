@@ -8,21 +8,23 @@ use super::examine::Examined;
 use super::record::Recorded;
 use crate::cluster::container;
 use crate::config::test_file::Test;
+use crate::encoded::NoteKind;
 use crate::faults::actions;
 use crate::verdict::evidence;
 use crate::workload::ops::OWN_RULE;
 
 /// The advice for a history that the checker could not decide.
-pub(super) const UNDECIDED: &str =
-    "hint: if the check reached a limit, raise --check-time-limit, or lower --rate or --concurrency";
+pub(super) fn undecided() -> String {
+    NoteKind::Hint
+        .note("if the check reached a limit, raise --check-time-limit, or lower --rate or --concurrency")
+}
 
 /// A likely cause if a container fails, unless the sandbox has subordinate IDs.
 pub(super) fn missing_ids(test: &Test) -> Option<String> {
     let lacks_ids = test.own_system.as_ref()?.has_containers() && !container::has_all_ids();
     lacks_ids.then(|| {
-        "hint: without subordinate IDs, an entrypoint cannot chown files or switch users; set `user` to the user that it switches to, or \
-         see `splitbrain doctor`"
-            .to_owned()
+        NoteKind::Hint.note("without subordinate IDs, an entrypoint cannot chown files or switch users; set `user` to the user that it switches to, or \
+         see `splitbrain doctor`")
     })
 }
 

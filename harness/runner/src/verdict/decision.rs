@@ -7,10 +7,8 @@ use splitbrain_reports::results::{Claim, ClaimVerdict, Fault, Results, RunVerdic
 use splitbrain_systems::System;
 
 use crate::check::invariants::RECOVERY;
+pub use crate::encoded::INTERRUPTED;
 use crate::output;
-
-/// The doubt of a run that was cut short, in the reason of its verdict.
-pub const INTERRUPTED: &str = "the run was interrupted";
 
 /// What put the claims of a run to the test.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

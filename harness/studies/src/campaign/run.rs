@@ -19,6 +19,7 @@ use super::plan::{Plan, Unit};
 use super::progress::Progress;
 use super::record::{Circumstances, Record};
 use super::search;
+use crate::encoded::Disturbance;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output;
@@ -27,7 +28,6 @@ use crate::run::interrupt;
 use crate::store;
 use crate::store::compaction::{self, Keep};
 use crate::utc::Utc;
-use crate::verdict::decision::INTERRUPTED;
 
 /// How a plan is carried out.
 #[derive(Clone, Copy, Debug)]
@@ -388,7 +388,7 @@ fn is_left(known: Option<&Record>, retries_harness_errors: bool) -> bool {
 
 /// Whether a signal ended a run before its time, and it found nothing by then.
 fn was_interrupted(results: &Results) -> bool {
-    results.verdict != RunVerdict::Violation && results.reason.contains(INTERRUPTED)
+    results.verdict != RunVerdict::Violation && Disturbance::Interrupted.affected(results)
 }
 
 /// Whether what a run left is taken for the result of its unit, though nobody was there when it ended. Not a failure of the
@@ -401,6 +401,7 @@ fn may_be_adopted(results: &Results) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::verdict::decision::INTERRUPTED;
 
     #[test]
     fn only_a_run_that_came_to_its_end_is_adopted_and_a_violation_always() {

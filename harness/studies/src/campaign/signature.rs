@@ -24,6 +24,7 @@ use splitbrain_reports::results::{Claim, ClaimVerdict, CounterexampleOp, Results
 
 use super::plan::sha256;
 use crate::check::invariants;
+use crate::encoded;
 
 /// Digits of a signature's id.
 const ID_DIGITS: usize = 12;
@@ -161,12 +162,10 @@ fn shown<'a>(claim: &'a Claim, results: &'a Results) -> &'a [CounterexampleOp] {
 /// Whether what broke the claim is an answer to an update, whatever reads may have returned.
 fn blames_updates(claim: &Claim, shown_by: &[CounterexampleOp]) -> bool {
     use AnomalyClass as A;
-    // `key 7: cas 1 -> 2`, or without the key where all ops are of one.
-    let is_cas = |op: &CounterexampleOp| op.text.starts_with("cas ") || op.text.contains(": cas ");
     if claim.read_mode == invariants::NUMBERING.of {
         return true;
     }
-    let blames_cas = || shown_by.iter().any(|op| op.culprit && is_cas(op));
+    let blames_cas = || shown_by.iter().any(|op| op.culprit && encoded::is_cas(op));
     match class(claim) {
         Some(
             A::AbortedRead

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use splitbrain_reports::results::Results;
-use splitbrain_runner::OVERLOADED;
+use splitbrain_runner::encoded::Disturbance;
 
 use super::trial::Trial;
 
@@ -24,10 +24,7 @@ pub(super) struct Stalls {
 impl Stalls {
     /// Takes a finished run into account.
     pub(super) fn learn(&mut self, trial: &Trial, results: &Results) {
-        let has_stalled = results
-            .evidence
-            .iter()
-            .any(|it| !it.met && it.detail.contains(OVERLOADED));
+        let has_stalled = Disturbance::HostOverloaded.affected(results);
         if has_stalled && !self.is_exclusive() && self.repeats < REPEATS_MAX {
             (self.waiting, self.repeats) = (Some((trial.clone(), results.load_seconds)), self.repeats + 1);
         }
@@ -51,6 +48,8 @@ impl Stalls {
 
 #[cfg(test)]
 mod tests {
+    use splitbrain_runner::OVERLOADED;
+
     use super::*;
 
     #[test]
