@@ -166,8 +166,8 @@ pub(crate) fn decode_response(line: &[u8], body: &RequestBody<'_>, msg_id: u64) 
     }
 }
 
-/// A connection to one node. It has one call open at a time; the answer of a call that timed out is recognised by
-/// its number and passed over when it comes.
+/// A connection to one node, with one call in progress at a time. The late response to a call that timed out is
+/// recognized by its ID, and skipped.
 #[derive(Debug)]
 pub struct ClientConn {
     stream: Stream,
@@ -180,10 +180,10 @@ pub struct ClientConn {
 }
 
 impl ClientConn {
-    /// Connects to the node `dest`, whose clients' address is `addr`, under the name `src`.
+    /// Connects to the node `dest` at its client address `addr`, as the client `src`.
     ///
     /// # Errors
-    /// If there is no connection within the time-out. Nothing was sent: an op that waits for it is `fail`, see
+    /// If there is no connection before the timeout. Nothing was sent, so the waiting operation is `fail`; see
     /// [`Completion::unreachable`].
     pub async fn connect(
         addr: SocketAddr,
@@ -397,10 +397,10 @@ pub(crate) async fn leaderless_status(
     })
 }
 
-/// Asks a node who belongs to its cluster.
+/// Requests the members of a node's cluster.
 ///
 /// # Errors
-/// If there is no answer within twice the time given.
+/// If there is no response within twice the given time.
 pub async fn members(addr: SocketAddr, node: NodeId, within: Duration) -> Result<Members, StatusError> {
     match ask(addr, node, RequestBody::Members, within).await? {
         ReplyBody::MembersOk(members) => Ok(members),
@@ -410,11 +410,10 @@ pub async fn members(addr: SocketAddr, node: NodeId, within: Duration) -> Result
     }
 }
 
-/// Asks a node, which should lead, to make these the members of its cluster: the voters, and where the system has
-/// observers, these as well.
+/// Asks the leader to change its cluster to these voters and, if the system has them, observers.
 ///
 /// # Errors
-/// If it does not take that up within twice the time given. It may do so later all the same.
+/// If it does not accept the change within twice the given time. The change may still happen later.
 pub async fn change_members(
     addr: SocketAddr,
     node: NodeId,

@@ -3,6 +3,14 @@
 //! A [`Driver`] opens [`Connection`]s to a node and asks it for its status. A connection translates the requests of the
 //! client protocol ([`wire`]) to its own protocol, and decides which errors are definite.
 //!
+//! ```
+//! use splitbrain_drivers::DRIVERS;
+//!
+//! let etcd = DRIVERS.iter().find(|driver| driver.name() == "etcd").unwrap();
+//! assert_eq!(etcd.port(), 2379);
+//! assert_eq!(etcd.read_modes()[0].claim, "linearizable");
+//! ```
+//!
 //! To add a built-in driver, add a module and list it in [`DRIVERS`].
 
 pub mod amqp;

@@ -1,5 +1,5 @@
-//! Transactions on a store that others have written: what they touch is read, the steps are carried out here, and what they
-//! changed is written on the condition that all that was read still stands. Where it does not, nothing has happened, and they begin
+//! Optimistic transactions. The driver reads the objects, applies the steps locally, and writes the changes on the
+//! condition that nothing that it read has changed. If the condition fails, the transaction had no effect and starts
 //! again.
 
 use std::fmt::Write as _;

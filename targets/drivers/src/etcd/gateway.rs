@@ -1,5 +1,5 @@
-//! The JSON gateway of etcd's third API: requests and answers as text. Numbers of 64 bits are strings there, keys and
-//! values base64, and what is zero, false or empty is left out.
+//! The JSON gateway of etcd's v3 API. It encodes 64-bit numbers as strings and keys and values as base64, and omits
+//! fields that are zero, false or empty.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;

@@ -1,4 +1,4 @@
-//! A lock in etcd: a key that whoever holds the lock has made, and that goes with a lease.
+//! A lock in etcd: a key that its holder created, and that expires with a lease.
 
 use serde_json::{Map, Value, json};
 use splitbrain_service::forms::{Form, integer};

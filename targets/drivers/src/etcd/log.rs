@@ -1,5 +1,5 @@
-//! Logs in etcd. The offset of a message is the revision at which it was sent, so offsets grow, and have gaps. Its key ends in the offset
-//! of the message before it: who has read a log up to an offset finds there what follows.
+//! Logs in etcd. The offset of a message is its revision, so offsets increase and have gaps. Its key ends in the offset
+//! of the previous message, so a consumer can look up the successor of its position.
 
 use serde_json::{Value, json};
 use splitbrain_service::objects::Content;

@@ -20,7 +20,7 @@ use access::Access;
 pub use actions::ACTIONS;
 use client::EtcdConn;
 
-/// The read mode that asks no quorum.
+/// The read mode that does not contact a quorum.
 pub const SERIALIZABLE: &str = "serializable";
 
 /// The workloads that the driver serves.

@@ -1,5 +1,5 @@
-//! Workloads beyond registers, by what etcd has for them: a set is a key for each element, a queue is keys in the order in which
-//! they were made, an id is a revision. All else are transactions of objects that are a key each.
+//! The workloads other than registers. A set has a key for each element, a queue has keys in creation order, and an ID
+//! is a revision. The others are transactions with one key for each object.
 
 use std::slice;
 use std::time::{SystemTime, UNIX_EPOCH};

@@ -1,4 +1,4 @@
-//! Watches of etcd: one stream that stays open as long as each request goes on where the last one ended.
+//! Watches in etcd. One stream stays open as long as each request continues where the previous one ended.
 
 use std::io;
 use std::time::Duration;

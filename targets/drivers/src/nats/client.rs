@@ -1,4 +1,4 @@
-//! A client's connection to a NATS server: one request at a time, answered under a subject of its own.
+//! A client's connection to a NATS server. It has one request at a time, each with its own reply subject.
 
 use std::io;
 use std::net::SocketAddr;

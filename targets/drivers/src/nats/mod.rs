@@ -16,12 +16,12 @@ use crate::settings::{SettingError, Settings};
 use crate::status::{NodeStatus, StatusError};
 use client::NatsConn;
 
-/// How the clusters of runs are called. The number of replicas follows, which every server thus tells its clients.
+/// The prefix of a cluster's name. The number of replicas follows it, so that clients learn that from any server.
 pub const CLUSTER: &str = "splitbrain-r";
 /// The port of the HTTP monitoring endpoint, which reports the status.
 pub const MONITOR_PORT: u16 = 7002;
 
-/// A stream has at most so many replicas.
+/// The maximum number of replicas of a stream.
 pub const REPLICAS_MAX: usize = 5;
 
 /// The driver for NATS JetStream.
@@ -38,7 +38,7 @@ pub struct Nats {
     token: Option<String>,
 }
 
-/// The driver with the settings of the built-in system.
+/// The driver with its default settings.
 pub static NATS: Nats = Nats {
     connector: Connector::PLAIN,
     monitor: Connector::PLAIN,

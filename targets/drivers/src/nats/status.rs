@@ -1,5 +1,4 @@
-//! Where a server stands in the group that keeps the stream, by its own word: it tells that at a port for monitoring, also when it is
-//! cut off from the others.
+//! A server's role in the stream's Raft group, from its monitoring endpoint, which also responds during a partition.
 
 use std::collections::BTreeMap;
 use std::io;

@@ -1,4 +1,5 @@
-//! Logs in JetStream. All are subjects of one stream, so the offset of a message is its sequence in that, and has gaps.
+//! Logs in JetStream. All are subjects of one stream. The offset of a message is its sequence number there, so offsets
+//! have gaps.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;

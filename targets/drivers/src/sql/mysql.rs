@@ -38,7 +38,7 @@ const CONFLICTS: [u16; 3] = [1020, 1205, 1213];
 
 /// The database that the clients use.
 pub const DATABASE: &str = "splitbrain";
-/// The end of the name of a read mode in which a server of a cluster first catches up with the others.
+/// The suffix of a read mode in which a Galera node first catches up with the cluster.
 pub const SYNCED: &str = "-synced";
 /// The read mode in which each statement is prepared for one use, within its transaction.
 pub const PREPARED: &str = "prepared-synced";
@@ -61,7 +61,7 @@ pub struct MySql {
     creates_schema: bool,
 }
 
-/// The driver with the settings of the built-in systems.
+/// The driver with its default settings.
 pub static MYSQL: MySql = MySql {
     account: Account::new("root", DATABASE),
     creates_schema: false,

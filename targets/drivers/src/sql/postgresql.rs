@@ -29,7 +29,7 @@ const STATUS: &str = "SELECT pg_is_in_recovery(), (SELECT timeline_id FROM pg_co
 
 const SCHEMA: &str = "CREATE TABLE IF NOT EXISTS objects (name text PRIMARY KEY, held text NOT NULL)";
 
-/// The account that its cluster is made with.
+/// The superuser of the catalog's `postgresql`.
 pub const USER: &str = "splitbrain";
 /// The database that every cluster has.
 pub const DATABASE: &str = "postgres";
@@ -51,7 +51,7 @@ pub struct Postgres {
     standby: Role,
 }
 
-/// The driver with the settings of the built-in system.
+/// The driver with its default settings.
 pub static POSTGRES: Postgres = Postgres {
     account: Account::new(USER, DATABASE),
     standby: Role::Observer,

@@ -1,8 +1,8 @@
-//! SQL databases. Their transactions go from statement to statement, as those of an application do, and each of them has the
-//! isolation level that its read mode names.
+//! Transactions in SQL databases. Each runs statement by statement, as an application's would, at the isolation level
+//! that its read mode names.
 //!
-//! Every object is a row of one table: its name, and what it holds as a text. A number that is added to is read first and written
-//! then, so that an update gets lost where the level allows that.
+//! Every object is a row of one table, with its name and its value as text. An increment reads the number and then
+//! writes it, so that an update is lost if the isolation level allows that.
 
 use serde_json::Value;
 use splitbrain_consensus::{NodeId, Version};

@@ -1,9 +1,9 @@
-//! A client's session with one ZooKeeper server, and the registers: each is a node below the root, whose data is the value as text.
+//! A client's session with one ZooKeeper server, and the registers. Each is a znode below the root, with the value as
+//! text.
 //!
-//! ZooKeeper has no compare-and-set of values: it is made of a read, and of a write on the condition that the data is still
-//! of the version that was read. The write succeeds only if what was read still stands, however old the read was. A
-//! read that found something else is no proof that the register held it at any moment of the op, since it may be stale:
-//! such a cas has failed, and tells no value.
+//! ZooKeeper cannot compare values, so a compare-and-set is a read followed by a write that is conditional on the
+//! version read. The write succeeds only if that version is current, however old the read was. If the read finds
+//! another value, the operation fails without reporting it, because the read may be stale.
 
 use std::io;
 use std::net::SocketAddr;

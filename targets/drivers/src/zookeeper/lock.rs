@@ -1,5 +1,4 @@
-//! ZooKeeper's recipe for a lock: whoever asks for it makes a numbered node that lasts as long as its session, and who has the lowest
-//! number holds it.
+//! ZooKeeper's lock recipe: each contender creates an ephemeral sequential znode, and the lowest number holds the lock.
 
 use serde_json::{Map, Value};
 use splitbrain_consensus::Version;

@@ -19,12 +19,11 @@ use crate::settings::{SettingError, Settings};
 use crate::status::{NodeStatus, StatusError};
 use client::ZooKeeperConn;
 
-/// The read mode that writes first.
+/// The read mode that first commits a no-op transaction.
 pub const QUORUM: &str = "quorum";
 /// The read mode that lets the server catch up with the leader first.
 pub const SYNC_LOCAL: &str = "sync-local";
-/// For how long a server keeps a session of which it hears nothing. Clients ask, and do nothing else to keep theirs, so this is
-/// more than lies between two requests.
+/// The session timeout. Clients send no pings, so it must exceed the time between two requests.
 pub const SESSION_TIMEOUT_MS: i32 = 60_000;
 
 /// The workloads that the driver serves.

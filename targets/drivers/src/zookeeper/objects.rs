@@ -1,4 +1,4 @@
-//! Workloads beyond registers: what is asked for, and transactions of objects that are a node each.
+//! The requests of the workloads other than registers, and transactions with one znode for each object.
 
 use serde_json::{Map, Value};
 use splitbrain_service::forms;

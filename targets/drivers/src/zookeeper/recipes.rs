@@ -1,5 +1,5 @@
-//! What ZooKeeper's users make of its nodes: a set has a node for each element, a queue nodes that the server numbers, and an id is
-//! the number of a write.
+//! Common uses of znodes: a set has one for each element, a queue has sequential ones, and an ID is the zxid of a
+//! write.
 
 use splitbrain_service::objects::Content;
 

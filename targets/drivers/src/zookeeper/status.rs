@@ -1,4 +1,4 @@
-//! Where a ZooKeeper server stands, by its own account.
+//! The role and the progress that a ZooKeeper server reports.
 
 use std::io;
 
