@@ -31,6 +31,8 @@ const AFTERMATH_NS: u64 = 30 * SECOND_NS;
 pub(crate) struct Focus {
     /// Patterns before this time are usual.
     pub(crate) usual_until_ns: u64,
+    /// Later lines may be reactions to the teardown of the cluster.
+    pub(crate) teardown_ns: u64,
     /// From the first event that can have caused the anomaly, to the anomaly.
     pub(crate) suspect_ns: RangeInclusive<u64>,
     /// The nodes of the anomaly.
@@ -91,7 +93,7 @@ pub(crate) fn select(
         if entry.time < focus.usual_until_ns && usual.len() < 2 * PATTERNS_MAX {
             usual.insert(pattern);
         }
-        let is_unusual = entry.time >= focus.usual_until_ns
+        let is_unusual = (focus.usual_until_ns..=focus.teardown_ns).contains(&entry.time)
             && !usual.contains(&pattern)
             && entry.source != source::CLIENT
             && !pattern::is_stack_frame(&entry.text);
@@ -218,6 +220,7 @@ mod tests {
     fn focus(bytes_max: usize) -> Focus {
         Focus {
             usual_until_ns: SECOND_NS,
+            teardown_ns: 30 * SECOND_NS,
             suspect_ns: 8 * SECOND_NS..=10 * SECOND_NS,
             nodes: vec!["n1".to_owned()],
             bytes_max,
@@ -242,6 +245,7 @@ mod tests {
             line(9000, "truncating the log to 17"),
             line(9001, "\tat a frame"),
             line(9500, "also in passing runs"),
+            line(31_000, "error: the peer has gone"),
         ]);
         let passing = HashSet::from([pattern::of("also in passing runs")]);
         let (excerpt, unusual) = select(log.into_iter(), &focus(1 << 20), passing);
@@ -256,7 +260,7 @@ mod tests {
         );
         assert_eq!(
             (excerpt.rows.len(), excerpt.rows[5].folded, excerpt.omitted),
-            (9, 97, 0)
+            (10, 97, 0)
         );
     }
 

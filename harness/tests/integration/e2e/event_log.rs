@@ -49,10 +49,7 @@ fn a_stale_read_is_explained_by_the_fault_before_it() {
         "{output}"
     );
     assert_eq!(violation.place(), results.faults[0].nodes[0], "{output}");
-    assert_contains(
-        &output,
-        &["What happened", "Unusual log lines", "logs --around violation"],
-    );
+    assert_contains(&output, &["What happened", "logs --around violation"]);
 
     let all = entries(&workspace, "");
     assert!(all.is_sorted_by_key(|entry| entry.time));

@@ -121,12 +121,22 @@ pub(super) fn explain(
         cause.others = others(results, history, stale);
     }
 
-    let before_anomaly_ns = cause.anomaly_ns.map(|_| start_ns.saturating_sub(SECOND_NS));
+    let served_ns = ((results.first_ok_ms.unwrap_or(0.0) * 1e6) as u64).min(start_ns);
+    let before_anomaly_ns = cause
+        .anomaly_ns
+        .map(|_| start_ns.saturating_sub(SECOND_NS).max(served_ns));
+    let last_status_ns = nemesis.iter().filter_map(|event| match event {
+        NemesisEvent::Node { time, .. } | NemesisEvent::Seen { time, .. } => Some(*time),
+        _ => None,
+    });
     let focus = Focus {
         usual_until_ns: first_fault_ns
             .filter(|at| *at <= end_ns)
             .or(before_anomaly_ns)
             .unwrap_or(u64::MAX),
+        teardown_ns: last_status_ns
+            .max()
+            .map_or(u64::MAX, |at| at.max(end_ns + SECOND_NS / 10)),
         suspect_ns: start_ns..=end_ns,
         nodes,
         bytes_max: if has_passed {
