@@ -553,7 +553,8 @@ mod tests {
             "All operations are on key 7.",
             "- Version: 3.4.16",
             "| 3 | `read -> 4` | 20.000 | 30.000 | ✗ |",
-            "- from -1.00 until 0.00, on n2: ",
+            "The first operation above began at 1.00.",
+            "- from 0.00 until 1.00, on n2: ",
             "failed in 5 of 6 confirmation runs",
             "in 1 of 4 runs with the same load and faults. 1 run found another violation. 1 run ended without a verdict.",
             "Ask the reporter for `sh`.",
@@ -562,7 +563,7 @@ mod tests {
         ] {
             assert!(text.contains(part), "{part} is not in\n{text}");
         }
-        assert!(!text.contains("from 59"), "{text}");
+        assert!(!text.contains("from 60"), "{text}");
         assert!(!text.contains("/home/me") && !text.contains("--store"), "{text}");
         let without_counterexample = Results {
             counterexample: None,

@@ -26,7 +26,7 @@ pub(super) fn is_per_connection(mode: &ReadModeInfo, claim: Option<&str>) -> boo
     split(claim.unwrap_or(mode.claim)).1
 }
 
-/// The model that a claim or a result names, with or without [`PER_CONNECTION`].
+/// The model that a claim or a result names, with or without the suffix `-per-connection`.
 #[must_use]
 pub fn model_of(claim: &str) -> Option<Consistency> {
     split(claim).0.parse().ok()

@@ -196,7 +196,7 @@ pub struct JudgedMode {
     /// Whether its clients ask observers.
     #[serde(default)]
     pub on_observers: bool,
-    /// A copy of [`Test::is_per_connection`] for `check::sessions`.
+    /// Whether the claim holds only within a connection.
     #[serde(skip)]
     pub per_connection: bool,
 }
