@@ -1,0 +1,114 @@
+//! Virtual clocks for unmodified Linux programs.
+//!
+//! [`exec`] runs a program and all its descendants on a clock that is a whole number of times as fast as the host's.
+//! The processes of a network namespace can have a [`Clock`] of their own, whose rate and wall time can be changed while
+//! they run. No privileges are needed, and the host's clock is never changed.
+//!
+//! ```no_run
+//! let error = splitbrain_clock::exec(std::process::Command::new("etcd"), "/run/clocks".as_ref(), 10);
+//! eprintln!("{error}");
+//! ```
+//!
+//! # Mechanism
+//!
+//! 1. A tracer process follows the programs with ptrace(2). At each exec, it maps a replacement vDSO (`vdso/`) and the
+//!    shared page that defines the clock, and points `AT_SYSINFO_EHDR` at the former. Reading the clock is then a function
+//!    call, as usual.
+//! 2. A seccomp filter stops each system call that has a timeout. The tracer redirects it to the vDSO, which makes the
+//!    call in the host's time.
+//! 3. A call site that stops often is patched to jump there directly.
+//!
+//! This needs x86-64 and Linux 5.11. Elsewhere, [`probe`] and [`exec`] return an error.
+//!
+//! # Unsafe code
+//!
+//! `page.rs` accesses the shared page, `tracer/launch.rs` forks and installs the filter, and `tracer/tracee.rs` wraps the
+//! requests of ptrace(2) that `nix` lacks.
+
+mod clock;
+mod page;
+#[cfg(target_arch = "x86_64")]
+mod tracer;
+
+use std::path::Path;
+use std::process::Command;
+use std::time::{Duration, SystemTime};
+use std::{fs, io};
+
+pub use clock::Clock;
+use page::Page;
+
+/// The file in which the tracer lists the programs that bypass their clock.
+const BYPASSES: &str = "bypasses";
+
+#[cfg(not(target_arch = "x86_64"))]
+mod tracer {
+    pub(crate) fn probe() -> std::io::Result<()> {
+        let problem = format!("they need x86-64, but this machine is {}", std::env::consts::ARCH);
+        Err(std::io::Error::other(problem))
+    }
+
+    pub(crate) fn launch(_directory: &std::path::Path) -> std::io::Result<()> {
+        probe()
+    }
+}
+
+/// Checks that this host supports virtual clocks, by tracing a short-lived child.
+///
+/// # Errors
+/// The cause if it does not, as a clause such as "ptrace is not permitted".
+pub fn probe() -> io::Result<()> {
+    tracer::probe()
+}
+
+/// Replaces this process with `command`, on a clock that runs `speed` times as fast as the host's. The files of all
+/// clocks are kept in `directory`. This process must have only one thread.
+///
+/// It returns only on failure.
+pub fn exec(mut command: Command, directory: &Path, speed: u32) -> io::Error {
+    use std::os::unix::process::CommandExt as _;
+    let launched = fs::create_dir_all(directory)
+        .and_then(|()| Clock::create_shared(directory, speed))
+        .and_then(|_| tracer::launch(directory));
+    launched.err().unwrap_or_else(|| command.exec())
+}
+
+/// Whether this process runs on a virtual clock.
+#[must_use]
+pub fn is_virtual() -> bool {
+    Page::own().is_some()
+}
+
+/// How many times as fast as the host's clock the clock of this process runs.
+#[must_use]
+pub fn speed() -> u32 {
+    Page::own().map_or(1, Page::effective_speed)
+}
+
+/// How far the clock of this process advances in `duration` of real time. Use it for timeouts of work that acceleration
+/// does not shorten, such as starting a process.
+#[must_use]
+pub fn real(duration: Duration) -> Duration {
+    duration.saturating_mul(speed())
+}
+
+/// The host's wall time, which the kernel uses for the timestamps of files and packets.
+#[must_use]
+pub fn host_time() -> SystemTime {
+    SystemTime::UNIX_EPOCH + Duration::from_nanos(page::host_wall().unsigned_abs())
+}
+
+/// Slows the clock of this process, and of all that share it, to the host's rate.
+pub fn decelerate() {
+    if let Some(page) = Page::own() {
+        page.set_rate(1.0 / f64::from(page.speed()));
+    }
+}
+
+/// The programs that do not fully follow the clocks in `directory`, each with the reason.
+#[must_use]
+pub fn bypasses(directory: &Path) -> Vec<String> {
+    let text = fs::read_to_string(directory.join(BYPASSES)).unwrap_or_default();
+    let lines: std::collections::BTreeSet<&str> = text.lines().collect();
+    lines.into_iter().map(str::to_owned).collect()
+}
