@@ -61,6 +61,9 @@ pub(super) struct NightlyArgs {
     /// Plan another run, even if today has one
     #[arg(long)]
     new: bool,
+    /// Run the clocks of all matrices N times as fast (see `run --speed`) [default: their `run.speed`, or 1]
+    #[arg(long, value_name = "N|auto", allow_negative_numbers = true)]
+    speed: Option<crate::config::Speed>,
     #[command(flatten)]
     execution: Execution,
     #[command(flatten)]
@@ -68,7 +71,7 @@ pub(super) struct NightlyArgs {
 }
 
 fn nightly(args: &NightlyArgs) -> Result<Exit> {
-    let file = CampaignFile::read(&args.file)?;
+    let file = CampaignFile::read(&args.file)?.with_speed(args.speed);
     let default = || Path::new("nights").join(&file.name);
     let directory = Nightly::open(&args.output.clone().unwrap_or_else(default))?;
     let (tonight, plan) = directory.tonight(&file, args.new)?;
@@ -122,10 +125,13 @@ pub(super) struct PlanArgs {
     /// Override the first seed of each matrix
     #[arg(long, value_name = "N")]
     first_seed: Option<u64>,
+    /// Run the clocks of all matrices N times as fast (see `run --speed`) [default: their `run.speed`, or 1]
+    #[arg(long, value_name = "N|auto", allow_negative_numbers = true)]
+    speed: Option<crate::config::Speed>,
 }
 
 fn plan(args: &PlanArgs) -> Result<Exit> {
-    let file = CampaignFile::read(&args.file)?;
+    let file = CampaignFile::read(&args.file)?.with_speed(args.speed);
     let night = args.night.clone().unwrap_or_else(|| Utc::now().date());
     let plan = Plan::make(&file, &night, args.first_seed)?;
     let folder = CampaignFolder::plan(&args.output, &plan)?;

@@ -58,6 +58,8 @@ struct Findings {
     systems: Vec<Check>,
     /// What container images may need. None of it is required.
     images: Vec<Check>,
+    /// Whether `--speed` works, and clock faults work for every system. This is not required either.
+    virtual_clocks: Check,
 }
 
 /// Tries everything, and says what it found.
@@ -84,6 +86,7 @@ pub(super) fn doctor(args: DoctorArgs) -> Result<ExitCode> {
         checks: checks(&probe),
         systems: foreign_systems(),
         images: image_checks(&probe),
+        virtual_clocks: clock_check(),
     };
     output::print(&if args.json {
         serde_json::to_string(&findings).expect("findings are plain data") + "\n"
@@ -145,6 +148,21 @@ fn checks(probe: &Probe) -> Vec<Check> {
         .into_iter()
         .map(|kind| check(kind.name(), fault(kind)));
     [check("sandbox", world)].into_iter().chain(faults).collect()
+}
+
+fn clock_check() -> Check {
+    let probed = splitbrain_clock::probe();
+    Check {
+        name: "virtual clocks",
+        possible: probed.is_ok(),
+        reason: probed.map_or_else(
+            |error| {
+                format!("{error}; --speed is impossible, and other systems need libfaketime for clock faults")
+            },
+            |()| "a process was traced".to_owned(),
+        ),
+        mend: None,
+    }
 }
 
 fn image_checks(probe: &Probe) -> Vec<Check> {
@@ -210,6 +228,7 @@ fn text(findings: &Findings) -> String {
         ),
     };
     let mut text = format!("{heading}\n\n{}", summary(&findings.checks, "✗"));
+    text += &summary(std::slice::from_ref(&findings.virtual_clocks), "–");
     let fixes = findings
         .checks
         .iter()

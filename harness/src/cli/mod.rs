@@ -192,6 +192,9 @@ enum Command {
     /// Run the processes of one node of a system file
     #[command(hide = true)]
     Supervise { dir: PathBuf },
+    /// Continue a run on its virtual clock
+    #[command(hide = true)]
+    Resume { handover: String, dir: PathBuf },
 }
 
 /// The arguments of `hunt`.
@@ -325,6 +328,7 @@ fn dispatch(command: Command, files: &[Bundled]) -> Result<ExitCode> {
         Command::Compose(args) => compose::show(&args).map(ExitCode::from),
         Command::Doctor(args) => doctor::doctor(args),
         Command::Supervise { dir } => Ok(splitbrain_runner::supervise(&dir)),
+        Command::Resume { handover, dir } => run::resume(&handover, &dir).map(ExitCode::from),
         Command::List(args) => {
             list::list(&args);
             Ok(Exit::Pass.into())

@@ -7,6 +7,9 @@ use splitbrain_reports::results::Results;
 
 use crate::units::Span;
 
+/// A system that fails over faster than this spends its time working and not waiting, so acceleration gains little.
+pub(crate) const SLOW_FAILOVER: Duration = Duration::from_secs(3);
+
 /// How long the load of the run lasts, apart from the wait for a failover.
 pub(crate) const LOAD: Span = Span::seconds(8);
 /// When its faults start. The second is for a cluster that was not yet ready to fail over at the first.

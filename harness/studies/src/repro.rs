@@ -35,6 +35,9 @@ pub struct ReproOptions {
     /// Target the same nodes as the original run, regardless of their current roles
     #[arg(long)]
     same_nodes: bool,
+    /// Run all clocks N times as fast (see `run --speed`) [default: the speed of the original run]
+    #[arg(long, value_name = "N|auto", allow_negative_numbers = true)]
+    speed: Option<config::Speed>,
     /// Directory in which the new runs are stored [default: RUN/repro]
     #[arg(long, value_name = "DIR")]
     store: Option<PathBuf>,
@@ -194,6 +197,7 @@ fn again(folder: &RunFolder, options: &ReproOptions) -> Result<(Test, bool)> {
         .clone()
         .unwrap_or_else(|| folder.path().join("repro"));
     "repro".clone_into(&mut test.name);
+    test.speed = options.speed.unwrap_or(test.speed);
     let store = test.store.clone();
     crate::system_files::keep_system(&mut test, &store)?;
     if options.same_nodes {

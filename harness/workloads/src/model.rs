@@ -29,6 +29,15 @@ impl Model {
         }
     }
 
+    /// Whether a correct system can violate it on a slow machine, because it involves leases. A custom model may do so.
+    #[must_use]
+    pub fn depends_on_time(self) -> bool {
+        matches!(
+            self.built_in(),
+            None | Some(BuiltIn::Lock | BuiltIn::FencedLock | BuiltIn::LeasedLock)
+        )
+    }
+
     /// The built-in model, if it is one.
     #[must_use]
     pub fn built_in(self) -> Option<BuiltIn> {

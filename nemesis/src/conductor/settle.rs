@@ -4,6 +4,8 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
+use splitbrain_clock::real;
+
 use super::{
     ConductError, Conductor, Event, Part, PartState, WATCH_INTERVAL, failed, least_ns, weigh_duration,
 };
@@ -144,7 +146,7 @@ impl Conductor<'_> {
     /// Waits until all stopped faults are healed, or the limit expires. A fault that is not healed by then shows that
     /// in its evidence.
     pub(super) fn wait_until_over(&mut self) -> Result<(), ConductError> {
-        let deadline = Instant::now() + OVER_LIMIT;
+        let deadline = Instant::now() + real(OVER_LIMIT);
         loop {
             let going = |part: &Part<'_>| matches!(part.state, PartState::Going { .. });
             let left: Vec<usize> = (0..self.parts.len())

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use splitbrain_clock::real;
+
 use super::{ConductError, Conductor, Event, PartState, WATCH_INTERVAL};
 use crate::events::{Fired, LogFollower};
 use crate::faults;
@@ -63,7 +65,7 @@ impl<'a> Conductor<'a> {
             }
             let left = Duration::from_nanos(deadline_ns.saturating_sub((self.clock)()));
             let polls = self.wants_roles || trigger.event == EventKind::Log;
-            if let Some(fired) = events.wait(left.min(if polls { POLL } else { WATCH_INTERVAL })) {
+            if let Some(fired) = events.wait(left.min(if polls { real(POLL) } else { WATCH_INTERVAL })) {
                 break Awaited::Fired(Some(fired));
             }
             if self.wait_until(0)? {

@@ -60,7 +60,7 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use fuser::{BackgroundSession, Config, MountOption, SessionACL};
 use nix::errno::Errno;
@@ -259,7 +259,7 @@ impl Disk {
     fn state(&self) -> MutexGuard<'_, State> {
         // The image remains usable after a panic in another thread, and its users must still be served.
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
-        state.image.time = SystemTime::now();
+        state.image.time = splitbrain_clock::host_time();
         state
     }
 

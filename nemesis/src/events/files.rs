@@ -7,6 +7,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use splitbrain_clock::real;
+
 use super::{Events, pattern};
 use crate::node::Node;
 use crate::schedule::{EventKind, FileOp};
@@ -134,7 +136,7 @@ impl Events {
         state.files.held = Some((node, release));
         self.fire(&mut state, node, conjunction, predicate);
         drop(state);
-        let outcome = released.recv_timeout(HOLD_MAX).or_else(|_| {
+        let outcome = released.recv_timeout(real(HOLD_MAX)).or_else(|_| {
             // A release may have come between the timeout and this lock.
             let mut state = self.state();
             let outcome = released.try_recv();

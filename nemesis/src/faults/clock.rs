@@ -4,12 +4,14 @@
 //!
 //! A thread reads the affected clocks throughout the fault. Both the actual and the expected offset since injection are
 //! known within bounds ([`Bounds`]). The fault is confirmed if no reading contradicts the expected offset, and at least
-//! one could not have come from a correct clock.
+//! one could not have come from a correct clock. A virtual clock is read from outside the node, so one of the node's own
+//! processes must also have read it.
 //!
 //! # Healing
 //!
 //! A node uses only differences between readings of its own clock. A clock is therefore healed when it runs at the
-//! correct rate and no longer jumps. It keeps the offset that it has accumulated.
+//! correct rate and no longer jumps. It keeps the offset that it has accumulated. Only the jump of a virtual clock is
+//! undone, because it can be hours.
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
@@ -21,6 +23,7 @@ use super::{Arena, Evidence, Fault, FaultError, right_clock};
 use crate::conductor::StopRequest;
 use crate::node::Node;
 use crate::process::{Bounds, ClockClaim, ClockControl, ClockOrder, ClockReading, NodeState};
+use crate::rng;
 
 /// The timeout of a clock command. A loaded node may be slow to respond.
 pub(super) const PATIENCE: Duration = Duration::from_millis(500);
@@ -32,6 +35,8 @@ const LISTEN_POLL: Duration = Duration::from_millis(5);
 const READ_INTERVAL: Duration = Duration::from_millis(50);
 /// The size of a clock jump, which is longer than an election.
 pub(super) const JUMP_US: i64 = 500_000;
+/// The range of the jumps of a virtual clock: 10 ms to 4 hours. Each order of magnitude is equally likely.
+const VIRTUAL_JUMP_US: (f64, f64) = (1e4, 1.44e10);
 /// The amplitude and interval of a strobing clock. Between jumps, it runs correctly or is frozen.
 const STROBE_US: i64 = 200_000;
 const STROBE_INTERVAL: Duration = Duration::from_millis(250);
@@ -78,6 +83,7 @@ impl Bend {
 pub(super) struct Clock {
     aim: Aim,
     bend: Bend,
+    seed: u64,
     struck: Vec<Struck>,
     /// Prevents other faults from changing these clocks until they are confirmed to be healed.
     claims: Vec<ClockClaim>,
@@ -99,12 +105,15 @@ struct Struck {
     readings: Vec<ClockReading>,
     /// Whether the clock is ahead. A strobing clock is ahead half of the time.
     ahead: bool,
+    /// The skew of the first reading by a process of the node, in nanoseconds, if the clock is virtual.
+    seen_ns: Option<i64>,
 }
 
 impl Clock {
-    pub(super) fn new(aim: Aim, bend: Bend) -> Self {
+    pub(super) fn new(aim: Aim, bend: Bend, seed: u64) -> Self {
         Self {
             aim,
+            seed,
             bend,
             struck: Vec::new(),
             claims: Vec::new(),
@@ -142,6 +151,17 @@ impl Fault for Clock {
         let chosen = self.aim.choose(arena, fits)?;
         claims.retain(|node, _| chosen.contains(node));
         self.claims = claims.into_values().collect();
+        let is_virtual = |node: &Node| {
+            arena
+                .nodes
+                .clock(*node)
+                .is_some_and(|it| it.as_virtual().is_some())
+        };
+        if let Bend::Jump(micros) = self.bend
+            && chosen.iter().all(is_virtual)
+        {
+            self.bend = Bend::Jump(micros.signum() * virtual_jump_us(self.seed));
+        }
         for node in chosen {
             match Struck::bend(node, control(arena, node)?, self.bend) {
                 Ok(struck) => self.struck.push(struck),
@@ -195,6 +215,7 @@ impl Fault for Clock {
             let order = match self.bend {
                 Bend::Rate(_) => ClockOrder::Rate(1.0),
                 Bend::Strobe if struck.ahead => ClockOrder::Jump(-STROBE_US),
+                Bend::Jump(micros) if struck.control.as_virtual().is_some() => ClockOrder::Jump(-micros),
                 Bend::Strobe | Bend::Jump(_) => continue,
             };
             if is_same {
@@ -251,6 +272,7 @@ impl Struck {
             bent,
             readings: Vec::new(),
             ahead: bend == Bend::Strobe,
+            seen_ns: None,
         })
     }
 
@@ -280,11 +302,16 @@ impl Struck {
     }
 
     fn read(&mut self, patience: Duration) {
+        let seen_ns = self
+            .control
+            .as_virtual()
+            .and_then(splitbrain_clock::Clock::seen_skew);
         // A clock that is unreadable now, such as that of a paused node, may be readable later.
         if let Ok(reading) = self.control.order(ClockOrder::Show, patience)
             && reading.pid == self.bent.pid
         {
             self.readings.push(reading);
+            self.seen_ns = self.seen_ns.or(seen_ns);
         }
     }
 
@@ -297,6 +324,16 @@ impl Struck {
             .collect();
         let node = self.node;
         let ms = |us: f64| us / 1e3;
+        if self.control.as_virtual().is_some() {
+            let sentence = match self.seen_ns {
+                Some(ns) => format!(
+                    "a process of {node} read the changed clock, at {:+.1} ms from the correct time",
+                    ns as f64 / 1e6
+                ),
+                None => format!("no process of {node} read its changed clock"),
+            };
+            evidence.add(self.seen_ns.is_some(), sentence);
+        }
         if bend == Bend::Strobe {
             // Ahead at some time, and not at another.
             let most = gains
@@ -355,6 +392,13 @@ impl Struck {
             most_us: a.max(b),
         }
     }
+}
+
+fn virtual_jump_us(seed: u64) -> i64 {
+    const STEPS: u64 = 1_000;
+    let (least, most) = VIRTUAL_JUMP_US;
+    let step = rng::between(0, STEPS, &mut rng::from_seed_and_stream(seed, 1));
+    (least * (most / least).powf(step as f64 / STEPS as f64)) as i64
 }
 
 /// Reads the clock of a process that may have just started. Until it listens, its socket is missing or belongs to the

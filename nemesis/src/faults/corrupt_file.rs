@@ -13,6 +13,8 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
+use splitbrain_clock::real;
+
 use super::aim::Aim;
 use super::{Arena, Evidence, Fault, FaultError, disk, require_disks};
 use crate::disk::{Corrupted, Corruption};
@@ -91,7 +93,7 @@ impl CorruptFile {
 
     /// Waits for the process to exit, and kills it if it does not.
     fn see_it_end(&mut self, arena: Arena<'_>, node: Node) -> Result<(), FaultError> {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + real(PATIENCE);
         while Instant::now() < deadline {
             if let NodeState::Died(death) = arena.nodes.state(node)? {
                 let noticed = super::is_excused(arena, &death);

@@ -9,6 +9,8 @@ use std::time::{Duration, Instant};
 
 use rand_chacha::ChaCha8Rng;
 
+use splitbrain_clock::real;
+
 use super::aim::Aim;
 use super::{Arena, Evidence, Fault, FaultError, is_excused};
 use crate::node::Node;
@@ -122,7 +124,7 @@ impl Fault for CrashLoop {
 
     fn evidence_during(&mut self, arena: Arena<'_>) -> Result<Evidence, FaultError> {
         let mut evidence = Evidence::default();
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + real(PATIENCE);
         while self.died.is_empty()
             && self
                 .loops

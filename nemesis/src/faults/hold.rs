@@ -8,6 +8,8 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
+use splitbrain_clock::real;
+
 use super::aim::Aim;
 use super::partition::probe;
 use super::{Arena, Evidence, Fault, FaultError, parallel};
@@ -97,7 +99,7 @@ impl Fault for Hold {
 
     fn evidence_during(&mut self, arena: Arena<'_>) -> Result<Evidence, FaultError> {
         let held = || arena.network.events().held_by(self.scheduled.id);
-        let deadline = Instant::now() + PROBE_TIMEOUT;
+        let deadline = Instant::now() + real(PROBE_TIMEOUT);
         if held() == (0, 0) && !self.links.is_empty() {
             arena.network.probe(Channel::Holds).map_err(FaultError::Probe)?;
             while held() == (0, 0) && Instant::now() < deadline {

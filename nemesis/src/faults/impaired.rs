@@ -8,6 +8,8 @@ use std::fs;
 use std::io;
 use std::time::{Duration, Instant};
 
+use splitbrain_clock::real;
+
 use super::aim::{choose_links, instead_of_leader};
 use super::sightings::{Sightings, Way};
 use super::{Arena, Evidence, Fault, FaultError, parallel};
@@ -91,7 +93,7 @@ impl Impaired {
         let before = refused(network)?;
         let round = network.probe_often(self.effect.channel(), batch);
         let mut round = round.map_err(FaultError::Probe)?;
-        let deadline = Instant::now() + self.longest() + PATIENCE;
+        let deadline = Instant::now() + self.longest() + real(PATIENCE);
         loop {
             round.listen(LOOK).map_err(FaultError::Probe)?;
             let lacking = |to: &Node| -> u64 {

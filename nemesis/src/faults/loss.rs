@@ -13,6 +13,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use splitbrain_clock::real;
+
 use super::aim::{find_leaders, instead_of_leader, leader_patience};
 use super::treated::Treated;
 use super::{Arena, Evidence, Fault, FaultError};
@@ -172,7 +174,7 @@ impl Fault for Loss {
         for _ in 0..ATTEMPTS {
             let round = arena.network.probe_often(Channel::Losses, batch);
             lossy = round
-                .and_then(|mut round| round.wait(|_, _| true, PATIENCE))
+                .and_then(|mut round| round.wait(|_, _| true, real(PATIENCE)))
                 .map_err(FaultError::Probe)?;
             if lossy.is_empty() {
                 evidence.add(

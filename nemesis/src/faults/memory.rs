@@ -10,6 +10,8 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
+use splitbrain_clock::real;
+
 use super::aim::Aim;
 use super::{Arena, Evidence, Fault, FaultError, is_excused};
 use crate::node::Node;
@@ -77,8 +79,8 @@ impl NoMemory {
 
     /// Waits until the processes whose allocations failed have exited or become idle.
     fn await_last_gasps(&self, arena: Arena<'_>) {
-        thread::sleep(LAST_GASP);
-        let deadline = Instant::now() + LAST_GASP_MAX;
+        thread::sleep(real(LAST_GASP));
+        let deadline = Instant::now() + real(LAST_GASP_MAX);
         for (node, pid) in &self.healed {
             let is_busy = || {
                 let states = arena.nodes.thread_states(*node);

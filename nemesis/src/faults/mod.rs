@@ -255,7 +255,7 @@ pub fn build(scheduled: &ScheduledFault) -> Box<dyn Fault> {
                 DriftVariant::OneFast => (NodeSet::One, clock::Bend::Rate(1.0 + DRIFT)),
                 DriftVariant::LeaderSlow => (NodeSet::Primaries, clock::Bend::Rate(1.0 - DRIFT)),
             };
-            Box::new(clock::Clock::new(aim(set), bend))
+            Box::new(clock::Clock::new(aim(set), bend, scheduled.seed))
         }
         FaultVariant::Clock(variant) => {
             let (set, bend) = match variant {
@@ -263,7 +263,7 @@ pub fn build(scheduled: &ScheduledFault) -> Box<dyn Fault> {
                 ClockVariant::LeaderBack => (NodeSet::Primaries, clock::Bend::Jump(-clock::JUMP_US)),
                 ClockVariant::OneStrobes => (NodeSet::One, clock::Bend::Strobe),
             };
-            Box::new(clock::Clock::new(aim(set), bend))
+            Box::new(clock::Clock::new(aim(set), bend, scheduled.seed))
         }
         FaultVariant::Loss(variant) => Box::new(loss::Loss::new(variant, scheduled)),
         FaultVariant::Cut(CutShape::MinorityThird | CutShape::Random) => {

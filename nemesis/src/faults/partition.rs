@@ -16,6 +16,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use splitbrain_clock::real;
+
 use super::aim::{find_leaders, instead_of_leader, leader_patience};
 use super::treated::Treated;
 use super::{Arena, Evidence, Fault, FaultError, workloads};
@@ -288,7 +290,9 @@ pub(super) fn probe<'a>(
     let mut missing = Ways::new();
     for _ in 0..PROBE_ROUNDS {
         let mut round = network.probe(channel).map_err(FaultError::Probe)?;
-        missing = round.wait(&expected, PROBE_PATIENCE).map_err(FaultError::Probe)?;
+        missing = round
+            .wait(&expected, real(PROBE_PATIENCE))
+            .map_err(FaultError::Probe)?;
         rounds.push(round);
         if missing.is_empty() {
             break;

@@ -13,6 +13,8 @@ use std::io::{self, ErrorKind, Read as _, Write as _};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::time::Duration;
 
+use splitbrain_clock::real;
+
 use super::partition::Partition;
 use super::{Arena, Evidence, Fault, FaultError};
 use crate::firewall::Treatment;
@@ -91,10 +93,10 @@ impl Connection {
             let listener = network.namespace(to).run(|| TcpListener::bind(at))?;
             let client = network
                 .namespace(from)
-                .run(|| TcpStream::connect_timeout(&at, PATIENCE))?;
+                .run(|| TcpStream::connect_timeout(&at, real(PATIENCE)))?;
             let (server, _) = listener.accept()?;
             for end in [&client, &server] {
-                end.set_read_timeout(Some(PATIENCE))?;
+                end.set_read_timeout(Some(real(PATIENCE)))?;
                 end.set_nodelay(true)?;
             }
             Ok([client, server])

@@ -12,6 +12,8 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use splitbrain_clock::real;
+
 use super::aim::{choose_links, instead_of_leader};
 use super::treated::Treated;
 use super::{Arena, Evidence, Fault, FaultError, parallel};
@@ -230,7 +232,11 @@ fn burst<'a>(arena: Arena<'a>, times: u64) -> Result<(ProbeRound<'a>, Duration),
 fn follow(round: &mut ProbeRound<'_>, enough: impl Fn(&ProbeRound<'_>) -> bool) -> Result<(), FaultError> {
     let start = Instant::now();
     let (mut count, mut last) = (round.total(), Instant::now());
-    while !round.is_complete() && !enough(round) && last.elapsed() < SILENCE && start.elapsed() < PATIENCE {
+    while !round.is_complete()
+        && !enough(round)
+        && last.elapsed() < SILENCE
+        && start.elapsed() < real(PATIENCE)
+    {
         round.listen(LOOK).map_err(FaultError::Probe)?;
         if round.total() > count {
             (count, last) = (round.total(), Instant::now());

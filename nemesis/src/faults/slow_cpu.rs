@@ -9,6 +9,8 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
+use splitbrain_clock::real;
+
 use super::aim::Aim;
 use super::{Arena, Evidence, Fault, FaultError, is_excused};
 use crate::node::Node;
@@ -43,7 +45,7 @@ impl SlowCpu {
 
     /// Waits until each process has been stopped at least once, which can take a while on an overloaded machine.
     fn wait_for_stops(&self) {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + real(PATIENCE);
         let waits = |(_, throttle): &(Node, Throttle)| {
             let got = throttle.tally();
             got.stops == 0 && got.held.is_zero() && !got.ended

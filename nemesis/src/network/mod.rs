@@ -19,6 +19,7 @@ mod links;
 pub(crate) mod loopback;
 mod namespace;
 mod probe;
+mod tcp;
 
 use std::io;
 use std::net::Ipv4Addr;
@@ -29,6 +30,8 @@ use std::time::{Duration, Instant};
 pub(crate) use links::NODE_LINK;
 pub use namespace::Namespace;
 pub use probe::{Arrival, Channel, DATAGRAM_BYTES_MIN, Endpoint, ProbeRound};
+
+use splitbrain_clock::real;
 
 use crate::events::Events;
 use crate::impair::Impairer;
@@ -124,6 +127,7 @@ impl Network {
             .collect::<Result<_, _>>()
             .map_err(io("creating a network namespace"))?;
         links::build(&nodes, &namespaces)?;
+        tcp::shorten_backoff();
         nodes.truncate(count.into());
         let probes = Channel::ALL.map(|channel| Probes::open(channel, &nodes, &namespaces[..nodes.len()]));
         let probes = probes
@@ -200,11 +204,11 @@ impl Network {
     }
 
     fn wait_until_ready(&self) -> Result<(), NetworkError> {
-        let deadline = Instant::now() + READY_LIMIT;
+        let deadline = Instant::now() + real(READY_LIMIT);
         loop {
             let round = self
                 .probe(Channel::Ways)
-                .and_then(|mut round| round.wait(|_, _| true, READY_ROUND));
+                .and_then(|mut round| round.wait(|_, _| true, real(READY_ROUND)));
             let missing = round.map_err(|source| NetworkError::Io {
                 step: "probing the network",
                 source,

@@ -25,16 +25,17 @@ impl Namespace {
         on_new_thread(|| {
             unshare(CloneFlags::CLONE_NEWNET)?;
             loopback::bring_up()?;
+            super::tcp::shorten_backoff();
             let file = File::open("/proc/thread-self/ns/net")?;
             Ok(Self { file: Arc::new(file) })
         })
     }
 
-    /// The number by which the kernel tells it from others.
+    /// Its inode number, which identifies it.
     ///
     /// # Errors
-    /// If the kernel does not say.
-    pub(crate) fn number(&self) -> io::Result<u64> {
+    /// If that cannot be read.
+    pub fn number(&self) -> io::Result<u64> {
         Ok(self.file.metadata()?.ino())
     }
 

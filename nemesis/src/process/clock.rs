@@ -7,7 +7,8 @@
 //!
 //! The same socket controls Byzantine mode ([`Candor`](super::Candor)).
 //!
-//! For other programs, a preloaded library skews the wall clock ([`ClockControl::preloaded`]).
+//! Other programs get a virtual clock ([`ClockControl::of_virtual`]), or a preloaded library that skews only the wall clock
+//! ([`ClockControl::preloaded`]).
 
 use std::fmt;
 use std::io::{self, BufRead as _, BufReader, Write as _};
@@ -21,6 +22,7 @@ use std::time::{Duration, Instant};
 use nix::sys::socket::{getsockopt, sockopt::PeerCredentials};
 
 use super::preload::PreloadedClock;
+use super::virtual_clock::VirtualClock;
 
 /// Controls the clock of a node. Clones refer to the same clock.
 #[derive(Clone, Debug)]
@@ -35,6 +37,7 @@ enum Means {
     Socket(PathBuf),
     /// A preloaded library intercepts the program's clock calls.
     Preload(Arc<PreloadedClock>),
+    Virtual(Arc<VirtualClock>),
 }
 
 /// The exclusive right to skew a clock, until this value is dropped.
@@ -122,6 +125,20 @@ impl ClockControl {
         Ok(Self::by(Means::Preload(PreloadedClock::new(library, file)?)))
     }
 
+    /// The virtual clock of a node's network namespace.
+    #[must_use]
+    pub fn of_virtual(clock: splitbrain_clock::Clock) -> Self {
+        Self::by(Means::Virtual(Arc::new(VirtualClock { clock, pid: 0.into() })))
+    }
+
+    /// The virtual clock, if it is one.
+    pub(crate) fn as_virtual(&self) -> Option<&splitbrain_clock::Clock> {
+        match &self.means {
+            Means::Virtual(it) => Some(&it.clock),
+            Means::Socket(_) | Means::Preload(_) => None,
+        }
+    }
+
     fn by(means: Means) -> Self {
         let claimed = Arc::default();
         Self { means, claimed }
@@ -130,7 +147,7 @@ impl ClockControl {
     /// Whether the clock can go backward. Otherwise a backward step freezes it.
     #[must_use]
     pub fn goes_back(&self) -> bool {
-        matches!(self.means, Means::Preload(_))
+        !matches!(self.means, Means::Socket(_))
     }
 
     /// Makes the program that `command` starts use this clock.
@@ -146,13 +163,20 @@ impl ClockControl {
             // Each process of the node has its own clock.
             Means::Socket(_) => Ok(()),
             Means::Preload(clock) => clock.renew(),
+            Means::Virtual(it) => {
+                it.pid.store(0, Ordering::Relaxed);
+                it.clock.reset();
+                Ok(())
+            }
         }
     }
 
     /// Records the process that now uses this clock.
     pub(super) fn started(&self, pid: u32) {
-        if let Means::Preload(clock) = &self.means {
-            clock.started(pid);
+        match &self.means {
+            Means::Socket(_) => {}
+            Means::Preload(clock) => clock.started(pid),
+            Means::Virtual(it) => it.pid.store(pid, Ordering::Relaxed),
         }
     }
 
@@ -172,6 +196,7 @@ impl ClockControl {
         let socket = match &self.means {
             Means::Socket(socket) => socket,
             Means::Preload(clock) => return clock.order(order),
+            Means::Virtual(clock) => return Ok(clock.order(order)),
         };
         let Answered {
             pid,
@@ -194,7 +219,7 @@ impl ClockControl {
     pub(super) fn socket(&self) -> Option<&Path> {
         match &self.means {
             Means::Socket(socket) => Some(socket),
-            Means::Preload(_) => None,
+            Means::Preload(_) | Means::Virtual(_) => None,
         }
     }
 }

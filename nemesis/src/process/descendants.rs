@@ -20,6 +20,8 @@ use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::unistd::getpgrp;
 use rustix::process::{Pid, PidfdFlags, pidfd_open};
 
+use splitbrain_clock::real;
+
 use super::death::how_it_ended;
 use super::group::{Group, network_of};
 use super::threads;
@@ -234,7 +236,7 @@ impl Descendants {
         }
         self.scanned = pids;
         for (pid, process) in &mut self.running {
-            if process.seen.elapsed() < NEW
+            if process.seen.elapsed() < real(NEW)
                 && let Some(name) = name_of(*pid).filter(|name| *name != process.program.name)
             {
                 process.program = Program::of(*pid, name);
@@ -243,11 +245,14 @@ impl Descendants {
     }
 
     fn find_listeners(&mut self, first: u32) {
-        let has_new = self.running.values().any(|process| process.seen.elapsed() < NEW);
+        let has_new = self
+            .running
+            .values()
+            .any(|process| process.seen.elapsed() < real(NEW));
         let interval = if has_new {
-            SOCKETS_INTERVAL / 10
+            real(SOCKETS_INTERVAL) / 10
         } else {
-            SOCKETS_INTERVAL
+            real(SOCKETS_INTERVAL)
         };
         if self.running.is_empty() || self.sockets_scanned.is_some_and(|at| at.elapsed() < interval) {
             return;

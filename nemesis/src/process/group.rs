@@ -17,6 +17,8 @@ use nix::sys::signal::{Signal, kill, killpg};
 use nix::sys::wait::{Id, WaitPidFlag, WaitStatus, waitid};
 use nix::unistd::{Pid, getpgid, getpgrp};
 
+use splitbrain_clock::real;
+
 use super::{ThreadStates, threads};
 
 const POLL: Duration = Duration::from_millis(1);
@@ -136,7 +138,7 @@ impl Group {
                 return Ok(false);
             }
             self.signal(Signal::SIGKILL)?;
-            thread::sleep(POLL);
+            thread::sleep(real(POLL));
         }
         Ok(true)
     }

@@ -16,6 +16,7 @@ mod preload;
 mod threads;
 mod throttle;
 mod versions;
+mod virtual_clock;
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
@@ -38,6 +39,8 @@ pub use nodes::{NodeProcesses, Nodes};
 pub use preload::find_faketime;
 pub use threads::cpu_ticks;
 pub use throttle::{Throttle, Throttled};
+
+use splitbrain_clock::real;
 
 use crate::disk::Disk;
 use crate::network::Namespace;
@@ -356,7 +359,7 @@ impl NodeProcess {
         let (pid, leaving) = (child.id(), *leaving);
         if !self
             .group(pid)
-            .end_others(SIGNAL_PATIENCE)
+            .end_others(real(SIGNAL_PATIENCE))
             .map_err(|source| self.io("killing the process group", source))?
         {
             return Err(self.late("dead"));
@@ -443,7 +446,15 @@ impl NodeProcess {
     /// If it is not running, or has crashed.
     pub fn thread_states(&mut self) -> Result<ThreadStates, ProcessError> {
         let gate = self.gate.clone();
-        let _held = gate.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_paused = gate.lock().unwrap_or_else(PoisonError::into_inner);
+        if splitbrain_clock::is_virtual() {
+            // A tracer stops and resumes threads briefly, so a single count can be misleading.
+            let stopped = |states: ThreadStates| if *is_paused { states.threads } else { 0 };
+            match self.wait_for_threads("counted", |states| states.stopped == stopped(states)) {
+                Err(ProcessError::Late { .. }) => {}
+                counted => return counted,
+            }
+        }
         self.count_threads()
     }
 
@@ -506,7 +517,7 @@ impl NodeProcess {
         state: &'static str,
         done: impl Fn(ThreadStates) -> bool,
     ) -> Result<ThreadStates, ProcessError> {
-        let deadline = Instant::now() + SIGNAL_PATIENCE;
+        let deadline = Instant::now() + real(SIGNAL_PATIENCE);
         loop {
             let states = self.count_threads()?;
             if done(states) {
@@ -515,7 +526,7 @@ impl NodeProcess {
             if Instant::now() >= deadline {
                 return Err(self.late(state));
             }
-            thread::sleep(SIGNAL_POLL);
+            thread::sleep(real(SIGNAL_POLL));
         }
     }
 
@@ -537,7 +548,7 @@ impl NodeProcess {
         let crashed = others.and_then(|others| others.crashed(group));
         if crashed.is_some() {
             let killed = group.signal(Signal::SIGKILL);
-            let killed = killed.and_then(|()| group.end_others(SIGNAL_PATIENCE));
+            let killed = killed.and_then(|()| group.end_others(real(SIGNAL_PATIENCE)));
             killed.map_err(|source| self.io("killing the process group", source))?;
         }
         if let (
@@ -559,7 +570,7 @@ impl NodeProcess {
             Ok(group.first_has_ended()?
                 && match leaving {
                     true => group.others()?.is_empty(),
-                    false => group.end_others(SIGNAL_PATIENCE)?,
+                    false => group.end_others(real(SIGNAL_PATIENCE))?,
                 })
         };
         if !is_over().map_err(|source| self.io("watching the process group", source))? {

@@ -19,6 +19,8 @@ use nix::errno::Errno;
 use nix::libc;
 use nix::sys::signal::Signal;
 
+use splitbrain_clock::real;
+
 use super::group::Group;
 
 /// Locked while a process is being stopped or resumed. The value is true while another fault has it paused.
@@ -146,11 +148,11 @@ impl Target {
 
     /// Waits until all threads are stopped; false if they are not in time, or the process is gone.
     fn is_seen_stopped(&self) -> bool {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + real(PATIENCE);
         loop {
             match self.group.threads_without_waiting() {
                 Ok(states) if states.threads > 0 && states.stopped == states.threads => return true,
-                Ok(_) if Instant::now() < deadline => thread::sleep(POLL),
+                Ok(_) if Instant::now() < deadline => thread::sleep(real(POLL)),
                 _ => return false,
             }
         }
@@ -197,11 +199,11 @@ fn alternate(target: &Target, gate: &Gate, stop: &AtomicBool, told: &Mutex<Throt
         {
             let paused = gate.lock().unwrap_or_else(PoisonError::into_inner);
             if !*paused && target.signal(Signal::SIGSTOP) {
-                let ran = run_since.elapsed().max(RUN);
+                let ran = run_since.elapsed().max(real(RUN));
                 tally.stops += 1;
                 if target.is_seen_stopped() {
                     let since = Instant::now();
-                    thread::sleep((ran * STOPPED_PER_RUN).min(STOP_MAX));
+                    thread::sleep((ran * STOPPED_PER_RUN).min(real(STOP_MAX)));
                     tally.seen_stopped += 1;
                     tally.stopped += since.elapsed();
                 }
@@ -219,6 +221,6 @@ fn alternate(target: &Target, gate: &Gate, stop: &AtomicBool, told: &Mutex<Throt
             tally.used = account.used();
         }
         *told.lock().unwrap_or_else(PoisonError::into_inner) = tally;
-        thread::sleep(RUN);
+        thread::sleep(real(RUN));
     }
 }

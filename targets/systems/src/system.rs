@@ -402,7 +402,7 @@ pub enum Clocks {
     Orders,
     /// A preloaded library intercepts the calls that read the time.
     Preload,
-    /// They cannot be skewed, for this reason.
+    /// The system provides no means, for this reason. Clock faults give its nodes virtual clocks.
     Fixed(&'static str),
 }
 

@@ -93,7 +93,7 @@ impl CpuWait {
     /// The time that they have waited since, as a share of the elapsed time. With several threads, it can exceed 1.
     pub(crate) fn share(self) -> Option<f64> {
         let waited = waited(std::process::id()).ok()?.saturating_sub(self.1);
-        Some(waited.div_duration_f64(self.0.elapsed()))
+        Some(splitbrain_clock::real(waited).div_duration_f64(self.0.elapsed()))
     }
 }
 

@@ -1,9 +1,11 @@
 //! The cluster of a run: its processes, and what its nodes report about themselves.
 
 mod certificates;
+pub(crate) mod clocks;
 pub(crate) mod command;
 pub(crate) mod container;
 pub(crate) mod convergence;
+pub(crate) mod cpu_demand;
 pub(crate) mod crashes;
 pub(crate) mod exec;
 mod fifo;

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError, mpsc};
 use std::thread;
 use std::time::Duration;
 
+use splitbrain_clock::real;
 use splitbrain_consensus::NodeId;
 use splitbrain_drivers::Driver;
 use splitbrain_drivers::settings::Hosts;
@@ -13,15 +14,14 @@ use splitbrain_nemesis::disk::{Model, Mount};
 use splitbrain_nemesis::facility::Facility;
 use splitbrain_nemesis::network::{Network, address};
 use splitbrain_nemesis::node::Node;
-use splitbrain_nemesis::process::{
-    ClockControl, Death, LogFiles, NodeProcess, NodeProcesses, NodeState, Nodes as _, find_faketime,
-};
+use splitbrain_nemesis::process::{Death, LogFiles, NodeProcess, NodeProcesses, NodeState, Nodes as _};
 use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_systems::{
     CLIENT_PORT, Clocks, Definition, NodeAddrs, NodePlan, NodeSpec, Phase, Plan, Site, System, SystemFile,
     Task,
 };
 
+use super::clocks::{self, CLOCKS};
 use super::{certificates, container, exec, host_names, maelstrom, reach, restarts, sdk, supervisor};
 use crate::config::catalog;
 use crate::config::test_file::Test;
@@ -32,8 +32,6 @@ use crate::store::RunFolder;
 
 /// This very program, also where its file was replaced meanwhile.
 const THIS_PROGRAM: &str = "/proc/self/exe";
-/// Where nodes take orders to their clocks: in the sandbox's own `/run`, whose paths are short enough for sockets.
-const CLOCKS: &str = "/run/clocks";
 /// Where disks are mounted that can fail: in the sandbox's own `/run` as well, so that nothing is seen of them outside.
 pub(super) const DISKS: &str = "/run/disks";
 /// The name of a node's data directory.
@@ -209,7 +207,12 @@ impl Cluster {
                 )
                 // The host of a Maelstrom program reports its exit, and watching many nodes would slow them down.
                 .watching_descendants(file.is_some() && set_up.is_none() && test.maelstrom().is_none());
-            let process = match clock_of(system, clock.clone(), bends_clocks && node.0 <= count)? {
+            let process = match clocks::prepare(
+                system,
+                clock.clone(),
+                network.namespace(*node),
+                bends_clocks && node.0 <= count,
+            )? {
                 Some(clock) => process.with_clock(clock),
                 None => process,
             };
@@ -342,7 +345,7 @@ impl Cluster {
         let watcher = thread::Builder::new()
             .name("processes".to_owned())
             .spawn(move || {
-                while stopped.recv_timeout(CLOSELY) == Err(mpsc::RecvTimeoutError::Timeout) {
+                while stopped.recv_timeout(real(CLOSELY)) == Err(mpsc::RecvTimeoutError::Timeout) {
                     // The run asks again, and reports an error then.
                     let _ = cluster.deaths();
                 }
@@ -505,28 +508,6 @@ pub(super) fn render(file: &SystemFile, test: &Test, site: Site<'_>) -> Result<P
     Definition::new(file.clone(), test.system_extensions.clone())
         .plan(catalog::driver_of(file)?, &Site { nodes, ..site }, observers)
         .map_err(|error| Failure::Usage(file.explain(&error)))
-}
-
-/// How to bend the clock of a node, if that is possible. A program that loads a library for it pays with every look at the
-/// time, and so does it only where a fault of the run bends clocks.
-fn clock_of(system: &dyn System, path: PathBuf, is_bent: bool) -> Result<Option<ClockControl>> {
-    match system.properties().clocks {
-        Clocks::Orders => Ok(Some(ClockControl::at(path))),
-        Clocks::Preload if is_bent => {
-            let library = find_faketime().ok_or_else(no_faketime)?;
-            let clock = ClockControl::preloaded(library, path);
-            clock.map(Some).map_err(|error| host("preparing a clock", &error))
-        }
-        Clocks::Preload | Clocks::Fixed(_) => Ok(None),
-    }
-}
-
-/// That clocks cannot be bent without it.
-pub(crate) fn no_faketime() -> Failure {
-    Failure::Host {
-        problem: "clock faults for this system require libfaketime, which is not installed".to_owned(),
-        mend: Some("sudo apt-get install libfaketime".to_owned()),
-    }
 }
 
 /// The node's place among the run's nodes.

@@ -8,6 +8,7 @@ use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
+use splitbrain_clock::real;
 use splitbrain_drivers::tls;
 use splitbrain_systems::{NodePlan, Task};
 
@@ -31,7 +32,7 @@ pub(super) fn failing_check(
 ) -> io::Result<Option<String>> {
     let ready = &task.ready;
     if let Some(port) = ready.port {
-        let connect = |ip| TcpStream::connect_timeout(&SocketAddr::new(ip, port), CHECK_TIMEOUT);
+        let connect = |ip| TcpStream::connect_timeout(&SocketAddr::new(ip, port), real(CHECK_TIMEOUT));
         let Ok(stream) = connect(plan.ip).or_else(|_| connect(IpAddr::V4(Ipv4Addr::LOCALHOST))) else {
             return Ok(Some(format!("nothing listens on port {port}")));
         };
@@ -60,7 +61,7 @@ pub(crate) fn cannot_start(program: &str, error: &io::Error) -> io::Error {
 
 /// `target` is a path, or one after `https://` and any host name.
 fn http_status(stream: TcpStream, target: &str) -> io::Result<String> {
-    stream.set_read_timeout(Some(CHECK_TIMEOUT))?;
+    stream.set_read_timeout(Some(real(CHECK_TIMEOUT)))?;
     let addr = stream.peer_addr()?;
     match target.strip_prefix("https://") {
         Some(rest) => get(
@@ -153,7 +154,7 @@ impl Probe {
             Some(Some(status)) if status.success() => return Ok(true),
             Some(Some(_)) => {
                 let period_end = self.began + self.timing.start_period;
-                self.failures += u32::from(self.due - self.timing.timeout >= period_end);
+                self.failures += u32::from(self.due - real(self.timing.timeout) >= period_end);
                 let pause = if now < period_end {
                     self.timing.delay
                 } else {
@@ -167,7 +168,7 @@ impl Probe {
                 let mut command = command_of(task, &task.ready.command)?;
                 let child = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn();
                 self.child = Some(child.map_err(|error| cannot_start(&task.ready.command[0], &error))?);
-                self.due = now + self.timing.timeout;
+                self.due = now + real(self.timing.timeout);
             }
         }
         Ok(false)

@@ -19,6 +19,7 @@ use nix::libc;
 use nix::sys::prctl;
 use nix::sys::resource::{Resource, setrlimit};
 use nix::sys::signal::{SigHandler, Signal, raise, signal};
+use splitbrain_clock::{host_time, real};
 use splitbrain_consensus::NodeId;
 use splitbrain_systems::{Container, NodePlan, Task, state_dir};
 
@@ -81,7 +82,7 @@ pub(super) fn completed_since(node: NodeId) -> Option<Duration> {
         .ok()?
         .modified()
         .ok()?;
-    Some(modified.elapsed().unwrap_or_default())
+    Some(real(host_time().duration_since(modified).unwrap_or_default()))
 }
 
 /// The files of the test templates in the container of a node that is ready.
@@ -315,7 +316,7 @@ impl Supervisor<'_> {
                 marker => state_dir(node).join(marker).exists(),
             };
             while !is_met() {
-                thread::sleep(POLL);
+                thread::sleep(real(POLL));
             }
         }
         Ok(())
@@ -353,7 +354,7 @@ impl Supervisor<'_> {
             loop {
                 let mut child = self.spawn(task)?;
                 while self.container.is_some() && child.try_wait()?.is_none() {
-                    self.pause(POLL);
+                    self.pause(real(POLL));
                 }
                 let status = child.wait()?;
                 match (status.success(), task.repeats) {
@@ -404,7 +405,7 @@ impl Supervisor<'_> {
 
     /// Waits a moment. Returns how the node ends, if it does.
     fn poll(&mut self) -> io::Result<Option<Exited>> {
-        self.pause(POLL);
+        self.pause(real(POLL));
         let stop_signal = self
             .container
             .as_ref()

@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use splitbrain_clock::real;
 use splitbrain_consensus::{CatchUp, Role};
 use splitbrain_drivers::{Driver, NodeStatus, StatusError};
 use splitbrain_nemesis::node::Node;
@@ -218,7 +219,7 @@ impl View {
     pub(crate) async fn ready(&self) {
         if !self.has_leader {
             while self.nodes().iter().any(|view| view.said.is_none()) {
-                time::sleep(POLL_INTERVAL_AT_START).await;
+                time::sleep(real(POLL_INTERVAL_AT_START)).await;
             }
             return;
         }
@@ -318,7 +319,7 @@ impl View {
         } else if self.nodes().iter().all(|view| view.term == 0)
             && self.elected.lock().is_ok_and(|elected| elected.is_none())
         {
-            POLL_INTERVAL_AT_START
+            real(POLL_INTERVAL_AT_START)
         } else {
             POLL_INTERVAL
         };

@@ -8,6 +8,7 @@ use toml::Spanned;
 use toml::de::DeTable;
 
 use super::control::Control;
+use super::speed::Speed;
 
 /// Further options of a run. `None` means that an option is not set.
 #[derive(Args, Clone, Debug, Default, Deserialize)]
@@ -27,6 +28,17 @@ pub struct ExtraRunOptions {
         help_heading = "Load"
     )]
     pub writes_avoid_faults: Option<bool>,
+    /// Run all clocks N times as fast, or choose N from the load. All times but --check-time-limit are then in the system's
+    /// time [default: 1]
+    #[arg(
+        long,
+        value_name = "N|auto",
+        env = "SPLITBRAIN_SPEED",
+        hide_env = true,
+        allow_negative_numbers = true,
+        help_heading = "Common options"
+    )]
+    pub speed: Option<Speed>,
     /// Break the cluster on purpose, as `doctor --controls` does
     #[arg(long, hide = true)]
     pub control: Option<Control>,
@@ -34,7 +46,7 @@ pub struct ExtraRunOptions {
 
 impl ExtraRunOptions {
     /// Their keys in a file.
-    pub const KEYS: &[&str] = &["writes-avoid-faults", "control"];
+    pub const KEYS: &[&str] = &["writes-avoid-faults", "speed", "control"];
 
     /// Removes these options from a table of `run` options. `#[serde(flatten)]` would lose the lines of errors.
     ///
@@ -53,6 +65,7 @@ impl ExtraRunOptions {
     pub fn or(self, lower: &Self) -> Self {
         Self {
             writes_avoid_faults: self.writes_avoid_faults.or(lower.writes_avoid_faults),
+            speed: self.speed.or(lower.speed),
             control: self.control.or(lower.control),
         }
     }

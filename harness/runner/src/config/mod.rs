@@ -20,6 +20,7 @@ pub mod registry;
 pub mod rerun;
 mod resolve;
 pub mod schedule_file;
+mod speed;
 pub(crate) mod suite;
 pub mod test_file;
 pub mod time_scale;
@@ -33,5 +34,6 @@ pub use levels::one_level;
 pub use resolve::{
     draw_seed, plain_name, resolve, resolve_with, usual_op_timeout, usual_rate, voids_trust_in_clocks,
 };
+pub use speed::Speed;
 pub use suite::SUITE;
 pub use unused::hidden;

@@ -163,6 +163,9 @@ pub fn arguments(test: &Test, all_read_modes: bool) -> Vec<(&'static str, String
     if !test.has_derived_time_limit {
         add("time-limit", test.time_limit.to_string());
     }
+    if !test.speed.is_real() {
+        add("speed", test.speed.to_string());
+    }
     if test.stop_on_violation {
         add(STOP_ON_VIOLATION, "true".to_owned());
     }

@@ -5,7 +5,7 @@ use std::path;
 
 use splitbrain_nemesis::network::NODES_MAX;
 use splitbrain_nemesis::schedule::{DRIFT_PPM, FaultKind, Schedule};
-use splitbrain_systems::{Asked, Clocks, MembershipChanges, PROGRAM, ReadModeInfo, System, SystemFile};
+use splitbrain_systems::{Asked, MembershipChanges, PROGRAM, ReadModeInfo, System, SystemFile};
 
 use super::byzantine::nodes_can_lie;
 use super::disks::disks_can_fail;
@@ -86,7 +86,6 @@ pub fn resolve_with(options: RunOptions, extra: &ExtraRunOptions) -> Result<Test
         time_limit,
         (voters + observers, first_node),
     )?;
-    clocks_can_be_bent(system, &nemesis)?;
     disks_can_fail(system, &nemesis)?;
     nodes_can_lie(system, &nemesis)?;
     let mut modes = read_modes(system, &options.read_mode, observers)?;
@@ -216,6 +215,7 @@ pub fn resolve_with(options: RunOptions, extra: &ExtraRunOptions) -> Result<Test
         upgrade_to: options.upgrade_to,
         schedule_file: options.schedule,
         control: extra.control,
+        speed: extra.speed.unwrap_or_default(),
         schedule,
         sights: options.sights,
         shrunk_from: None,
@@ -260,18 +260,6 @@ fn read_modes(system: &dyn System, wanted: &[String], observers: u16) -> Result<
             mode.name
         ))),
         None => Ok(modes),
-    }
-}
-
-/// Refuses faults that bend clocks where those of the system cannot be bent.
-fn clocks_can_be_bent(system: &dyn System, nemesis: &[FaultKind]) -> Result<()> {
-    let bends = nemesis.iter().find(|kind| kind.strikes_clocks());
-    match (system.properties().clocks, bends) {
-        (Clocks::Fixed(reason), Some(kind)) => Err(contradiction(format!(
-            "the fault {kind} is impossible with {}: {reason}; omit the fault",
-            system.name()
-        ))),
-        _ => Ok(()),
     }
 }
 

@@ -19,6 +19,7 @@ use super::control::Control;
 use super::defaults::OK_OPS_MIN;
 use super::fault_weights::FaultWeights;
 use super::registry::registry;
+use super::speed::Speed;
 use crate::failure::{Failure, Result};
 use crate::host::HostFacts;
 use crate::units::{Span, SpanRange, Timing};
@@ -82,6 +83,9 @@ pub struct Test {
     /// Whether the nodes that a fault targets receive only reads.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub writes_avoid_faults: bool,
+    /// How fast its clocks run. Its durations are in the system's time. A stored test has the speed that was used.
+    #[serde(default, skip_serializing_if = "Speed::is_real")]
+    pub speed: Speed,
     /// When clients give up.
     pub op_timeout: Span,
     /// How long load runs.
@@ -151,7 +155,7 @@ pub struct Test {
 }
 
 /// The logs that a run of a Maelstrom program can show.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ShownLogs {
     /// The standard error of the nodes.
     pub stderr: bool,
@@ -596,7 +600,10 @@ impl Test {
             "pace",
             "op timeout",
         ];
+        let speed =
+            (!self.speed.is_real()).then(|| ("speed", format!("{}; all times are the system's", self.speed)));
         let rows = shrunk_from
+            .chain(speed)
             .chain(rows)
             .filter(|(name, _)| !self.is_driverless() || !of_clients.contains(name));
         rows.map(|(name, value)| (name.to_owned(), value)).collect()

@@ -122,7 +122,8 @@ impl TimeScale {
             true => 2 * TIMEOUT_MIN,
             false => START_TIMEOUT.max(6 * self.failover_time.unwrap_or_default()),
         };
-        self.start_timeout.unwrap_or(derived)
+        // A start is mostly work, which acceleration does not shorten.
+        splitbrain_clock::real(self.start_timeout.unwrap_or(derived))
     }
 
     /// How long a healed cluster that took `start_up` to start may take to recover.

@@ -67,7 +67,7 @@ impl<'a> Applying<'a> {
     }
 
     fn copy(&mut self) -> io::Result<()> {
-        let now = SystemTime::now();
+        let now = splitbrain_clock::host_time();
         self.directories()
             .try_for_each(|(data, copy)| copy_contents(data, &copy))?;
         self.copied = Some(now);

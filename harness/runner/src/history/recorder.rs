@@ -14,6 +14,7 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use splitbrain_checker::history::{self, Header, Outcome};
+use splitbrain_clock::real;
 
 use super::clock::Clock;
 use super::event::Event;
@@ -211,7 +212,7 @@ impl Flusher {
         let thread = thread::Builder::new()
             .name("history-flush".to_owned())
             .spawn(move || {
-                while stopped.recv_timeout(FLUSH_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+                while stopped.recv_timeout(real(FLUSH_INTERVAL)) == Err(RecvTimeoutError::Timeout) {
                     // An error of the disk comes back to whoever records next, and from `finish`.
                     if shared.page().writer().and_then(Writer::flush).is_err() {
                         return;

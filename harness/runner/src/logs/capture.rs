@@ -9,6 +9,7 @@ use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender, SyncSender};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
+use splitbrain_clock::real;
 use splitbrain_reports::event_log::Entry;
 
 use super::follower::{Follower, clean};
@@ -82,8 +83,8 @@ impl Capture {
         let mut threads = Vec::new();
         // A fault can block the reader of a data directory, which must not delay the other logs.
         for (followers, errors, interval) in [
-            (output, Some(received), INTERVAL),
-            (named.collect(), None, DATA_INTERVAL),
+            (output, Some(received), real(INTERVAL)),
+            (named.collect(), None, real(DATA_INTERVAL)),
         ] {
             if followers.is_empty() {
                 continue;

@@ -3,7 +3,7 @@
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::History;
 use splitbrain_reports::results::{
-    ClaimVerdict, Condition, EndedNode, Fault, Results, RunVerdict, SystemError,
+    Claim, ClaimVerdict, Condition, EndedNode, Fault, Results, RunVerdict, SystemError,
 };
 
 use super::examine::examine;
@@ -14,6 +14,7 @@ use crate::check::invariants::{AVAILABILITY, ELECTION, RECOVERY, REPLICATION};
 use crate::check::results;
 use crate::check::sessions;
 use crate::check::shared_versions::Writes;
+use crate::cluster::clocks;
 use crate::cluster::crashes::{self, Symptoms};
 use crate::config::schedule_file;
 use crate::config::test_file::Test;
@@ -29,17 +30,18 @@ use crate::report::responders::Scene;
 use crate::report::scenario::scenario;
 use crate::report::write;
 use crate::store::{RunFolder, secrets};
+use crate::verdict::acceleration::Acceleration;
 use crate::verdict::decision::{self, Stakes};
 use crate::verdict::evidence::{self, CLIENTS_MOVED, FAILOVER, Observed};
 use crate::verdict::{elections, reach, suite};
 
 /// Checks what was recorded and writes the files of the run. Errors in writing are returned beside the results: they keep a run
-/// from passing, but hide no violation. `dropped` describes the logs and data that exceeded their limits.
+/// from passing, but hide no violation. `more_notes` are added to its notes.
 pub(super) fn conclude(
     test: &Test,
     folder: &RunFolder,
     recorded: &Recorded,
-    dropped: Vec<String>,
+    more_notes: Vec<String>,
 ) -> Result<(Results, Vec<String>)> {
     if !test.is_driverless() {
         output::note("checking the history");
@@ -130,6 +132,12 @@ pub(super) fn conclude(
             .iter()
             .flat_map(|it| reach::conditions(test, it, &faults, &recorded.file_events)),
     );
+    let speed = test.speed.factor();
+    let mut acceleration = (speed > 1).then(|| Acceleration::new(speed, after.demand.unwrap_or_default()));
+    if let Some(acceleration) = &mut acceleration {
+        evidence.extend(after.demand.map(|_| acceleration.condition()));
+        acceleration.withhold(test, &mut checked.claims);
+    }
     // Without the history, nothing is known about the clients.
     evidence.retain(|condition| {
         examined.shortage.is_none() && !test.is_driverless() || !condition.name.starts_with("served")
@@ -175,6 +183,15 @@ pub(super) fn conclude(
         }
         None => (verdict, reason),
     };
+    let bypassed = clocks::bypassed();
+    let system_error = system_error.filter(|_| bypassed.is_none());
+    let ended = if bypassed.is_none() { ended } else { Vec::new() };
+    let (verdict, reason) = under_virtual_clocks(
+        (verdict, reason),
+        acceleration.as_mut(),
+        bypassed,
+        &mut checked.claims,
+    );
     let first_ok_ns = recorded.tally.first_ok_ns;
     let changes = after.failovers.as_deref();
     // If an element is missing at the end, or may be, it has no stable latency.
@@ -217,6 +234,9 @@ pub(super) fn conclude(
         ended,
         check_ms: examined.check_time.as_secs_f64() * 1e3,
     };
+    results
+        .notes
+        .extend(acceleration.iter().map(|it| it.note(results.load_seconds)));
     let events = scenario(&results, &test.schedule);
     results
         .notes
@@ -237,7 +257,7 @@ pub(super) fn conclude(
     }
     results
         .notes
-        .extend(messages.iter().flat_map(Summary::notes).chain(dropped));
+        .extend(messages.iter().flat_map(Summary::notes).chain(more_notes));
     if let (Some(found), None) = (&mut results.counterexample, test.ops()) {
         found.answered = Scene::new(test, &results.era, history, &results.faults, &nemesis).describe(found);
     }
@@ -248,6 +268,11 @@ pub(super) fn conclude(
         capture::write(folder, recorded, &results.faults, &nemesis, history),
         write::write_report(folder, test, &results, run, &nemesis),
     ];
+    if let Some(acceleration) = &acceleration {
+        let json = serde_json::to_value(acceleration).expect("it is plain data");
+        let json = secrets::redacted(json, false).to_string();
+        written.push(RunFolder::write(&folder.speed(), json.as_bytes()));
+    }
     if !test.schedule.events.is_empty() {
         let recorded = schedule_file::recorded(&test.schedule, &results.faults, test.first_node());
         written.push(RunFolder::write(&folder.schedule(), recorded.as_bytes()));
@@ -265,6 +290,34 @@ pub(super) fn conclude(
         unwritten.push(failure);
     }
     Ok((results, unwritten))
+}
+
+/// The verdict and its reason, given that a program may have `bypassed` its clock, or that the run was accelerated.
+fn under_virtual_clocks(
+    (verdict, reason): (RunVerdict, String),
+    acceleration: Option<&mut Acceleration>,
+    bypassed: Option<String>,
+    claims: &mut [Claim],
+) -> (RunVerdict, String) {
+    if let Some(problem) = bypassed {
+        decision::excuse(claims, &problem);
+        if let Some(acceleration) = acceleration {
+            (acceleration.suggested_speed, acceleration.unconfirmed) = (Some(1), None);
+        }
+        return (RunVerdict::HarnessError, problem);
+    }
+    let Some(acceleration) = acceleration else {
+        return (verdict, reason);
+    };
+    acceleration.unconfirmed = match verdict {
+        RunVerdict::Violation => None,
+        RunVerdict::HarnessError => Some(reason.clone()),
+        _ => acceleration.unconfirmed.take(),
+    };
+    let unconfirmed = acceleration.unconfirmed.as_ref();
+    unconfirmed.map_or((verdict, reason), |finding| {
+        (RunVerdict::Unknown, acceleration.reason(finding))
+    })
 }
 
 /// Summarizes the messages of a Maelstrom program, and stores its diagram. If that fails, it is one of the `troubles`.

@@ -15,6 +15,8 @@ use tokio::task::JoinSet;
 use tokio::time::{self, Instant, MissedTickBehavior};
 
 use super::progress::{Progress, Snapshot};
+use crate::cluster::clocks;
+use crate::cluster::cpu_demand::{Demand, Meter};
 use crate::cluster::crashes::Symptoms;
 use crate::cluster::host_load::CpuWait;
 use crate::cluster::membership::{self, Roster};
@@ -104,6 +106,8 @@ pub(super) struct Aftermath {
     pub(super) unsent: u64,
     /// The share of the load's duration for which the threads of the harness waited for a CPU, if the kernel reports it.
     pub(super) cpu_wait: Option<f64>,
+    /// The demand for CPUs during the load, if the run is accelerated.
+    pub(super) demand: Option<Demand>,
     /// The longest time for which a transaction in doubt kept its locks, milliseconds, and where; in a system that has such.
     pub(super) in_doubt: Option<(u64, String)>,
     /// What went wrong in the harness or on the host.
@@ -153,6 +157,7 @@ impl Stage<'_> {
             latencies: Latencies::new(self.test.read_modes.len()),
             unsent: 0,
             cpu_wait: None,
+            demand: None,
             in_doubt: None,
             troubles: Vec::new(),
             system_error: None,
@@ -176,6 +181,8 @@ impl Stage<'_> {
         let view = View::new(&self.test.all_nodes(), has_leader);
         let mut watchers = JoinSet::new();
         let played = match self.start(&view, &mut watchers, &mut after).await {
+            // The conclusion reports it.
+            Ok(true) if clocks::bypassed().is_some() => Ok(()),
             Ok(true) => {
                 let roster = self.watch_members(&view, &mut watchers);
                 self.load(&view, roster, &mut watchers, &mut after).await
@@ -231,6 +238,8 @@ impl Stage<'_> {
         let clock = self.pen.clock();
         // Before the clients: no request may come before the load has begun.
         let (start_ns, cpu_wait) = (clock.now_ns(), CpuWait::begin());
+        let meter = (splitbrain_clock::speed() > 1).then(Meter::start).transpose();
+        let meter = meter.map_err(|error| crate::failure::host("starting to measure the load", &error))?;
         let mut clients = Clients::start(&self.test, &self.cluster, self.pen.clone())?;
         after.load_start_ns = Some(start_ns);
         let load = Arc::clone(clients.load());
@@ -305,6 +314,7 @@ impl Stage<'_> {
             .pace
             .never_asked(after.load_end_ns.saturating_sub(timeout_ns));
         after.cpu_wait = cpu_wait.and_then(CpuWait::share);
+        after.demand = meter.and_then(Meter::finish);
         after.latencies = load.latencies().clone();
         after.replicas = view.compared();
         after.in_doubt = view.longest_in_doubt();

@@ -25,6 +25,7 @@ mod set_up;
 mod shown_logs;
 mod start_up;
 mod testing;
+mod traced;
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -49,8 +50,10 @@ use crate::store::limits::Limits;
 use crate::store::system_files;
 use crate::store::{self, RunFolder};
 use crate::utc::Utc;
+use crate::verdict::acceleration::Acceleration;
 use conclude::conclude;
 use record::record;
+pub use traced::resume;
 
 /// Carries out `test` and prints its results: as a summary, or as one line of JSON. Writes them to the file `junit` as well,
 /// if there is one. Must be called before the program has started a thread.
@@ -66,10 +69,47 @@ pub fn run(test: &Test, json: bool, junit: Option<&Path>) -> Result<ExitCode> {
     }
     output::note(&format!("seed {}", test.seed));
     let junit = junit.map(Junit::open).transpose()?;
-    match enter_sandbox(test, &paths) {
-        Ok(Entered::Finished(code)) => Ok(code),
-        Ok(Entered::Inside) => Ok(inside(test, json, junit.as_ref())?.into()),
-        Err(error) => Err(no_sandbox(&error)),
+    traced::run(
+        test,
+        &paths,
+        Reporting {
+            json,
+            junit: junit.as_ref(),
+        },
+    )
+}
+
+/// Where the results of a run go, besides its directory.
+#[derive(Clone, Copy)]
+struct Reporting<'a> {
+    json: bool,
+    junit: Option<&'a Junit<'a>>,
+}
+
+impl Reporting<'_> {
+    /// Prints the results. Returns the exit code of a failure to write the JUnit report, or of a pass.
+    fn report(self, results: &Results, folder: &RunFolder) -> Exit {
+        let written = self.junit.map_or(Ok(()), |junit| junit.write(results));
+        if self.json {
+            let printed = Printed {
+                results,
+                folder: folder.path(),
+                acceleration: Acceleration::stored(folder),
+            };
+            let line = serde_json::to_string(&printed).expect("results are plain data");
+            output::print(&format!("{line}\n"));
+        } else {
+            let cause = crate::report::cause::stored(folder);
+            output::print(&output::summary_with(
+                results,
+                &cause,
+                folder.path(),
+                output::width(),
+            ));
+        }
+        written
+            .inspect_err(|failure| output::note(&format!("error: {failure}")))
+            .map_or_else(|failure| failure.exit(), |()| Exit::Pass)
     }
 }
 
@@ -137,7 +177,13 @@ fn preflight(test: &Test) -> Result<()> {
     }
     let bends_clocks = test.nemesis.iter().any(|kind| kind.strikes_clocks());
     if system.properties().clocks == Clocks::Preload && bends_clocks && find_faketime().is_none() {
-        return Err(crate::cluster::nodes::no_faketime());
+        return Err(crate::cluster::clocks::no_faketime());
+    }
+    if test.skews_virtual_clocks() {
+        splitbrain_clock::probe().map_err(|error| Failure::Host {
+            problem: format!("clock faults need virtual clocks, which are unavailable: {error}"),
+            mend: Some("set `libfaketime = true` in the system file, or omit the clock faults".to_owned()),
+        })?;
     }
     let of_faults = test.nemesis.iter().flat_map(|kind| {
         kind.needs()
@@ -177,8 +223,8 @@ fn no_sandbox(error: &SandboxError) -> Failure {
     }
 }
 
-/// The run itself, inside of the sandbox.
-fn inside(test: &Test, json: bool, junit: Option<&Junit<'_>>) -> Result<Exit> {
+/// Creates the directory of a run, with its configuration.
+fn create_directory(test: &Test) -> Result<RunFolder> {
     let folder = RunFolder::create(
         &test.store,
         &test.name,
@@ -188,6 +234,16 @@ fn inside(test: &Test, json: bool, junit: Option<&Junit<'_>>) -> Result<Exit> {
     )?;
     RunFolder::write(&folder.test_json(), test.to_json().as_bytes())?;
     system_files::store(test, &folder)?;
+    Ok(folder)
+}
+
+/// The run itself, inside the sandbox. `note` is added to its results.
+fn inside(
+    test: &Test,
+    folder: &RunFolder,
+    note: Option<String>,
+    reporting: Option<Reporting<'_>>,
+) -> Result<Exit> {
     log_to(&folder.log())?;
     warn_of_gaps(test);
     // Threads beyond the clients' own work do not help: the nodes need the processors.
@@ -198,39 +254,22 @@ fn inside(test: &Test, json: bool, junit: Option<&Junit<'_>>) -> Result<Exit> {
     let runtime = runtime.map_err(|error| crate::failure::host("starting the runtime", &error))?;
     let exempt = test.own_system.as_ref().map_or(0, |file| file.group_nodes(false));
     let logged = node_names(test.all_nodes().len() + usize::from(exempt), test.first_node());
-    let limits = Limits::from_environment()?.enforce(&folder, &logged)?;
-    let recorded = shown_logs::show_during(test, &folder, || runtime.block_on(record(test, &folder)));
+    let limits = Limits::from_environment()?.enforce(folder, &logged)?;
+    let recorded = shown_logs::show_during(test, folder, || runtime.block_on(record(test, folder)));
     let dropped = limits.finish();
     let recorded = recorded.inspect_err(|failure| {
         // There is nothing to judge; the files still say why. Ignore a second failure.
         let results = store::secrets::redacted_results(abandoned(test, failure));
-        let _ = crate::report::write::write_results(&folder, &results);
-        let _ = junit.map(|junit| junit.write(&results));
+        let _ = crate::report::write::write_results(folder, &results);
+        let _ = reporting
+            .and_then(|it| it.junit)
+            .map(|junit| junit.write(&results));
     })?;
     let interrupted = recorded.after.interrupted;
     let adapted = recorded.after.adapted.as_ref();
-    let (results, mut unwritten) = conclude(adapted.unwrap_or(test), &folder, &recorded, dropped)?;
-    let mut exit = exit(results.verdict);
-    if let Some(Err(failure)) = junit.map(|junit| junit.write(&results)) {
-        exit = exit.worst(failure.exit());
-        unwritten.push(failure.to_string());
-    }
-    let cause = crate::report::cause::stored(&folder);
-    if json {
-        let printed = Printed {
-            results: &results,
-            folder: folder.path(),
-        };
-        let line = serde_json::to_string(&printed).expect("results are plain data");
-        output::print(&format!("{line}\n"));
-    } else {
-        output::print(&output::summary_with(
-            &results,
-            &cause,
-            folder.path(),
-            output::width(),
-        ));
-    }
+    let notes = dropped.into_iter().chain(note).collect();
+    let (results, unwritten) = conclude(adapted.unwrap_or(test), folder, &recorded, notes)?;
+    let exit = exit(results.verdict).worst(reporting.map_or(Exit::Pass, |it| it.report(&results, folder)));
     for failure in &unwritten {
         output::note(&format!("error: {failure}"));
     }
@@ -245,6 +284,8 @@ struct Printed<'a> {
     #[serde(flatten)]
     results: &'a Results,
     folder: &'a Path,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    acceleration: Option<Acceleration>,
 }
 
 /// The exit code of a verdict.

@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressStyle};
 
+use splitbrain_clock::real;
+
 use crate::output;
 
 /// How often a line is written where there is no terminal.
@@ -53,7 +55,7 @@ impl Progress {
         });
         Self {
             bar,
-            next_line: PLAIN_INTERVAL,
+            next_line: real(PLAIN_INTERVAL),
         }
     }
 
@@ -65,7 +67,7 @@ impl Progress {
             bar.set_message(line(snapshot, columns.saturating_sub(SPINNER_COLUMNS)));
             bar.tick();
         } else if snapshot.elapsed >= self.next_line {
-            self.next_line = snapshot.elapsed + PLAIN_INTERVAL;
+            self.next_line = snapshot.elapsed + real(PLAIN_INTERVAL);
             output::note(&line(snapshot, output::width()));
         }
     }

@@ -104,6 +104,8 @@ pub(super) async fn record(test: &Test, folder: &RunFolder) -> Result<Recorded> 
     );
     let heard = ear.map(capture::end);
     let tally = recorder_tally(recorder, &mut after);
+    // From here on, times and limits are real.
+    splitbrain_clock::decelerate();
     let teardown = Instant::now();
     let (deaths, killed) = cluster.kill();
     let teardown = teardown.elapsed();

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use splitbrain_clock::real;
 use splitbrain_consensus::NodeId;
 use splitbrain_drivers::StatusError;
 use splitbrain_nemesis::node::Node;
@@ -39,7 +40,7 @@ impl Stage<'_> {
             limit: self.scale.start_timeout(),
             obstacle: Mutex::new(None),
         };
-        let mut report_at = Instant::now() + UNTOLD;
+        let mut report_at = Instant::now() + real(UNTOLD);
         let formed = set_up.run(&self.test);
         tokio::pin!(formed);
         loop {
@@ -49,7 +50,7 @@ impl Stage<'_> {
                 _ = looks.tick() => if !self.cluster.deaths()?.is_empty() { return Ok(false) },
             }
             if let Some(obstacle) = set_up.obstacle().take_if(|_| Instant::now() >= report_at) {
-                report_at = Instant::now() + REPORT_INTERVAL;
+                report_at = Instant::now() + real(REPORT_INTERVAL);
                 self.progress
                     .phase(&format!("waiting up to {} s: {obstacle}", set_up.limit.as_secs()));
             }
@@ -119,7 +120,7 @@ impl SetUp<'_> {
                 )));
             }
             *self.obstacle() = Some(format!("{node} waits for {what}"));
-            sleep(POLL).await;
+            sleep(real(POLL)).await;
         }
         *self.obstacle() = None;
         Ok(())
@@ -129,7 +130,7 @@ impl SetUp<'_> {
         for node in self.cluster.addrs() {
             let listens = async {
                 while TcpStream::connect(node.client).await.is_err() {
-                    sleep(POLL).await;
+                    sleep(real(POLL)).await;
                 }
             };
             if timeout(self.limit, listens).await.is_err() {
@@ -165,7 +166,7 @@ impl SetUp<'_> {
     async fn prepare(&self) -> Result<()> {
         let limit = match self.cluster.set_up() {
             Some(_) => self.limit / 4,
-            None => PREPARE_TIMEOUT,
+            None => real(PREPARE_TIMEOUT),
         };
         let (began, mut rejected_since) = (Instant::now(), BTreeMap::new());
         for node in self.cluster.with_clients().iter().cycle() {
@@ -178,7 +179,7 @@ impl SetUp<'_> {
                 .entry(node.id)
                 .or_insert_with(Instant::now)
                 .elapsed()
-                >= REJECTION_LIMIT
+                >= real(REJECTION_LIMIT)
             {
                 return Err(Failure::host(format!(
                     "the driver cannot use {}: {error}",

@@ -84,7 +84,7 @@ impl Stage<'_> {
         };
         let rejected = async {
             loop {
-                time::sleep(REJECTION_LIMIT).await;
+                time::sleep(splitbrain_clock::real(REJECTION_LIMIT)).await;
                 let statuses = statuses(&cluster, view.has_leader).await;
                 if let [(id, Err(error)), ..] = &statuses[..]
                     && statuses

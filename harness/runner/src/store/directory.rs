@@ -129,6 +129,12 @@ impl RunFolder {
         self.path.join("cause.json")
     }
 
+    /// The load on the host, if the run was accelerated.
+    #[must_use]
+    pub fn speed(&self) -> PathBuf {
+        self.path.join("speed.json")
+    }
+
     /// The folder of one node's output and data.
     #[must_use]
     pub fn node(&self, node: &str) -> PathBuf {

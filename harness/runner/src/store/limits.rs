@@ -13,6 +13,8 @@ use std::time::Duration;
 
 use nix::fcntl::{FallocateFlags, fallocate};
 
+use splitbrain_clock::real;
+
 use super::{LOGS, RunFolder};
 use crate::failure::{Failure, Result};
 
@@ -89,7 +91,7 @@ impl Limits {
             .collect();
         let (stop, stopped) = mpsc::channel();
         let thread = thread::Builder::new().spawn(move || {
-            while stopped.recv_timeout(INTERVAL) == Err(RecvTimeoutError::Timeout) {
+            while stopped.recv_timeout(real(INTERVAL)) == Err(RecvTimeoutError::Timeout) {
                 for log in &logs {
                     // A file system without holes keeps the whole log until the end of the run.
                     let _ = deallocate_middle(log, self.log);

@@ -51,7 +51,7 @@ pub(crate) fn redacted_results(results: Results) -> Results {
 }
 
 /// Redacts the strings in a document. A name stays as it is, because a weak secret may equal one, but a log line is never a name.
-fn redacted(value: Value, is_log: bool) -> Value {
+pub(crate) fn redacted(value: Value, is_log: bool) -> Value {
     let is_name = |text: &str| !is_log && text.chars().all(|c| c.is_alphanumeric() || "-_.".contains(c));
     match value {
         Value::String(text) if !is_name(&text) => redact(&text).into(),

@@ -16,6 +16,7 @@ use nix::time::{ClockId, clock_gettime};
 use splitbrain_checker::codec::Format;
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::ongoing::Ongoing;
+use splitbrain_clock::real;
 use splitbrain_reports::results::{Claim, ClaimVerdict};
 use tokio::sync::watch;
 
@@ -189,7 +190,7 @@ fn is_prefix_closed(test: &Test, claim: &str) -> bool {
 }
 
 fn first_violation(test: &Test, checker: &dyn ClaimChecker) -> Option<String> {
-    let limits = || JudgeOptions::of_run(TIME_LIMIT).with_memory_limit(MEMORY_LIMIT_BYTES);
+    let limits = || JudgeOptions::of_run(Span(real(TIME_LIMIT.0))).with_memory_limit(MEMORY_LIMIT_BYTES);
     for (claim, modes) in groups(checker, test.read_modes.iter().map(|mode| mode.claim.as_str())) {
         if is_prefix_closed(test, claim) && checker.is_violated(claim, &modes, &limits()) {
             let alone = modes
@@ -214,7 +215,7 @@ fn repeat(look: &mut dyn FnMut() -> Option<String>, stopped: &Receiver<()>) -> O
         .num_threads(1)
         .use_current_thread();
     let _alone = alone.build();
-    let mut rest = REST_MIN;
+    let mut rest = real(REST_MIN);
     while stopped.recv_timeout(rest) == Err(RecvTimeoutError::Timeout) {
         let before = processor_time();
         if let Some(found) = look() {
@@ -222,7 +223,7 @@ fn repeat(look: &mut dyn FnMut() -> Option<String>, stopped: &Receiver<()>) -> O
         }
         let work = processor_time().saturating_sub(before);
         rest = (work * USUAL_REST_FACTOR)
-            .clamp(REST_MIN, USUAL_REST_MAX)
+            .clamp(real(REST_MIN), real(USUAL_REST_MAX))
             .max(work * REST_FACTOR);
     }
     None

@@ -1,5 +1,6 @@
 //! The verdict of a run: from the checked claims and the evidence that the run could have failed.
 
+pub mod acceleration;
 pub mod decision;
 pub(crate) mod early;
 pub(crate) mod elections;

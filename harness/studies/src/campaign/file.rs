@@ -152,6 +152,15 @@ const ELSEWHERE: &[(&str, &str)] = &[
 ];
 
 impl CampaignFile {
+    /// Gives every matrix this speed, if there is one, instead of its own.
+    #[must_use]
+    pub fn with_speed(mut self, speed: Option<config::Speed>) -> Self {
+        for matrix in &mut self.matrix {
+            matrix.extra.speed = speed.or(matrix.extra.speed);
+        }
+        self
+    }
+
     /// Reads a file.
     ///
     /// # Errors

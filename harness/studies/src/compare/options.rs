@@ -167,7 +167,7 @@ pub struct CompareOptions {
     pub json: bool,
 }
 
-/// Which scenarios a comparison runs.
+/// Which scenarios a comparison runs, and how fast.
 #[derive(Args, Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct ScenarioOptions {
@@ -184,6 +184,15 @@ pub struct ScenarioOptions {
     /// Run no scenarios
     #[arg(long, conflicts_with = "scenarios", help_heading = "Faults")]
     pub no_scenarios: bool,
+    /// Run all clocks N times as fast (see `run --speed`). With auto, latencies of different runs are not comparable
+    /// [default: 1]
+    #[arg(
+        long,
+        value_name = "N|auto",
+        allow_negative_numbers = true,
+        help_heading = "Run"
+    )]
+    pub speed: Option<crate::config::Speed>,
 }
 
 impl ScenarioOptions {
@@ -276,6 +285,7 @@ impl CompareOptions {
         add("scenario", list(&scenarios));
         add("failover-time", self.failover_time.map(|time| time.to_string()));
         add("time-limit", self.load_time().map(|time| time.to_string()));
+        add("speed", selection.speed.map(|speed| speed.to_string()));
         add("runs", Some(self.repeat.to_string()));
         add("name", self.name.clone());
         let store = self.store.display().to_string();

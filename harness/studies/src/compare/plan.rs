@@ -161,6 +161,8 @@ impl CompareOptions {
                 runs.extend(paced.runs_of(&entrants, (shape, *of_shape), seed)?);
             }
         }
+        runs.iter_mut()
+            .for_each(|run| run.test.speed = selection.speed.unwrap_or_default());
         let has_faults = runs.iter().any(|run| !run.test.schedule.events.is_empty());
         Ok(Plan {
             scenarios: selection.selected(self, workload.ops.is_none(), has_faults)?,

@@ -82,7 +82,7 @@ impl Field {
         });
         let kinds: Vec<(FaultKind, u32)> = match wanted.faults.is_empty() {
             true => possible
-                .map(|kind| (kind, usual_weight(kind)))
+                .map(|kind| (kind, usual_weight(kind, system)))
                 .filter(|(_, weight)| *weight > 0)
                 .collect(),
             false => {
@@ -225,9 +225,12 @@ fn usual_sizes(system: &dyn System) -> Vec<u16> {
 }
 
 fn is_possible(kind: FaultKind, system: &dyn System, probe: &Probe) -> bool {
-    let bends_clocks = kind.strikes_clocks();
-    let lacks_program =
-        bends_clocks && system.properties().clocks == Clocks::Preload && find_faketime().is_none();
+    let lacks_clocks = || match system.properties().clocks {
+        Clocks::Orders => false,
+        Clocks::Preload => find_faketime().is_none(),
+        Clocks::Fixed(_) => splitbrain_clock::probe().is_err(),
+    };
+    let lacks_program = kind.strikes_clocks() && lacks_clocks();
     let mut needed = kind.needs().iter();
     suits(kind, system) && !lacks_program && needed.all(|facility| probe.lacks(*facility).is_none())
 }
@@ -235,7 +238,6 @@ fn is_possible(kind: FaultKind, system: &dyn System, probe: &Probe) -> bool {
 /// Whether the system can have such a fault, on a machine that allows all.
 pub(super) fn suits(kind: FaultKind, system: &dyn System) -> bool {
     let of_system = match kind {
-        _ if kind.strikes_clocks() => !matches!(system.properties().clocks, Clocks::Fixed(_)),
         FaultKind::Membership => match system.coming_and_going() {
             MembershipChanges::Voters => true,
             MembershipChanges::Observers => system.has_observers(),
@@ -251,8 +253,10 @@ pub(super) fn suits(kind: FaultKind, system: &dyn System) -> bool {
 }
 
 /// How often a kind is drawn. 0 for what no system need bear, such as a damaged log, or what only makes it stop.
-fn usual_weight(kind: FaultKind) -> u32 {
+fn usual_weight(kind: FaultKind, system: &dyn System) -> u32 {
     match kind {
+        // Its claims may assume correct clocks.
+        _ if kind.strikes_clocks() && matches!(system.properties().clocks, Clocks::Fixed(_)) => 0,
         FaultKind::Partition => 8,
         FaultKind::Kill | FaultKind::Hold | FaultKind::Upgrade => 6,
         FaultKind::Pause => 5,
@@ -287,7 +291,7 @@ impl Field {
         let system = catalog::system(name).unwrap();
         let mut kinds: Vec<_> = FaultKind::all()
             .into_iter()
-            .map(|kind| (kind, usual_weight(kind)))
+            .map(|kind| (kind, usual_weight(kind, system)))
             .collect();
         let sizes = usual_sizes(system);
         kinds.retain(|(kind, weight)| {

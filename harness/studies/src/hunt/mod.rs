@@ -16,6 +16,7 @@ mod crashes;
 mod episodes;
 mod field;
 mod generator;
+mod governor;
 mod loads;
 mod pacing;
 mod pool;
@@ -41,10 +42,12 @@ use splitbrain_systems::System;
 
 use self::corpus::Corpus;
 use self::field::{Field, Wanted};
+use self::governor::Governor;
 use self::pacing::Pacing;
 use self::search::{Plan, Search, Stop};
+use crate::calibrate::SLOW_FAILOVER;
 use crate::catalog::{self, ChosenFaults};
-use crate::config::{self, draw_seed};
+use crate::config::{self, Speed, draw_seed};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::options::RunOptions;
@@ -96,6 +99,15 @@ pub struct HuntOptions {
     /// Number of clusters to run in parallel [default: based on CPU load]
     #[arg(long, value_name = "N")]
     jobs: Option<usize>,
+    /// Run all clocks N times as fast (see `run --speed`). With auto, a system that fails over slowly is accelerated as far
+    /// as the CPUs allow. The budget is real time
+    #[arg(
+        long,
+        value_name = "N|auto",
+        allow_negative_numbers = true,
+        default_value = "auto"
+    )]
+    speed: Speed,
     /// Corpus file to resume from and update [default: corpus/SYSTEM.json in the store]
     #[arg(long, value_name = "FILE")]
     corpus: Option<PathBuf>,
@@ -185,6 +197,14 @@ pub fn hunt(options: &HuntOptions) -> Result<Exit> {
         upgrade_to: options.upgrade_to.clone(),
         ..settings
     })?)?;
+    // Maelstrom programs fail over within a second or two, and the results of a test suite count only at speed 1.
+    let is_server = system
+        .properties()
+        .file
+        .is_some_and(|file| file.as_maelstrom().is_none() && !file.has_suite());
+    let may_be_slow =
+        is_server && scale.adapts() && scale.failover_time.is_none_or(|time| time >= SLOW_FAILOVER);
+    let governor = Governor::new(options.speed, may_be_slow)?;
     store::check_writable(&options.store)?;
     let corpus = options.corpus.clone();
     let memory = corpus.unwrap_or_else(|| memory(&options.store, &catalog::distinct(system, &subject)));
@@ -218,6 +238,7 @@ pub fn hunt(options: &HuntOptions) -> Result<Exit> {
         simulated,
         seed,
         pacing: Pacing::new(scale, &field),
+        governor,
         field,
         memory,
     };
@@ -260,19 +281,38 @@ pub(crate) fn memory(folder: &Path, subject: &str) -> PathBuf {
     folder.join(MEMORY).join(file)
 }
 
+/// `hunt.json`. Programs construct [`Record`], so later fields are here.
+#[derive(serde::Serialize)]
+struct Saved<'a> {
+    #[serde(flatten)]
+    record: &'a Record,
+    top_speed: u32,
+}
+
 /// Says what was found, and makes it smaller.
 fn finish(options: &HuntOptions, search: &Search<'_>, subject: String, stop: Stop) -> Result<Exit> {
     let record = search.record(subject);
     let folder = search.folder();
-    let text = serde_json::to_string_pretty(&record).expect("a record is plain data") + "\n";
+    let saved = Saved {
+        record: &record,
+        top_speed: search.top_speed,
+    };
+    let text = serde_json::to_string_pretty(&saved).expect("a record is plain data") + "\n";
     if let Err(failure) = RunFolder::write(&folder.join(RECORD), text.as_bytes()) {
         output::note(&format!("error: {failure}"));
     }
     search.tidy();
     output::print(&match options.json {
-        true => serde_json::to_string(&record).expect("a record is plain data") + "\n",
+        true => serde_json::to_string(&saved).expect("a record is plain data") + "\n",
         false => record.text(output::width()),
     });
+    if saved.top_speed > 1 {
+        let note = format!(
+            "note: runs were accelerated up to {} times; their load lasted {:.0} s of the system's time",
+            saved.top_speed, record.load_seconds
+        );
+        output::note(&output::wrap(&note, output::width()));
+    }
     match stop {
         Stop::Signal(_) => output::note("interrupted before the budget was used up"),
         Stop::NoStart => {
@@ -297,7 +337,7 @@ fn finish(options: &HuntOptions, search: &Search<'_>, subject: String, stop: Sto
         );
         output::note("shrinking it; Ctrl-C keeps the smallest run so far");
         let minimised = match &found.run {
-            Some(run) => shrink(&ShrinkOptions::within(run.clone(), half.max(left))).map(drop),
+            Some(run) => shrink(&ShrinkOptions::within(run.clone(), half.max(left), options.speed)).map(drop),
             None => simulator::minimise(&found.again, &options.store),
         };
         // What was found stands, whatever becomes of this.

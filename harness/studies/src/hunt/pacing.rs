@@ -147,6 +147,11 @@ impl Pacing {
         }
     }
 
+    /// Discards a run without learning from it. If it was to measure the failover time, another will.
+    pub(super) fn repeat_probe(&mut self, trial: &Trial) {
+        self.probes -= u64::from(self.probing.take_if(|seed| *seed == trial.seed).is_some());
+    }
+
     /// The trial as it is to run, if `left` is the time that remains for its load and its recovery.
     pub(super) fn fit(&mut self, trial: &Trial, left: Duration) -> Trial {
         let mut trial = trial.clone();

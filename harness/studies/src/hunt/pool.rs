@@ -19,6 +19,8 @@ use crate::program::wait;
 
 /// Another run begins only where this share of the processors was idle: busier machines make late elections and late answers.
 const IDLE_MIN: f64 = 0.15;
+/// An accelerated cluster needs more, and each delay counts several times over.
+const IDLE_MIN_ACCELERATED: f64 = 0.4;
 /// How much memory must be available for another run, in kilobytes.
 const MEMORY_MIN_KB: u64 = 1_000_000;
 /// The most runs per processor. A cluster that starts slowly is idle at first, so its load shows too late to rely on it.
@@ -70,7 +72,7 @@ impl Pool {
 
     /// Whether another run may begin now. Clusters that take long to `start` are looked at for as long: the processors rest while their
     /// nodes are down. What the `simulators` take counts as idle, since they give way.
-    pub(super) fn has_room(&mut self, start: Duration, simulators: &[u32]) -> bool {
+    pub(super) fn has_room(&mut self, start: Duration, is_accelerated: bool, simulators: &[u32]) -> bool {
         if let Some(jobs) = self.jobs {
             return self.running.len() < jobs;
         }
@@ -95,7 +97,14 @@ impl Pool {
             return false;
         }
         self.looked = None;
-        let is_idle = now.is_some_and(|now| now.idle_since(before) >= IDLE_MIN);
+        let is_idle = now.is_some_and(|now| {
+            now.idle_since(before)
+                >= if is_accelerated {
+                    IDLE_MIN_ACCELERATED
+                } else {
+                    IDLE_MIN
+                }
+        });
         is_idle && self.running.len() < most * processors
     }
 

@@ -27,7 +27,7 @@ pub struct Record {
     pub seed: u64,
     /// How long it took, in seconds, without making the run smaller.
     pub seconds: f64,
-    /// How long all runs had load together, in seconds.
+    /// How long all runs had load together, in seconds of the system's time.
     pub load_seconds: f64,
     /// Runs in which a claim could be judged.
     pub runs: u64,

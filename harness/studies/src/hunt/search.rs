@@ -16,6 +16,7 @@ use super::corpus::Corpus;
 use super::crash_points::{self, CrashPoints};
 use super::field::Field;
 use super::generator::Generator;
+use super::governor::Governor;
 use super::pacing::Pacing;
 use super::pool::{Ended, Pool};
 use super::progress::Progress;
@@ -25,6 +26,7 @@ use super::simulator::{Caught, Simulator};
 use super::stalls::Stalls;
 use super::trial::Trial;
 use crate::adopt::{settle, take_over};
+use crate::encoded::earlier_run;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output;
@@ -35,6 +37,7 @@ use crate::report::write::write_results;
 use crate::run::interrupt;
 use crate::shrink::target::Target;
 use crate::store::{RunFolder, point_latest};
+use crate::verdict::acceleration::Acceleration;
 
 /// Where runs are kept meanwhile, in the folder of the search.
 const TRIED: &str = "tried";
@@ -77,6 +80,7 @@ pub(super) struct Plan {
     pub(super) seed: u64,
     pub(super) field: Field,
     pub(super) pacing: Pacing,
+    pub(super) governor: Governor,
     /// Where the corpus is saved; none if the search is unguided.
     pub(super) memory: Option<PathBuf>,
 }
@@ -89,6 +93,9 @@ pub(super) struct Search<'a> {
     budget: Duration,
     field: Field,
     pacing: Pacing,
+    governor: Governor,
+    /// The highest speed of any run.
+    pub(super) top_speed: u32,
     corpus: Corpus,
     memory: Option<PathBuf>,
     /// The first run in which a node of a bundled system crashed, with its strategy. It is the result unless a claim is violated.
@@ -122,6 +129,7 @@ impl<'a> Search<'a> {
             seed,
             field,
             pacing,
+            governor,
             memory,
         } = plan;
         Self {
@@ -132,6 +140,7 @@ impl<'a> Search<'a> {
             crash_points: CrashPoints::new(&field, seed),
             stalls: Stalls::default(),
             started: 0,
+            top_speed: 1,
             pool: Pool::new(options.jobs, field.system.is_bundled()),
             field,
             corpus,
@@ -154,6 +163,7 @@ impl<'a> Search<'a> {
                 ..Record::default()
             },
             pacing,
+            governor,
         }
     }
 
@@ -217,7 +227,7 @@ impl<'a> Search<'a> {
             {
                 return Ok(Stop::Found);
             }
-            let start = Duration::from_millis(self.pacing.times().start_ms);
+            let start = Duration::from_millis(self.pacing.times().start_ms) / self.governor.speed();
             let simulators: Vec<u32> = self
                 .simulators
                 .iter()
@@ -225,7 +235,7 @@ impl<'a> Search<'a> {
                 .collect();
             let has_room = match self.stalls.is_exclusive() {
                 true => self.pool.len() == 0,
-                false => self.pool.has_room(start, &simulators),
+                false => self.pool.has_room(start, self.governor.speed() > 1, &simulators),
             };
             if has_room && !self.begin(interrupts)? && self.pool.len() == 0 {
                 return Ok(Stop::Budget);
@@ -260,7 +270,13 @@ impl<'a> Search<'a> {
     /// Begins another run, if it would end in time.
     fn begin(&mut self, interrupts: &watch::Receiver<Option<Exit>>) -> Result<bool> {
         let times = self.pacing.times();
-        let takes = Duration::from_millis(self.generator.next_ms(times)) + BEYOND_LOAD;
+        // A stalled run is repeated to confirm its failed recovery, which counts only at speed 1.
+        let speed = if self.stalls.is_exclusive() {
+            1
+        } else {
+            self.governor.speed()
+        };
+        let takes = Duration::from_millis(self.generator.next_ms(times)) / speed + BEYOND_LOAD;
         if self.begun.elapsed() + takes > self.budget {
             if self.first.is_some() {
                 return Ok(false);
@@ -270,12 +286,16 @@ impl<'a> Search<'a> {
                 "note: a run takes about {seconds} s, which is more than --budget; running one anyway"
             ));
         }
-        let left = self.budget.saturating_sub(self.begun.elapsed() + BEYOND_LOAD);
+        // In the system's time, like all times of a trial.
+        let left = self
+            .budget
+            .saturating_sub(self.begun.elapsed() + BEYOND_LOAD)
+            .saturating_mul(speed);
         let probe = self.stalls.next(left).or_else(|| {
             self.pacing
                 .probe(&self.field, self.record.seed, left + BEYOND_LOAD)
         });
-        let (trial, fitted) = match probe.or_else(|| self.crash_point_trial(left)) {
+        let (trial, mut fitted) = match probe.or_else(|| self.crash_point_trial(left)) {
             Some(trial) => (trial.clone(), trial),
             None if self.record.only_crash_points => return Ok(false),
             None => {
@@ -286,6 +306,11 @@ impl<'a> Search<'a> {
                 (trial, fitted)
             }
         };
+        if speed > 1 {
+            self.governor
+                .thin_load(&mut fitted, self.pacing.failover_time().map(|time| time.0));
+        }
+        self.top_speed = self.top_speed.max(speed);
         self.started += 1;
         self.first.get_or_insert(trial.seed);
         let store = self.folder.join(TRIED);
@@ -298,7 +323,13 @@ impl<'a> Search<'a> {
             .map_or(1, splitbrain_systems::SystemFile::first_node);
         let mut command = this_program()?;
         command
-            .args(["run", "--json", "--sights", "--stop-on-violation"])
+            .args([
+                "run",
+                "--json",
+                "--sights",
+                "--stop-on-violation",
+                &format!("--speed={speed}"),
+            ])
             .args(&self.arguments)
             .args(fitted.arguments(&self.faults(&trial), first_node)?)
             .args(
@@ -349,8 +380,20 @@ impl<'a> Search<'a> {
         let output = output.map_err(|error| Failure::host(format!("waiting for a run: {error}")))?;
         let _ = fs::remove_file(self.faults(&ended.trial));
         let stored = Stored::parse(&output.stdout);
-        self.pacing
-            .learn(&ended.trial, stored.as_ref().map(|stored| &stored.results));
+        let acceleration = stored.as_ref().and_then(acceleration_of);
+        let speed = self.governor.speed();
+        if let Some(run) = &acceleration {
+            self.governor.learn(run, self.pool.len());
+        }
+        // The times of a starved run are too long.
+        match acceleration.is_some_and(|run| run.suggested_speed.is_some()) && self.governor.speed() < speed {
+            true => self.pacing.repeat_probe(&ended.trial),
+            false => self
+                .pacing
+                .learn(&ended.trial, stored.as_ref().map(|stored| &stored.results)),
+        }
+        self.governor
+            .observe(self.pacing.failover_time().map(|time| time.0));
         let Some(Stored { results, folder }) = stored else {
             self.crash_points.learn(ended.trial.seed, &[], &[], false);
             if ended.was_cut_short {
@@ -411,6 +454,11 @@ impl<'a> Search<'a> {
         if results.verdict == RunVerdict::Violation || is_finding && !self.field.system.is_bundled() {
             self.keep(results, &folder, ended.trial.strategy);
             return Ok(true);
+        }
+        if let Some((earlier, reason)) = earlier_run(&results)
+            && (results.verdict == RunVerdict::HarnessError || !self.note_failed(reason, earlier))
+        {
+            remove(earlier);
         }
         match results.verdict {
             RunVerdict::HarnessError if !ended.was_cut_short => {
@@ -550,6 +598,12 @@ impl<'a> Search<'a> {
         let _ = fs::remove_dir(&tried);
         let _ = fs::remove_dir(self.folder);
     }
+}
+
+/// The load of a run, or of the faster run that it repeated.
+fn acceleration_of(stored: &Stored) -> Option<Acceleration> {
+    let directory = earlier_run(&stored.results).map_or(stored.folder.as_path(), |(earlier, _)| earlier);
+    Acceleration::stored(&RunFolder::open(directory).ok()?)
 }
 
 /// Why a run ended without results: its error, or else its last words.

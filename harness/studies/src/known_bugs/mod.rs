@@ -13,6 +13,7 @@ use published::WITHDRAWN;
 pub use published::{INSTALLED, KNOWN_BUGS, KnownBug};
 
 use crate::catalog;
+use crate::config::Speed;
 use crate::config::defaults::STORE_DEFAULT;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
@@ -33,6 +34,14 @@ pub struct KnownBugsOptions {
     /// Seed of the first run; each later run adds 1
     #[arg(long, value_name = "SEED", default_value_t = 1)]
     seed: u64,
+    /// Run all clocks N times as fast (see `run --speed`)
+    #[arg(
+        long,
+        value_name = "N|auto",
+        allow_negative_numbers = true,
+        default_value = "1"
+    )]
+    speed: Speed,
     /// Directory in which to store the runs
     #[arg(long, value_name = "DIR", env = "SPLITBRAIN_STORE", hide_env = true, default_value = STORE_DEFAULT)]
     store: PathBuf,
@@ -123,7 +132,7 @@ fn find(bug: &KnownBug, options: &KnownBugsOptions) -> Result<Found> {
             bug.system,
             with(version, told)
         ));
-        run(bug, version, told, seed, &options.store)
+        run(bug, version, told, seed, options)
     };
     let mut affected_runs = Vec::new();
     for seed in (options.seed..).take(options.runs as usize) {
@@ -161,13 +170,14 @@ fn find(bug: &KnownBug, options: &KnownBugsOptions) -> Result<Found> {
 }
 
 /// Runs one version, which is `told` something besides, as a person would.
-fn run(bug: &KnownBug, version: &str, told: &[&str], seed: u64, store: &Path) -> Result<Ran> {
+fn run(bug: &KnownBug, version: &str, told: &[&str], seed: u64, options: &KnownBugsOptions) -> Result<Ran> {
+    let store = &options.store;
     let mut command = this_program()?;
     command
         .args(["run", "--json", &format!("--system={}", bug.system_in(version))])
         .args(bug.options)
         .args(told)
-        .arg(format!("--seed={seed}"))
+        .args([format!("--seed={seed}"), format!("--speed={}", options.speed)])
         .arg("--store")
         .arg(store);
     if let Some(faults) = bug.faults {

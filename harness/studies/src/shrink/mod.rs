@@ -48,6 +48,7 @@ use self::setup::Setup;
 use self::stored::Stored;
 use self::target::Target;
 use self::trial::{Bench, Trials};
+use crate::config::Speed;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output;
@@ -88,6 +89,15 @@ pub struct ShrinkOptions {
     /// Do not reduce the number of nodes
     #[arg(long)]
     keep_nodes: bool,
+    /// Run all clocks N times as fast (see `run --speed`). With auto, that is the speed of the original run, or a higher
+    /// one if the system fails over slowly and the failure still reproduces
+    #[arg(
+        long,
+        value_name = "N|auto",
+        allow_negative_numbers = true,
+        default_value = "auto"
+    )]
+    speed: Speed,
     /// Directory in which the minimized run is stored [default: the store of the original run]
     #[arg(long, value_name = "DIR")]
     store: Option<PathBuf>,
@@ -103,7 +113,7 @@ impl ShrinkOptions {
     }
 
     /// Of a run, within so much time.
-    pub(crate) fn within(run: PathBuf, time_limit: Span) -> Self {
+    pub(crate) fn within(run: PathBuf, time_limit: Span, speed: Speed) -> Self {
         Self {
             run,
             times: None,
@@ -111,6 +121,7 @@ impl ShrinkOptions {
             same_nodes: false,
             any_anomaly: false,
             keep_nodes: false,
+            speed,
             store: None,
             json: false,
         }
@@ -131,6 +142,7 @@ pub fn shrink(options: &ShrinkOptions) -> Result<Exit> {
         return Err(Failure::Usage(format!("--{name} must be more than 0")));
     }
     let stored = Stored::open(&options.run)?;
+    let speeds = stored.speeds(options.speed)?;
     splitbrain_nemesis::node::Node::display_from(stored.test.first_node());
     if options.same_nodes && stored.test.schedule.events.is_empty() {
         return Err(Failure::Input(format!(
@@ -153,12 +165,26 @@ pub fn shrink(options: &ShrinkOptions) -> Result<Exit> {
     }
     let bench = Bench::new(Box::new(player), Progress::start(), name, known);
     bench.progress.say(&format!("seed {}", stored.test.seed));
-    look(options, &stored, &folder, bench).inspect_err(|_| tidy(&folder))
+    look(options, &stored, &speeds, &folder, bench).inspect_err(|_| tidy(&folder))
 }
 
 /// Measures, tries, and leaves what was found.
-fn look(options: &ShrinkOptions, stored: &Stored, folder: &Path, mut bench: Bench) -> Result<Exit> {
-    let whole = match measure(options, stored, &mut bench) {
+fn look(
+    options: &ShrinkOptions,
+    stored: &Stored,
+    speeds: &[Speed],
+    folder: &Path,
+    mut bench: Bench,
+) -> Result<Exit> {
+    let mut measured = speeds.iter().map(|speed| {
+        let mut stored = stored.clone();
+        stored.test.speed = *speed;
+        measure(options, &stored, &mut bench)
+    });
+    let whole = match measured
+        .find(|whole| !matches!(whole, Ok(None)))
+        .unwrap_or(Ok(None))
+    {
         Ok(Some(whole)) => whole,
         Ok(None) => return Ok(never_again(stored, folder, &bench)),
         Err(Stop::Signal(exit)) => {

@@ -188,7 +188,7 @@ impl Setup {
         time_scale::stretched_ms(ms, stretch)
     }
 
-    /// How long the load probably lasts, if every other trigger waits for a failover.
+    /// How long the load probably lasts in real time, if every other trigger waits for a failover.
     pub(super) fn expected(&self) -> Duration {
         let waits = self
             .test
@@ -199,7 +199,8 @@ impl Setup {
         let failover_time = TimeScale::of(&self.test)
             .ok()
             .and_then(|scale| scale.failover_time);
-        self.test.time_limit.0 + failover_time.unwrap_or_default() * waits as u32 / 2
+        let load = self.test.time_limit.0 + failover_time.unwrap_or_default() * waits as u32 / 2;
+        self.test.speed.to_real(load)
     }
 
     /// The time limit.

@@ -3,14 +3,18 @@
 use std::path::{Path, PathBuf};
 
 use splitbrain_nemesis::schedule::Schedule;
-use splitbrain_reports::results::{Results, RunVerdict};
+use splitbrain_reports::results::{ClaimVerdict, Results, RunVerdict};
 
 use super::target::Target;
+use crate::calibrate::SLOW_FAILOVER;
+use crate::config::Speed;
 use crate::failure::{Failure, Result};
 use crate::report::redraw::results;
 use crate::schedule_file;
 use crate::store::{ComparisonFolder, RunFolder};
 use crate::test_file::Test;
+use crate::time_scale::TimeScale;
+use crate::verdict::acceleration::depends_on_time;
 
 /// A stored run that broke a claim.
 #[derive(Clone, Debug)]
@@ -23,7 +27,29 @@ pub(super) struct Stored {
     pub(super) as_played: Schedule,
 }
 
+/// The speed at which `auto` tries a slow system whose run was not accelerated.
+const TRIED_SPEED: u32 = 5;
+
 impl Stored {
+    /// The speeds at which to try it, until it fails again.
+    ///
+    /// # Errors
+    /// [`Failure::Host`] if the wanted speed is impossible here.
+    pub(super) fn speeds(&self, wanted: Speed) -> Result<Vec<Speed>> {
+        let original = self.test.speed.factor();
+        let mut violated = self
+            .results
+            .claims
+            .iter()
+            .filter(|claim| claim.verdict == ClaimVerdict::Invalid);
+        let needs_real_time = violated.all(|claim| depends_on_time(&self.test, claim));
+        let is_slow = TimeScale::of(&self.test)?.failover_time >= Some(SLOW_FAILOVER);
+        let gains = original == 1 && is_slow && !needs_real_time;
+        let first = wanted.resolve(if gains { TRIED_SPEED } else { original })?;
+        let fallback = (wanted == Speed::Auto && first > original).then_some(original);
+        Ok([first].into_iter().chain(fallback).map(Speed::Times).collect())
+    }
+
     /// Opens the run in a folder.
     ///
     /// # Errors

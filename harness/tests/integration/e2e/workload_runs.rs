@@ -60,7 +60,6 @@ fn unsupported_workloads_and_faults_are_refused() {
     for (line, text) in [
         ("run zookeeper --workload log", NO_LOG),
         ("compare raft zookeeper --workload log", NO_LOG),
-        ("run etcd --nemesis clock", "libfaketime has no effect"),
     ] {
         assert_contains(&Workspace::new().expect(line, 2), &[text]);
     }

@@ -8,7 +8,9 @@ mod ring;
 
 use std::io;
 use std::thread::{self, JoinHandle};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, UNIX_EPOCH};
+
+use splitbrain_clock::{host_time, real, speed};
 
 use crate::conductor::StopRequest;
 use crate::node::Node;
@@ -97,11 +99,11 @@ impl Ear {
 
 fn listen(mut ring: Ring, stop: &StopRequest, now_ns: &dyn Fn() -> u64) -> io::Result<Heard> {
     let mut heard = Heard::default();
-    while !stop.wait(INTERVAL) {
+    while !stop.wait(real(INTERVAL)) {
         take(&mut ring, &mut heard, now_ns);
     }
     // The kernel holds the last packets until their block times out.
-    thread::sleep(2 * Duration::from_millis(BLOCK_MS_MAX.into()));
+    thread::sleep(real(2 * Duration::from_millis(BLOCK_MS_MAX.into())));
     take(&mut ring, &mut heard, now_ns);
     heard.missed += ring.take_missed()?;
     Ok(heard)
@@ -111,10 +113,14 @@ fn listen(mut ring: Ring, stop: &StopRequest, now_ns: &dyn Fn() -> u64) -> io::R
 /// is used.
 fn take(ring: &mut Ring, heard: &mut Heard, now_ns: &dyn Fn() -> u64) {
     let now_ns = now_ns();
-    let unix = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let unix = host_time().duration_since(UNIX_EPOCH).unwrap_or_default();
     let unix_ns = unix.as_nanos() as u64;
     ring.read(|frame| {
-        let at_ns = now_ns.saturating_sub(unix_ns.saturating_sub(frame.unix_ns));
+        let at_ns = now_ns.saturating_sub(
+            unix_ns
+                .saturating_sub(frame.unix_ns)
+                .saturating_mul(speed().into()),
+        );
         // Keep the timestamps monotonic, even if the wall clock was set.
         let last_ns = heard.segments.last().map_or(0, |last| last.at_ns);
         match filter::parse(frame.bytes, at_ns.max(last_ns)) {

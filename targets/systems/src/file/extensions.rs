@@ -82,7 +82,6 @@ pub(crate) struct ReadModeKeys {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Unsupported {
-    pub(crate) clocks: Option<String>,
     pub(crate) disks: Option<String>,
 }
 

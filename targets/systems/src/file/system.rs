@@ -299,13 +299,7 @@ impl System for Registered {
             actions: &self.actions,
             clocks: match self.own.libfaketime {
                 true => Clocks::Preload,
-                false if self.own.has_containers() => Clocks::Fixed("clock faults do not work in containers"),
-                false => Clocks::Fixed(
-                    keys.unsupported
-                        .clocks
-                        .as_deref()
-                        .unwrap_or("its file does not set `libfaketime = true`"),
-                ),
+                false => Clocks::Fixed("its file does not set `libfaketime = true`"),
             },
             file: Some(self.own),
             program: self,

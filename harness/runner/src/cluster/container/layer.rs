@@ -41,8 +41,8 @@ struct Watch {
 /// Starts watching a node, which took `start_time` to start.
 pub(in crate::cluster) fn watch(node: NodeId, start_time: Duration) -> io::Result<()> {
     let watch = Watch {
-        since: SystemTime::now(),
-        start_time,
+        since: splitbrain_clock::host_time(),
+        start_time: start_time / splitbrain_clock::speed(),
         files: BTreeSet::new(),
     };
     write_atomically(&state_dir(node).join(WATCH), &serde_json::to_vec(&watch)?)
@@ -76,7 +76,7 @@ pub(super) fn note_start(state: &Path) -> io::Result<()> {
     let Some(mut watch) = collect(state)? else {
         return Ok(());
     };
-    watch.since = SystemTime::now() + watch.start_time.min(START_TIME_MAX) + START_MARGIN;
+    watch.since = splitbrain_clock::host_time() + watch.start_time.min(START_TIME_MAX) + START_MARGIN;
     write_atomically(&state.join(WATCH), &serde_json::to_vec(&watch)?)
 }
 

@@ -174,7 +174,7 @@ impl Subject<'_> {
             ..RunOptions::default()
         };
         let mut extra = config::ExtraRunOptions::default();
-        extra.writes_avoid_faults = Some(true);
+        (extra.writes_avoid_faults, extra.speed) = (Some(true), Some(test.speed));
         Ok(PlannedRun {
             test: config::resolve_with(options, &extra)?,
             all_read_modes: false,

@@ -1,0 +1,141 @@
+//! Runs on virtual clocks.
+//!
+//! The harness itself runs on the accelerated clock too, so every schedule, timeout and timestamp is in the system's time
+//! without conversion. A process gets a virtual clock only at exec, so the one inside the sandbox executes this program
+//! again, and resumes the run from its directory. The process outside then reports the results, or repeats the run at a
+//! lower speed.
+
+use std::os::unix::process::CommandExt as _;
+use std::path::{Path, PathBuf};
+use std::process::{Command, ExitCode};
+
+use serde::{Deserialize, Serialize};
+use splitbrain_nemesis::sandbox::Entered;
+use splitbrain_reports::results::RunVerdict;
+
+use super::{Reporting, create_directory, enter_sandbox, inside, no_sandbox};
+use crate::cluster::clocks::CLOCKS;
+use crate::config::test_file::{ShownLogs, Test};
+use crate::config::{Speed, rerun};
+use crate::encoded::earlier_run_note;
+use crate::exit::Exit;
+use crate::failure::{Failure, Result};
+use crate::output;
+use crate::report::redraw;
+use crate::store::RunFolder;
+use crate::verdict::acceleration::Acceleration;
+
+/// The speed that `auto` tries first. The bundled systems fail over within a second, and gain nothing.
+const FIRST_SPEED: u32 = 10;
+
+/// What the resumed run needs, besides its directory.
+#[derive(Serialize, Deserialize)]
+struct Handover {
+    shown_logs: ShownLogs,
+    note: Option<String>,
+}
+
+/// Carries out `test`, and repeats it at a lower speed while that is needed for a verdict. A run that needs no virtual
+/// clocks is not traced.
+pub(super) fn run(test: &Test, used: &[PathBuf], reporting: Reporting<'_>) -> Result<ExitCode> {
+    let is_auto = test.speed == Speed::Auto;
+    let mut speed = test.speed.resolve(if test.system()?.is_bundled() {
+        1
+    } else {
+        FIRST_SPEED
+    })?;
+    let mut note = None;
+    loop {
+        let test = at_speed(test, speed);
+        if speed == 1 && !test.skews_virtual_clocks() {
+            return match enter_sandbox(&test, used).map_err(|error| no_sandbox(&error))? {
+                Entered::Finished(code) => Ok(code),
+                Entered::Inside => {
+                    Ok(inside(&test, &create_directory(&test)?, note, Some(reporting))?.into())
+                }
+            };
+        }
+        let folder = create_directory(&test)?;
+        let code = match enter_sandbox(&test, used).map_err(|error| no_sandbox(&error))? {
+            Entered::Finished(code) => code,
+            Entered::Inside => return Err(hand_over(&test, &folder, note)),
+        };
+        // Without results, the run has printed its error or was stopped by a second signal.
+        let Ok(results) = redraw::results(&folder) else {
+            return Ok(code);
+        };
+        let is_interrupted = [Exit::Interrupted, Exit::Terminated]
+            .map(ExitCode::from)
+            .contains(&code);
+        let acceleration = Acceleration::stored(&folder).filter(|_| !is_interrupted);
+        speed = match acceleration {
+            Some(Acceleration {
+                unconfirmed: Some(_), ..
+            }) => 1,
+            Some(Acceleration {
+                suggested_speed: Some(lower),
+                ..
+            }) if is_auto && results.verdict != RunVerdict::Violation => lower,
+            _ => {
+                let exit = reporting.report(&results, &folder);
+                return Ok(
+                    if exit == Exit::Pass || results.verdict == RunVerdict::Violation {
+                        code
+                    } else {
+                        exit.into()
+                    },
+                );
+            }
+        };
+        output::note(&output::wrap(
+            &format!("repeating the run at speed {speed}: {}", results.reason),
+            output::width(),
+        ));
+        note = Some(earlier_run_note(folder.path(), &results.reason));
+    }
+}
+
+fn at_speed(test: &Test, speed: u32) -> Test {
+    let mut test = test.clone();
+    if test.speed != Speed::Times(speed) {
+        test.speed = Speed::Times(speed);
+        test.command = rerun::command(&test, !test.command.contains(" --read-mode "));
+    }
+    test
+}
+
+/// Executes this program again, on the virtual clock. It returns only on failure.
+fn hand_over(test: &Test, folder: &RunFolder, note: Option<String>) -> Failure {
+    let handover = serde_json::to_string(&Handover {
+        shown_logs: test.shown_logs,
+        note,
+    })
+    .expect("it is plain data");
+    let mut command = Command::new("/proc/self/exe");
+    command.arg0(std::env::args_os().next().unwrap_or_default());
+    command.args(["resume", "--", &handover]).arg(folder.path());
+    let error = splitbrain_clock::exec(command, Path::new(CLOCKS), test.speed.factor());
+    Failure::Host {
+        problem: format!("virtual clocks are unavailable: {error}"),
+        mend: Some("use --speed 1 without clock faults".to_owned()),
+    }
+}
+
+/// Continues a run on its virtual clock, inside its sandbox. This is the hidden command `resume`.
+///
+/// # Errors
+/// [`Failure::Usage`] if a run did not start this process, and otherwise as [`run`](super::run).
+pub fn resume(handover: &str, directory: &Path) -> Result<Exit> {
+    let handover = serde_json::from_str(handover)
+        .ok()
+        .filter(|_| splitbrain_clock::is_virtual());
+    let Some(Handover { shown_logs, note }) = handover else {
+        return Err(Failure::Usage(
+            "`resume` is internal to a run; to repeat a stored run, use `repro`".to_owned(),
+        ));
+    };
+    let folder = RunFolder::open(directory)?;
+    let mut test = Test::read(&folder.test_json())?;
+    test.shown_logs = shown_logs;
+    inside(&test, &folder, note, None)
+}
