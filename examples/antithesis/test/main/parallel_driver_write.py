@@ -11,6 +11,6 @@ for _ in range(20):
     key = str(get_random())
     written = status("PUT", "primary", key)
     sometimes(written is None, "The primary is unavailable", {})
-    if written == 200 and (found := status("GET", "backup", key, attempts=20)):
+    if written == 200 and (found := status("GET", "backup", key, attempts=100)):
         always(found == 200, "The backup has every acknowledged key", {"key": key})
     time.sleep(0.1)

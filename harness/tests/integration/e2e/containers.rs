@@ -516,26 +516,26 @@ fn example(workspace: &Workspace, path: &str) -> String {
     )
 }
 
-#[test]
-#[ignore = "needs Python and PyPI; run make test-systems"]
-fn the_python_suite_fails_only_with_its_bug() {
-    let workspace = Workspace::with_faults(&["kill one 500ms 3s n1"]);
-    shell(&workspace, r#""$REPOSITORY/examples/antithesis/build""#);
-    let run = example(&workspace, "antithesis/compose.yaml") + " --time-limit 4s";
-    unwrapped(command(&workspace, &run).env_remove("BUG"), 0);
-    let results = workspace.results();
-    let failure = results
-        .assertions
-        .iter()
-        .find(|it| it.name == "Replication fails");
-    assert_eq!(failure.unwrap().status, Status::Passed);
-    let output = unwrapped(command(&workspace, &run).env("BUG", "1"), 1);
-    assert_contains(&output, &["✗ always `The backup has every acknowledged key`"]);
-}
-
 /// Servers start slowly on a busy machine, so these tests run alone.
 mod exclusive {
     use super::*;
+
+    #[test]
+    #[ignore = "needs Python and PyPI; run make test-systems"]
+    fn the_python_suite_fails_only_with_its_bug() {
+        let workspace = Workspace::with_faults(&["kill one 500ms 3s n1"]);
+        shell(&workspace, r#""$REPOSITORY/examples/antithesis/build""#);
+        let run = example(&workspace, "antithesis/compose.yaml") + " --time-limit 4s";
+        unwrapped(command(&workspace, &run).env_remove("BUG"), 0);
+        let results = workspace.results();
+        let failure = results
+            .assertions
+            .iter()
+            .find(|it| it.name == "Replication fails");
+        assert_eq!(failure.unwrap().status, Status::Passed);
+        let output = unwrapped(command(&workspace, &run).env("BUG", "1"), 1);
+        assert_contains(&output, &["✗ always `The backup has every acknowledged key`"]);
+    }
 
     #[test]
     #[ignore = "needs etcd; run make test-systems"]
