@@ -42,6 +42,7 @@ const MANUAL: &[Bundled] = bundled! {
     "docs/guides/hunting.md"
     "docs/guides/maelstrom.md"
     "docs/guides/shrinking.md"
+    "docs/guides/speed.md"
     "docs/guides/troubleshooting.md"
     "docs/guides/your-own-system.md"
     "docs/internals/adding.md"

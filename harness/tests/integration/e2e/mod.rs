@@ -24,6 +24,7 @@ mod runs;
 mod scenarios;
 mod sessions;
 mod shrink;
+mod speed;
 mod suites;
 mod system_files;
 mod tls;

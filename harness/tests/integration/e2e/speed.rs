@@ -1,0 +1,139 @@
+//! Virtual clocks: acceleration, and clock faults in programs that know nothing of them.
+
+use serde_json::Value;
+use splitbrain::results::{Results, SystemError};
+
+use crate::support::{Workspace, assert_contains};
+
+/// Writes `mine.toml`: the bundled Raft as a user's system, with a shell script as a second process of each node.
+fn write_system(workspace: &Workspace, script: &str) {
+    let file = format!(
+        r#"name = "mine"
+        failover = true
+        [[process]]
+        command = [
+          "{}", "node", "--protocol=raft", "--id={{{{ id }}}}", "--data=raft", "--members=1,2,3",
+          "{{{{ nodes | each('--peer={{id}}={{ip}}:7001') }}}}", "--client-addr={{{{ ip }}}}:7000",
+        ]
+        [[process]]
+        name = "script"
+        command = ["sh", "-c", '''{script}''']
+        [[read-mode]]
+        name = "read-index"
+        "#,
+        env!("CARGO_BIN_EXE_splitbrain")
+    );
+    workspace.write("mine.toml", &file);
+}
+
+fn stored_speed(workspace: &Workspace) -> Value {
+    serde_json::from_str::<Value>(&workspace.read("store/latest/test.json")).unwrap()["speed"].take()
+}
+
+fn evidence(results: &Results) -> String {
+    results
+        .faults
+        .iter()
+        .flat_map(|fault| fault.evidence.clone())
+        .collect::<Vec<_>>()
+        .join("\n")
+}
+
+#[test]
+fn a_run_at_speed_one_without_clock_faults_is_not_traced() {
+    let workspace = Workspace::new();
+    write_system(
+        &workspace,
+        r"grep -q '^TracerPid:.0$' /proc/self/status && exec sleep 1000",
+    );
+    workspace.run("mine.toml --time-limit 2s", 0);
+    assert_eq!(stored_speed(&workspace), Value::Null);
+    for speed in ["0", "2.5", "-1", "fast"] {
+        assert_contains(
+            &workspace.expect(&format!("run --speed {speed}"), 2),
+            &["from 1 to 100, or auto"],
+        );
+    }
+}
+
+/// An accelerated run on a busy machine is rightly `unknown`, so these tests run alone.
+#[cfg(target_arch = "x86_64")]
+mod exclusive {
+    use super::*;
+
+    #[test]
+    fn a_correct_system_passes_at_speed_and_a_stale_read_is_found() {
+        let workspace = Workspace::new();
+        write_system(&workspace, "exec sleep 100000");
+        let options = "--speed 4 --rate 60 --time-limit 20s";
+        let (results, output) =
+            workspace.run(&format!("mine.toml {options} --nemesis partition,kill,pause"), 0);
+        assert_contains(
+            &output,
+            &["speed 4: times and rates are the system's", "--speed 4"],
+        );
+        assert!(results.load_seconds >= 20.0 && results.faults.len() >= 3);
+        assert_eq!(stored_speed(&workspace), 4);
+
+        let stale =
+            "raft --read-mode leader-local --consistency linearizable --nemesis partition:isolated-leader";
+        workspace.run(&format!("{stale} {options} --keys 2 --stop-on-violation"), 1);
+        assert_eq!(stored_speed(&workspace), 4);
+    }
+
+    #[test]
+    fn a_crash_counts_only_if_it_also_happens_at_speed_one() {
+        let workspace = Workspace::new();
+        // The times of files stay real, so this fails only on an accelerated clock.
+        write_system(
+            &workspace,
+            "while sleep 1; do touch now; [ $(($(date +%s) - $(stat -c %Y now))) -lt 3 ] || exit 7; done",
+        );
+        let (results, output) = workspace.run("mine.toml --speed 5 --rate 60 --time-limit 8s", 0);
+        assert_contains(&output, &["repeating the run at speed 1"]);
+        assert_contains(
+            &results.notes.join("\n"),
+            &["this repeats the faster run", "exited with status 7"],
+        );
+        assert_eq!(stored_speed(&workspace), Value::Null);
+
+        write_system(&workspace, "sleep 2; exit 7");
+        let (results, _) = workspace.run("mine.toml --speed 5 --rate 60 --time-limit 4s", 4);
+        assert_eq!(
+            (results.system_error, stored_speed(&workspace)),
+            (Some(SystemError::Crash), Value::Null)
+        );
+    }
+
+    #[test]
+    fn clock_faults_reach_an_unmodified_program() {
+        let workspace = Workspace::with_faults(&["drift one-fast 1s 2s n2", "clock one-ahead 3s 4s n2"]);
+        let run = "mine.toml --schedule faults.toml --time-limit 5s";
+        write_system(&workspace, "while sleep 0.1; do date; done");
+        let (results, _) = workspace.run(run, 0);
+        assert_eq!(
+            evidence(&results)
+                .matches("a process of n2 read the changed clock")
+                .count(),
+            2
+        );
+
+        // This one assumes that the wall clock stays within a tick of the times of files, which stay real.
+        let workspace = Workspace::with_faults(&["clock one-ahead 1s 3s n2"]);
+        write_system(
+            &workspace,
+            "while sleep 0.1; do t=$(date +%s%3N); touch now; [ $t -lt $(($(date -r now +%s%3N) + 11)) ] || exit 7; done",
+        );
+        let (results, _) = workspace.run(run, 4);
+        assert_contains(&results.reason, &["n2: script exited with status 7"]);
+    }
+
+    #[test]
+    #[ignore = "needs etcd and /dev/fuse; run make test-systems"]
+    fn a_go_server_passes_under_clock_and_disk_faults_at_speed() {
+        let options =
+            "etcd --read-mode linearizable --nemesis clock,drift,power --speed 3 --rate 40 --time-limit 24s";
+        let (results, _) = Workspace::new().run(options, 0);
+        assert_contains(&evidence(&results), &["read the changed clock"]);
+    }
+}
