@@ -123,7 +123,7 @@ impl<'scope, 'env> Tracer<'scope, 'env> {
 
     fn run(mut self) {
         loop {
-            match tracee::wait(-1) {
+            match tracee::wait() {
                 Ok((tracee, stop)) => self.handle(tracee, stop),
                 Err(Errno::EINTR) => {}
                 Err(_) => return,
@@ -201,9 +201,9 @@ impl<'scope, 'env> Tracer<'scope, 'env> {
         match tracee
             .seize()
             .and_then(|()| ptrace::interrupt(tracee.0))
-            .and_then(|()| tracee::wait(tracee.0.as_raw()))
+            .and_then(|()| tracee.next_stop())
         {
-            Ok((_, stop)) => {
+            Ok(stop) => {
                 let _ = tracee.set_registers(start);
                 self.handle(tracee, stop);
             }
@@ -228,7 +228,9 @@ impl<'scope, 'env> Tracer<'scope, 'env> {
             })?;
         } else if inject::has_clock(tracee) {
             // The call works without a patch, for example if the process is short of memory.
-            let _ = self.patcher.count(tracee, registers, self.context.entry);
+            if self.patcher.count(tracee, registers, self.context.entry) == Err(Errno::ESRCH) {
+                return Err(Errno::ESRCH);
+            }
             let (rax, rcx, rip) = (registers.orig_rax, registers.rip, self.context.entry);
             tracee.set_registers(Registers {
                 orig_rax: NO_CALL,

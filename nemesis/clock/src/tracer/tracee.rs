@@ -1,5 +1,7 @@
 //! A traced thread, and the ptrace(2) requests for it. It can be killed at any time, after which each fails with `ESRCH`.
 
+use std::cell::RefCell;
+use std::collections::VecDeque;
 use std::ffi::c_void;
 use std::os::fd::{AsRawFd as _, FromRawFd as _, OwnedFd, RawFd};
 
@@ -33,12 +35,22 @@ pub(super) enum Stop {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Tracee(pub(super) Pid);
 
-/// Waits for a stop of `pid`, or with -1 of any thread that the calling thread traces.
-pub(super) fn wait(pid: libc::pid_t) -> Result<(Tracee, Stop)> {
+thread_local! {
+    /// The stops that were received while waiting for another thread. Like the tracees, they belong to one tracer thread.
+    static DEFERRED: RefCell<VecDeque<(Tracee, Stop)>> = RefCell::default();
+}
+
+/// Waits for a stop of any thread that the calling thread traces.
+pub(super) fn wait() -> Result<(Tracee, Stop)> {
+    DEFERRED
+        .with_borrow_mut(VecDeque::pop_front)
+        .map_or_else(receive, Ok)
+}
+
+fn receive() -> Result<(Tracee, Stop)> {
     let mut status = 0;
     // SAFETY: the call writes one integer.
-    let pid =
-        Errno::result(unsafe { libc::waitpid(pid, &raw mut status, libc::__WALL | libc::__WNOTHREAD) })?;
+    let pid = Errno::result(unsafe { libc::waitpid(-1, &raw mut status, libc::__WALL | libc::__WNOTHREAD) })?;
     let stop = match (status >> 16, libc::WSTOPSIG(status)) {
         _ if !libc::WIFSTOPPED(status) => Stop::Exited,
         (libc::PTRACE_EVENT_EXEC, _) => Stop::Exec,
@@ -87,12 +99,27 @@ impl Tracee {
         let mut signal = 0;
         loop {
             self.request(ptrace::Request::PTRACE_SYSCALL, signal)?;
-            signal = match wait(self.0.as_raw())?.1 {
+            signal = match self.next_stop()? {
                 Stop::Call => return Ok(()),
-                Stop::Exited | Stop::Exec => return Err(Errno::ESRCH),
                 Stop::Signal(signal) => signal,
                 _ => 0,
             };
+        }
+    }
+
+    /// Waits for its next stop. Those of all threads are received meanwhile, because the kernel reports the exit of a
+    /// process's first thread only after the others.
+    pub(super) fn next_stop(self) -> Result<Stop> {
+        loop {
+            let (tracee, stop) = receive()?;
+            // At an exec, another thread has taken over its ID.
+            if tracee == self && !matches!(stop, Stop::Exited | Stop::Exec) {
+                return Ok(stop);
+            }
+            DEFERRED.with_borrow_mut(|stops| stops.push_back((tracee, stop)));
+            if tracee == self {
+                return Err(Errno::ESRCH);
+            }
         }
     }
 
