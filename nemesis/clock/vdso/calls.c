@@ -249,7 +249,8 @@ __attribute__((used)) static long timed_call(long number, const long *registers)
 }
 
 // Takes the place of a `syscall` instruction, with the return address in rcx. Like the instruction, it changes only rax,
-// rcx and r11. It skips the red zone, in which the caller may have data.
+// rcx and r11. It skips the red zone, in which the caller may have data. The frame is described for the call, so that
+// the destructors of a cancelled thread run.
 __asm__(".text\n"
         ".globl timed_entry\n"
         ".hidden timed_entry\n"
@@ -258,12 +259,17 @@ __asm__(".text\n"
         "    push %rcx; pushf; push %rbx\n"
         "    push %r9; push %r8; push %r10; push %rdx; push %rsi; push %rdi\n"
         "    mov %rsp, %rbx\n"
+        "    .cfi_startproc\n"
+        "    .cfi_def_cfa %rbx, 200\n"
+        "    .cfi_offset %rip, -136\n"
+        "    .cfi_offset %rbx, -152\n"
         "    mov %rax, %rdi\n"
         "    mov %rsp, %rsi\n"
         "    and $-16, %rsp\n"
         "    cld\n"
         "    call timed_call\n"
         "    mov %rbx, %rsp\n"
+        "    .cfi_endproc\n"
         "    pop %rdi; pop %rsi; pop %rdx; pop %r10; pop %r8; pop %r9\n"
         "    pop %rbx; popf; pop %rcx\n"
         "    lea 128(%rsp), %rsp\n"

@@ -246,7 +246,7 @@ impl<'scope, 'env> Tracer<'scope, 'env> {
     fn deliver(&self, tracee: Tracee, signal: i32) -> Result<()> {
         match signal {
             libc::SIGTRAP if self.patcher.undo_trap(tracee)? => return tracee.resume(0),
-            libc::SIGCHLD | libc::SIGPIPE | libc::SIGURG | libc::SIGWINCH => restart_epoll(tracee)?,
+            libc::SIGCHLD | libc::SIGPIPE | libc::SIGURG | libc::SIGWINCH => restart_call(tracee)?,
             _ => {}
         }
         tracee.resume(signal)
@@ -259,22 +259,25 @@ fn resume_or_pause(tracee: Tracee) -> Result<()> {
     tracee.resume(0)
 }
 
-/// Under ptrace, even an ignored signal interrupts epoll_wait(2). This restarts the call unless the signal has a handler.
-fn restart_epoll(tracee: Tracee) -> Result<()> {
+/// Under ptrace, even an ignored signal makes some calls fail with `EINTR`, such as epoll_wait(2). This restarts the call
+/// unless the signal has a handler.
+fn restart_call(tracee: Tracee) -> Result<()> {
     let registers = tracee.registers()?;
-    let is_epoll = [
-        libc::SYS_epoll_wait,
-        libc::SYS_epoll_pwait,
-        libc::SYS_epoll_pwait2,
-    ]
-    .contains(&registers.orig_rax.cast_signed());
-    if !is_epoll || tracee::result(registers.rax) != Err(Errno::EINTR) {
+    // An interrupted close(2) has released its descriptor.
+    if [NO_CALL, libc::SYS_close as u64].contains(&registers.orig_rax)
+        || tracee::result(registers.rax) != Err(Errno::EINTR)
+    {
         return Ok(());
     }
-    // The vDSO computes the remaining time again after a timeout. Without one, the whole wait would be repeated.
-    let is_in_vdso = (BASE..BASE + IMAGE_SIZE).contains(&registers.rip);
-    if is_in_vdso && registers.orig_rax == libc::SYS_epoll_pwait2 as u64 && registers.r10 != 0 {
-        tracee.write_bytes(registers.r10, &[0; 16])?;
+    let timeout = match registers.orig_rax.cast_signed() {
+        libc::SYS_epoll_pwait2 | libc::SYS_semtimedop => registers.r10,
+        libc::SYS_rt_sigtimedwait => registers.rdx,
+        libc::SYS_io_getevents => registers.r8,
+        _ => 0,
+    };
+    // After a timeout, the vDSO computes the remaining time again. Otherwise the whole wait would be repeated.
+    if timeout != 0 && (BASE..BASE + IMAGE_SIZE).contains(&registers.rip) {
+        tracee.write_bytes(timeout, &[0; 16])?;
     }
     tracee.set_registers(Registers {
         rax: (-ERESTARTNOHAND).cast_unsigned(),

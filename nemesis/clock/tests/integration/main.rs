@@ -39,7 +39,7 @@ fn compiled(flags: &[&str]) -> TempDir {
     numbers(
         compiler
             .arg(Path::new(PROGRAMS).join("calls.c"))
-            .args(["-pthread", "-o", "calls"])
+            .args(["-pthread", "-fexceptions", "-o", "calls"])
             .args(flags)
             .current_dir(&directory),
     );

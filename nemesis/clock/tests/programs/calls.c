@@ -90,6 +90,24 @@ static void *lock_owned_futex(void *owner) {
     return 0;
 }
 
+static void note_cleanup(int **cleaned) {
+    **cleaned = 1;
+}
+
+static void *sleep_until_cancelled(void *cleaned) {
+    __attribute__((cleanup(note_cleanup))) int *guard = cleaned;
+    for (;;)
+        nanosleep(&(struct timespec){1000000, 0}, 0);
+}
+
+// Cancellation unwinds the stack through the vDSO.
+static void cancellation(void) {
+    int cleaned = 0;
+    pthread_t thread;
+    CHECK(pthread_create(&thread, 0, sleep_until_cancelled, &cleaned) == 0 && nanosleep(RELATIVE, 0) == 0);
+    CHECK(pthread_cancel(thread) == 0 && pthread_join(thread, 0) == 0 && cleaned);
+}
+
 static void futexes(void) {
     int owner = gettid(), other = 0;
     pthread_t thread;
@@ -133,6 +151,8 @@ static void descriptors(void) {
         long stored = timeout.tv_sec * SECOND + timeout.tv_usec * 1000;
         CHECK(wait_ns * 0.99 <= stored && stored <= 2 * wait_ns);
     }
+    if (!fork())
+        _exit(poll(0, 0, millis / 2));
     CHECK(FAILS(read(pair[0], &event, 1), EAGAIN));
     CHECK(write(pair[1], "", 1) == 1 && poll(&polled, 1, millis) == 1);
     CHECK(FAILS(syscall(425, 1, 0), ENOSYS));
@@ -224,6 +244,6 @@ int main(int count, char **arguments) {
         wait_ns = atol(arguments[1]) * 1000000;
         sigaddset(&alarms, SIGALRM);
         sigprocmask(SIG_BLOCK, &alarms, 0);
-        reads(), sleeps(), futexes(), descriptors(), queues(), timers();
+        reads(), sleeps(), cancellation(), futexes(), descriptors(), queues(), timers();
     }
 }
