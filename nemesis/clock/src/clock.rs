@@ -30,7 +30,7 @@ impl Clock {
 
     /// Creates a correct clock for the network namespace with this inode number. `directory` is the one that was given to
     /// [`exec`](crate::exec). The clock applies to each program that is executed in that namespace and in a new process
-    /// group, and to its descendants. If that program is the one that called `exec`, it applies only to the descendants.
+    /// group, and to its descendants.
     ///
     /// Waits in progress follow a change only if the clock `is_adjustable`, which costs 20 wake-ups per second and thread.
     ///
@@ -56,6 +56,13 @@ impl Clock {
 
     fn page(&self) -> MutexGuard<'_, &'static Page> {
         self.page.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Leaves the first program of each process tree on the shared clock, because it only supervises the others.
+    pub fn exempt_first_program(&self) {
+        self.page()
+            .exempts_first
+            .store(1, std::sync::atomic::Ordering::SeqCst);
     }
 
     /// The wall time that its processes read now.

@@ -44,6 +44,8 @@ pub(crate) struct Page {
     /// Written by the first process that reads the clock after a change.
     seen_sequence: AtomicI64,
     seen_skew: AtomicI64,
+    /// Only the tracer reads this.
+    pub(crate) exempts_first: AtomicI64,
 }
 
 impl Page {
@@ -77,6 +79,16 @@ impl Page {
             (libc::getauxval(libc::AT_SYSINFO_EHDR) == BASE as _)
                 .then(|| &*((BASE + IMAGE_SIZE) as *const Self))
         }
+    }
+
+    /// Reads that field from a clock's file.
+    #[cfg(target_arch = "x86_64")]
+    pub(crate) fn exempts_first(file: &File) -> bool {
+        let (mut value, offset) = (
+            [0; 8],
+            IMAGE_SIZE + std::mem::offset_of!(Self, exempts_first) as u64,
+        );
+        std::os::unix::fs::FileExt::read_exact_at(file, &mut value, offset).is_ok() && value != [0; 8]
     }
 
     /// Makes a new page a clock that shows the host's time now.

@@ -5,8 +5,9 @@ use std::path::{Path, PathBuf};
 use splitbrain_clock::Clock;
 use splitbrain_nemesis::network::Namespace;
 use splitbrain_nemesis::process::{ClockControl, find_faketime};
-use splitbrain_systems::{Clocks, System};
+use splitbrain_systems::Clocks;
 
+use crate::config::test_file::Test;
 use crate::failure::{Failure, Result, host};
 
 /// The directory of the control sockets and the virtual clocks. It is in the sandbox's own `/run`, whose paths are short
@@ -15,30 +16,41 @@ pub(crate) const CLOCKS: &str = "/run/clocks";
 
 /// Prepares the clock of a node, and returns its control. `path` is the node's own in [`CLOCKS`].
 pub(super) fn prepare(
-    system: &dyn System,
+    test: &Test,
     path: PathBuf,
     namespace: &Namespace,
     has_faults: bool,
 ) -> Result<Option<ClockControl>> {
-    let (means, failed) = (system.properties().clocks, |error| {
-        host("preparing a clock", &error)
-    });
-    let skews_virtual = has_faults && matches!(means, Clocks::Fixed(_));
+    let failed = |error| host("preparing a clock", &error);
+    let skews_virtual = has_faults && test.skews_virtual_clocks();
     // Every node of a traced run gets one, because that also gives it a tracer thread of its own.
-    let create = || Clock::create(Path::new(CLOCKS), namespace.number()?, skews_virtual);
-    let virtual_clock = splitbrain_clock::is_virtual()
-        .then(create)
-        .transpose()
+    if splitbrain_clock::is_virtual() {
+        let clock = Clock::create(
+            Path::new(CLOCKS),
+            namespace.number().map_err(failed)?,
+            skews_virtual,
+        )
         .map_err(failed)?;
-    Ok(match means {
+        // A reading by our supervisor or Maelstrom host must not confirm a fault.
+        if test
+            .own_system
+            .as_ref()
+            .is_some_and(|file| !file.processes.is_empty())
+            || test.maelstrom().is_some()
+        {
+            clock.exempt_first_program();
+        }
+        if skews_virtual {
+            return Ok(Some(ClockControl::of_virtual(clock)));
+        }
+    }
+    Ok(match test.system()?.properties().clocks {
         Clocks::Orders => Some(ClockControl::at(path)),
         // The library slows down every reading, so only runs with clock faults load it.
         Clocks::Preload if has_faults => {
             Some(ClockControl::preloaded(find_faketime().ok_or_else(no_faketime)?, path).map_err(failed)?)
         }
-        Clocks::Preload | Clocks::Fixed(_) => virtual_clock
-            .filter(|_| skews_virtual)
-            .map(ClockControl::of_virtual),
+        Clocks::Preload | Clocks::Fixed(_) => None,
     })
 }
 

@@ -208,7 +208,7 @@ impl Cluster {
                 // The host of a Maelstrom program reports its exit, and watching many nodes would slow them down.
                 .watching_descendants(file.is_some() && set_up.is_none() && test.maelstrom().is_none());
             let process = match clocks::prepare(
-                system,
+                test,
                 clock.clone(),
                 network.namespace(*node),
                 bends_clocks && node.0 <= count,

@@ -124,18 +124,25 @@ impl From<Speed> for serde_json::Value {
 }
 
 impl Test {
-    /// Whether it has clock faults that only virtual clocks can inject.
+    /// Whether it has clock faults that virtual clocks inject.
     pub(crate) fn skews_virtual_clocks(&self) -> bool {
-        let has_no_means = self
-            .system()
-            .is_ok_and(|system| matches!(system.properties().clocks, Clocks::Fixed(_)));
-        has_no_means
+        let mut kinds = self
+            .schedule
+            .kinds()
+            .into_iter()
+            .chain(self.nemesis.iter().copied());
+        kinds.any(FaultKind::strikes_clocks)
             && self
-                .schedule
-                .kinds()
-                .into_iter()
-                .chain(self.nemesis.iter().copied())
-                .any(FaultKind::strikes_clocks)
+                .system()
+                .is_ok_and(|system| match system.properties().clocks {
+                    Clocks::Orders => false,
+                    // For the servers of the catalog, libfaketime is only the fallback.
+                    Clocks::Preload => {
+                        self.system_extensions.has_server()
+                            && (splitbrain_clock::is_virtual() || splitbrain_clock::probe().is_ok())
+                    }
+                    Clocks::Fixed(_) => true,
+                })
     }
 }
 

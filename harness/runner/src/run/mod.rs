@@ -176,7 +176,11 @@ fn preflight(test: &Test) -> Result<()> {
         )));
     }
     let bends_clocks = test.nemesis.iter().any(|kind| kind.strikes_clocks());
-    if system.properties().clocks == Clocks::Preload && bends_clocks && find_faketime().is_none() {
+    if system.properties().clocks == Clocks::Preload
+        && bends_clocks
+        && !test.skews_virtual_clocks()
+        && find_faketime().is_none()
+    {
         return Err(crate::cluster::clocks::no_faketime());
     }
     if test.skews_virtual_clocks() {

@@ -25,7 +25,7 @@ use self::launch::HostVdso;
 pub(crate) use self::launch::{launch, probe};
 use self::patch::Patcher;
 use self::tracee::{NO_CALL, Registers, Stop, Tracee};
-use crate::page::{BASE, IMAGE, IMAGE_SIZE};
+use crate::page::{BASE, IMAGE, IMAGE_SIZE, Page};
 use crate::{BYPASSES, clock};
 
 /// The kernel's code for a call that is restarted unless a signal handler runs.
@@ -47,7 +47,7 @@ struct Context {
     host: HostVdso,
     /// The address of `timed_entry`.
     entry: u64,
-    /// The tracer's own executable.
+    /// The tracer's own executable, which contains the names of the sanitizers.
     executable: Option<FileId>,
 }
 
@@ -157,8 +157,7 @@ impl<'scope, 'env> Tracer<'scope, 'env> {
         self.patcher.forget(tracee);
         let program = NewProgram::new(tracee, self.context.host)?;
         let executable = file_id(&format!("/proc/{}/exe", tracee.0));
-        let is_ours = executable == self.context.executable;
-        if !is_ours
+        if executable != self.context.executable
             && executable.is_some_and(|id| {
                 *self
                     .has_sanitizer
@@ -172,7 +171,12 @@ impl<'scope, 'env> Tracer<'scope, 'env> {
             );
         }
         let own_clock = self.own_clock(tracee);
-        let mapped = program.map(own_clock.as_ref().filter(|_| !is_ours).unwrap_or(&self.clock));
+        let mapped = program.map(
+            own_clock
+                .as_ref()
+                .filter(|clock| !Page::exempts_first(clock))
+                .unwrap_or(&self.clock),
+        );
         let Some(clock) = own_clock.filter(|_| mapped.is_ok()) else {
             tracee.set_registers(program.start)?;
             return mapped.and_then(|()| resume_or_pause(tracee));
