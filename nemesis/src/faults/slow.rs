@@ -234,10 +234,10 @@ fn follow(round: &mut ProbeRound<'_>, enough: impl Fn(&ProbeRound<'_>) -> bool) 
     let (mut count, mut last) = (round.total(), Instant::now());
     while !round.is_complete()
         && !enough(round)
-        && last.elapsed() < SILENCE
+        && last.elapsed() < real(SILENCE)
         && start.elapsed() < real(PATIENCE)
     {
-        round.listen(LOOK).map_err(FaultError::Probe)?;
+        round.listen(real(LOOK)).map_err(FaultError::Probe)?;
         if round.total() > count {
             (count, last) = (round.total(), Instant::now());
         }
@@ -253,7 +253,8 @@ fn carried(round: &ProbeRound<'_>, from: Endpoint, receivers: &[Node], sending: 
     let longest = arrivals().map(|arrival| arrival.took).max().unwrap_or_default();
     Carried {
         bytes: arrivals().count() as u64 * FRAME_BYTES,
-        time: longest + sending,
+        // The kernel limits the rate in real time.
+        time: (longest + sending) / splitbrain_clock::speed(),
     }
 }
 

@@ -132,7 +132,7 @@ impl Fault for SlowCpu {
                 ),
             );
             evidence.add(
-                got.used <= running * processors + TICKS,
+                got.used <= running * processors / splitbrain_clock::speed() + TICKS,
                 format!(
                     "{node} used {} ms of CPU time in the {} ms available to it",
                     got.used.as_millis(),

@@ -221,7 +221,7 @@ fn repeat(look: &mut dyn FnMut() -> Option<String>, stopped: &Receiver<()>) -> O
         if let Some(found) = look() {
             return Some(found);
         }
-        let work = processor_time().saturating_sub(before);
+        let work = real(processor_time().saturating_sub(before));
         rest = (work * USUAL_REST_FACTOR)
             .clamp(real(REST_MIN), real(USUAL_REST_MAX))
             .max(work * REST_FACTOR);
