@@ -20,6 +20,7 @@ use crate::config::{Speed, rerun};
 use crate::encoded::earlier_run_note;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
+use crate::fetch::image;
 use crate::output;
 use crate::report::redraw;
 use crate::store::RunFolder;
@@ -33,6 +34,7 @@ const FIRST_SPEED: u32 = 10;
 struct Handover {
     shown_logs: ShownLogs,
     note: Option<String>,
+    images: image::Resolved,
 }
 
 /// Carries out `test`, and repeats it at a lower speed while that is needed for a verdict. A run that needs no virtual
@@ -64,6 +66,11 @@ pub(super) fn run(test: &Test, used: &[PathBuf], reporting: Reporting<'_>) -> Re
         let Ok(results) = redraw::results(&folder) else {
             return Ok(code);
         };
+        // Only a run that could not build its cluster has no teardown. It has printed its error too.
+        if results.teardown_ms.is_none() {
+            let _ = reporting.junit.map(|junit| junit.write(&results));
+            return Ok(code);
+        }
         let is_interrupted = [Exit::Interrupted, Exit::Terminated]
             .map(ExitCode::from)
             .contains(&code);
@@ -108,6 +115,7 @@ fn at_speed(test: &Test, speed: u32) -> Test {
 fn hand_over(test: &Test, folder: &RunFolder, note: Option<String>) -> Failure {
     let handover = serde_json::to_string(&Handover {
         shown_logs: test.shown_logs,
+        images: image::resolved(),
         note,
     })
     .expect("it is plain data");
@@ -129,11 +137,17 @@ pub fn resume(handover: &str, directory: &Path) -> Result<Exit> {
     let handover = serde_json::from_str(handover)
         .ok()
         .filter(|_| splitbrain_clock::is_virtual());
-    let Some(Handover { shown_logs, note }) = handover else {
+    let Some(Handover {
+        shown_logs,
+        note,
+        images,
+    }) = handover
+    else {
         return Err(Failure::Usage(
             "`resume` is internal to a run; to repeat a stored run, use `repro`".to_owned(),
         ));
     };
+    image::restore(images);
     let folder = RunFolder::open(directory)?;
     let mut test = Test::read(&folder.test_json())?;
     test.shown_logs = shown_logs;

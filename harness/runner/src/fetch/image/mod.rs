@@ -79,10 +79,33 @@ pub(crate) fn cache() -> PathBuf {
     super::cache().join("images")
 }
 
+/// The images that this process has resolved, each with its reference and the directory that it is relative to.
+static RESOLVED: Mutex<Vec<(String, PathBuf, &'static Image)>> = Mutex::new(Vec::new());
+
+/// The same with the ID of each image, for [`restore`] in a process that continues this run.
+pub(crate) type Resolved = Vec<(String, PathBuf, String)>;
+
+pub(crate) fn resolved() -> Resolved {
+    let resolved = RESOLVED.lock().unwrap_or_else(PoisonError::into_inner);
+    resolved
+        .iter()
+        .map(|(reference, dir, image)| (reference.clone(), dir.clone(), image.id.clone()))
+        .collect()
+}
+
+pub(crate) fn restore(images: Resolved) {
+    let open = |(reference, dir, id): (String, PathBuf, String)| {
+        Some((reference, dir, &*Box::leak(Box::new(Image::open(&id)?))))
+    };
+    RESOLVED
+        .lock()
+        .unwrap_or_else(PoisonError::into_inner)
+        .extend(images.into_iter().filter_map(open));
+}
+
 /// The image that `reference` names, from the cache if possible. Paths are relative to `dir`. `build` is the command that builds
 /// it, if any. A process resolves each reference once, so a run needs no engine inside its sandbox.
 pub(crate) fn get(reference: &str, build: &str, dir: &Path) -> Result<&'static Image> {
-    static RESOLVED: Mutex<Vec<(String, PathBuf, &'static Image)>> = Mutex::new(Vec::new());
     let mut resolved = RESOLVED.lock().unwrap_or_else(PoisonError::into_inner);
     if let Some((.., image)) = resolved.iter().find(|it| it.0 == reference && it.1 == dir) {
         return Ok(image);
