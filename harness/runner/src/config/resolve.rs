@@ -270,7 +270,19 @@ pub fn voids_trust_in_clocks(system: &dyn System, nemesis: &[FaultKind], options
             .strip_prefix(system.properties().clock_drift_option?)?
             .strip_prefix('=')
     });
-    let bound = bound.and_then(|ppm| ppm.parse::<u64>().ok()).unwrap_or(DRIFT_PPM);
+    let default = || {
+        system
+            .properties()
+            .file?
+            .options
+            .0
+            .get(system.properties().clock_drift_option?)
+            .map(String::as_str)
+    };
+    let bound = bound
+        .or_else(default)
+        .and_then(|ppm| ppm.parse::<u64>().ok())
+        .unwrap_or(DRIFT_PPM);
     nemesis
         .iter()
         .any(|kind| kind.strikes_clocks() && (*kind != FaultKind::Drift || bound < DRIFT_PPM))

@@ -255,6 +255,7 @@ pub(super) fn suits(kind: FaultKind, system: &dyn System) -> bool {
 /// How often a kind is drawn. 0 for what no system need bear, such as a damaged log, or what only makes it stop.
 fn usual_weight(kind: FaultKind, system: &dyn System) -> u32 {
     match kind {
+        FaultKind::Drift if system.properties().clock_drift_option.is_some() => 1,
         // Its claims may assume correct clocks.
         _ if kind.strikes_clocks() && matches!(system.properties().clocks, Clocks::Fixed(_)) => 0,
         FaultKind::Partition => 8,

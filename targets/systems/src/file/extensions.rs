@@ -12,8 +12,9 @@ use super::server::{Requirement, Server};
 use super::{SystemFileError, is_default};
 
 /// The top-level keys, and those of `[[read-mode]]`.
-const KEYS: [&str; 13] = [
+const KEYS: [&str; 14] = [
     "era",
+    "clock-drift-option",
     "election-safety",
     "logs",
     "observers",
@@ -27,7 +28,7 @@ const KEYS: [&str; 13] = [
     "server",
     "requires",
 ];
-const READ_MODE_KEYS: [&str; 3] = ["promise", "on-observers", "unsafe"];
+const READ_MODE_KEYS: [&str; 4] = ["promise", "lease", "on-observers", "unsafe"];
 
 /// Further keys of a system file. docs/reference/system-file.md describes each.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -35,6 +36,8 @@ const READ_MODE_KEYS: [&str; 3] = ["promise", "on-observers", "unsafe"];
 pub struct Extensions {
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) era: Option<String>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) clock_drift_option: Option<String>,
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) observers: bool,
     #[serde(skip_serializing_if = "is_default")]
@@ -72,6 +75,8 @@ pub struct Extensions {
 pub(crate) struct ReadModeKeys {
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) promise: Option<String>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) lease: bool,
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) on_observers: bool,
     #[serde(rename = "unsafe", skip_serializing_if = "is_default")]

@@ -123,7 +123,18 @@ fn complete(
     let own = &mut definition.file;
     own.complete_workloads(&sample.driver)?;
     own.versions = own.versions.take().or(driver.versions().map(str::to_owned));
-    // What names a system outlives all runs, and there are few: one for each file that was named.
+    if let Some(name) = definition
+        .extensions
+        .clock_drift_option
+        .as_ref()
+        .filter(|name| !own.options.0.contains_key(*name))
+    {
+        return Err(SettingError::new(
+            &["clock-drift-option"],
+            format!("`{name}` is not an option; add it to [options]"),
+        ));
+    }
+    // A system outlives all runs, and there is only one for each file.
     let definition: &'static Definition = Box::leak(Box::new(definition));
     let (own, keys) = (&definition.file, &definition.extensions.read_modes);
     let claim = |mode: &'static FileReadMode| mode.claim.as_deref().unwrap_or(CLAIM_DEFAULT);
@@ -143,7 +154,7 @@ fn complete(
                 Some(keys) if keys.on_observers => Asked::Observers,
                 _ => Asked::Voters,
             },
-            trusts_clocks: false,
+            trusts_clocks: keys.get(index).is_some_and(|keys| keys.lease),
         });
     let workloads = match own.workloads.is_empty() {
         true => vec![REGISTER],
@@ -258,6 +269,7 @@ impl System for Registered {
         let keys = &self.definition.extensions;
         Properties {
             era: keys.era.as_deref().unwrap_or(Properties::DEFAULT.era),
+            clock_drift_option: keys.clock_drift_option.as_deref(),
             has_observers: keys.observers,
             has_election_safety: keys.election_safety,
             needs_real_disks: keys.unsupported.disks.as_deref(),
