@@ -38,7 +38,7 @@ impl Definition {
     /// Reads a file.
     ///
     /// # Errors
-    /// If it cannot be read, or describes no system.
+    /// If it cannot be read, or is invalid.
     pub fn read(path: &Path) -> Result<Self, SystemFileError> {
         let path = fs::canonicalize(path)?;
         let mut read = Self::parse(&input_file::read(&path, CONFIG_MIB_MAX)?)?;
@@ -50,7 +50,7 @@ impl Definition {
     /// Parses the text of a file.
     ///
     /// # Errors
-    /// If it describes no system.
+    /// If it is invalid.
     pub fn parse(text: &str) -> Result<Self, SystemFileError> {
         let with_input = |mut error: toml::de::Error| {
             error.set_input(Some(text));
@@ -142,7 +142,7 @@ impl Definition {
             .map_or(Ok(()), super::server::Server::check)
     }
 
-    /// The text of a file that says the same, wherever it is.
+    /// The text of an equivalent file, which works from any directory.
     ///
     /// # Panics
     /// Never: all fields can be written as TOML.

@@ -1,4 +1,4 @@
-//! The format of a system file, which describes any server without a line of this project's code.
+//! The format of a system file, which describes how to start and test a server.
 //!
 //! A file has either one `command` with [placeholders](PLACEHOLDERS), or `[[process]]` tables whose strings are templates. The
 //! templates are rendered into a [`Plan`] for each run.
@@ -61,7 +61,7 @@ pub struct SystemFile {
     /// A command that prints the system's version.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub version_command: Vec<String>,
-    /// What a node speaks.
+    /// The protocol of the nodes, if there is no `[client]` table.
     #[serde(default, skip_serializing_if = "is_default")]
     pub protocol: Protocol,
     /// How a Maelstrom program is run.
@@ -97,7 +97,7 @@ pub struct SystemFile {
     /// Settings that `--option` changes, with their defaults.
     #[serde(default, skip_serializing_if = "is_default")]
     pub options: Strings,
-    /// Whether its clocks can be skewed by libfaketime.
+    /// Whether clock faults use libfaketime instead of a virtual clock.
     #[serde(default)]
     pub libfaketime: bool,
     /// How it counts the versions that it reports: `all-keys`, `per-key` or `none`, the checker's names.
@@ -178,13 +178,13 @@ fn is_yes(value: &bool) -> bool {
     *value
 }
 
-/// Why a file describes no system.
+/// Why a system file is invalid.
 #[derive(Debug, thiserror::Error)]
 pub enum SystemFileError {
     /// It cannot be read.
     #[error("{0}")]
     Read(#[from] io::Error),
-    /// It is not written as it should be.
+    /// It is invalid TOML, or has an unknown key or a value of the wrong type.
     #[error("{0}")]
     Parse(#[from] toml::de::Error),
     /// It contradicts itself.
@@ -196,7 +196,7 @@ impl SystemFile {
     /// Reads a file, without its [`Extensions`]. [`Definition::read`] keeps them.
     ///
     /// # Errors
-    /// If it cannot be read, or describes no system.
+    /// If it cannot be read, or is invalid.
     pub fn read(path: &Path) -> Result<Self, SystemFileError> {
         Ok(Definition::read(path)?.file)
     }
@@ -204,7 +204,7 @@ impl SystemFile {
     /// Parses the text of a file, without its [`Extensions`].
     ///
     /// # Errors
-    /// If it describes no system.
+    /// If it is invalid.
     pub fn parse(text: &str) -> Result<Self, SystemFileError> {
         Ok(Definition::parse(text)?.file)
     }
@@ -218,7 +218,7 @@ impl SystemFile {
         parsed.map_err(|error| error.to_string().trim_end().replace('\n', " "))
     }
 
-    /// The text of a file that says the same, wherever it is.
+    /// The text of an equivalent file, which works from any directory.
     ///
     /// # Panics
     /// Never: all fields can be written as TOML.

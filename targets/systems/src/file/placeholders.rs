@@ -9,9 +9,9 @@ use splitbrain_drivers::settings::SettingError;
 use super::SystemFile;
 use crate::system::{NodeAddrs, NodeSpec};
 
-/// What stands for what in a command: the node's name (`n1`); where it is to listen for clients, and for other nodes, as
-/// `10.77.0.1:7000`; all nodes, as `n1=10.77.0.1:7001,n2=10.77.0.2:7001`; the folder for what must survive a restart; the run's
-/// seed; and the directory of the file, by two names.
+/// The placeholders of a command, in this order: the node's name (`n1`); its addresses for clients and for other nodes
+/// (`10.77.0.1:7000`); all nodes (`n1=10.77.0.1:7001,n2=10.77.0.2:7001`); its persistent data directory; the run's seed;
+/// and two names for the directory of the system file.
 pub const PLACEHOLDERS: [&str; 8] = ["node", "client", "peer", "peers", "data", "seed", DIR, "folder"];
 /// The placeholder for the file's directory. It is newer than options, so an option of this name takes precedence.
 pub(crate) const DIR: &str = "dir";

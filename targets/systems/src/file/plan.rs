@@ -113,7 +113,7 @@ impl Definition {
     }
 }
 
-/// Everything that starts a cluster and talks to it.
+/// The rendered commands, files and driver of a cluster.
 pub struct Plan {
     /// The nodes with clients, then those of groups, with the exempt ones last. Empty for a file in the short form.
     pub nodes: Vec<NodePlan>,

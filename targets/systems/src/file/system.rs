@@ -129,7 +129,7 @@ fn complete(
         .as_ref()
         .filter(|name| !own.options.0.contains_key(*name))
     {
-        return Err(SettingError::new(
+        return Err(SettingError::at(
             &["clock-drift-option"],
             format!("`{name}` is not an option; add it to [options]"),
         ));

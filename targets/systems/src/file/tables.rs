@@ -9,7 +9,7 @@ use serde_json::{Map, Value};
 
 use super::{is_default, is_yes, yes};
 
-/// What the nodes of a system speak.
+/// The protocol of the nodes of a system that has no `[client]` table.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Protocol {
