@@ -147,6 +147,8 @@ pub fn resume(handover: &str, directory: &Path) -> Result<Exit> {
             "`resume` is internal to a run; to repeat a stored run, use `repro`".to_owned(),
         ));
     };
+    // ps(1) would show `exe`.
+    let _ = nix::sys::prctl::set_name(c"splitbrain");
     image::restore(images);
     let folder = RunFolder::open(directory)?;
     let mut test = Test::read(&folder.test_json())?;

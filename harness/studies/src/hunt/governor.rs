@@ -16,6 +16,8 @@ const SPEED_MAX: u32 = 20;
 const CPUS_PER_CLUSTER: f64 = 0.7;
 /// Requests per second that a run keeps at least, so that it gathers its evidence in time.
 const RATE_MIN: f64 = 15.0;
+/// Fewer keys than this cost little, and were chosen for their contention.
+const KEYS_MIN: f64 = 30.0;
 
 pub(super) struct Governor {
     speed: u32,
@@ -42,16 +44,19 @@ impl Governor {
 
     /// Lowers the rate of a slow system's accelerated run. The CPU time goes to more failovers instead, each of which still
     /// has as many requests as one of [`SLOW_FAILOVER`] would.
+    ///
+    /// The keys are reduced alike. Otherwise the final reads of keys that were never written would be most of the requests.
     pub(super) fn thin_load(&self, trial: &mut Trial, failover_time: Option<Duration>) {
         let slowness = failover_time.map_or(f64::MAX, |time| time.div_duration_f64(SLOW_FAILOVER));
-        for (_, value) in trial
-            .load
-            .iter_mut()
-            .filter(|(flag, _)| flag == "rate" && self.speed > 1)
-        {
-            if let Ok(rate) = value.parse::<f64>() {
-                let thinned = rate / slowness.clamp(1.0, self.speed.into());
-                *value = thinned.round().max(RATE_MIN.min(rate)).to_string();
+        for (flag, value) in &mut trial.load {
+            let least = match flag.as_str() {
+                "rate" => RATE_MIN,
+                "keys" => KEYS_MIN,
+                _ => continue,
+            };
+            if let Ok(number) = value.parse::<f64>() {
+                let thinned = number / slowness.clamp(1.0, self.speed.into());
+                *value = thinned.round().max(least.min(number)).to_string();
             }
         }
     }

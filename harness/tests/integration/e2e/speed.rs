@@ -131,8 +131,7 @@ mod exclusive {
     #[test]
     #[ignore = "needs etcd and /dev/fuse; run make test-systems"]
     fn a_go_server_passes_under_clock_and_disk_faults_at_speed() {
-        let options =
-            "etcd --read-mode linearizable --nemesis clock,drift,power --speed 3 --rate 40 --time-limit 24s";
+        let options = "etcd --read-mode linearizable --nemesis clock,drift,power --fault-overlap 1 --speed 3 --rate 40 --time-limit 24s";
         let (results, _) = Workspace::new().run(options, 0);
         assert_contains(&evidence(&results), &["read the changed clock"]);
     }
