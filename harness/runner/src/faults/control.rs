@@ -4,7 +4,7 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use splitbrain_nemesis::conductor::Event;
 use splitbrain_nemesis::schedule::FaultKind;
@@ -14,6 +14,9 @@ use crate::config::control::Control;
 
 /// The copies of the data. They stay in the sandbox's memory, because the files of a container must not reach the host.
 const SNAPSHOTS: &str = "/run/snapshots";
+
+/// How long the nodes run between the copy and the rollback, however long the copy took.
+const WINDOW: Duration = Duration::from_millis(4_900);
 
 /// The state of a control during a run.
 pub(super) struct Applying<'a> {
@@ -37,6 +40,10 @@ impl<'a> Applying<'a> {
 
     /// Copies or restores the data when a fault has stopped all nodes. The schedule waits meanwhile.
     pub(super) fn observe(&mut self, event: &Event) {
+        if let (Event::Stopped { id: 0, .. }, Some(_)) = (event, self.copied) {
+            // The pause has ended. After a slow copy the kill is already due, and the rollback would undo nothing.
+            std::thread::sleep(WINDOW);
+        }
         let (Control::Rollback, Event::Started { variant, .. }) = (self.control, event) else {
             return;
         };
