@@ -86,7 +86,8 @@ impl Clock {
         self.page().reset();
     }
 
-    /// If a process has read the clock since its last change, by how many nanoseconds that reading was ahead.
+    /// If a process has read the clock or waited on it since its last change, by how many nanoseconds the wall clock was
+    /// ahead then.
     #[must_use]
     pub fn seen_skew(&self) -> Option<i64> {
         self.page().seen_skew()

@@ -28,7 +28,7 @@ long host_now(enum kind kind) {
 }
 
 // A sequence lock: the number is odd while the harness changes the page.
-static inline long sample(enum kind kind, bool is_for_program) {
+long now(enum kind kind) {
     long sequence, correct, monotonic, wall;
     do {
         sequence = PAGE->sequence;
@@ -38,16 +38,12 @@ static inline long sample(enum kind kind, bool is_for_program) {
         // The counter must be read before the sequence number is checked, or a slower rate could apply retroactively.
         __asm__ volatile("lfence" ::: "memory");
     } while (sequence & 1 || sequence != PAGE->sequence);
-    // The first reading after a change confirms it. A jump is visible only in the wall clock.
-    if (is_for_program && PAGE->seen_sequence != sequence && (kind == WALL || PAGE->rate != 1 << RATE_BITS)) {
-        PAGE->seen_skew = (kind == WALL ? wall : monotonic) - correct;
+    // The first reading after a change confirms it.
+    if (PAGE->seen_sequence != sequence) {
+        PAGE->seen_skew = wall - correct;
         PAGE->seen_sequence = sequence;
     }
     return kind == WALL ? wall + PAGE->epoch : monotonic;
-}
-
-long now(enum kind kind) {
-    return sample(kind, false);
 }
 
 // It rounds up, so that no wait ends early.
@@ -69,20 +65,20 @@ int read_clock(clockid_t clock, struct timespec *result) {
     enum kind kind = kind_of(clock);
     if (kind == OTHER || !result)
         return kernel(SYS_clock_gettime, (long[6]){clock, (long)result});
-    *result = to_timespec(sample(kind, true));
+    *result = to_timespec(now(kind));
     return 0;
 }
 
 int read_time_of_day(struct timeval *result, void *zone) {
     if (result) {
-        long time = sample(WALL, true);
+        long time = now(WALL);
         *result = (struct timeval){time / SECOND, time % SECOND / MICROSECOND};
     }
     return zone ? kernel(SYS_gettimeofday, (long[6]){0, (long)zone}) : 0;
 }
 
 time_t read_seconds(time_t *result) {
-    time_t seconds = sample(WALL, true) / SECOND;
+    time_t seconds = now(WALL) / SECOND;
     if (result)
         *result = seconds;
     return seconds;

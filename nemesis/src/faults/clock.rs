@@ -283,6 +283,15 @@ impl Struck {
             self.strobe();
             thread::sleep(bend.settling());
         }
+        let deadline = Instant::now() + PATIENCE;
+        while self
+            .control
+            .as_virtual()
+            .is_some_and(|clock| clock.seen_skew().is_none())
+            && Instant::now() < deadline
+        {
+            thread::sleep(LISTEN_POLL);
+        }
         for _ in 0..SHOWN_LOOKS {
             self.read(PATIENCE);
             let mut evidence = Evidence::default();
@@ -327,10 +336,12 @@ impl Struck {
         if self.control.as_virtual().is_some() {
             let sentence = match self.seen_ns {
                 Some(ns) => format!(
-                    "a process of {node} read the changed clock, at {:+.1} ms from the correct time",
+                    "a process of {node} read the changed clock, whose wall time was off by {:+.1} ms",
                     ns as f64 / 1e6
                 ),
-                None => format!("no process of {node} read its changed clock"),
+                None => format!(
+                    "no process of {node} used its clock meanwhile; if its program never does, omit the clock faults"
+                ),
             };
             evidence.add(self.seen_ns.is_some(), sentence);
         }
