@@ -12,6 +12,8 @@ pub const INTERRUPTED: &str = "the run was interrupted";
 /// Part of the evidence of a run whose cluster did not recover on a busy host.
 pub const OVERLOADED: &str = "the host may be overloaded";
 
+/// What separates the reason of a run from its advice to use another speed.
+pub(crate) const USE_SPEED: &str = "; use --speed ";
 const EARLIER_RUN: [&str; 2] = ["this repeats the faster run ", ", whose result was: "];
 
 /// The note of a run that repeats a faster one.

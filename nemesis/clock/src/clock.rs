@@ -39,7 +39,7 @@ impl Clock {
     pub fn create(directory: &Path, namespace: u64, is_adjustable: bool) -> io::Result<Self> {
         let shared = Page::map(&open(&path(directory, None))?)?;
         Self::write(&path(directory, Some(namespace)), |page| {
-            page.copy(shared, is_adjustable)
+            page.copy(shared, is_adjustable);
         })
     }
 

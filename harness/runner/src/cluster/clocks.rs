@@ -8,6 +8,7 @@ use splitbrain_nemesis::process::{ClockControl, find_faketime};
 use splitbrain_systems::Clocks;
 
 use crate::config::test_file::Test;
+use crate::encoded::USE_SPEED;
 use crate::failure::{Failure, Result, host};
 
 /// The directory of the control sockets and the virtual clocks. It is in the sandbox's own `/run`, whose paths are short
@@ -59,7 +60,7 @@ pub(crate) fn bypassed() -> Option<String> {
     let bypasses = splitbrain_clock::bypasses(Path::new(CLOCKS));
     (!bypasses.is_empty()).then(|| {
         format!(
-            "virtual clocks do not work here: {}; use --speed 1 without clock faults",
+            "virtual clocks do not work here: {}{USE_SPEED}1 without clock faults",
             bypasses.join("; ")
         )
     })

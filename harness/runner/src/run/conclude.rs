@@ -144,6 +144,18 @@ pub(super) fn conclude(
     });
     let unmet = evidence.iter().filter(|condition| condition.prevents_pass());
     let mut shortfalls: Vec<String> = unmet.map(|condition| condition.detail.clone()).collect();
+    // Starvation explains whatever else is missing.
+    if let Some(starved) = acceleration
+        .as_ref()
+        .map(Acceleration::condition)
+        .filter(|it| !it.met)
+    {
+        shortfalls = vec![starved.detail];
+        evidence
+            .iter_mut()
+            .filter(|it| it.name != starved.name)
+            .for_each(|it| it.advice = None);
+    }
     let (system_error, ended) = system_error(recorded, &mut troubles);
     shortfalls.extend(broken.and_then(|broken| broken.undecided_by(&checked.claims)));
     let (verdict, mut reason) = decision::run_verdict(

@@ -613,7 +613,7 @@ impl Stage<'_> {
 /// How long load goes on: for its time, until the faults have ended if they come late, and no longer than they may. By how much
 /// all of them were `postponed` is not their delay.
 fn load_lasts(time_limit: Duration, postponed: Duration, faults_ended: Option<Duration>) -> Duration {
-    let latest = time_limit + postponed + LATE_FAULTS;
+    let latest = time_limit + postponed + splitbrain_clock::real(LATE_FAULTS);
     let end = faults_ended.map_or(latest, |after| after + AFTERWARDS);
     end.clamp(time_limit, latest)
 }

@@ -17,7 +17,7 @@ use super::{Reporting, create_directory, enter_sandbox, inside, no_sandbox};
 use crate::cluster::clocks::CLOCKS;
 use crate::config::test_file::{ShownLogs, Test};
 use crate::config::{Speed, rerun};
-use crate::encoded::earlier_run_note;
+use crate::encoded::{USE_SPEED, earlier_run_note};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::fetch::image;
@@ -75,14 +75,27 @@ pub(super) fn run(test: &Test, used: &[PathBuf], reporting: Reporting<'_>) -> Re
             .map(ExitCode::from)
             .contains(&code);
         let acceleration = Acceleration::stored(&folder).filter(|_| !is_interrupted);
-        speed = match acceleration {
+        let reason;
+        (speed, reason) = match acceleration {
             Some(Acceleration {
-                unconfirmed: Some(_), ..
-            }) => 1,
+                unconfirmed: Some(finding),
+                ..
+            }) => (1, format!("{finding} (not confirmed)")),
             Some(Acceleration {
                 suggested_speed: Some(lower),
                 ..
-            }) if is_auto && results.verdict != RunVerdict::Violation => lower,
+            }) if is_auto && results.verdict != RunVerdict::Violation => {
+                // The advice to use another speed is being followed.
+                (
+                    lower,
+                    results
+                        .reason
+                        .split(USE_SPEED)
+                        .next()
+                        .unwrap_or_default()
+                        .to_owned(),
+                )
+            }
             _ => {
                 let exit = reporting.report(&results, &folder);
                 return Ok(
@@ -95,10 +108,10 @@ pub(super) fn run(test: &Test, used: &[PathBuf], reporting: Reporting<'_>) -> Re
             }
         };
         output::note(&output::wrap(
-            &format!("repeating the run at speed {speed}: {}", results.reason),
+            &format!("repeating the run at speed {speed}: {reason}"),
             output::width(),
         ));
-        note = Some(earlier_run_note(folder.path(), &results.reason));
+        note = Some(earlier_run_note(folder.path(), &reason));
     }
 }
 

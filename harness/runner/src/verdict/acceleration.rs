@@ -13,6 +13,7 @@ use super::evidence::condition;
 use crate::check::invariants::{AVAILABILITY, RECOVERY};
 use crate::cluster::cpu_demand::Demand;
 use crate::config::test_file::Test;
+use crate::encoded::USE_SPEED;
 use crate::store::RunFolder;
 
 /// A run is starved if a runnable thread waits longer than this for a CPU, on average and in the system's time. A request
@@ -41,8 +42,11 @@ impl Acceleration {
     pub(crate) fn new(speed: u32, demand: Demand) -> Self {
         let delay_ms = demand.delay.as_secs_f64() * 1e3;
         let available = CPU_SHARE * available_parallelism().map_or(1, usize::from) as f64;
-        // A starved run gets less CPU time than it needs, so its use is only a lower bound.
-        let share = (available / demand.cpus).min(0.5);
+        // A starved run gets less CPU time than it needs, so its use is only a lower bound. The delay grows faster than
+        // the speed.
+        let share = (available / demand.cpus)
+            .min(0.5)
+            .min((DELAY_MAX_MS / delay_ms).powf(0.7));
         let suggested_speed = (delay_ms > DELAY_MAX_MS).then(|| ((f64::from(speed) * share) as u32).max(1));
         Self {
             speed,
@@ -63,7 +67,7 @@ impl Acceleration {
         let (speed, suggested) = (self.speed, self.suggested_speed);
         let delay = format!("threads waited {:.1} ms for a CPU on average", self.delay_ms);
         let problem = suggested.map(|suggested| {
-            format!("the host cannot sustain --speed {speed} ({delay}); use --speed {suggested}")
+            format!("the host cannot sustain --speed {speed} ({delay}){USE_SPEED}{suggested}")
         });
         let advice = || {
             format!(
@@ -81,10 +85,13 @@ impl Acceleration {
 
     pub(crate) fn note(&self, load_seconds: f64) -> String {
         format!(
-            "speed {}: times and rates are the system's; the load of {load_seconds:.0} s took {:.1} s of real time and {:.1} CPUs",
+            "speed {}: times and rates are the system's; the load of {load_seconds:.0} s took {:.1} s of real time and {:.1} CPUs{}",
             self.speed,
             load_seconds / f64::from(self.speed),
-            self.cpus
+            self.cpus,
+            self.suggested_speed.map_or_else(String::new, |lower| format!(
+                "; the run was starved, so use --speed {lower}"
+            ))
         )
     }
 
@@ -144,7 +151,7 @@ mod tests {
         assert!(measured(10, 1.0, 2).condition().met);
         let starved = measured(10, 0.1, 50).condition();
         assert!(
-            starved.prevents_pass() && starved.detail.ends_with("use --speed 5"),
+            starved.prevents_pass() && starved.detail.ends_with("use --speed 3"),
             "{starved:?}"
         );
         assert_eq!(measured(2, 1e6, 50).suggested_speed, Some(1));

@@ -186,7 +186,7 @@ impl<'scope, 'env> Tracer<'scope, 'env> {
         ptrace::detach(tracee.0, None)?;
         let (context, scope) = (self.context, self.scope);
         let spawned = thread::Builder::new().spawn_scoped(scope, move || {
-            Tracer::new(context, scope, clock, false).adopt(tracee, program.start)
+            Tracer::new(context, scope, clock, false).adopt(tracee, program.start);
         });
         spawned.map(drop).map_err(|_| Errno::EAGAIN)
     }
