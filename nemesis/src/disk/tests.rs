@@ -198,7 +198,7 @@ fn links_sockets_and_pipes_are_lost_without_their_names_and_whole_with_them() {
 
 #[test]
 fn attributes_are_durable_by_fsync_and_not_by_fdatasync() {
-    let time = |seconds| SystemTime::UNIX_EPOCH + Duration::from_secs(seconds);
+    let time = |seconds| std::time::UNIX_EPOCH + Duration::from_secs(seconds);
     let mut disk = image();
     disk.time = time(1);
     let ino = file(&mut disk, ROOT, "x");

@@ -499,6 +499,7 @@ mod tests {
                 .map(|(after, gained)| reading(*after, *gained))
                 .collect(),
             ahead: false,
+            seen_ns: None,
         };
         let struck = Struck {
             before: ClockReading {
