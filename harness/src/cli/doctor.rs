@@ -353,6 +353,7 @@ mod tests {
         ];
         assert_eq!(possible(&probe), expected);
         let findings = Findings {
+            virtual_clocks: clock_check(),
             privilege: "user",
             checks: checks(&probe),
             systems: Vec::new(),

@@ -260,6 +260,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         fs::write(folder.path().join("test.json"), test.to_json()).unwrap();
         let options = ReproOptions {
+            speed: None,
             run: folder.path().to_owned(),
             times: 1,
             same_nodes: false,

@@ -220,13 +220,13 @@ mod tests {
     #[tokio::test]
     async fn no_more_run_than_were_asked_for() {
         let mut pool = Pool::new(Some(1), true);
-        assert!(pool.has_room(Duration::ZERO, &[]));
+        assert!(pool.has_room(Duration::ZERO, false, &[]));
         let (_signal, interrupts) = watch::channel(None);
         let mut sleeping = Command::new("sleep");
         sleeping.arg("60");
         pool.begin(Default::default(), sleeping, false, &interrupts)
             .unwrap();
-        assert!(!pool.has_room(Duration::ZERO, &[]));
+        assert!(!pool.has_room(Duration::ZERO, false, &[]));
         assert!(pool.next(Duration::from_millis(10)).await.unwrap().is_none());
         pool.dismiss().await;
         assert_eq!(pool.len(), 0);
