@@ -11,7 +11,7 @@ mod exclusive {
         ("patroni", "follower"),
         ("mongodb", "follower"),
         ("seaweedfs", "follower"),
-        // It is not linearizable under faults; see the findings in docs/systems/catalog.md.
+        // It is not linearizable; see the findings in docs/systems/catalog.md.
         ("minio --claim legal", "n4"),
         ("consul --option raft_multiplier=1", "follower"),
         ("valkey-cluster", "n6"),
@@ -94,15 +94,6 @@ mod exclusive {
             |system| {
                 Workspace::new().expect(&format!("doctor {system}"), 0);
             },
-        );
-    }
-
-    #[test]
-    #[ignore = "needs conda-forge; run make test-systems"]
-    fn minio_is_linearizable_without_faults() {
-        Workspace::new().expect(
-            "run minio --rate 150 --mix read=1,write=1,cas=1 --time-limit 5s --seed 1",
-            0,
         );
     }
 
