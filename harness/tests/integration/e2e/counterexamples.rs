@@ -65,9 +65,10 @@ fn a_stale_read_names_the_node_that_answered_its_role_its_term_and_the_fault() {
 /// The isolated leader acknowledges writes that it discards after the partition heals. With this many keys, most are not overwritten.
 #[test]
 fn an_acknowledged_write_that_disappears_is_reported_as_lost() {
-    let workspace = Workspace::with_faults(&["partition isolated-leader 1s 4s"]);
+    // Without a restart, the old leader may keep the values that it applied, and they are then not lost everywhere.
+    let workspace = Workspace::with_faults(&["partition isolated-leader 1s 4s", "kill all 5s 5200ms"]);
     let options = "--mutant answer-before-commit --read-mode log --key-distribution uniform --keys 5000";
-    let (results, output) = workspace.run(&format!("{options} --schedule faults.toml --time-limit 5s"), 1);
+    let (results, output) = workspace.run(&format!("{options} --schedule faults.toml --time-limit 6s"), 1);
     assert!(
         results.reason.contains("acknowledged writes were lost"),
         "{output}"

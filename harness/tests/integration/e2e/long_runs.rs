@@ -7,33 +7,38 @@ use crate::support::{Workspace, assert_contains, finish};
 /// Each read returns all these accounts, so few ops make a long history.
 const BANK: &str = "--workload bank --keys 1000 --nodes 1 --read-mode log --rate 200 --time-limit 6s";
 
-#[test]
-fn a_long_run_is_checked_and_reported_without_loading_its_history() {
-    let workspace = Workspace::new();
-    let (results, _) = workspace.run(BANK, 0);
-    assert!(workspace.read("store/latest/history.jsonl").len() > 2 << 20);
-    // With this limit, no history of more than 1 MiB can be loaded.
-    let limited = |line: &str, code| {
-        finish(
-            workspace
-                .command(line)
-                .env("SPLITBRAIN_MAX_MEMORY_MIB", "1")
-                .spawn()
-                .unwrap(),
-            code,
-        )
-    };
-    assert_contains(
-        &limited("check store/latest", 0),
-        &[&format!("held over {} ops", results.ops.total)],
-    );
-    assert_contains(
-        &limited("check store/latest/history.jsonl", 2),
-        &["out of memory"],
-    );
-    let report = workspace.read("store/latest/report.html");
-    limited("report store/latest", 0);
-    assert!(workspace.read("store/latest/report.html") == report);
+/// A busy machine completes too few operations for a long history, so this runs alone.
+mod exclusive {
+    use super::*;
+
+    #[test]
+    fn a_long_run_is_checked_and_reported_without_loading_its_history() {
+        let workspace = Workspace::new();
+        let (results, _) = workspace.run(BANK, 0);
+        assert!(workspace.read("store/latest/history.jsonl").len() > 2 << 20);
+        // With this limit, no history of more than 1 MiB can be loaded.
+        let limited = |line: &str, code| {
+            finish(
+                workspace
+                    .command(line)
+                    .env("SPLITBRAIN_MAX_MEMORY_MIB", "1")
+                    .spawn()
+                    .unwrap(),
+                code,
+            )
+        };
+        assert_contains(
+            &limited("check store/latest", 0),
+            &[&format!("held over {} ops", results.ops.total)],
+        );
+        assert_contains(
+            &limited("check store/latest/history.jsonl", 2),
+            &["out of memory"],
+        );
+        let report = workspace.read("store/latest/report.html");
+        limited("report store/latest", 0);
+        assert!(workspace.read("store/latest/report.html") == report);
+    }
 }
 
 #[test]
