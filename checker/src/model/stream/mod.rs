@@ -57,7 +57,7 @@ pub struct StreamReport {
 
 impl<'a> Selection<'a> {
     /// Selects the calls whose [outline](Entry::outline) `select` accepts. It may also change them. For `initial`, see
-    /// [`Calls::initial`]. The memory limit applies to the state of a rule, and to each excerpt.
+    /// `Calls::initial`. The memory limit applies to the state of a rule, and to each excerpt.
     pub fn new(
         stream: &'a Stream,
         select: impl Fn(&mut Call) -> bool + 'a,
