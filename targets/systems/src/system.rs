@@ -90,6 +90,11 @@ pub trait System: Send + Sync {
         self.properties().has_observers
     }
 
+    /// Whether it claims that no term has two leaders, and that a leader never returns to an earlier term.
+    fn has_election_safety(&self) -> bool {
+        self.definition().is_some_and(|it| it.extensions.election_safety)
+    }
+
     /// Returns [`Properties::membership`].
     fn coming_and_going(&self) -> MembershipChanges {
         self.properties().membership
@@ -241,8 +246,6 @@ pub struct Properties<'a> {
     pub era: &'static str,
     /// Whether its nodes report a leader. If not, a fault that targets the leader selects any node.
     pub has_leader: bool,
-    /// Whether it claims that no term has two leaders, and that a leader never returns to an earlier term.
-    pub has_election_safety: bool,
     /// Whether its registers support compare-and-set.
     pub has_cas: bool,
     /// Whether a client keeps its session when it reconnects: it sends the highest version that it has seen, and a node that is
@@ -303,7 +306,6 @@ impl Properties<'_> {
         versions: None,
         era: "term",
         has_leader: true,
-        has_election_safety: false,
         has_cas: true,
         has_sessions: false,
         has_observers: false,

@@ -10,7 +10,7 @@ use splitbrain_checker::history::{Action, History, Op, Outcome, ProcessId};
 use splitbrain_reports::results::Claim;
 
 use crate::config::claims::{PER_CONNECTION, model_of};
-use crate::config::test_file::JudgedMode;
+use crate::config::test_file::Test;
 
 /// Whether a client read by one of these read modes at another server than that of its previous successful operation.
 #[must_use]
@@ -37,13 +37,13 @@ pub fn is_reportable(model: Consistency, claim: &str, have_moved: bool) -> bool 
 }
 
 /// Appends [`PER_CONNECTION`] to the session models in the results of the read modes whose claims are limited that way.
-pub(crate) fn qualify(claims: &mut [Claim], modes: &[JudgedMode]) {
+pub(crate) fn qualify(claims: &mut [Claim], test: &Test) {
     for (claim, mode) in claims
         .iter_mut()
-        .zip(modes)
-        .filter(|(_, mode)| mode.per_connection)
+        .zip(&test.read_modes)
+        .filter(|(_, mode)| test.is_per_connection(mode))
     {
-        claim.claim = mode.full_claim();
+        claim.claim = test.full_claim(mode);
         let is_session_model = |name: &&mut String| model_of(name).is_some_and(Consistency::is_session_model);
         if let Some(strongest) = claim.strongest_model.as_mut().filter(is_session_model) {
             strongest.push_str(PER_CONNECTION);

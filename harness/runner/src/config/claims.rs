@@ -74,7 +74,6 @@ pub fn judged(
             claim_overridden: overriding.is_some() && (own, own_scope) != (overriding, per_connection),
             promise: mode.promise.to_owned(),
             on_observers: mode.asked == Asked::Observers,
-            per_connection,
         });
     }
     let Some(first) = left_out.first() else {

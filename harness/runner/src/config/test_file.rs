@@ -200,16 +200,6 @@ pub struct JudgedMode {
     /// Whether its clients ask observers.
     #[serde(default)]
     pub on_observers: bool,
-    /// Whether the claim holds only within a connection.
-    #[serde(skip)]
-    pub per_connection: bool,
-}
-
-impl JudgedMode {
-    pub(crate) fn full_claim(&self) -> String {
-        let suffix = if self.per_connection { PER_CONNECTION } else { "" };
-        format!("{}{suffix}", self.claim)
-    }
 }
 
 /// Where one thread is, by names.
@@ -239,9 +229,8 @@ impl Test {
             let failure = fail(format!(":{}:{}", error.line(), error.column()), &error);
             with_program_hint(failure, stored["command"].as_str().unwrap_or_default())
         })?;
-        for (index, mode) in test.read_modes.iter_mut().enumerate() {
+        for (index, mode) in test.read_modes.iter().enumerate() {
             if stored["read_modes"][index]["per_connection"] == true {
-                mode.per_connection = true;
                 test.per_connection.push(mode.name.clone());
             }
         }

@@ -51,7 +51,7 @@ pub(super) fn conclude(
     let mut troubles = after.troubles.clone();
     let mut examined = examine(test, folder, recorded, &mut troubles);
     let mut checked = std::mem::take(&mut examined.checked);
-    sessions::qualify(&mut checked.claims, &test.read_modes);
+    sessions::qualify(&mut checked.claims, test);
     let (run, history) = (&examined.run, &examined.run.history);
     let broken = after.broken.as_ref();
     // Diverged replicas become a claim below.

@@ -168,7 +168,7 @@ fn preflight(test: &Test) -> Result<()> {
             mend: Some(mend),
         });
     }
-    if system.properties().has_election_safety && !system.properties().driver.reports_election_terms() {
+    if system.has_election_safety() && !system.properties().driver.reports_election_terms() {
         let fix = "add a `status` with `term` to [client], or remove `election-safety`";
         return Err(Failure::Usage(format!(
             "the driver of {} reports no election terms; {fix}",

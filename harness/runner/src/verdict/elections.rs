@@ -23,11 +23,11 @@ pub(crate) fn irregularities(test: &Test, nemesis: &[NemesisEvent]) -> Vec<Irreg
     };
     let properties = system.properties();
     // Other numbers, such as ballots or the term of the last applied entry, need not identify a leader.
-    if !properties.driver.reports_election_terms() || system.is_bundled() && !properties.has_election_safety {
+    if !properties.driver.reports_election_terms() || system.is_bundled() && !system.has_election_safety() {
         return Vec::new();
     }
     let has = |kind| test.schedule.kinds().contains(&kind);
-    let is_claimed = properties.has_election_safety
+    let is_claimed = system.has_election_safety()
         && test.control.is_none()
         && !has(FaultKind::CorruptFile)
         && !has(FaultKind::Traitor);
@@ -42,7 +42,7 @@ pub(crate) fn irregularities(test: &Test, nemesis: &[NemesisEvent]) -> Vec<Irreg
 pub(crate) fn condition(test: &Test, nemesis: &[NemesisEvent]) -> Option<Condition> {
     test.system()
         .ok()
-        .filter(|system| system.properties().has_election_safety && !system.is_bundled())?;
+        .filter(|system| system.has_election_safety() && !system.is_bundled())?;
     let has_term = |event: &NemesisEvent| matches!(event, NemesisEvent::Node { role, term: 1.., .. } if role == "leader");
     let problem = (!nemesis.iter().any(has_term))
         .then(|| "no leader reported a term, so election safety is untested".to_owned());

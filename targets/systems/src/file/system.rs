@@ -271,7 +271,6 @@ impl System for Registered {
             era: keys.era.as_deref().unwrap_or(Properties::DEFAULT.era),
             clock_drift_option: keys.clock_drift_option.as_deref(),
             has_observers: keys.observers,
-            has_election_safety: keys.election_safety,
             needs_real_disks: keys.unsupported.disks.as_deref(),
             unsafe_modes: &self.unsafe_modes,
             release: self.release.as_ref(),

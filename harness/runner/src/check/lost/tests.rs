@@ -211,7 +211,6 @@ fn named(ops: &[Op]) -> (AnomalyClass, String) {
         claim_overridden: false,
         promise: String::new(),
         on_observers: false,
-        per_connection: false,
     }];
     let verdict = check_linearizable(&history, &results::options(SEARCH_TIME)).verdict;
     let named = Naming::new(&history, Some(VersionScope::AllKeys), &modes).name(verdict);
