@@ -19,6 +19,16 @@ use crate::rerun;
 use crate::run::diagnosis;
 use crate::test_file::Test;
 use crate::verdict::evidence::CONTROL_APPLIED;
+use crate::workload::{Model, Weights};
+
+/// A queue that is almost empty would lose nothing in a rollback.
+const GROWING_QUEUE: Weights = Weights {
+    read: 1,
+    write: 4,
+    cas: 0,
+};
+/// More than a control writes. A transaction never reads a key again once that has been replaced.
+const OPS_PER_KEY: u64 = 100_000;
 
 /// How a test reacted to a control.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -99,7 +109,13 @@ fn workload(test: &Test) -> &str {
 fn execute(control: Option<Control>, test: &Test, options: &RunOptions, store: &Path) -> Result<Stored> {
     let mut extra = config::ExtraRunOptions::default();
     extra.control = control;
+    let model = test.ops().filter(|_| !test.is_driverless()).map(|ops| ops.model);
+    let is_queue = |model: &Model| matches!(model.built_in(), Some(BuiltIn::Queue | BuiltIn::FifoQueue));
     let options = RunOptions {
+        mix: model.filter(is_queue).map(|_| GROWING_QUEUE),
+        ops_per_key: model
+            .filter(|model| model.has_transactions())
+            .map(|_| OPS_PER_KEY),
         workload: Some(test.workload.clone()).filter(|_| !test.is_driverless()),
         time_limit: control.is_none().then_some(control::TIME_LIMIT),
         store: Some(store.to_owned()),
