@@ -17,7 +17,8 @@ mod exclusive {
 
     #[track_caller]
     fn run(workspace: &Workspace, code: i32) -> String {
-        let mut command = workspace.command("run system.toml --nemesis none --time-limit 4s --seed 1");
+        let mut command =
+            workspace.command("run system.toml --nemesis none --rate 150 --time-limit 6s --seed 1");
         finish(command.env("DB_PASSWORD", PASSWORD).spawn().unwrap(), code)
     }
 
