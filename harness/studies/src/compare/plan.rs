@@ -155,14 +155,14 @@ impl CompareOptions {
             mix: self.mix.or_else(|| (!asks_for_cas).then(without_cas)),
             ..self.clone()
         };
+        let mut extra = config::ExtraRunOptions::default();
+        extra.speed = selection.speed;
         let mut runs = Vec::new();
         for seed in seed..seed + u64::from(self.repeat) {
             for (shape, of_shape) in shapes.iter().enumerate() {
-                runs.extend(paced.runs_of(&entrants, (shape, *of_shape), seed)?);
+                runs.extend(paced.runs_of(&entrants, (shape, *of_shape), seed, &extra)?);
             }
         }
-        runs.iter_mut()
-            .for_each(|run| run.test.speed = selection.speed.unwrap_or_default());
         let has_faults = runs.iter().any(|run| !run.test.schedule.events.is_empty());
         Ok(Plan {
             scenarios: selection.selected(self, workload.ops.is_none(), has_faults)?,
@@ -205,7 +205,13 @@ impl CompareOptions {
     }
 
     /// The runs of one seed in one shape of the cluster: of those entrants that have a read mode there.
-    fn runs_of(&self, entrants: &[Entrant], shape: (usize, Shape), seed: u64) -> Result<Vec<PlannedRun>> {
+    fn runs_of(
+        &self,
+        entrants: &[Entrant],
+        shape: (usize, Shape),
+        seed: u64,
+        extra: &config::ExtraRunOptions,
+    ) -> Result<Vec<PlannedRun>> {
         let (index, shape) = shape;
         let field: Vec<(usize, &Entrant, Vec<&'static ReadModeInfo>)> = entrants
             .iter()
@@ -233,7 +239,7 @@ impl CompareOptions {
                 option: equalizing(of_entrant, entrants),
                 ..self.run_options(of_entrant, modes, shape, seed)
             };
-            let mut test = config::resolve(options.clone())?;
+            let mut test = config::resolve_with(options.clone(), extra)?;
             // Stating the default durations gives it the same faults as the other systems.
             if config::has_long_fault(&test)? {
                 let (low_ms, high_ms) = Intervals::for_time_limit(test.time_limit.as_millis()).fault_ms;
@@ -241,10 +247,13 @@ impl CompareOptions {
                     low: Span::millis(low_ms),
                     high: Span::millis(high_ms),
                 });
-                test = config::resolve(RunOptions {
-                    fault_time,
-                    ..options
-                })?;
+                test = config::resolve_with(
+                    RunOptions {
+                        fault_time,
+                        ..options
+                    },
+                    extra,
+                )?;
             }
             Ok(PlannedRun {
                 entrant: *entrant,
