@@ -3,39 +3,12 @@
 //! Other processes and later releases read that file, and it has no fields for these values. Their wording is therefore
 //! part of the stored format, and only this module decodes it.
 
-use std::path::Path;
-
 use splitbrain_reports::results::{CounterexampleOp, Results};
 
 /// Part of the reason of a run that a signal ended early.
 pub const INTERRUPTED: &str = "the run was interrupted";
 /// Part of the evidence of a run whose cluster did not recover on a busy host.
 pub const OVERLOADED: &str = "the host may be overloaded";
-
-/// What separates the reason of a run from its advice to use another speed.
-pub(crate) const USE_SPEED: &str = "; use --speed ";
-const EARLIER_RUN: [&str; 2] = ["this repeats the faster run ", ", whose result was: "];
-
-/// The note of a run that repeats a faster one.
-pub(crate) fn earlier_run_note(directory: &Path, reason: &str) -> String {
-    format!(
-        "{}{}{}{reason}",
-        EARLIER_RUN[0],
-        directory.display(),
-        EARLIER_RUN[1]
-    )
-}
-
-/// The directory and the reason of the faster run that a run repeated, if it did.
-#[must_use]
-pub fn earlier_run(results: &Results) -> Option<(&Path, &str)> {
-    let mut notes = results
-        .notes
-        .iter()
-        .filter_map(|note| note.strip_prefix(EARLIER_RUN[0]));
-    let (directory, reason) = notes.next()?.split_once(EARLIER_RUN[1])?;
-    Some((Path::new(directory), reason))
-}
 
 /// A reason for a missing verdict that lies outside the tested system.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

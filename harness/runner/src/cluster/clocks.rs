@@ -8,7 +8,6 @@ use splitbrain_nemesis::process::{ClockControl, find_faketime};
 use splitbrain_systems::Clocks;
 
 use crate::config::test_file::Test;
-use crate::encoded::USE_SPEED;
 use crate::failure::{Failure, Result, host};
 
 /// The directory of the control sockets and the virtual clocks. It is in the sandbox's own `/run`, whose paths are short
@@ -58,12 +57,7 @@ pub(super) fn prepare(
 /// Why the programs of this run cannot use virtual clocks, if that is so.
 pub(crate) fn bypassed() -> Option<String> {
     let bypasses = splitbrain_clock::bypasses(Path::new(CLOCKS));
-    (!bypasses.is_empty()).then(|| {
-        format!(
-            "virtual clocks do not work here: {}{USE_SPEED}1 without clock faults",
-            bypasses.join("; ")
-        )
-    })
+    (!bypasses.is_empty()).then(|| format!("virtual clocks do not work here: {}", bypasses.join("; ")))
 }
 
 pub(crate) fn no_faketime() -> Failure {

@@ -3,7 +3,7 @@
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::History;
 use splitbrain_reports::results::{
-    Claim, ClaimVerdict, Condition, EndedNode, Fault, Results, RunVerdict, SystemError,
+    ClaimVerdict, Condition, EndedNode, Fault, Results, RunVerdict, SystemError,
 };
 
 use super::examine::examine;
@@ -30,7 +30,7 @@ use crate::report::responders::Scene;
 use crate::report::scenario::scenario;
 use crate::report::write;
 use crate::store::{RunFolder, secrets};
-use crate::verdict::acceleration::Acceleration;
+use crate::verdict::acceleration::{Acceleration, under_virtual_clocks};
 use crate::verdict::decision::{self, Stakes};
 use crate::verdict::evidence::{self, CLIENTS_MOVED, FAILOVER, Observed};
 use crate::verdict::{elections, reach, suite};
@@ -144,17 +144,11 @@ pub(super) fn conclude(
     });
     let unmet = evidence.iter().filter(|condition| condition.prevents_pass());
     let mut shortfalls: Vec<String> = unmet.map(|condition| condition.detail.clone()).collect();
-    // Starvation explains whatever else is missing.
     if let Some(starved) = acceleration
         .as_ref()
-        .map(Acceleration::condition)
-        .filter(|it| !it.met)
+        .and_then(|it| it.explain_starvation(&mut evidence))
     {
-        shortfalls = vec![starved.detail];
-        evidence
-            .iter_mut()
-            .filter(|it| it.name != starved.name)
-            .for_each(|it| it.advice = None);
+        shortfalls = vec![starved];
     }
     let (system_error, ended) = system_error(recorded, &mut troubles);
     shortfalls.extend(broken.and_then(|broken| broken.undecided_by(&checked.claims)));
@@ -302,34 +296,6 @@ pub(super) fn conclude(
         unwritten.push(failure);
     }
     Ok((results, unwritten))
-}
-
-/// The verdict and its reason, given that a program may have `bypassed` its clock, or that the run was accelerated.
-fn under_virtual_clocks(
-    (verdict, reason): (RunVerdict, String),
-    acceleration: Option<&mut Acceleration>,
-    bypassed: Option<String>,
-    claims: &mut [Claim],
-) -> (RunVerdict, String) {
-    if let Some(problem) = bypassed {
-        decision::excuse(claims, &problem);
-        if let Some(acceleration) = acceleration {
-            (acceleration.suggested_speed, acceleration.unconfirmed) = (Some(1), None);
-        }
-        return (RunVerdict::HarnessError, problem);
-    }
-    let Some(acceleration) = acceleration else {
-        return (verdict, reason);
-    };
-    acceleration.unconfirmed = match verdict {
-        RunVerdict::Violation => None,
-        RunVerdict::HarnessError => Some(reason.clone()),
-        _ => acceleration.unconfirmed.take(),
-    };
-    let unconfirmed = acceleration.unconfirmed.as_ref();
-    unconfirmed.map_or((verdict, reason), |finding| {
-        (RunVerdict::Unknown, acceleration.reason(finding))
-    })
 }
 
 /// Summarizes the messages of a Maelstrom program, and stores its diagram. If that fails, it is one of the `troubles`.

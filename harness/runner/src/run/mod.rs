@@ -50,7 +50,7 @@ use crate::store::limits::Limits;
 use crate::store::system_files;
 use crate::store::{self, RunFolder};
 use crate::utc::Utc;
-use crate::verdict::acceleration::Acceleration;
+use crate::verdict::acceleration::{Acceleration, FasterRun};
 use conclude::conclude;
 use record::record;
 pub use traced::resume;
@@ -75,6 +75,7 @@ pub fn run(test: &Test, json: bool, junit: Option<&Path>) -> Result<ExitCode> {
         Reporting {
             json,
             junit: junit.as_ref(),
+            faster_run: None,
         },
     )
 }
@@ -84,6 +85,7 @@ pub fn run(test: &Test, json: bool, junit: Option<&Path>) -> Result<ExitCode> {
 struct Reporting<'a> {
     json: bool,
     junit: Option<&'a Junit<'a>>,
+    faster_run: Option<&'a FasterRun>,
 }
 
 impl Reporting<'_> {
@@ -95,6 +97,7 @@ impl Reporting<'_> {
                 results,
                 folder: folder.path(),
                 acceleration: Acceleration::stored(folder),
+                faster_run: self.faster_run,
             };
             let line = serde_json::to_string(&printed).expect("results are plain data");
             output::print(&format!("{line}\n"));
@@ -290,6 +293,8 @@ struct Printed<'a> {
     folder: &'a Path,
     #[serde(skip_serializing_if = "Option::is_none")]
     acceleration: Option<Acceleration>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    faster_run: Option<&'a FasterRun>,
 }
 
 /// The exit code of a verdict.

@@ -17,14 +17,13 @@ use super::{Reporting, create_directory, enter_sandbox, inside, no_sandbox};
 use crate::cluster::clocks::CLOCKS;
 use crate::config::test_file::{ShownLogs, Test};
 use crate::config::{Speed, rerun};
-use crate::encoded::{USE_SPEED, earlier_run_note};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::fetch::image;
 use crate::output;
 use crate::report::redraw;
 use crate::store::RunFolder;
-use crate::verdict::acceleration::Acceleration;
+use crate::verdict::acceleration::{Acceleration, FasterRun};
 
 /// The speed that `auto` tries first. The bundled systems fail over within a second, and gain nothing.
 const FIRST_SPEED: u32 = 10;
@@ -37,7 +36,7 @@ struct Handover {
     images: image::Resolved,
 }
 
-/// Carries out `test`, and repeats it at a lower speed while that is needed for a verdict. A run that needs no virtual
+/// Executes `test`, and repeats it at a lower speed while that is needed for a verdict. A run that needs no virtual
 /// clocks is not traced.
 pub(super) fn run(test: &Test, used: &[PathBuf], reporting: Reporting<'_>) -> Result<ExitCode> {
     let is_auto = test.speed == Speed::Auto;
@@ -46,8 +45,13 @@ pub(super) fn run(test: &Test, used: &[PathBuf], reporting: Reporting<'_>) -> Re
     } else {
         FIRST_SPEED
     })?;
-    let mut note = None;
+    let mut faster_run: Option<FasterRun> = None;
     loop {
+        let note = faster_run.as_ref().map(FasterRun::note);
+        let reporting = Reporting {
+            faster_run: faster_run.as_ref(),
+            ..reporting
+        };
         let test = at_speed(test, speed);
         if speed == 1 && !test.skews_virtual_clocks() {
             return match enter_sandbox(&test, used).map_err(|error| no_sandbox(&error))? {
@@ -75,43 +79,29 @@ pub(super) fn run(test: &Test, used: &[PathBuf], reporting: Reporting<'_>) -> Re
             .map(ExitCode::from)
             .contains(&code);
         let acceleration = Acceleration::stored(&folder).filter(|_| !is_interrupted);
-        let reason;
-        (speed, reason) = match acceleration {
-            Some(Acceleration {
-                unconfirmed: Some(finding),
-                ..
-            }) => (1, format!("{finding} (not confirmed)")),
-            Some(Acceleration {
-                suggested_speed: Some(lower),
-                ..
-            }) if is_auto && results.verdict != RunVerdict::Violation => {
-                // The advice to use another speed is being followed.
-                (
-                    lower,
-                    results
-                        .reason
-                        .split(USE_SPEED)
-                        .next()
-                        .unwrap_or_default()
-                        .to_owned(),
-                )
-            }
-            _ => {
-                let exit = reporting.report(&results, &folder);
-                return Ok(
-                    if exit == Exit::Pass || results.verdict == RunVerdict::Violation {
-                        code
-                    } else {
-                        exit.into()
-                    },
-                );
-            }
+        let may_slow_down = is_auto && results.verdict != RunVerdict::Violation;
+        let repetition = acceleration.as_ref().and_then(|run| match &run.unconfirmed {
+            Some(finding) => Some((1, format!("{finding} (not confirmed)"))),
+            None => run
+                .suggested_speed
+                .zip(run.problem.clone())
+                .filter(|_| may_slow_down),
+        });
+        let Some((acceleration, (lower, reason))) = acceleration.zip(repetition) else {
+            let exit = reporting.report(&results, &folder);
+            let keeps_code = exit == Exit::Pass || results.verdict == RunVerdict::Violation;
+            return Ok(if keeps_code { code } else { exit.into() });
         };
+        speed = lower;
         output::note(&output::wrap(
             &format!("repeating the run at speed {speed}: {reason}"),
             output::width(),
         ));
-        note = Some(earlier_run_note(folder.path(), &reason));
+        faster_run = Some(FasterRun {
+            directory: folder.path().to_owned(),
+            reason,
+            acceleration,
+        });
     }
 }
 

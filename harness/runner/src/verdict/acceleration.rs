@@ -3,17 +3,18 @@
 //! To a server, a faster clock looks like a slower machine. A consistency violation is therefore real at any speed. A
 //! crash, a failed recovery or an expired lease may not be, so it counts only at speed 1.
 
+use std::path::PathBuf;
 use std::thread::available_parallelism;
 
 use serde::{Deserialize, Serialize};
 use splitbrain_reports::assertions::SATISFIED;
-use splitbrain_reports::results::{Claim, ClaimVerdict, Condition};
+use splitbrain_reports::results::{Claim, ClaimVerdict, Condition, RunVerdict};
 
+use super::decision;
 use super::evidence::condition;
 use crate::check::invariants::{AVAILABILITY, RECOVERY};
 use crate::cluster::cpu_demand::Demand;
 use crate::config::test_file::Test;
-use crate::encoded::USE_SPEED;
 use crate::store::RunFolder;
 
 /// A run is starved if a runnable thread waits longer than this for a CPU, on average and in the system's time. A request
@@ -34,8 +35,38 @@ pub struct Acceleration {
     pub delay_ms: f64,
     /// A lower speed to use, if this one was too high.
     pub suggested_speed: Option<u32>,
+    /// Why it was too high.
+    #[serde(default)]
+    pub problem: Option<String>,
     /// A finding that counts only if it also happens at speed 1.
     pub unconfirmed: Option<String>,
+}
+
+/// An accelerated run that was repeated at a lower speed. It is `faster_run` in the output of `run --json`.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct FasterRun {
+    /// Its directory.
+    pub directory: PathBuf,
+    /// Why it was repeated.
+    pub reason: String,
+    /// How it loaded the host.
+    pub acceleration: Acceleration,
+}
+
+impl FasterRun {
+    /// The note in the results of the repetition.
+    pub(crate) fn note(&self) -> String {
+        format!(
+            "this repeats the faster run {}, whose result was: {}",
+            self.directory.display(),
+            self.reason
+        )
+    }
+}
+
+fn delay(delay_ms: f64) -> String {
+    format!("threads waited {delay_ms:.1} ms for a CPU on average")
 }
 
 impl Acceleration {
@@ -53,6 +84,8 @@ impl Acceleration {
             cpus: demand.cpus,
             delay_ms,
             suggested_speed,
+            problem: suggested_speed
+                .map(|_| format!("the host cannot sustain --speed {speed} ({})", delay(delay_ms))),
             unconfirmed: None,
         }
     }
@@ -65,10 +98,8 @@ impl Acceleration {
 
     pub(crate) fn condition(&self) -> Condition {
         let (speed, suggested) = (self.speed, self.suggested_speed);
-        let delay = format!("threads waited {:.1} ms for a CPU on average", self.delay_ms);
-        let problem = suggested.map(|suggested| {
-            format!("the host cannot sustain --speed {speed} ({delay}){USE_SPEED}{suggested}")
-        });
+        let problem = self.problem.as_ref().zip(suggested);
+        let problem = problem.map(|(problem, lower)| format!("{problem}; use --speed {lower}"));
         let advice = || {
             format!(
                 "use --speed {}, lower --rate, or stop other programs",
@@ -77,10 +108,20 @@ impl Acceleration {
         };
         condition(
             "speed-sustained",
-            &format!("at speed {speed}, {delay}"),
+            &format!("at speed {speed}, {}", delay(self.delay_ms)),
             problem.as_slice(),
             advice,
         )
+    }
+
+    /// The reason for a missing verdict, if the run was starved. That explains all other unmet conditions, so their
+    /// advice is removed.
+    pub(crate) fn explain_starvation(&self, evidence: &mut [Condition]) -> Option<String> {
+        let starved = Some(self.condition()).filter(|condition| !condition.met)?;
+        for other in evidence.iter_mut().filter(|it| it.name != starved.name) {
+            other.advice = None;
+        }
+        Some(starved.detail)
     }
 
     pub(crate) fn note(&self, load_seconds: f64) -> String {
@@ -114,6 +155,36 @@ impl Acceleration {
             self.speed
         )
     }
+}
+
+/// The verdict and its reason, given that a program may have `bypassed` its clock, or that the run was accelerated.
+pub(crate) fn under_virtual_clocks(
+    (verdict, reason): (RunVerdict, String),
+    acceleration: Option<&mut Acceleration>,
+    bypassed: Option<String>,
+    claims: &mut [Claim],
+) -> (RunVerdict, String) {
+    if let Some(problem) = bypassed {
+        let reason = format!("{problem}; use --speed 1 without clock faults");
+        decision::excuse(claims, &reason);
+        if let Some(acceleration) = acceleration {
+            (acceleration.suggested_speed, acceleration.unconfirmed) = (Some(1), None);
+            acceleration.problem = Some(problem.clone());
+        }
+        return (RunVerdict::HarnessError, reason);
+    }
+    let Some(acceleration) = acceleration else {
+        return (verdict, reason);
+    };
+    acceleration.unconfirmed = match verdict {
+        RunVerdict::Violation => None,
+        RunVerdict::HarnessError => Some(reason.clone()),
+        _ => acceleration.unconfirmed.take(),
+    };
+    let unconfirmed = acceleration.unconfirmed.as_ref();
+    unconfirmed.map_or((verdict, reason), |finding| {
+        (RunVerdict::Unknown, acceleration.reason(finding))
+    })
 }
 
 /// Whether a slow machine may make a correct system violate this claim.

@@ -26,18 +26,17 @@ use super::simulator::{Caught, Simulator};
 use super::stalls::Stalls;
 use super::trial::Trial;
 use crate::adopt::{settle, take_over};
-use crate::encoded::earlier_run;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output;
-use crate::program::{Stored, last_words, this_program};
+use crate::program::{Stored, last_words, parse_json, this_program};
 use crate::report::redraw::redraw;
 use crate::report::scenario::scenario;
 use crate::report::write::write_results;
 use crate::run::interrupt;
 use crate::shrink::target::Target;
 use crate::store::{RunFolder, point_latest};
-use crate::verdict::acceleration::Acceleration;
+use crate::verdict::acceleration::{Acceleration, FasterRun};
 
 /// Where runs are kept meanwhile, in the folder of the search.
 const TRIED: &str = "tried";
@@ -380,7 +379,14 @@ impl<'a> Search<'a> {
         let output = output.map_err(|error| Failure::host(format!("waiting for a run: {error}")))?;
         let _ = fs::remove_file(self.faults(&ended.trial));
         let stored = Stored::parse(&output.stdout);
-        let acceleration = stored.as_ref().and_then(acceleration_of);
+        let Speeds {
+            acceleration,
+            faster_run,
+        } = parse_json(&output.stdout).unwrap_or_default();
+        let acceleration = faster_run
+            .as_ref()
+            .map(|run| run.acceleration.clone())
+            .or(acceleration);
         let speed = self.governor.speed();
         if let Some(run) = &acceleration {
             self.governor.learn(run, self.pool.len());
@@ -455,10 +461,12 @@ impl<'a> Search<'a> {
             self.keep(results, &folder, ended.trial.strategy);
             return Ok(true);
         }
-        if let Some((earlier, reason)) = earlier_run(&results)
-            && (results.verdict == RunVerdict::HarnessError || !self.note_failed(reason, earlier))
+        if let Some(FasterRun {
+            directory, reason, ..
+        }) = &faster_run
+            && (results.verdict == RunVerdict::HarnessError || !self.note_failed(reason, directory))
         {
-            remove(earlier);
+            remove(directory);
         }
         match results.verdict {
             RunVerdict::HarnessError if !ended.was_cut_short => {
@@ -600,10 +608,11 @@ impl<'a> Search<'a> {
     }
 }
 
-/// The load of a run, or of the faster run that it repeated.
-fn acceleration_of(stored: &Stored) -> Option<Acceleration> {
-    let directory = earlier_run(&stored.results).map_or(stored.folder.as_path(), |(earlier, _)| earlier);
-    Acceleration::stored(&RunFolder::open(directory).ok()?)
+/// What `run --json` prints about acceleration.
+#[derive(Default, serde::Deserialize)]
+struct Speeds {
+    acceleration: Option<Acceleration>,
+    faster_run: Option<FasterRun>,
 }
 
 /// Why a run ended without results: its error, or else its last words.
