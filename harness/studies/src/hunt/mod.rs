@@ -54,6 +54,7 @@ use crate::options::RunOptions;
 use crate::output;
 use crate::shrink::{ShrinkOptions, shrink};
 use crate::store::{self, RunFolder, new_entry};
+use crate::test_file::Test;
 use crate::time_scale::TimeScale;
 use crate::units::Span;
 use crate::utc::Utc;
@@ -337,7 +338,13 @@ fn finish(options: &HuntOptions, search: &Search<'_>, subject: String, stop: Sto
         );
         output::note("shrinking it; Ctrl-C keeps the smallest run so far");
         let minimised = match &found.run {
-            Some(run) => shrink(&ShrinkOptions::within(run.clone(), half.max(left), options.speed)).map(drop),
+            Some(run) => {
+                // A finding that counts only at speed 1 was stored at that speed, whatever the hunt's.
+                let stored = RunFolder::open(run).and_then(|run| Test::read(&run.test_json()));
+                let speed = stored.ok().filter(|_| options.speed != Speed::Auto);
+                let speed = speed.map_or(options.speed, |test| test.speed);
+                shrink(&ShrinkOptions::within(run.clone(), half.max(left), speed)).map(drop)
+            }
             None => simulator::minimise(&found.again, &options.store),
         };
         // What was found stands, whatever becomes of this.
