@@ -34,6 +34,6 @@ pub use levels::one_level;
 pub use resolve::{
     draw_seed, plain_name, resolve, resolve_with, usual_op_timeout, usual_rate, voids_trust_in_clocks,
 };
-pub use speed::Speed;
+pub use speed::{Speed, uses_virtual_clocks};
 pub use suite::SUITE;
 pub use unused::hidden;

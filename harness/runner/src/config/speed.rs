@@ -2,11 +2,12 @@
 
 use std::fmt;
 use std::str::FromStr;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use splitbrain_nemesis::schedule::FaultKind;
-use splitbrain_systems::Clocks;
+use splitbrain_systems::{Clocks, System};
 
 use super::test_file::Test;
 use crate::failure::{Failure, Result};
@@ -123,6 +124,20 @@ impl From<Speed> for serde_json::Value {
     }
 }
 
+/// Whether virtual clocks inject the clock faults of this system.
+#[must_use]
+pub fn uses_virtual_clocks(system: &dyn System) -> bool {
+    // A probe starts a process.
+    static ARE_AVAILABLE: LazyLock<bool> =
+        LazyLock::new(|| splitbrain_clock::is_virtual() || splitbrain_clock::probe().is_ok());
+    match system.properties().clocks {
+        Clocks::Orders => false,
+        // For the servers of the catalog, libfaketime is only the fallback.
+        Clocks::Preload => system.definition().is_some_and(|it| it.extensions.has_server()) && *ARE_AVAILABLE,
+        Clocks::Fixed(_) => true,
+    }
+}
+
 impl Test {
     /// Whether it has clock faults that virtual clocks inject.
     pub(crate) fn skews_virtual_clocks(&self) -> bool {
@@ -131,18 +146,7 @@ impl Test {
             .kinds()
             .into_iter()
             .chain(self.nemesis.iter().copied());
-        kinds.any(FaultKind::strikes_clocks)
-            && self
-                .system()
-                .is_ok_and(|system| match system.properties().clocks {
-                    Clocks::Orders => false,
-                    // For the servers of the catalog, libfaketime is only the fallback.
-                    Clocks::Preload => {
-                        self.system_extensions.has_server()
-                            && (splitbrain_clock::is_virtual() || splitbrain_clock::probe().is_ok())
-                    }
-                    Clocks::Fixed(_) => true,
-                })
+        kinds.any(FaultKind::strikes_clocks) && self.system().is_ok_and(uses_virtual_clocks)
     }
 }
 

@@ -13,7 +13,7 @@ use splitbrain_systems::{Clocks, MembershipChanges, System};
 use super::trial::Trial;
 use crate::catalog;
 use crate::claims;
-use crate::config::voids_trust_in_clocks;
+use crate::config::{uses_virtual_clocks, voids_trust_in_clocks};
 use crate::failure::{Failure, Result};
 use crate::workload::{Random, Workload};
 
@@ -226,9 +226,9 @@ fn usual_sizes(system: &dyn System) -> Vec<u16> {
 
 fn is_possible(kind: FaultKind, system: &dyn System, probe: &Probe) -> bool {
     let lacks_clocks = || match system.properties().clocks {
-        Clocks::Orders => false,
+        _ if uses_virtual_clocks(system) => splitbrain_clock::probe().is_err(),
         Clocks::Preload => find_faketime().is_none(),
-        Clocks::Fixed(_) => splitbrain_clock::probe().is_err(),
+        Clocks::Orders | Clocks::Fixed(_) => false,
     };
     let lacks_program = kind.strikes_clocks() && lacks_clocks();
     let mut needed = kind.needs().iter();
