@@ -11,7 +11,7 @@
 //!
 //! A node uses only differences between readings of its own clock. A clock is therefore healed when it runs at the
 //! correct rate and no longer jumps. It keeps the offset that it has accumulated. Only the jump of a virtual clock is
-//! undone, because it can be hours.
+//! reverted, because it can be hours.
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};

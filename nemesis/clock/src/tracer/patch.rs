@@ -77,7 +77,7 @@ impl Patcher {
         tracee.write_bytes(site, &[0xE9])
     }
 
-    /// Undoes a SIGTRAP if it came from the breakpoint of a patch. Returns whether it did.
+    /// Suppresses a SIGTRAP if it came from the breakpoint of a patch. Returns whether it did.
     pub(super) fn undo_trap(&self, tracee: Tracee) -> Result<bool> {
         let registers = tracee.registers()?;
         let site = registers.rip.wrapping_sub(1);

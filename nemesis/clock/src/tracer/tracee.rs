@@ -3,13 +3,14 @@
 use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::ffi::c_void;
-use std::os::fd::{AsRawFd as _, FromRawFd as _, OwnedFd, RawFd};
+use std::os::fd::{OwnedFd, RawFd};
 
 use nix::Result;
 use nix::errno::Errno;
 use nix::libc::{self, c_int, c_long, user_regs_struct};
 use nix::sys::ptrace::{self, Options};
 use nix::unistd::Pid;
+use rustix::process::{PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
 
 pub(super) type Registers = user_regs_struct;
 
@@ -152,15 +153,10 @@ impl Tracee {
 
     /// Duplicates one of its descriptors into this process. It must be the first thread of its process.
     pub(super) fn descriptor(self, number: RawFd) -> Result<OwnedFd> {
-        // SAFETY: both calls take only integers, and return a new descriptor that nothing else owns.
-        unsafe {
-            let pidfd =
-                OwnedFd::from_raw_fd(
-                    Errno::result(libc::syscall(libc::SYS_pidfd_open, self.0.as_raw(), 0))? as RawFd,
-                );
-            let copy = Errno::result(libc::syscall(libc::SYS_pidfd_getfd, pidfd.as_raw_fd(), number, 0))?;
-            Ok(OwnedFd::from_raw_fd(copy as RawFd))
-        }
+        let process = rustix::process::Pid::from_raw(self.0.as_raw()).ok_or(Errno::ESRCH)?;
+        pidfd_open(process, PidfdFlags::empty())
+            .and_then(|pidfd| pidfd_getfd(pidfd, number, PidfdGetfdFlags::empty()))
+            .map_err(|error| Errno::from_raw(error.raw_os_error()))
     }
 }
 
