@@ -13,6 +13,7 @@ mod log_tail;
 mod memory;
 mod nodes;
 mod preload;
+mod reap;
 mod threads;
 mod throttle;
 mod versions;
@@ -375,7 +376,7 @@ impl NodeProcess {
             return Ok(Killed { pid, status });
         }
         // It exited before the signal arrived.
-        if leaving && left_as_asked(status) {
+        if leaving && reap::is_orderly(status) {
             self.state = State::Down;
             return Err(ProcessError::NotRunning(self.node));
         }
@@ -536,78 +537,6 @@ impl NodeProcess {
         }
     }
 
-    /// Records an exit. After a crash, the remaining processes are killed, because they would interfere with a restart.
-    /// After SIGTERM, the node is down only when all of its processes have exited.
-    fn reap_if_dead(&mut self) -> Result<(), ProcessError> {
-        let State::Up { child, leaving, .. } = &self.state else {
-            return Ok(());
-        };
-        let (pid, leaving) = (child.id(), *leaving);
-        let group = self.group(pid);
-        let others = self.descendants.as_mut().filter(|_| !leaving);
-        let crashed = others.and_then(|others| others.crashed(group));
-        if crashed.is_some() {
-            let killed = group.signal(Signal::SIGKILL);
-            let killed = killed.and_then(|()| group.end_others(real(SIGNAL_PATIENCE)));
-            killed.map_err(|source| self.io("killing the process group", source))?;
-        }
-        if let (
-            Some(Exited {
-                name,
-                pid,
-                status: Some(status),
-                ..
-            }),
-            State::Up { child, .. },
-        ) = (crashed, &mut self.state)
-        {
-            let reaped = child.wait();
-            reaped.map_err(|source| self.io("waiting for the exit", source))?;
-            self.record_death(pid, Some(name), status);
-            return Ok(());
-        }
-        let is_over = || {
-            Ok(group.first_has_ended()?
-                && match leaving {
-                    true => group.others()?.is_empty(),
-                    false => group.end_others(real(SIGNAL_PATIENCE))?,
-                })
-        };
-        if !is_over().map_err(|source| self.io("watching the process group", source))? {
-            return Ok(());
-        }
-        let program = self.names_program.then(|| descendants::name_of(pid)).flatten();
-        let State::Up { child, .. } = &mut self.state else {
-            unreachable!("it was up a moment ago")
-        };
-        match child.try_wait() {
-            Ok(None) => Ok(()),
-            Ok(Some(status)) if leaving && left_as_asked(status) => {
-                self.state = State::Down;
-                Ok(())
-            }
-            Ok(Some(status)) => {
-                self.record_death(pid, program, status);
-                Ok(())
-            }
-            Err(source) => Err(self.io("waiting for the exit", source)),
-        }
-    }
-
-    fn record_death(&mut self, pid: u32, program: Option<String>, status: ExitStatus) -> ProcessError {
-        let last_lines = self.logs_before.last_lines(&self.logs);
-        let death = Death {
-            node: self.node,
-            pid,
-            program,
-            status,
-            last_lines,
-            had_no_memory: matches!(&self.state, State::Up { denied, .. } if !denied.is_empty()),
-        };
-        self.state = State::Died(death.clone());
-        ProcessError::Died(Box::new(death))
-    }
-
     fn late(&self, state: &'static str) -> ProcessError {
         ProcessError::Late {
             node: self.node,
@@ -652,13 +581,6 @@ fn prepare(
         .process_group(0);
     namespace.attach(command);
     Ok(())
-}
-
-/// Whether this is an expected exit status after SIGTERM.
-fn left_as_asked(status: ExitStatus) -> bool {
-    /// Programs that catch the signal, such as the JVM, exit with 128 plus its number.
-    const TOLD: i32 = 128 + Signal::SIGTERM as i32;
-    status.success() || status.code() == Some(TOLD) || status.signal() == Some(Signal::SIGTERM as i32)
 }
 
 fn open_log(path: &Path) -> io::Result<File> {

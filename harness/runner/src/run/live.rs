@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use splitbrain_checker::history::VersionScope;
 use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::schedule::{FaultKind, Schedule, Trigger};
 use splitbrain_reports::results::SystemError;
@@ -22,11 +21,9 @@ use crate::cluster::host_load::CpuWait;
 use crate::cluster::membership::{self, Roster};
 use crate::cluster::nodes::Cluster;
 use crate::cluster::reach::Reach;
-use crate::cluster::recovery::{Limits, Recovery, recover};
+use crate::cluster::recovery::Recovery;
 use crate::cluster::replicas::{Comparison, LastReads};
-use crate::cluster::restarts::STABLE_AFTER;
 use crate::cluster::view::View;
-use crate::config::control::Control;
 use crate::config::test_file::Test;
 use crate::config::time_scale::TimeScale;
 use crate::exit::Exit;
@@ -38,31 +35,23 @@ use crate::faults::nemesis::{Context, Nemesis};
 use crate::faults::quiet::Quiet;
 use crate::history::NemesisLog;
 use crate::history::Pen;
+use crate::load::Latencies;
 use crate::load::clients::Clients;
 use crate::load::final_keys::FinalKeys;
-use crate::load::final_reads::{self};
-use crate::load::{Client, Latencies, Load};
 use crate::logs::capture::ClientErrors;
 use crate::suite::{Outcome, Step, Suite};
 use crate::verdict::early::{Broken, Early};
-use crate::workload::ops::EVENTUAL;
-use crate::workload::{Layout, Weights};
+use crate::workload::Weights;
 
 /// What takes longer than this is said to be waited for.
 pub(super) const UNTOLD: Duration = Duration::from_secs(3);
 /// How often progress is shown and the nodes' processes are looked after.
-const TICK: Duration = Duration::from_millis(200);
+pub(super) const TICK: Duration = Duration::from_millis(200);
 /// How long load may go on beyond its time for faults that came late: a change of members waits for a quorum, and what is due
 /// meanwhile for that change.
 const LATE_FAULTS: Duration = Duration::from_secs(10);
 /// How long clients go on after nodes have come together late, or faults have ended late.
-const AFTERWARDS: Duration = Duration::from_secs(2);
-/// How long the load goes on for a supervised node that does not serve its clients again. It may be a former leader that rejects them.
-const REJOIN_WAIT: Duration = Duration::from_secs(45);
-/// How long the final reads of a fast system may take.
-const FINAL_READS_LIMIT: Duration = Duration::from_secs(4);
-/// How long nodes have to tell each other what only need be there in the end: as long as Maelstrom gives them.
-const SPREADS: Duration = Duration::from_secs(10);
+pub(super) const AFTERWARDS: Duration = Duration::from_secs(2);
 
 /// What the live part needs.
 pub(super) struct Stage<'a> {
@@ -364,163 +353,9 @@ impl Stage<'_> {
         played.and(drained).and(looked)
     }
 
-    /// Reads everything everywhere, now that nobody writes, and compares what the nodes hold.
-    async fn final_reads(
-        &mut self,
-        view: &View,
-        clients: Vec<Client>,
-        keys: FinalKeys,
-        after: &mut Aftermath,
-    ) -> Result<()> {
-        let mut interrupted = self.interrupted.clone();
-        if interrupted.borrow().is_some() {
-            return Ok(());
-        }
-        let (members, has_keys) = (self.members(), !keys.is_empty());
-        let compared = async {
-            if self.test.read_modes.iter().any(|mode| mode.claim == EVENTUAL) {
-                self.progress.phase("waiting for updates to reach all nodes");
-                time::sleep(SPREADS).await;
-            }
-            self.progress.phase("running the final reads");
-            // Only registers are compared by version.
-            let applied = async || if has_keys { view.rest(members).await } else { None };
-            let before = applied().await;
-            let limits = final_reads::Limits {
-                stall: self.final_reads_limit(),
-                load: self.test.time_limit.0,
-                reads_min: self.test.ok_ops_min(),
-            };
-            let reads = final_reads::run(clients, keys, &self.test.all_nodes(), limits).await;
-            let (reads, missing) = reads.map_err(|error| crate::failure::host("the final reads", &error))?;
-            let rest = applied().await;
-            let versions = self.test.versions()?;
-            // A system of the user's own may answer from a cache: then nodes that are equally far show different things.
-            let counts_all = versions == Some(VersionScope::AllKeys) && self.test.has_exact_versions();
-            let at_rest = rest.filter(|_| counts_all && rest == before);
-            // Where nobody says what is counted, two nodes may show two values of one version and be right.
-            let is_counted = matches!(versions, Some(VersionScope::AllKeys | VersionScope::PerKey));
-            Ok((
-                view.compared(),
-                (has_keys && is_counted).then_some(LastReads { reads, at_rest }),
-                missing,
-            ))
-        };
-        tokio::select! {
-            compared = compared => {
-                let (told, last_reads, missing) = compared?;
-                after.final_reads = Some(missing);
-                after.last_reads = last_reads.filter(|_| told.compared == 0);
-                after.replicas = told;
-            }
-            _ = interrupted.wait_for(Option::is_some) => {}
-        }
-        Ok(())
-    }
-
-    /// Only reads from a recovered cluster distinguish a lost write from a stale read. The verdict does not depend on them, so this
-    /// waits for one failover at most.
-    async fn read_after_violation(
-        &mut self,
-        view: &View,
-        clients: Vec<Client>,
-        load: &Load,
-    ) -> Option<String> {
-        let (nodes, stall) = (self.test.all_nodes(), self.final_reads_limit());
-        let keys = FinalKeys::new(&**load.generator(), nodes.len(), &self.test.read_modes);
-        let limits = final_reads::Limits {
-            stall,
-            load: stall,
-            reads_min: 0,
-        };
-        let (members, has_crashed) = (self.members(), !self.log.state().crashed.is_empty());
-        let reads = async {
-            if has_crashed || !view.converge(members, stall, &mut None).await.is_empty() {
-                return None;
-            }
-            final_reads::run(clients, keys, &nodes, limits)
-                .await
-                .err()
-                .map(|error| error.to_string())
-        };
-        tokio::select! {
-            error = reads => error,
-            _ = self.interrupted.wait_for(Option::is_some) => None,
-        }
-    }
-
     /// Whether different digests of one version end the load.
     fn has_diverged(&self, view: &View) -> bool {
         self.early.is_active() && view.compared().difference.is_some()
-    }
-
-    /// How many nodes belong to the cluster where no fault changes that: the first ones.
-    fn members(&self) -> usize {
-        let Layout {
-            voters, observers, ..
-        } = self.test.layout();
-        voters + observers
-    }
-
-    /// How long the final reads may make no progress: at least as long as a few operations may take.
-    fn final_reads_limit(&self) -> Duration {
-        let failover_time = self.scale.failover_time.unwrap_or_default();
-        FINAL_READS_LIMIT
-            .max(failover_time)
-            .max(8 * self.test.op_timeout.0)
-    }
-
-    /// Waits, under load, until the cluster has recovered and has served its clients again. Returns `None` if a node crashes or a
-    /// signal comes first.
-    async fn await_recovery(&mut self, view: &View, load: &Load, start_up: Duration) -> Option<Recovery> {
-        let has_deaths = |cluster: &Cluster| !cluster.deaths().is_ok_and(|deaths| deaths.is_empty());
-        if self.interrupted.borrow().is_some() || has_deaths(&self.cluster) {
-            return None;
-        }
-        let system = self.system;
-        let (members, cluster, weights) = (self.members(), Arc::clone(&self.cluster), self.test.weights());
-        let limits = match self.test.control {
-            Some(Control::Outage) => Limits::KEPT_DOWN,
-            _ => Limits::new(system, &self.scale, start_up, self.test.time_limit.0),
-        };
-        // The few operations of a slow Maelstrom run may all be of one kind.
-        let may_go_on = !self.test.schedule.events.is_empty() || self.test.maelstrom().is_some();
-        let ok_ops_min = self.test.ok_ops_min();
-        let recovered = async {
-            let mut recovery = recover(view, members, &cluster, system, limits).await;
-            if recovery == Recovery::default() {
-                time::sleep(AFTERWARDS.saturating_sub(view.unchanged_for())).await;
-                let deadline = Instant::now() + limits.timeout;
-                // The status of a server often does not show whether it has rejoined its cluster.
-                let rejoined_by = cluster.set_up().map(|_| Instant::now() + REJOIN_WAIT);
-                let awaits_node =
-                    || rejoined_by.is_some_and(|by| Instant::now() < by) && !load.served.has_resumed();
-                let awaits_service = || !load.served.has(ok_ops_min, weights) && Instant::now() < deadline;
-                let pending = || cluster.set_up().map_or_else(Vec::new, |_| cluster.pending());
-                let awaits_process = || !pending().is_empty() && Instant::now() < deadline;
-                while may_go_on && (awaits_service() || awaits_node() || awaits_process()) {
-                    time::sleep(TICK).await;
-                }
-                while !cluster.restarting().is_empty() && Instant::now() < deadline + STABLE_AFTER {
-                    time::sleep(TICK).await;
-                }
-                recovery.doubts.extend(cluster.restarting());
-                let doubt = |(node, what)| format!("{node} still waited for {what}");
-                recovery.doubts.extend(pending().into_iter().map(doubt));
-            }
-            recovery
-        };
-        let (mut interrupted, mut looks) = (self.interrupted.clone(), ticks());
-        let untold = time::sleep(UNTOLD);
-        tokio::pin!(recovered, untold);
-        loop {
-            tokio::select! {
-                recovery = &mut recovered => return Some(recovery),
-                _ = interrupted.wait_for(Option::is_some) => return None,
-                _ = looks.tick() => if has_deaths(&cluster) { return None },
-                () = &mut untold, if !untold.is_elapsed() => self.progress.phase("waiting for the cluster to recover"),
-            }
-        }
     }
 
     /// Reads the clocks of the nodes, where faults bend them.

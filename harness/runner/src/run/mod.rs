@@ -16,6 +16,7 @@ pub mod progress;
 
 mod capture;
 mod conclude;
+mod ending;
 mod live;
 mod notes;
 mod preflight;

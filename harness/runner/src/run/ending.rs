@@ -1,0 +1,188 @@
+//! The end of a run: waiting for the cluster to recover, and the final reads.
+
+use super::live::{AFTERWARDS, Aftermath, Stage, TICK, UNTOLD, ticks};
+use crate::cluster::nodes::Cluster;
+use crate::cluster::recovery::{Limits, Recovery, recover};
+use crate::cluster::replicas::LastReads;
+use crate::cluster::restarts::STABLE_AFTER;
+use crate::cluster::view::View;
+use crate::config::control::Control;
+use crate::failure::Result;
+use crate::load::final_keys::FinalKeys;
+use crate::load::final_reads::{self};
+use crate::load::{Client, Load};
+use crate::workload::Layout;
+use crate::workload::ops::EVENTUAL;
+use splitbrain_checker::history::VersionScope;
+use splitbrain_systems::System;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{self, Instant};
+
+/// How long the load goes on for a supervised node that does not serve its clients again. It may be a former leader that rejects them.
+const REJOIN_WAIT: Duration = Duration::from_secs(45);
+/// How long the final reads of a fast system may take.
+const FINAL_READS_LIMIT: Duration = Duration::from_secs(4);
+/// How long the nodes of an eventually consistent system get to exchange their updates. Maelstrom allows the same.
+const PROPAGATION: Duration = Duration::from_secs(10);
+
+impl Stage<'_> {
+    /// Waits, under load, until the cluster has recovered and has served its clients again. Returns `None` if a node crashes or a
+    /// signal comes first.
+    pub(super) async fn await_recovery(
+        &mut self,
+        view: &View,
+        load: &Load,
+        start_up: Duration,
+    ) -> Option<Recovery> {
+        let has_deaths = |cluster: &Cluster| !cluster.deaths().is_ok_and(|deaths| deaths.is_empty());
+        if self.interrupted.borrow().is_some() || has_deaths(&self.cluster) {
+            return None;
+        }
+        let system = self.system;
+        let (members, cluster, weights) = (self.members(), Arc::clone(&self.cluster), self.test.weights());
+        let limits = match self.test.control {
+            Some(Control::Outage) => Limits::KEPT_DOWN,
+            _ => Limits::new(system, &self.scale, start_up, self.test.time_limit.0),
+        };
+        // The few operations of a slow Maelstrom run may all be of one kind.
+        let may_go_on = !self.test.schedule.events.is_empty() || self.test.maelstrom().is_some();
+        let ok_ops_min = self.test.ok_ops_min();
+        let recovered = async {
+            let mut recovery = recover(view, members, &cluster, system, limits).await;
+            if recovery == Recovery::default() {
+                time::sleep(AFTERWARDS.saturating_sub(view.unchanged_for())).await;
+                let deadline = Instant::now() + limits.timeout;
+                // The status of a server often does not show whether it has rejoined its cluster.
+                let rejoined_by = cluster.set_up().map(|_| Instant::now() + REJOIN_WAIT);
+                let awaits_node =
+                    || rejoined_by.is_some_and(|by| Instant::now() < by) && !load.served.has_resumed();
+                let awaits_service = || !load.served.has(ok_ops_min, weights) && Instant::now() < deadline;
+                let pending = || cluster.set_up().map_or_else(Vec::new, |_| cluster.pending());
+                let awaits_process = || !pending().is_empty() && Instant::now() < deadline;
+                while may_go_on && (awaits_service() || awaits_node() || awaits_process()) {
+                    time::sleep(TICK).await;
+                }
+                while !cluster.restarting().is_empty() && Instant::now() < deadline + STABLE_AFTER {
+                    time::sleep(TICK).await;
+                }
+                recovery.doubts.extend(cluster.restarting());
+                let doubt = |(node, what)| format!("{node} still waited for {what}");
+                recovery.doubts.extend(pending().into_iter().map(doubt));
+            }
+            recovery
+        };
+        let (mut interrupted, mut checks) = (self.interrupted.clone(), ticks());
+        let silence = time::sleep(UNTOLD);
+        tokio::pin!(recovered, silence);
+        loop {
+            tokio::select! {
+                recovery = &mut recovered => return Some(recovery),
+                _ = interrupted.wait_for(Option::is_some) => return None,
+                _ = checks.tick() => if has_deaths(&cluster) { return None },
+                () = &mut silence, if !silence.is_elapsed() => self.progress.phase("waiting for the cluster to recover"),
+            }
+        }
+    }
+
+    /// Reads every key at every node after the last write, and compares the replicas.
+    pub(super) async fn final_reads(
+        &mut self,
+        view: &View,
+        clients: Vec<Client>,
+        keys: FinalKeys,
+        after: &mut Aftermath,
+    ) -> Result<()> {
+        let mut interrupted = self.interrupted.clone();
+        if interrupted.borrow().is_some() {
+            return Ok(());
+        }
+        let (members, has_keys) = (self.members(), !keys.is_empty());
+        let compared = async {
+            if self.test.read_modes.iter().any(|mode| mode.claim == EVENTUAL) {
+                self.progress.phase("waiting for updates to reach all nodes");
+                time::sleep(PROPAGATION).await;
+            }
+            self.progress.phase("running the final reads");
+            // Only registers are compared by version.
+            let applied = async || if has_keys { view.rest(members).await } else { None };
+            let before = applied().await;
+            let limits = final_reads::Limits {
+                stall: self.final_reads_limit(),
+                load: self.test.time_limit.0,
+                reads_min: self.test.ok_ops_min(),
+            };
+            let reads = final_reads::run(clients, keys, &self.test.all_nodes(), limits).await;
+            let (reads, missing) = reads.map_err(|error| crate::failure::host("the final reads", &error))?;
+            let rest = applied().await;
+            let versions = self.test.versions()?;
+            // A user's system may respond from a cache, so that nodes at the same position return different values.
+            let counts_all = versions == Some(VersionScope::AllKeys) && self.test.has_exact_versions();
+            let at_rest = rest.filter(|_| counts_all && rest == before);
+            // Without a known scope of versions, two correct nodes may return different values for one version.
+            let is_counted = matches!(versions, Some(VersionScope::AllKeys | VersionScope::PerKey));
+            Ok((
+                view.compared(),
+                (has_keys && is_counted).then_some(LastReads { reads, at_rest }),
+                missing,
+            ))
+        };
+        tokio::select! {
+            compared = compared => {
+                let (reported, last_reads, missing) = compared?;
+                after.final_reads = Some(missing);
+                after.last_reads = last_reads.filter(|_| reported.compared == 0);
+                after.replicas = reported;
+            }
+            _ = interrupted.wait_for(Option::is_some) => {}
+        }
+        Ok(())
+    }
+
+    /// Only reads from a recovered cluster distinguish a lost write from a stale read. The verdict does not depend on them, so this
+    /// waits for one failover at most.
+    pub(super) async fn read_after_violation(
+        &mut self,
+        view: &View,
+        clients: Vec<Client>,
+        load: &Load,
+    ) -> Option<String> {
+        let (nodes, stall) = (self.test.all_nodes(), self.final_reads_limit());
+        let keys = FinalKeys::new(&**load.generator(), nodes.len(), &self.test.read_modes);
+        let limits = final_reads::Limits {
+            stall,
+            load: stall,
+            reads_min: 0,
+        };
+        let (members, has_crashed) = (self.members(), !self.log.state().crashed.is_empty());
+        let reads = async {
+            if has_crashed || !view.converge(members, stall, &mut None).await.is_empty() {
+                return None;
+            }
+            final_reads::run(clients, keys, &nodes, limits)
+                .await
+                .err()
+                .map(|error| error.to_string())
+        };
+        tokio::select! {
+            error = reads => error,
+            _ = self.interrupted.wait_for(Option::is_some) => None,
+        }
+    }
+
+    /// The number of initial members. They are the first nodes.
+    fn members(&self) -> usize {
+        let Layout {
+            voters, observers, ..
+        } = self.test.layout();
+        voters + observers
+    }
+
+    /// How long the final reads may make no progress: at least as long as a few operations may take.
+    fn final_reads_limit(&self) -> Duration {
+        let failover_time = self.scale.failover_time.unwrap_or_default();
+        FINAL_READS_LIMIT
+            .max(failover_time)
+            .max(8 * self.test.op_timeout.0)
+    }
+}

@@ -1,0 +1,302 @@
+//! What a hunt learns from each finished run, and which runs it keeps.
+
+use super::{REFUSED_MAX, Search, TRIED};
+use crate::adopt::{settle, take_over};
+use crate::exit::Exit;
+use crate::failure::{Failure, Result};
+use crate::hunt::pool::Ended;
+use crate::hunt::record::{Failed, Found, beginning};
+use crate::hunt::seen::sights_of;
+use crate::output;
+use crate::program::{Stored, last_words, parse_json};
+use crate::report::redraw::redraw;
+use crate::report::scenario::scenario;
+use crate::report::write::write_results;
+use crate::shrink::target::Target;
+use crate::store::{RunFolder, point_latest};
+use crate::verdict::acceleration::{Acceleration, FasterRun};
+use splitbrain_nemesis::schedule::Schedule;
+use splitbrain_reports::results::{Claim, ClaimVerdict, Results, RunVerdict, SystemError};
+use std::fs;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+/// How long nodes may still write after their run was killed.
+const LAST_WRITES: Duration = Duration::from_secs(1);
+/// How many runs with different errors are kept.
+const FAILED_MAX: usize = 5;
+
+impl Search<'_> {
+    /// Learns from a finished run. Returns whether it is a finding.
+    pub(super) fn take(&mut self, ended: Ended) -> Result<bool> {
+        let output = ended.output;
+        let output = output.map_err(|error| Failure::host(format!("waiting for a run: {error}")))?;
+        let _ = fs::remove_file(self.faults(&ended.trial));
+        let stored = Stored::parse(&output.stdout);
+        let Speeds {
+            acceleration,
+            faster_run,
+        } = parse_json(&output.stdout).unwrap_or_default();
+        let acceleration = faster_run
+            .as_ref()
+            .map(|run| run.acceleration.clone())
+            .or(acceleration);
+        let speed = self.governor.speed();
+        if let Some(run) = &acceleration {
+            self.governor.learn(run, self.pool.len());
+        }
+        // The times of a starved run are too long.
+        match acceleration.is_some_and(|run| run.suggested_speed.is_some()) && self.governor.speed() < speed {
+            true => self.pacing.repeat_probe(&ended.trial),
+            false => self
+                .pacing
+                .learn(&ended.trial, stored.as_ref().map(|stored| &stored.results)),
+        }
+        self.governor
+            .observe(self.pacing.failover_time().map(|time| time.0));
+        let Some(Stored { results, folder }) = stored else {
+            self.crash_points.learn(ended.trial.seed, &[], &[], false);
+            if ended.was_cut_short {
+                return Ok(false);
+            }
+            let ended_as = |exit: Exit| output.status.code() == Some(exit.code().into());
+            let (is_refused, message) = (ended_as(Exit::Usage), error_of(&output.stderr));
+            // If the very first run cannot start, the user must fix something first.
+            match self.first == Some(ended.trial.seed) {
+                true if is_refused => return Err(Failure::Usage(message)),
+                true if ended_as(Exit::Host) => return Err(Failure::host(message)),
+                _ => self.refuse(&message, is_refused)?,
+            }
+            if !is_refused {
+                let reason = format!("a run ended without results, {}: {message}", output.status);
+                self.note_failed(&reason, self.folder);
+            }
+            return Ok(false);
+        };
+        self.refused = 0;
+        // A run in which no claim was decided has tested nothing.
+        let is_decided = |claim: &Claim| claim.verdict != ClaimVerdict::Unknown;
+        let is_checked = results.verdict != RunVerdict::HarnessError && results.claims.iter().any(is_decided);
+        self.record.runs += u64::from(is_checked);
+        self.record.load_seconds += results.load_seconds;
+        self.record.faults += results.faults.len() as u64;
+        self.record.ops += results.ops.ok;
+        if let Some(failovers) = &mut self.record.failovers {
+            *failovers += results.failovers.unwrap_or(0);
+        }
+        let is_complete = self.record.weigh_evidence(&results);
+        self.stalls.learn(&ended.fitted, &results);
+        let (sights, file_events) = RunFolder::open(&folder)
+            .map(|run| sights_of(&run))
+            .unwrap_or_default();
+        let faults = if is_checked { &results.faults[..] } else { &[] };
+        if self.field.learn_syncs(faults, &file_events) {
+            output::note(
+                "note: the nodes do not sync their files under load, so faults no longer wait for a sync",
+            );
+        }
+        let is_systematic = self
+            .crash_points
+            .learn(ended.trial.seed, faults, &file_events, is_complete);
+        if self.is_guided && !is_systematic {
+            self.corpus.learn(&ended.trial, &sights);
+            self.save_corpus();
+        } else {
+            for sight in &sights {
+                self.corpus.seen.add(sight);
+            }
+        }
+        // A system that fails before it has served a client is set up wrongly, which is no finding.
+        let is_finding = (results.ops.ok > 0 || results.is_only_suite() && !results.faults.is_empty())
+            && results
+                .error_of_system()
+                .is_some_and(|it| it != SystemError::NoStart);
+        if results.verdict == RunVerdict::Violation || is_finding && !self.field.system.is_bundled() {
+            self.keep(results, &folder, ended.trial.strategy);
+            return Ok(true);
+        }
+        if let Some(FasterRun {
+            directory, reason, ..
+        }) = &faster_run
+            && (results.verdict == RunVerdict::HarnessError || !self.note_failed(reason, directory))
+        {
+            remove(directory);
+        }
+        match results.verdict {
+            RunVerdict::HarnessError if !ended.was_cut_short => {
+                let is_kept = self.note_failed(&results.reason, &folder);
+                if is_finding && self.crashed.is_none() {
+                    self.crashed = Some((Stored { results, folder }, ended.trial.strategy, Instant::now()));
+                } else if !is_kept {
+                    remove(&folder);
+                }
+            }
+            // It may lack evidence, but only a violation matters here.
+            _ => remove(&folder),
+        }
+        Ok(false)
+    }
+
+    /// Saves the corpus. A failure is reported once, and hides no violation.
+    fn save_corpus(&mut self) {
+        if let Some(Err(failure)) = self.memory.as_ref().map(|path| self.corpus.write(path)) {
+            output::note_once(&format!("error: {failure}"));
+        }
+    }
+
+    pub(super) fn keep(&mut self, results: Results, run: &Path, strategy: String) {
+        if let Err(failure) = self.adopt(results, run, strategy) {
+            self.progress.say(&format!("error: {failure}"));
+        }
+    }
+
+    /// Continues after a run that could not be started, unless several in a row could not.
+    fn refuse(&mut self, message: &str, is_refused: bool) -> Result<()> {
+        self.refused += 1;
+        match self.refused {
+            REFUSED_MAX.. => Err(Failure::host(format!(
+                "no run can be started; the last one printed:\n{message}"
+            ))),
+            1 if is_refused => {
+                self.progress
+                    .say(&format!("a run could not be started: {message}"));
+                Ok(())
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Moves the failing run into the hunt's directory.
+    fn adopt(&mut self, mut results: Results, run: &Path, strategy: String) -> Result<()> {
+        let broken = Target::all(&results).into_iter().next();
+        let system_error = results.error_of_system();
+        // This comes first, so that a write error cannot hide the violation.
+        let found = self.record.found.insert(Found {
+            what: broken.map_or_else(
+                || system_error.map_or("a violation", SystemError::label).to_owned(),
+                |target| target.to_string(),
+            ),
+            system_error,
+            reason: results.reason.clone(),
+            events: scenario(&results, &Schedule::default()),
+            strategy: Some(strategy),
+            again: crate::rerun::repro(&run.display().to_string()),
+            run: Some(run.to_owned()),
+        });
+        take_over(run, self.folder)?;
+        found.run = Some(self.folder.to_owned());
+        found.again = crate::rerun::repro(&self.folder.display().to_string());
+        if let Some(store) = self.folder.parent().and_then(Path::parent) {
+            point_latest(store, self.folder)?;
+        }
+        let all_read_modes = !results.command.contains(" --read-mode ");
+        let (run, test) = settle(self.folder, None, all_read_modes)?;
+        results.command.clone_from(&test.command);
+        write_results(&run, &results)?;
+        if let Err(failure) = redraw(&run) {
+            // The report can be regenerated from the stored results.
+            output::note(&format!("error: {failure}"));
+        }
+        Ok(())
+    }
+
+    /// Records a run that ended with an error. Returns whether it is the first with that error, and is therefore kept.
+    fn note_failed(&mut self, reason: &str, folder: &Path) -> bool {
+        let failed = &mut self.record.failed;
+        if let Some(known) = failed.iter_mut().find(|known| alike(&known.reason, reason)) {
+            known.times += 1;
+            return false;
+        }
+        if failed.len() == FAILED_MAX {
+            return false;
+        }
+        failed.push(Failed {
+            reason: reason.to_owned(),
+            times: 1,
+            run: folder.to_owned(),
+        });
+        let (folder, reason) = (folder.display(), beginning(reason));
+        self.progress
+            .say(&format!("a run ended with an error: {folder}: {reason}"));
+        true
+    }
+
+    /// Removes the temporary files, and the runs that are not kept.
+    pub(in crate::hunt) fn tidy(&self) {
+        let tried = self.folder.join(TRIED);
+        // It links to a run, which may be kept.
+        let _ = fs::remove_file(tried.join("latest"));
+        let found = self.record.found.iter().filter_map(|found| found.run.as_deref());
+        let failed = self.record.failed.iter().map(|failed| failed.run.as_path());
+        let kept: Vec<&Path> = failed.chain(found).collect();
+        for family in fs::read_dir(&tried).into_iter().flatten().flatten() {
+            for run in fs::read_dir(family.path()).into_iter().flatten().flatten() {
+                if !kept.contains(&run.path().as_path()) {
+                    remove(&run.path());
+                }
+            }
+            // This succeeds only for an empty directory, a file or a link.
+            let _ = fs::remove_dir(family.path()).or_else(|_| fs::remove_file(family.path()));
+        }
+        let _ = fs::remove_dir(&tried);
+        let _ = fs::remove_dir(self.folder);
+    }
+}
+
+/// What `run --json` prints about acceleration.
+#[derive(Default, serde::Deserialize)]
+struct Speeds {
+    acceleration: Option<Acceleration>,
+    faster_run: Option<FasterRun>,
+}
+
+/// Why a run ended without results: its error, or else its last lines of output.
+fn error_of(stderr: &[u8]) -> String {
+    let message = last_words(stderr);
+    let error = message.strip_prefix("error: ");
+    let error = error.or_else(|| Some(message.split_once("\nerror: ")?.1));
+    error.unwrap_or(&message).to_owned()
+}
+
+/// Whether two runs failed in the same way: reasons differ in numbers, such as those of processes, and in how many more nodes did the same.
+fn alike(a: &str, b: &str) -> bool {
+    let words = |text: &str| -> String {
+        let parts = text.split("; ").filter(|part| !part.starts_with("so did "));
+        parts
+            .flat_map(str::chars)
+            .filter(|c| !c.is_ascii_digit())
+            .collect()
+    };
+    words(a) == words(b)
+}
+
+/// Removes the directory of a run. The nodes of a run that was just killed may still write to it. A failure does not end the hunt.
+fn remove(folder: &Path) {
+    let begun = Instant::now();
+    while fs::remove_dir_all(folder).is_err() && folder.exists() && begun.elapsed() < LAST_WRITES {
+        std::thread::sleep(LAST_WRITES / 20);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{alike, error_of};
+
+    #[test]
+    fn a_run_that_ends_with_an_error_is_reported_by_that_error() {
+        assert_eq!(error_of(b"error: no room\n  make some\n"), "no room\n  make some");
+        assert_eq!(error_of(b"seed 5\nerror: no room\n"), "no room");
+        assert_eq!(error_of(b"seed 5\nchecking\n"), "seed 5\nchecking");
+    }
+
+    #[test]
+    fn reasons_are_alike_whatever_their_numbers() {
+        assert!(alike(
+            "n2 (process 17) ended by itself",
+            "n1 (process 4) ended by itself"
+        ));
+        assert!(alike("n1 ended; so did n2", "n1 ended; so did n2 and n3"));
+        assert!(!alike("n1 ended; so did n2", "n1 ended; so did n2; n3 panicked"));
+        assert!(!alike("n2 ended by itself", "no node led within 20 s"));
+    }
+}
