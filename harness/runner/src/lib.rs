@@ -40,6 +40,7 @@ pub mod report;
 pub mod run;
 pub mod store;
 mod suite;
+mod user_workload;
 pub mod utc;
 pub mod verdict;
 

@@ -9,6 +9,8 @@ use splitbrain_checker::history::Outcome;
 use splitbrain_checker::linearizable::Options;
 use splitbrain_checker::model::{self, BadCall, ModelVerdict, TimedOp, check_model};
 
+use crate::ops::Effect;
+
 /// Decides whether the history of a workload is correct.
 pub trait Checker: Sync {
     /// Its name, for `check --model` and in the names of anomalies.
@@ -30,6 +32,11 @@ pub trait Checker: Sync {
     /// Whether a violation in a prefix of a history is one of the whole history, so that `--stop-on-violation` may end the run.
     fn is_prefix_closed(&self) -> bool {
         false
+    }
+
+    /// Whether a call reads or writes, if that is known only at run time. It overrides [`Ops::effect`](crate::Ops::effect).
+    fn effect(&self, _call: &Call) -> Option<Effect> {
+        None
     }
 }
 

@@ -32,6 +32,7 @@ use crate::transcript;
 const LOG: &str = "clients.log";
 
 /// The driver for a client program.
+#[derive(Clone)]
 pub struct ClientProgram(Option<Arc<Pool>>);
 
 /// The driver before it is configured.
@@ -59,7 +60,8 @@ struct Process {
 }
 
 impl Pool {
-    fn take(&self, node: NodeId, client: &str) -> io::Result<Process> {
+    fn take(&self, to: Endpoint, client: &str) -> io::Result<Process> {
+        let node = to.node;
         let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(index) = idle
             .iter()
@@ -95,6 +97,7 @@ impl Pool {
             ("type", json!("init")),
             ("node_id", json!(node.to_string())),
             ("node_ids", json!(nodes)),
+            ("port", json!(to.addr.port())),
         ];
         let body = body
             .into_iter()
@@ -233,18 +236,17 @@ impl Driver for ClientProgram {
 
     fn configure(&self, settings: &Settings<'_>) -> Result<Option<Box<dyn Driver>>, SettingError> {
         settings.table.only(&["command"])?;
-        let programs = (settings.hosts.with_clients())
-            .map(|host| Ok((host.id, settings.table.command("command", host, settings.dir)?)));
-        Ok(Some(Box::new(Self(Some(Arc::new(Pool {
-            programs: programs.collect::<Result<_, SettingError>>()?,
-            log: settings.logs.join(LOG),
-            idle: Mutex::default(),
-        }))))))
+        let hosts = settings.hosts.with_clients();
+        let programs = hosts.map(|host| settings.table.command("command", host, settings.dir));
+        Ok(Some(Box::new(Self::running(
+            programs.collect::<Result<_, _>>()?,
+            settings,
+        ))))
     }
 
     async fn connect(&self, to: Endpoint, client: &str) -> io::Result<Box<dyn Connection>> {
         let pool = self.0.as_ref().ok_or_else(not_configured)?;
-        let process = pool.take(to.node, client).map_err(|error| {
+        let process = pool.take(to, client).map_err(|error| {
             io::Error::other(format!(
                 "the client program cannot be started: {error}; correct `command` in [client]"
             ))
@@ -266,14 +268,7 @@ impl Driver for ClientProgram {
 
     /// Waits until the program starts and responds to a status request, even with an error.
     async fn prepare(&self, at: Endpoint) -> Result<(), StatusError> {
-        let call = Call {
-            body: RequestBody::Other {
-                body: Map::from_iter([("type".to_owned(), json!("status"))]),
-                is_read: true,
-            },
-            timeout: at.timeout,
-        };
-        let completion = self.status_connection(at).await?.call(&call).await;
+        let completion = self.request("status", at).await?;
         completion
             .reply
             .as_ref()
@@ -286,6 +281,41 @@ impl Driver for ClientProgram {
 const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl ClientProgram {
+    /// The driver with one program for each node that has clients.
+    pub(crate) fn running(programs: Vec<Program>, settings: &Settings<'_>) -> Self {
+        Self(Some(Arc::new(Pool {
+            programs: settings
+                .hosts
+                .with_clients()
+                .map(|host| host.id)
+                .zip(programs)
+                .collect(),
+            log: settings.logs.join(LOG),
+            idle: Mutex::default(),
+        })))
+    }
+
+    /// Lets the client of a workload create what its operations need.
+    pub(crate) async fn set_up(&self, at: Endpoint) -> Result<(), StatusError> {
+        let completion = self.request("setup", at).await?;
+        match completion.error {
+            None => Ok(()),
+            Some(_) => Err(json_lines::no_status(completion)),
+        }
+    }
+
+    /// Sends a request without fields.
+    async fn request(&self, kind: &str, at: Endpoint) -> Result<Completion, StatusError> {
+        let call = Call {
+            body: RequestBody::Other {
+                body: Map::from_iter([("type".to_owned(), json!(kind))]),
+                is_read: true,
+            },
+            timeout: at.timeout,
+        };
+        Ok(self.status_connection(at).await?.call(&call).await)
+    }
+
     async fn status_connection(&self, of: Endpoint) -> Result<Box<dyn Connection>, StatusError> {
         self.connect(of, "status")
             .await

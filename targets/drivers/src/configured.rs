@@ -9,16 +9,22 @@ use async_trait::async_trait;
 use splitbrain_consensus::{NodeId, Role};
 
 use crate::call::{Call, Completion};
+use crate::command::ClientProgram;
 use crate::driver::{Action, Connection, Driver, Endpoint, ReadMode};
-use crate::settings::{Host, SettingError, Settings};
+use crate::settings::{Host, Program, SettingError, Settings};
 use crate::status::{NodeStatus, StatusError};
 use crate::status_check::StatusCheck;
+
+/// The words of a command, and the additions to its environment.
+type Invocation = (Vec<String>, Vec<(String, String)>);
 
 /// A driver for one cluster.
 pub struct Configured {
     plain: &'static dyn Driver,
     /// The driver with its own settings, if it has any.
     own: Option<Box<dyn Driver>>,
+    /// The clients of a file's own workload. The driver then only forms the cluster and reports its status.
+    workload: Option<ClientProgram>,
     port: Option<u16>,
     /// The host that the clients of each node connect to.
     hosts: BTreeMap<NodeId, IpAddr>,
@@ -35,6 +41,47 @@ impl Configured {
     /// # Errors
     /// If a key is unknown or its value is invalid.
     pub fn new(plain: &'static dyn Driver, settings: &Settings<'_>) -> Result<Self, SettingError> {
+        Self::around(plain, plain.configure(settings)?, settings)
+    }
+
+    /// Configures `plain` for a file with its own workload. `programs` has the words and the environment of that
+    /// workload's command for each node with clients.
+    ///
+    /// # Errors
+    /// As [`new`](Self::new).
+    pub fn with_workload(
+        plain: &'static dyn Driver,
+        settings: &Settings<'_>,
+        programs: Vec<Invocation>,
+    ) -> Result<Self, SettingError> {
+        let client = |(mut words, env): Invocation| {
+            words.push("client".to_owned());
+            Program {
+                words,
+                env,
+                dir: settings.dir.to_owned(),
+            }
+        };
+        let workload = ClientProgram::running(programs.into_iter().map(client).collect(), settings);
+        let own: Option<Box<dyn Driver>> =
+            match plain.name() == workload.name() && settings.table.raw("command").is_none() {
+                true => settings
+                    .table
+                    .only(&[])
+                    .map(|()| Some(Box::new(workload.clone()) as _))?,
+                false => plain.configure(settings)?,
+            };
+        Ok(Self {
+            workload: Some(workload),
+            ..Self::around(plain, own, settings)?
+        })
+    }
+
+    fn around(
+        plain: &'static dyn Driver,
+        own: Option<Box<dyn Driver>>,
+        settings: &Settings<'_>,
+    ) -> Result<Self, SettingError> {
         let table = &settings.table;
         let (mut hosts, mut checks) = (BTreeMap::new(), BTreeMap::new());
         for host in settings.hosts.with_clients() {
@@ -59,7 +106,8 @@ impl Configured {
                 .map(|host| host.id)
                 .collect(),
             plain,
-            own: plain.configure(settings)?,
+            own,
+            workload: None,
             port: table.number("port")?,
             hosts,
             checks,
@@ -94,6 +142,16 @@ impl Configured {
         self.own.as_deref().unwrap_or(self.plain)
     }
 
+    /// The driver that performs the operations.
+    fn clients(&self) -> &dyn Driver {
+        self.workload.as_ref().map_or(self.inner(), |workload| workload)
+    }
+
+    /// The driver whose read modes and guarantees apply to the operations.
+    fn protocol(&self) -> &dyn Driver {
+        self.workload.as_ref().map_or(self.plain, |workload| workload)
+    }
+
     /// Where the clients of `node` connect.
     fn endpoint(&self, node: NodeId, like: Endpoint) -> Endpoint {
         let ip = self.hosts.get(&node).copied().unwrap_or(like.addr.ip());
@@ -113,13 +171,13 @@ impl Driver for Configured {
 
     async fn connect(&self, to: Endpoint, client: &str) -> io::Result<Box<dyn Connection>> {
         let Some(leaders) = &self.leaders else {
-            return self.inner().connect(self.endpoint(to.node, to), client).await;
+            return self.clients().connect(self.endpoint(to.node, to), client).await;
         };
         let leader = leaders
             .of(to.node)
             .ok_or_else(|| io::Error::other("no node is the leader"))?;
         Ok(Box::new(ToLeader {
-            connection: self.inner().connect(self.endpoint(leader, to), client).await?,
+            connection: self.clients().connect(self.endpoint(leader, to), client).await?,
             leaders: Arc::clone(leaders),
             node: to.node,
             leader,
@@ -151,7 +209,12 @@ impl Driver for Configured {
     }
 
     async fn prepare(&self, at: Endpoint) -> Result<(), StatusError> {
-        self.inner().prepare(self.endpoint(at.node, at)).await
+        let at = self.endpoint(at.node, at);
+        self.inner().prepare(at).await?;
+        match &self.workload {
+            Some(workload) => workload.set_up(at).await,
+            None => Ok(()),
+        }
     }
 
     fn actions(&self) -> &'static [Action] {
@@ -167,15 +230,15 @@ impl Driver for Configured {
     }
 
     fn workloads(&self) -> &[&'static str] {
-        self.inner().workloads()
+        self.clients().workloads()
     }
 
     fn read_modes(&self) -> &'static [ReadMode] {
-        self.plain.read_modes()
+        self.protocol().read_modes()
     }
 
     fn versions(&self) -> Option<&'static str> {
-        self.plain.versions()
+        self.protocol().versions()
     }
 
     fn has_cas(&self) -> bool {
@@ -197,7 +260,7 @@ impl Driver for Configured {
     }
 
     fn routes_requests(&self) -> bool {
-        self.leaders.is_some() || self.plain.routes_requests()
+        self.leaders.is_some() || self.protocol().routes_requests()
     }
 
     fn connects_to_leader(&self) -> bool {
@@ -205,11 +268,11 @@ impl Driver for Configured {
     }
 
     fn has_sessions(&self) -> bool {
-        self.plain.has_sessions()
+        self.protocol().has_sessions()
     }
 
     fn has_isolation_levels(&self) -> bool {
-        self.plain.has_isolation_levels()
+        self.protocol().has_isolation_levels()
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
+use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -352,8 +353,8 @@ pub(crate) fn scalar(text: String) -> Value {
 #[derive(Clone, Debug)]
 pub(crate) struct Program {
     pub(crate) words: Vec<String>,
-    env: Vec<(String, String)>,
-    dir: PathBuf,
+    pub(crate) env: Vec<(String, String)>,
+    pub(crate) dir: PathBuf,
 }
 
 impl Program {
@@ -366,7 +367,9 @@ impl Program {
         command
             .args(&self.words[1..])
             .envs(self.env.iter().cloned())
-            .current_dir(&self.dir);
+            .current_dir(&self.dir)
+            // Ctrl-C is for the run, which then waits for the last responses.
+            .process_group(0);
         let mut command = tokio::process::Command::from(command);
         command.kill_on_drop(true);
         command

@@ -28,7 +28,7 @@ pub const CLIENT_FILES: &[(&str, &str, &str)] = &[
     ("json-lines", "splitbrain.py", PYTHON_HELPER),
 ];
 
-const PYTHON_HELPER: &str = include_str!("../starters/splitbrain.py");
+pub(crate) const PYTHON_HELPER: &str = include_str!("../starters/splitbrain.py");
 
 /// The JSON Schema of system files.
 pub const SCHEMA: &str = include_str!("../system.schema.json");

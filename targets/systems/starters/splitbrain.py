@@ -1,6 +1,7 @@
 """Splitbrain's client protocol for Python 3.9 and later, with no dependencies.
 
-Subclass `Store`, and pass it to `run_client` (driver = "command") or to `serve` (driver = "json-lines").
+Subclass `Store`, and pass it to `run_client` (driver = "command") or to `serve` (driver = "json-lines"). A workload of
+your own (docs/guides/your-own-workload.md) uses `Op`, `Violation` and `UNKNOWN`.
 
 An exception makes the outcome of a write unknown, which is always safe. Raise `Rejected` only if the request had no
 effect and never will. Turn off the client library's retries of writes: a write that is applied twice looks like a bug
@@ -13,9 +14,9 @@ import json
 import os
 import socketserver
 import sys
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, NamedTuple
 
 Message = dict[str, Any]
 
@@ -39,6 +40,53 @@ class Status:
 
     role: str
     term: int = 1
+
+
+class Node(str):
+    """The host name of a client's node."""
+
+    port = 0
+    """Its `port` in the system file."""
+    prefix = ""
+    """On a cluster that Splitbrain did not start, what the names of this run's keys and tables must begin with."""
+
+
+class _Unknown:
+    def __repr__(self) -> str:
+        return "UNKNOWN"
+
+    def __bool__(self) -> bool:
+        return False
+
+
+UNKNOWN: Any = _Unknown()
+"""The result of an operation that did not succeed, or has not been performed yet."""
+
+
+class Op(NamedTuple):
+    """An operation of a workload. Only `check` receives the fields from `outcome` on."""
+
+    f: str
+    value: Any = None
+    result: Any = UNKNOWN
+    key: Any = None
+    """Its key, if the history records one apart from the value."""
+    outcome: str = "info"
+    """One of "ok", "fail" if it had no effect, or "info" if that is unknown."""
+    process: Any = None
+    start_ns: int = 0
+    end_ns: int | None = None
+    """None if its outcome is unknown."""
+    position: int = -1
+    """Its index in the history."""
+
+
+@dataclass(frozen=True)
+class Violation:
+    """What is wrong with a history, and the operations that show it. The last one is marked in the report."""
+
+    reason: str
+    ops: Sequence[Op]
 
 
 class Store:
@@ -65,7 +113,7 @@ class Store:
         raise Unsupported(request["type"])
 
 
-def run_client(connect: Callable[[str], Store]) -> None:
+def run_client(connect: Callable[[Node], Store]) -> None:
     """Serves one client on standard input and output.
 
     `connect` gets the host name of the client's node. It is called again after any exception of unknown outcome.
@@ -97,16 +145,19 @@ def serve(store: Store, host: str, port: int = 7000) -> None:
         server.serve_forever()
 
 
-def _serve_lines(connect: Callable[[str], Store], lines: Iterable[bytes], send: Callable[[bytes], object]) -> None:
+def _serve_lines(connect: Callable[[Node], Store], lines: Iterable[bytes], send: Callable[[bytes], object]) -> None:
     store: Store | None = None
+    node = Node()
     for line in lines:
         message = json.loads(line)
         request = message["body"]
         try:
             if request["type"] == "init":
+                node = Node(request.get("host", message["dest"]))
+                node.port, node.prefix = request.get("port", 0), request.get("prefix", "")
                 response: Message = {}
             else:
-                store = store if store is not None else _connect(connect, message["dest"])
+                store = store if store is not None else _connect(connect, node)
                 response = _dispatch(store, request)
         except Rejected as error:
             response = _error(UNAVAILABLE, str(error))
@@ -120,7 +171,7 @@ def _serve_lines(connect: Callable[[str], Store], lines: Iterable[bytes], send: 
         send(json.dumps({"src": message["dest"], "dest": message["src"], "body": body}).encode() + b"\n")
 
 
-def _connect(connect: Callable[[str], Store], node: str) -> Store:
+def _connect(connect: Callable[[Node], Store], node: Node) -> Store:
     try:
         return connect(node)
     except Exception as error:

@@ -54,7 +54,7 @@ impl Errors {
 
 /// Whether a call in this read mode is checked for `modes`: it is an update, or a read of one of them.
 pub(super) fn is_selected(ops: &Operations, call: &Call, mode: Option<ReadModeId>, modes: &[usize]) -> bool {
-    mode.is_some_and(|mode| modes.contains(&mode.0.into())) || (ops.effect)(call) != Effect::Reads
+    mode.is_some_and(|mode| modes.contains(&mode.0.into())) || ops.effect_of(call) != Effect::Reads
 }
 
 /// The finding for a verdict on `calls`, which are at these `positions` of the whole history.
@@ -68,7 +68,7 @@ pub(super) fn finding(
         let call = |op: &CounterexampleOp| &calls[op.index as usize];
         let updates = found.ops.iter().map(call);
         let updates: Vec<&Call> = updates
-            .filter(|call| (ops.effect)(call) == Effect::Writes)
+            .filter(|call| ops.effect_of(call) == Effect::Writes)
             .collect();
         for op in &mut found.ops {
             let short = ops.model.built_in().and_then(|_| shortened(call(op), &updates));

@@ -14,8 +14,8 @@ use crate::workload::abbreviate::{describe_transaction, names_keys};
 
 /// That a call is none of the model, with its line.
 pub fn bad_call(read: &Imported, file: &Path, bad: &BadCall) -> Failure {
-    let line = read.line_of(bad.event).unwrap_or(0);
-    Failure::Input(format!("{}:{line}: {bad}", file.display()))
+    let line = read.line_of(bad.event).map(|line| format!(":{line}"));
+    Failure::Input(format!("{}{}: {bad}", file.display(), line.unwrap_or_default()))
 }
 
 /// A counterexample in the words of the results.

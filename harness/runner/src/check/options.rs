@@ -26,8 +26,8 @@ const MEMORY_LIMIT: usize = 4 << 30;
 pub struct JudgeOptions {
     /// Data model: register, cas-register, multi-register, kv, set, counter, queue, fifo-queue, stack, lock,
     /// fenced-lock or list-append; or a workload with its own invariant: bank, overdraft-bank, unique-ids, kafka,
-    /// broadcast, set-full, sequential, long-fork, causal-reverse, adya-g2, leased-lock, watch or echo [default: inferred from the
-    /// operations]
+    /// broadcast, set-full, sequential, long-fork, causal-reverse, adya-g2, leased-lock, watch or echo; or FILE.py
+    /// [default: inferred from the operations]
     #[arg(long, value_parser = model)]
     model: Option<Model>,
     /// Initial value of registers or counters, in EDN [default: nil; counters: 0]. For a bank, the balances, such
@@ -231,8 +231,11 @@ impl JudgeOptions {
     }
 }
 
-/// A built-in model, or a registered checker.
+/// A built-in model, a registered checker, or a user's program.
 fn model(name: &str) -> Result<Model, String> {
+    if let Some(model) = crate::user_workload::model_at(name) {
+        return Ok(model);
+    }
     let checkers = registry().checkers();
     if let Some(checker) = checkers.iter().find(|checker| checker.name() == name) {
         return Ok(Model::Custom(*checker));

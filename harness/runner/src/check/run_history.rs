@@ -133,7 +133,7 @@ impl<'a> RunHistory<'a> {
     #[must_use]
     pub fn stable_latency(&self) -> Option<splitbrain_reports::results::StableLatencyMs> {
         let (imported, ops, _) = self.imported.as_ref().filter(|(_, ops, _)| ops.model.is_set())?;
-        let is_read = |call: &Call| (ops.effect)(call) == crate::workload::ops::Effect::Reads;
+        let is_read = |call: &Call| ops.effect_of(call) == crate::workload::ops::Effect::Reads;
         super::stable_latency::stable_latency(calls(imported), is_read)
     }
 
@@ -207,7 +207,7 @@ fn process(call: &Call) -> u64 {
 
 /// What evidence, figures and plots need of an op.
 pub(super) fn as_op(call: &Call, (read_mode, node): Place, ops: &Operations) -> Op {
-    let action = (ops.effect)(call).as_action();
+    let action = ops.effect_of(call).as_action();
     Op {
         process: ProcessId(process(call)),
         key: Key(call

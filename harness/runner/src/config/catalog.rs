@@ -19,6 +19,7 @@ use crate::failure::{Failure, Result};
 use crate::fetch;
 use crate::fetch::newest;
 use crate::names;
+use crate::user_workload;
 use crate::workload::{WORKLOADS, Workload};
 
 /// The system where none is asked for.
@@ -125,6 +126,9 @@ fn own_system(file: &Path) -> Result<&'static dyn System> {
         false => Definition::read(file).map_err(|error| fail(&error))?,
     };
     let (system, own) = (of_definition(&definition)?, definition.file);
+    if definition.extensions.has_workload() {
+        return Ok(system);
+    }
     let invalid = |path: &[&str], error: &dyn std::fmt::Display| invalid(&own, path, error);
     let driver = system.properties().driver;
     for (index, name) in own.workloads.iter().enumerate() {
@@ -221,7 +225,7 @@ pub(crate) fn of_definition(definition: &Definition) -> Result<&'static dyn Syst
         .read_modes
         .iter()
         .enumerate()
-        .filter(|_| !driver.read_modes().is_empty())
+        .filter(|_| !driver.read_modes().is_empty() && !definition.extensions.has_workload())
     {
         names::find(&what, &mode.name, driver.read_modes(), |mode| mode.name)
             .map_err(|error| invalid(file, &["read-mode", &index.to_string(), "name"], &error))?;
@@ -339,6 +343,9 @@ pub fn workload(name: &str) -> Result<&'static Workload> {
 
 /// The workloads that a system serves, its default first.
 pub fn served(system: &dyn System) -> Vec<&'static Workload> {
+    if let Some(name) = system.definition().and_then(Definition::own_workload) {
+        return vec![user_workload::declared(name, &BTreeSet::new())];
+    }
     let mut served: Vec<&Workload> = match system.properties().workloads {
         None => WORKLOADS.iter().collect(),
         Some(names) => names
@@ -364,6 +371,10 @@ pub fn workload_of(system: &dyn System, name: Option<&str>) -> Result<&'static W
     let Some(name) = name else {
         return Ok(served[0]);
     };
+    if let Some(own) = system.definition().and_then(Definition::own_workload) {
+        return names::find(&format!("workload of {}", system.name()), name, &[own], |it| it)
+            .map(|_| served[0]);
+    }
     let workload = workload(name)?;
     if served.iter().any(|served| served.name == workload.name) {
         return Ok(workload);

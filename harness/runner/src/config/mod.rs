@@ -16,6 +16,7 @@ mod faults;
 mod levels;
 mod node_names;
 pub mod options;
+mod own_workload;
 pub mod registry;
 pub mod rerun;
 mod resolve;

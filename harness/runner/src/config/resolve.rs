@@ -1,6 +1,6 @@
 //! From options to a test: names are looked up, gaps filled, contradictions refused.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path;
 
 use splitbrain_nemesis::network::NODES_MAX;
@@ -105,6 +105,13 @@ pub fn resolve_with(options: RunOptions, extra: &ExtraRunOptions) -> Result<Test
         .map(|text| catalog::mutant(system, text))
         .transpose()?;
     let is_maelstrom = file.and_then(SystemFile::as_maelstrom).is_some();
+    let has_mix_options =
+        options.keys.is_some() || options.ops_per_key.is_some() || options.writers.is_some();
+    if has_mix_options && catalog::extensions(system).has_workload() {
+        output::note_once(
+            "note: --keys, --ops-per-key and --writers have no effect: the workload generates its own operations",
+        );
+    }
     let hidden = mutant.and_then(|mutant| hidden(mutant, workload.name));
     for note in super::unused::notes(&options, workload, is_maelstrom)
         .into_iter()
@@ -192,6 +199,7 @@ pub fn resolve_with(options: RunOptions, extra: &ExtraRunOptions) -> Result<Test
         per_connection,
         availability: options.availability,
         workload: workload.name.to_owned(),
+        workload_reads: BTreeSet::new(),
         mix,
         concurrency,
         rate,
@@ -225,6 +233,7 @@ pub fn resolve_with(options: RunOptions, extra: &ExtraRunOptions) -> Result<Test
         resolved: Resolved {
             system: system.into(),
             workload: workload.into(),
+            program: None,
         },
     };
     if test.is_driverless() {

@@ -23,6 +23,7 @@ use super::speed::Speed;
 use crate::failure::{Failure, Result};
 use crate::host::HostFacts;
 use crate::units::{Span, SpanRange, Timing};
+use crate::user_workload::{self, Program};
 use crate::workload::{Layout, Mix, OpGenerator, Operations, Placement, Spacing, Weights, Workload, ops};
 
 /// The configuration of one run, everything looked up and nothing left to default.
@@ -67,6 +68,9 @@ pub struct Test {
     pub availability: Option<Availability>,
     /// The workload's name.
     pub workload: String,
+    /// The read-only operations of a workload that the system file defines.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) workload_reads: BTreeSet<String>,
     /// Its mix.
     pub mix: Mix,
     /// How many client threads there are. A retired process `p` goes on as `p + concurrency`.
@@ -171,6 +175,8 @@ pub struct ShownLogs {
 pub(super) struct Resolved {
     pub(super) system: OnceLock<&'static dyn System>,
     pub(super) workload: OnceLock<&'static Workload>,
+    /// The program of that workload, if it has one and may start it.
+    pub(super) program: Option<&'static Program>,
 }
 
 impl fmt::Debug for Resolved {
@@ -293,8 +299,11 @@ impl Test {
         if let Some(workload) = self.resolved.workload.get() {
             return Ok(workload);
         }
-        let workload =
-            catalog::workload(&self.workload).map_err(|failure| with_program_hint(failure, &self.command))?;
+        let workload = match self.has_own_workload() {
+            true => user_workload::declared(&self.workload, &self.workload_reads),
+            false => catalog::workload(&self.workload)
+                .map_err(|failure| with_program_hint(failure, &self.command))?,
+        };
         Ok(self.resolved.workload.get_or_init(|| workload))
     }
 
@@ -362,7 +371,11 @@ impl Test {
 
     /// How many ops there are of each kind: those without any are not missed.
     pub fn weights(&self) -> Weights {
-        self.ops().map_or(self.mix.weights, Operations::weights)
+        let weights = self.ops().map_or(self.mix.weights, Operations::weights);
+        Weights {
+            write: weights.write.max((!self.workload_reads.is_empty()).into()),
+            ..weights
+        }
     }
 
     /// The nodes and read modes among which the client threads are placed.
@@ -415,6 +428,9 @@ impl Test {
     /// # Errors
     /// [`Failure::Usage`] if this program does not know the workload.
     pub fn generator(&self) -> Result<Box<dyn OpGenerator>> {
+        if let Some(program) = self.resolved.program {
+            return Ok(program.generator(self.seed));
+        }
         let workload = self.workload()?;
         Ok(match self.maelstrom() {
             Some(table) => ops::maelstrom::generator(workload, &self.mix, self.seed, table.max_txn_length),

@@ -15,6 +15,7 @@ use tokio::time;
 use super::errors::Errors;
 use super::response::{interpret, perform};
 use super::{Latencies, NodeSession, Pace, Served};
+use crate::failure::Failure;
 use crate::history::{Event, NemesisLog, Pen, Response};
 use crate::workload::ops::{Effect, Mark, Op, OpGenerator};
 use crate::workload::{Placement, Thread};
@@ -131,7 +132,7 @@ impl Client {
     /// the client, for the final reads.
     ///
     /// # Errors
-    /// If the history can no longer be written.
+    /// If the history can no longer be written, or the generator has failed.
     pub async fn run(mut self, mut stop: watch::Receiver<bool>) -> io::Result<Self> {
         let mut pause = PAUSE_MIN;
         stop.mark_changed();
@@ -203,6 +204,12 @@ impl Client {
 
     /// Invokes and records one operation. In an open loop, its latency counts from `due_ns`.
     pub(super) async fn invoke(&mut self, op: &Op, due_ns: Option<u64>) -> io::Result<Invoked> {
+        // The operation may be the placeholder of a generator that has failed.
+        if op.is_local()
+            && let Some(error) = self.load.generator().error()
+        {
+            return Err(io::Error::other(Failure::host(error)));
+        }
         let (load, node, read_mode) = (&*self.load, self.node(), self.placement.read_mode);
         let event = Event {
             process: self.process,

@@ -131,7 +131,9 @@ impl Clients {
 fn client(ended: std::result::Result<io::Result<Client>, tokio::task::JoinError>) -> Result<Client> {
     match ended {
         Ok(Ok(client)) => Ok(client),
-        Ok(Err(error)) => Err(Failure::host(format!("the history cannot be written: {error}"))),
+        Ok(Err(error)) => Err(error
+            .downcast()
+            .unwrap_or_else(|error| Failure::host(format!("the history cannot be written: {error}")))),
         Err(error) => Err(Failure::host(format!("a client failed: {error}"))),
     }
 }

@@ -77,6 +77,7 @@ pub fn diagnose(options: &RunOptions, json: bool) -> Result<ExitCode> {
     let store = std::env::temp_dir().join(format!("splitbrain-doctor-{}", config::draw_seed()));
     let tests = tests(options, &store)?;
     preflight(&tests[0])?;
+    let tests: Vec<Test> = tests.iter().map(Test::with_program).collect::<Result<_>>()?;
     match enter_sandbox(&tests[0], &used(&tests[0])?).map_err(|error| no_sandbox(&error))? {
         Entered::Finished(code) => Ok(code),
         Entered::Inside => inside(&tests, json).map(ExitCode::from),
@@ -296,7 +297,10 @@ impl<'a> Stage<'a> {
             let mut tried = BTreeSet::new();
             for _ in 0..SAMPLES {
                 let op = generator.next(thread, false);
-                if op.is_local() {
+                if let Some(error) = generator.error() {
+                    exchanges.push(finding("generator", Err(error)));
+                    break;
+                } else if op.is_local() {
                     let _ = generator.act(thread, &op);
                 } else if tried.insert(op.f) {
                     let (exchanged, transcript) = transcript::record(session.call(&op)).await;

@@ -1,5 +1,11 @@
 //! The end of a run: waiting for the cluster to recover, and the final reads.
 
+use std::sync::Arc;
+use std::time::Duration;
+
+use splitbrain_checker::history::VersionScope;
+use tokio::time::{self, Instant};
+
 use super::live::{AFTERWARDS, Aftermath, Stage, TICK, UNTOLD, ticks};
 use crate::cluster::nodes::Cluster;
 use crate::cluster::recovery::{Limits, Recovery, recover};
@@ -9,15 +15,10 @@ use crate::cluster::view::View;
 use crate::config::control::Control;
 use crate::failure::Result;
 use crate::load::final_keys::FinalKeys;
-use crate::load::final_reads::{self};
+use crate::load::final_reads;
 use crate::load::{Client, Load};
 use crate::workload::Layout;
 use crate::workload::ops::EVENTUAL;
-use splitbrain_checker::history::VersionScope;
-use splitbrain_systems::System;
-use std::sync::Arc;
-use std::time::Duration;
-use tokio::time::{self, Instant};
 
 /// How long the load goes on for a supervised node that does not serve its clients again. It may be a former leader that rejects them.
 const REJOIN_WAIT: Duration = Duration::from_secs(45);

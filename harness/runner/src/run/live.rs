@@ -27,7 +27,7 @@ use crate::cluster::view::View;
 use crate::config::test_file::Test;
 use crate::config::time_scale::TimeScale;
 use crate::exit::Exit;
-use crate::failure::Result;
+use crate::failure::{Failure, Result};
 use crate::faults::actions::{ACTION_TIMEOUT, Administrator};
 use crate::faults::clocks::ClockReader;
 use crate::faults::failovers::{Change, Failovers};
@@ -350,7 +350,11 @@ impl Stage<'_> {
             after.troubles.insert(0, malformed.clone());
             after.system_error = Some(SystemError::MalformedResponse);
         }
-        played.and(drained).and(looked)
+        let generated = load
+            .generator()
+            .error()
+            .map_or(Ok(()), |error| Err(Failure::host(error)));
+        generated.and(played).and(drained).and(looked)
     }
 
     /// Whether different digests of one version end the load.

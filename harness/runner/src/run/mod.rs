@@ -63,6 +63,7 @@ pub use traced::resume;
 /// [`Failure::Host`] if the host does not allow a run.
 pub fn run(test: &Test, json: bool, junit: Option<&Path>) -> Result<ExitCode> {
     preflight(test)?;
+    let test = &test.with_program()?;
     let mut paths = used(test)?;
     if let Some(upgraded) = upgraded(test)? {
         preflight(&upgraded)?;

@@ -154,7 +154,7 @@ pub fn resume(handover: &str, directory: &Path) -> Result<Exit> {
     let _ = nix::sys::prctl::set_name(c"splitbrain");
     image::restore(images);
     let folder = RunFolder::open(directory)?;
-    let mut test = Test::read(&folder.test_json())?;
+    let mut test = Test::read(&folder.test_json())?.with_program()?;
     test.shown_logs = shown_logs;
     inside(&test, &folder, note, None)
 }

@@ -56,6 +56,10 @@ pub fn collect(test: &Test) -> Vec<StoredFile> {
     let options: Vec<_> = test.options.clone().into_iter().collect();
     let mut files: Vec<StoredFile> = Vec::new();
     let mut pending = own.named_paths(&options);
+    let workload = test
+        .definition()
+        .and_then(|it| it.workload_file().map(Path::to_owned));
+    pending.extend(workload.filter(|path| path.is_relative()));
     let mut room = TOTAL_MAX;
     while !pending.is_empty() && files.len() < COUNT_MAX {
         let path: PathBuf = pending.remove(0).components().collect();

@@ -183,6 +183,12 @@ pub trait OpGenerator: Send {
     /// The next operation of `thread`. A `reader` only reads, if the workload has read-only operations.
     fn next(&mut self, thread: Thread, reader: bool) -> Op;
 
+    /// Why it can generate no more operations, if it has failed. Its last operation is then discarded, and the run ends
+    /// with this error.
+    fn error(&self) -> Option<String> {
+        None
+    }
+
     /// Converts the response to a request into the value of the operation's completion.
     ///
     /// # Errors
@@ -286,6 +292,16 @@ impl Operations {
     #[must_use]
     pub fn replace_keys(&self) -> bool {
         self.model.replaces_keys()
+    }
+
+    /// Whether a recorded call reads, writes or does both.
+    #[must_use]
+    pub fn effect_of(&self, call: &Call) -> Effect {
+        let of_checker = match self.model {
+            Model::Custom(checker) => checker.effect(call),
+            Model::BuiltIn(_) => None,
+        };
+        of_checker.unwrap_or_else(|| (self.effect)(call))
     }
 
     /// The claims that its history can be checked against. The first applies to a system that claims linearizability.

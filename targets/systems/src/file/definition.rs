@@ -78,6 +78,10 @@ impl Definition {
         if let Some(base) = version.and_then(|version| name.strip_suffix(&format!("@{version}"))) {
             base.clone_into(&mut file.name);
         }
+        extensions
+            .workload
+            .iter()
+            .try_for_each(|workload| workload.complete(file))?;
         file.validate()?;
         file.name = name;
         let has_programs = extensions.server.is_some() || !extensions.requires.is_empty();

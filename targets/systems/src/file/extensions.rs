@@ -9,10 +9,11 @@ use splitbrain_drivers::settings::{Host, SettingError};
 use toml::de::{DeTable, DeValue};
 
 use super::server::{Requirement, Server};
+use super::workload::WorkloadProgram;
 use super::{SystemFileError, is_default};
 
 /// The top-level keys, and those of `[[read-mode]]`.
-const KEYS: [&str; 14] = [
+const KEYS: &[&str] = &[
     "era",
     "clock-drift-option",
     "election-safety",
@@ -27,6 +28,7 @@ const KEYS: [&str; 14] = [
     "precondition",
     "server",
     "requires",
+    "workload",
 ];
 const READ_MODE_KEYS: [&str; 4] = ["promise", "lease", "on-observers", "unsafe"];
 
@@ -65,6 +67,8 @@ pub struct Extensions {
     pub(crate) server: Option<Server>,
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) requires: BTreeMap<String, Requirement>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) workload: Option<WorkloadProgram>,
     /// One for each read mode, or none at all.
     #[serde(rename = "read-mode", skip_serializing_if = "is_default")]
     pub(crate) read_modes: Vec<ReadModeKeys>,
@@ -116,6 +120,12 @@ impl Extensions {
         self.server.is_some()
     }
 
+    /// Whether the file defines a workload with a program of its own.
+    #[must_use]
+    pub fn has_workload(&self) -> bool {
+        self.workload.is_some()
+    }
+
     /// The log files of a node. The last component of a path may contain a `*`.
     ///
     /// # Errors
@@ -137,7 +147,9 @@ impl Extensions {
             extensions.read_modes.clear();
         }
         let file = file.get_mut();
-        KEYS.into_iter().for_each(|key| drop(file.remove(key)));
+        for key in KEYS {
+            file.remove(*key);
+        }
         if let Some(DeValue::Array(modes)) = file.get_mut("read-mode").map(toml::Spanned::get_mut) {
             for mode in modes.as_mut() {
                 if let DeValue::Table(mode) = mode.get_mut() {

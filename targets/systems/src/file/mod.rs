@@ -17,6 +17,7 @@ mod server;
 mod suite;
 mod system;
 mod tables;
+mod workload;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -42,6 +43,7 @@ pub use tables::{
     ConfigFile, FileClient, FileReadMode, Group, HEALTH_CHECK, Install, NO_HEALTH_CHECK, Process, Protocol,
     Ready, Setup, Strings, When,
 };
+pub use workload::python_workload;
 
 /// The content of a system file. docs/reference/system-file.md describes each key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -413,7 +413,15 @@ impl SystemFile {
             },
             logs: site.logs,
         };
-        let driver = Configured::new(driver, &settings)?;
+        let mut programs = Vec::new();
+        for host in hosts.with_clients() {
+            let task = cluster.definition.workload_task(host)?;
+            programs.extend(task.map(|task| (task.words, task.env)));
+        }
+        let driver = match programs.is_empty() {
+            true => Configured::new(driver, &settings)?,
+            false => Configured::with_workload(driver, &settings, programs)?,
+        };
         self.check_actions(&hosts, self.leader && driver.reports_leader())?;
         Ok(Plan {
             nodes,

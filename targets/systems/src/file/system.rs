@@ -113,7 +113,7 @@ fn complete(
     prefix: Option<&Path>,
 ) -> Result<Registered, SettingError> {
     let mut definition = given.clone();
-    if !definition.file.is_driverless() {
+    if !definition.file.is_driverless() && !definition.extensions.has_workload() {
         definition.file.complete_read_modes(driver);
     }
     let sample = definition.sample(
@@ -122,7 +122,10 @@ fn complete(
     )?;
     let own = &mut definition.file;
     own.complete_workloads(&sample.driver)?;
-    own.versions = own.versions.take().or(driver.versions().map(str::to_owned));
+    own.versions = own
+        .versions
+        .take()
+        .or(sample.driver.versions().map(str::to_owned));
     if let Some(name) = definition
         .extensions
         .clock_drift_option

@@ -213,7 +213,7 @@ impl Observed<'_> {
         // Unless the run was complete and the system served it, there may have been nothing to read.
         self.final_reads.filter(|missing| missing.is_empty())?;
         let ok = || self.history.ops.iter().filter(|op| op.outcome == Outcome::Ok);
-        ok().find(|op| op.action != Action::Read)?;
+        ok().find(|op| op.action != Action::Read || self.test.has_own_workload())?;
         let problems: Vec<String> = match self.test.ops() {
             Some(_) => self.unread.cloned().into_iter().collect(),
             None => {

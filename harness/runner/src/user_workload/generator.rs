@@ -1,0 +1,143 @@
+//! The operations of a workload's program.
+
+use std::collections::{BTreeMap, HashMap};
+
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Map, Value};
+
+use super::process::{Process, STEP_TIMEOUT};
+use crate::workload::ops::{Effect, Op};
+use crate::workload::{OpGenerator, Thread};
+
+/// The limit on the number of operation names, each of which is kept until the process exits.
+const NAMES_MAX: usize = 1000;
+
+#[derive(Clone, Deserialize)]
+struct Generated {
+    f: String,
+    #[serde(default)]
+    value: Value,
+}
+
+pub(super) struct Generator {
+    /// After an error, no more operations are generated.
+    process: Result<Process, String>,
+    seed: u64,
+    /// The name of each operation, and whether one has succeeded.
+    names: BTreeMap<&'static str, bool>,
+    /// The result of each client's last operation, if that succeeded.
+    results: HashMap<Thread, Value>,
+    final_ops: Option<Vec<Generated>>,
+    /// How many of those each client has completed.
+    completed: HashMap<Thread, usize>,
+}
+
+impl Generator {
+    pub(super) fn new(process: Result<Process, String>, seed: u64) -> Self {
+        Self {
+            process,
+            seed,
+            names: BTreeMap::new(),
+            results: HashMap::new(),
+            final_ops: None,
+            completed: HashMap::new(),
+        }
+    }
+
+    fn ask<T: DeserializeOwned>(&mut self, kind: &str, fields: &str) -> Option<T> {
+        let response = self.process.as_mut().ok()?.ask(kind, fields, STEP_TIMEOUT);
+        response.map_err(|error| self.process = Err(error)).ok()
+    }
+
+    fn op(&mut self, Generated { f, value }: Generated) -> Option<Op> {
+        let process = self.process.as_ref().ok()?;
+        if self.names.len() == NAMES_MAX {
+            let problem =
+                format!("its operations have {NAMES_MAX} different names; put what varies into the value");
+            self.process = Err(process.error(&problem));
+            return None;
+        }
+        let f = self
+            .names
+            .get_key_value(&*f)
+            .map_or_else(|| &*f.clone().leak(), |(name, _)| *name);
+        self.names.entry(f).or_default();
+        let request = [
+            ("type", "invoke".into()),
+            ("f", f.into()),
+            ("value", value.clone()),
+        ];
+        Some(Op {
+            f,
+            value,
+            request: Some(
+                request
+                    .into_iter()
+                    .map(|(name, value)| (name.to_owned(), value))
+                    .collect(),
+            ),
+            effect: super::effect(&process.description.reads, f),
+            mark: None,
+        })
+    }
+}
+
+impl OpGenerator for Generator {
+    fn next(&mut self, thread: Thread, _reader: bool) -> Op {
+        let result = self
+            .results
+            .remove(&thread)
+            .map(|result| format!(",\"result\":{result}"));
+        let fields = format!(
+            ",\"client\":{},\"seed\":{}{}",
+            thread.0,
+            self.seed,
+            result.unwrap_or_default()
+        );
+        let generated = self.ask("generate", &fields);
+        generated.and_then(|generated| self.op(generated)).unwrap_or(Op {
+            f: "error",
+            value: Value::Null,
+            request: None,
+            effect: Effect::Reads,
+            mark: None,
+        })
+    }
+
+    fn error(&self) -> Option<String> {
+        self.process.as_ref().err().cloned()
+    }
+
+    fn complete(&mut self, thread: Thread, op: &Op, answer: &Map<String, Value>) -> Result<Value, String> {
+        let result = answer
+            .get("value")
+            .filter(|_| answer.get("type").is_some_and(|kind| kind == "invoke_ok"));
+        let result = result.ok_or("invoke_ok with `value`")?;
+        self.names.insert(op.f, true);
+        self.results.insert(thread, result.clone());
+        self.completed.entry(thread).and_modify(|count| *count += 1);
+        Ok(result.clone())
+    }
+
+    fn last(&mut self, thread: Thread, _before: Option<&Value>) -> Option<Op> {
+        #[derive(Deserialize)]
+        struct Final {
+            ops: Vec<Generated>,
+        }
+        if self.final_ops.is_none() {
+            self.final_ops = Some(self.ask::<Final>("final", "")?.ops);
+        }
+        let generated = self
+            .final_ops
+            .as_ref()?
+            .get(*self.completed.entry(thread).or_default())?;
+        self.op(generated.clone())
+    }
+
+    /// A client that cannot perform one kind of operation would otherwise pass on the others.
+    fn unread(&self) -> Option<String> {
+        let (name, _) = self.names.iter().find(|(_, has_succeeded)| !**has_succeeded)?;
+        Some(format!("no `{name}` operation succeeded"))
+    }
+}

@@ -1,0 +1,188 @@
+//! Workloads and models that a user's program defines (docs/guides/your-own-workload.md).
+//!
+//! The program runs only if it was named by the file of a run that is about to start, or by `check --model`. The workload
+//! of a stored run has no command, so opening a run never executes code from it.
+
+mod explanation;
+mod generator;
+mod model;
+mod process;
+mod search;
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
+
+use splitbrain_checker::call::Call;
+use splitbrain_checker::linearizable::Options;
+use splitbrain_checker::model::BadCall;
+use splitbrain_systems::{Task, python_workload};
+
+use self::generator::Generator;
+use self::model::Session;
+use self::process::{Launch, Process};
+use crate::failure::{Failure, Result};
+use crate::workload::checker::{Checker, Verdict};
+use crate::workload::ops::{self, Effect, OWN_RULE};
+use crate::workload::{Mix, Model, OpGenerator, Operations, Workload};
+
+/// The default rate. The search asks the program about every step, so it is slower than with a built-in model.
+const RATE: f64 = 200.0;
+const NOT_STARTED: &str = "the model of this run is a program, which is never started from a stored run; \
+    if you trust it, check the run with --model FILE";
+
+/// The program of a workload.
+pub(crate) struct Program {
+    name: &'static str,
+    /// `None` if it must not be started.
+    launch: Option<Launch>,
+    /// The names of the read-only operations.
+    pub(crate) reads: BTreeSet<String>,
+    is_sequential: bool,
+    /// The running model, which keeps its transitions for later checks of the same run, or its first error.
+    session: Mutex<Option<std::result::Result<Session, BadCall>>>,
+}
+
+impl Program {
+    fn new(name: &str, launch: Option<Launch>, reads: BTreeSet<String>) -> Self {
+        Self {
+            name: name.to_owned().leak(),
+            launch,
+            reads,
+            is_sequential: false,
+            session: Mutex::new(None),
+        }
+    }
+
+    /// The program of a run that is about to start. It is run once, to describe itself.
+    pub(crate) fn load(name: &str, task: Task, directory: PathBuf) -> Result<&'static Self> {
+        let launch = Launch {
+            task,
+            directory: Some(directory),
+        };
+        let description = Process::start(&launch)
+            .map_err(Failure::Usage)?
+            .description
+            .clone();
+        if !description.runnable {
+            return Err(Failure::Usage(format!(
+                "{} has only a model; to run it, define `generate(random)` and `Client`",
+                launch.task.name
+            )));
+        }
+        Ok(Box::leak(Box::new(Self {
+            is_sequential: description.sequential,
+            ..Self::new(name, Some(launch), description.reads)
+        })))
+    }
+
+    pub(crate) fn workload(&'static self) -> &'static Workload {
+        let operations = Operations {
+            generator: |_, _| Box::new(Generator::new(Err(NOT_STARTED.to_owned()), 0)),
+            model: Model::Custom(self),
+            claim: OWN_RULE,
+            effect: |_| Effect::Both,
+            has_mix: false,
+            rate: RATE,
+            initial: None,
+            greeting: |_| None,
+        };
+        Box::leak(Box::new(Workload {
+            mix: || Mix {
+                readers_percent: 0,
+                ..ops::mix()
+            },
+            ..Workload::new(
+                self.name,
+                "the workload of a system file",
+                Box::leak(Box::new(operations)),
+            )
+        }))
+    }
+
+    pub(crate) fn generator(&self, seed: u64) -> Box<dyn OpGenerator> {
+        let process = self
+            .launch
+            .as_ref()
+            .map_or(Err(NOT_STARTED.to_owned()), Process::start);
+        Box::new(Generator::new(process, seed))
+    }
+}
+
+/// The workload of this name without its program, for planning runs and for reading stored ones.
+pub(crate) fn declared(name: &str, reads: &BTreeSet<String>) -> &'static Workload {
+    static KNOWN: Mutex<Vec<(&Program, &Workload)>> = Mutex::new(Vec::new());
+    let mut known = KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
+    if let Some((_, workload)) = known.iter().find(|(it, _)| it.name == name && it.reads == *reads) {
+        return workload;
+    }
+    let program: &Program = Box::leak(Box::new(Program::new(name, None, reads.clone())));
+    let workload = program.workload();
+    known.push((program, workload));
+    workload
+}
+
+/// The model that `--model` names, if that is a Python file or the path of a program.
+pub(crate) fn model_at(path: &str) -> Option<Model> {
+    let file = Path::new(path);
+    let task = match file.extension() {
+        Some(extension) if extension.eq_ignore_ascii_case("py") => python_workload(file),
+        _ if path.contains('/') => Task {
+            name: path.to_owned(),
+            words: vec![path.to_owned()],
+            ..Task::default()
+        },
+        _ => return None,
+    };
+    let name = file.file_name().unwrap_or_default().to_string_lossy();
+    let program = Program::new(
+        &name,
+        Some(Launch {
+            task,
+            directory: None,
+        }),
+        BTreeSet::new(),
+    );
+    Some(Model::Custom(Box::leak(Box::new(program))))
+}
+
+/// The effect of the operation `f`. Without any declared reads, every operation may be one.
+fn effect(reads: &BTreeSet<String>, f: &str) -> Effect {
+    match reads.contains(f) {
+        true => Effect::Reads,
+        false if reads.is_empty() => Effect::Both,
+        false => Effect::Writes,
+    }
+}
+
+impl Checker for Program {
+    fn name(&self) -> &'static str {
+        self.name
+    }
+
+    fn rule(&self) -> &'static str {
+        "the history satisfies the workload's model"
+    }
+
+    fn is_prefix_closed(&self) -> bool {
+        self.is_sequential
+    }
+
+    fn effect(&self, call: &Call) -> Option<Effect> {
+        Some(effect(&self.reads, &call.f))
+    }
+
+    fn check(&self, calls: &[Call], limits: &Options) -> std::result::Result<Verdict, BadCall> {
+        let Some(launch) = &self.launch else {
+            return Ok(Verdict::Unknown(NOT_STARTED.to_owned()));
+        };
+        let mut session = self.session.lock().unwrap_or_else(PoisonError::into_inner);
+        let running = session.get_or_insert_with(|| Session::start(launch));
+        let verdict = running
+            .as_mut()
+            .map_err(|error| error.clone())?
+            .check(calls, limits);
+        // In a run, an early check that hangs must not delay the final one. `check` goes on with its next file.
+        verdict.inspect_err(|error| *session = launch.is_of_run().then(|| Err(error.clone())))
+    }
+}
