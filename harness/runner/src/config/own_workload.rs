@@ -14,6 +14,12 @@ impl Test {
         self.system_extensions.has_workload()
     }
 
+    /// Whether `--keys` affects its workload.
+    #[must_use]
+    pub fn has_keys(&self) -> bool {
+        !self.has_own_workload() && self.ops().is_none_or(|ops| ops.model.has_keys())
+    }
+
     /// The same test, with the program of its workload if it has one. This executes the program, so it is only for a run
     /// that is about to start.
     pub(crate) fn with_program(&self) -> Result<Self> {

@@ -58,7 +58,7 @@ impl Size {
                 .sum(),
             time_limit_ms: test.time_limit.as_millis(),
             keys,
-            keys_at_once: match test.ops().is_none_or(|ops| ops.model.has_keys()) {
+            keys_at_once: match test.has_keys() {
                 true => test.mix.keys,
                 false => 0,
             },

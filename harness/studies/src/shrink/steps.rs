@@ -202,8 +202,7 @@ impl Trials {
     /// Fewer keys: one all along, also at a lower rate; else as few as may be.
     fn keys(&mut self) -> Result<(), Stop> {
         let setup = self.best.setup.clone();
-        let has_none = setup.test().ops().is_some_and(|ops| !ops.model.has_keys());
-        if has_none || setup.has_one_key() {
+        if !setup.test().has_keys() || setup.has_one_key() {
             return Ok(());
         }
         let was = setup.test().mix.keys as u64;
