@@ -24,7 +24,7 @@ use crate::call::{Call, Completion};
 use crate::client::RESPONSE_BYTES_MAX;
 use crate::driver::{Connection, Driver, Endpoint, not_configured};
 use crate::json_lines::{self, decode_response};
-use crate::settings::{Program, SettingError, Settings};
+use crate::settings::{Hosts, Program, SettingError, Settings};
 use crate::status::{NodeStatus, StatusError};
 use crate::transcript;
 
@@ -41,6 +41,7 @@ pub const COMMAND: ClientProgram = ClientProgram(None);
 struct Pool {
     /// The command for each node with clients.
     programs: Vec<(NodeId, Program)>,
+    hosts: Hosts,
     log: PathBuf,
     /// Processes whose connection was dropped, with the name of their client.
     idle: Mutex<Vec<(String, Process)>>,
@@ -99,8 +100,16 @@ impl Pool {
             ("node_ids", json!(nodes)),
             ("port", json!(to.addr.port())),
         ];
+        let external = self.hosts.get(node).external();
+        let external = external.map(|it| {
+            [
+                ("host", json!(it.host)),
+                ("prefix", json!(self.hosts.key_prefix())),
+            ]
+        });
         let body = body
             .into_iter()
+            .chain(external.into_iter().flatten())
             .map(|(name, value)| (name.to_owned(), value))
             .collect();
         process.begin(client, RequestBody::Other { body, is_read: true });
@@ -290,6 +299,7 @@ impl ClientProgram {
                 .map(|host| host.id)
                 .zip(programs)
                 .collect(),
+            hosts: settings.hosts.clone(),
             log: settings.logs.join(LOG),
             idle: Mutex::default(),
         })))

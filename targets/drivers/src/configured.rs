@@ -28,6 +28,8 @@ pub struct Configured {
     port: Option<u16>,
     /// The host that the clients of each node connect to.
     hosts: BTreeMap<NodeId, IpAddr>,
+    /// The port of each node outside the sandbox.
+    ports: BTreeMap<NodeId, u16>,
     checks: BTreeMap<NodeId, StatusCheck>,
     /// The nodes that cannot be elected. Not every protocol reports that.
     observers: BTreeSet<NodeId>,
@@ -98,6 +100,7 @@ impl Configured {
             ));
         }
         let is_observer = |host: &&Host| host.variables.evaluate("observer") == Ok(Some(true.into()));
+        let port_of = |host: &Host| Some((host.id, host.external()?.port));
         let mut configured = Self {
             observers: settings
                 .hosts
@@ -110,6 +113,7 @@ impl Configured {
             workload: None,
             port: table.number("port")?,
             hosts,
+            ports: settings.hosts.with_clients().filter_map(port_of).collect(),
             checks,
             leaders: None,
         };
@@ -157,7 +161,7 @@ impl Configured {
         let ip = self.hosts.get(&node).copied().unwrap_or(like.addr.ip());
         Endpoint {
             node,
-            addr: SocketAddr::new(ip, like.addr.port()),
+            addr: SocketAddr::new(ip, self.ports.get(&node).copied().unwrap_or(like.addr.port())),
             ..like
         }
     }

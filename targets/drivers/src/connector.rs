@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -15,7 +15,7 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
-use crate::settings::{SettingError, Settings, Table};
+use crate::settings::{External, Host, SettingError, Settings, Table};
 use crate::stream::Stream;
 use crate::tls::{self, Tls};
 
@@ -58,6 +58,8 @@ pub(crate) struct Connector {
     tls: Option<Arc<Tls>>,
     /// `None` if the driver has no settings that could be wrong.
     ports: Option<Arc<Ports>>,
+    /// The host names of nodes outside the sandbox.
+    hosts: BTreeMap<SocketAddr, String>,
 }
 
 type Ports = Mutex<BTreeMap<u16, Arc<Port>>>;
@@ -66,6 +68,7 @@ impl Connector {
     pub(crate) const PLAIN: Self = Self {
         tls: None,
         ports: None,
+        hosts: BTreeMap::new(),
     };
 
     /// The connector for the `[client]` table.
@@ -75,10 +78,25 @@ impl Connector {
 
     /// The connector for another table that may have the key `tls`.
     pub(crate) fn read(table: &Table<'_>, settings: &Settings<'_>) -> Result<Self, SettingError> {
+        let named = |host: &Host| {
+            let External { host: name, port, .. } = host.external()?;
+            name.parse::<IpAddr>().is_err().then_some((host.addr(port), name))
+        };
         Ok(Self {
             tls: Tls::read(table, settings)?.map(Arc::new),
             ports: Some(Arc::default()),
+            hosts: settings.hosts.0.iter().filter_map(named).collect(),
         })
+    }
+
+    /// The `Host` header for a server. A load balancer may route by it, and expects no default port.
+    pub(crate) fn authority(&self, addr: SocketAddr) -> String {
+        let default_port = if self.tls.is_some() { 443 } else { 80 };
+        match self.hosts.get(&addr) {
+            Some(name) if addr.port() == default_port => name.clone(),
+            Some(name) => format!("{name}:{}", addr.port()),
+            None => addr.to_string(),
+        }
     }
 
     pub(crate) fn tls(&self) -> Option<&Tls> {

@@ -50,8 +50,8 @@ pub(crate) struct Request {
 }
 
 impl Request {
-    /// Builds the request for the server at `addr`.
-    pub(crate) fn build(&self, addr: SocketAddr) -> hyper::http::Result<hyper::Request<Full<Bytes>>> {
+    /// Builds the request. `authority` is its default `Host` header.
+    pub(crate) fn build(&self, authority: &str) -> hyper::http::Result<hyper::Request<Full<Bytes>>> {
         let mut request = hyper::Request::builder().method(&self.method).uri(&self.target);
         for (name, value) in &self.headers {
             request = request.header(name, value);
@@ -62,7 +62,7 @@ impl Request {
                 .any(|(name, _)| name.eq_ignore_ascii_case(header))
         };
         if !has(HOST.as_str()) {
-            request = request.header(HOST, addr.to_string());
+            request = request.header(HOST, authority);
         }
         if self.body.is_empty() && self.method != Method::GET && !has(CONTENT_LENGTH.as_str()) {
             request = request.header(CONTENT_LENGTH, 0);
@@ -119,10 +119,14 @@ impl HttpClient {
         }
     }
 
+    pub(crate) fn authority(&self) -> String {
+        self.connector.authority(self.addr)
+    }
+
     /// Sends a request once.
     pub(crate) async fn send(&mut self, request: &Request) -> Result<Response, Lost> {
         let addr = self.addr;
-        let built = request.build(addr);
+        let built = request.build(&self.authority());
         let built = built
             .map_err(|error| malformed(format!("the request for {} is invalid: {error}", request.target)))?;
         let mut sender = self.sender.take();

@@ -15,7 +15,7 @@ use tokio::io::AsyncReadExt as _;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::call::{Call, Completion};
-use crate::connector::Connector;
+use crate::connector::{Connector, rejected};
 use crate::driver::{Action, Connection, Driver, Endpoint};
 use crate::settings::{SettingError, Settings};
 use crate::status::{NodeStatus, StatusError};
@@ -52,28 +52,67 @@ impl Driver for JsonLines {
         settings.table.only(&["tls"])?;
         // Without TLS there is no probe for it, which a small program would take for a malformed request.
         let connector = Some(Connector::new(settings)?).filter(|connector| connector.tls().is_some());
-        Ok(connector.map(|connector| Box::new(Over(connector)) as Box<dyn Driver>))
+        Ok(Some(Box::new(Over {
+            connector: connector.unwrap_or(Connector::PLAIN),
+            key_prefix: settings.hosts.key_prefix(),
+        })))
     }
 
     async fn connect(&self, to: Endpoint, client: &str) -> io::Result<Box<dyn Connection>> {
-        Over(Connector::PLAIN).connect(to, client).await
+        Over::PLAIN.connect(to, client).await
     }
 
     async fn status(&self, of: Endpoint) -> Result<NodeStatus, StatusError> {
-        Over(Connector::PLAIN).status(of).await
+        Over::PLAIN.status(of).await
     }
 
     async fn act(&self, name: &str, at: Endpoint, leader: Endpoint) -> Result<String, StatusError> {
-        Over(Connector::PLAIN).act(name, at, leader).await
+        Over::PLAIN.act(name, at, leader).await
     }
 
     async fn leaderless_status(&self, of: Endpoint) -> Result<NodeStatus, StatusError> {
-        Over(Connector::PLAIN).leaderless_status(of).await
+        Over::PLAIN.leaderless_status(of).await
     }
 }
 
 /// The driver with its connector.
-struct Over(Connector);
+struct Over {
+    connector: Connector,
+    key_prefix: String,
+}
+
+impl Over {
+    const PLAIN: Self = Self {
+        connector: Connector::PLAIN,
+        key_prefix: String::new(),
+    };
+
+    /// Sends the run's prefix to a server that outlives the run. One that ignored it would serve the data of earlier runs.
+    async fn select_keys(&self, connection: &mut ClientConn, to: Endpoint) -> io::Result<()> {
+        let fields = [("type", "init"), ("prefix", &self.key_prefix)];
+        let body = fields
+            .into_iter()
+            .map(|(name, value)| (name.to_owned(), value.into()))
+            .collect();
+        let call = Call {
+            body: RequestBody::Other { body, is_read: true },
+            timeout: to.timeout,
+        };
+        let completion = connection.call(&call).await;
+        match completion.reply.map(|reply| reply.body) {
+            Some(ReplyBody::Other(fields))
+                if fields.get("prefix").is_some_and(|it| *it == *self.key_prefix) =>
+            {
+                Ok(())
+            }
+            Some(_) => Err(rejected(format!(
+                "{} does not keep the keys of runs apart; make it repeat `prefix` in `init_ok` (docs/reference/protocol.md)",
+                to.addr
+            ))),
+            None => Err(io::Error::other(completion.text)),
+        }
+    }
+}
 
 #[async_trait]
 impl Driver for Over {
@@ -82,7 +121,11 @@ impl Driver for Over {
     }
 
     async fn connect(&self, to: Endpoint, client: &str) -> io::Result<Box<dyn Connection>> {
-        Ok(Box::new(ClientConn::open(&self.0, to, client.to_owned()).await?))
+        let mut connection = ClientConn::open(&self.connector, to, client.to_owned()).await?;
+        if !self.key_prefix.is_empty() {
+            self.select_keys(&mut connection, to).await?;
+        }
+        Ok(Box::new(connection))
     }
 
     async fn status(&self, of: Endpoint) -> Result<NodeStatus, StatusError> {

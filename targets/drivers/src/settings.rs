@@ -61,7 +61,44 @@ pub struct Host {
 /// The variable that lists the host name and the aliases of a node in a container.
 pub const ALIASES: &str = "hostnames";
 
+/// The variable that holds a node's [`External`]. No template can name it.
+const EXTERNAL: &str = "external node";
+
+/// A node of a cluster that Splitbrain did not start.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct External {
+    /// Its host name or IP address, as the file lists it.
+    pub(crate) host: String,
+    pub(crate) port: u16,
+    key_prefix: String,
+}
+
 impl Host {
+    /// Marks a node that Splitbrain did not start. The name of everything that a driver creates there begins with
+    /// `key_prefix`.
+    pub fn set_external(&mut self, host: &str, port: u16, key_prefix: &str) {
+        self.variables
+            .set(EXTERNAL, &[host, &port.to_string(), key_prefix].into());
+        self.variables.set(ALIASES, &[host].into());
+    }
+
+    pub(crate) fn external(&self) -> Option<External> {
+        let [host, port, key_prefix] = self.variables.list(EXTERNAL).try_into().ok()?;
+        Some(External {
+            host,
+            port: port.parse().ok()?,
+            key_prefix,
+        })
+    }
+
+    /// Its client address. In the sandbox, all nodes listen on `common_port`.
+    pub(crate) fn addr(&self, common_port: u16) -> SocketAddr {
+        SocketAddr::new(
+            self.ip,
+            self.external().map_or(common_port, |external| external.port),
+        )
+    }
+
     /// Whether the node has [other names](ALIASES).
     #[must_use]
     pub fn has_aliases(&self) -> bool {
@@ -99,11 +136,20 @@ impl Hosts {
             .or_else(|| self.0.iter().find(has_alias))
     }
 
-    /// The node and the address that a server refers to as `HOST:PORT`.
+    /// What the names of the run's keys and tables begin with. It is empty in the sandbox.
+    pub(crate) fn key_prefix(&self) -> String {
+        self.0[0]
+            .external()
+            .map(|external| external.key_prefix)
+            .unwrap_or_default()
+    }
+
+    /// The node and the address that a server refers to as `HOST:PORT`. Outside the sandbox, the file must list both.
     pub(crate) fn resolve(&self, address: &str) -> io::Result<(NodeId, SocketAddr)> {
         let resolved = address.rsplit_once(':').and_then(|(name, port)| {
-            let host = self.named(name)?;
-            Some((host.id, SocketAddr::new(host.ip, port.parse().ok()?)))
+            let addr = SocketAddr::new(self.named(name.trim_matches(['[', ']']))?.ip, port.parse().ok()?);
+            let host = self.0.iter().find(|host| host.addr(addr.port()) == addr)?;
+            Some((host.id, addr))
         });
         resolved.ok_or_else(|| {
             io::Error::other(format!(

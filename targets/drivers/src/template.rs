@@ -192,8 +192,9 @@ impl Variables {
             self.0.contains_key(&name.into()) || ENVIRONMENT.globals().any(|(global, _)| global == name)
         };
         let unknown = used.into_iter().filter(|name| !is_known(name)).min()?;
+        // The names of internal variables contain a space.
         let known = self.0.keys().filter_map(Value::as_str);
-        let known: Vec<&str> = known.filter(|name| *name != SECRETS_OPTIONAL).collect();
+        let known: Vec<&str> = known.filter(|name| !name.contains(' ')).collect();
         Some(format!(
             "unknown variable `{unknown}`; use one of {}",
             known.join(", ")

@@ -47,8 +47,14 @@ class Node(str):
 
     port = 0
     """Its `port` in the system file."""
-    prefix = ""
-    """On a cluster that Splitbrain did not start, what the names of this run's keys and tables must begin with."""
+    _prefix = ""
+    _ignores_prefix = False
+
+    @property
+    def prefix(self) -> str:
+        """On a cluster that Splitbrain did not start, what the names of this run's keys and tables must begin with."""
+        self._ignores_prefix = False
+        return self._prefix
 
 
 class _Unknown:
@@ -124,15 +130,19 @@ def run_client(connect: Callable[[Node], Store]) -> None:
     _serve_lines(connect, sys.stdin.buffer, responses.write)
 
 
-def serve(store: Store, host: str, port: int = 7000) -> None:
-    """Serves clients over TCP, forever. Each connection calls `store` from a thread of its own."""
+def serve(store: Store | Callable[[Node], Store], host: str, port: int = 7000) -> None:
+    """Serves clients over TCP, forever. Each connection calls `store` from a thread of its own.
+
+    A server that outlives runs passes a function instead, which returns the store for `node.prefix`.
+    """
+    connect = (lambda _: store) if isinstance(store, Store) or not callable(store) else store
 
     class Handler(socketserver.StreamRequestHandler):
         disable_nagle_algorithm = True
 
         def handle(self) -> None:
             try:
-                _serve_lines(lambda _: store, self.rfile, self.wfile.write)
+                _serve_lines(connect, self.rfile, self.wfile.write)
             except ConnectionError:
                 pass
 
@@ -154,8 +164,9 @@ def _serve_lines(connect: Callable[[Node], Store], lines: Iterable[bytes], send:
         try:
             if request["type"] == "init":
                 node = Node(request.get("host", message["dest"]))
-                node.port, node.prefix = request.get("port", 0), request.get("prefix", "")
-                response: Message = {}
+                node.port, node._prefix = request.get("port", 0), request.get("prefix", "")
+                node._ignores_prefix = "prefix" in request
+                response: Message = {"prefix": request["prefix"]} if "prefix" in request else {}
             else:
                 store = store if store is not None else _connect(connect, node)
                 response = _dispatch(store, request)
@@ -173,9 +184,12 @@ def _serve_lines(connect: Callable[[Node], Store], lines: Iterable[bytes], send:
 
 def _connect(connect: Callable[[Node], Store], node: Node) -> Store:
     try:
-        return connect(node)
+        store = connect(node)
     except Exception as error:
         raise Rejected(f"cannot connect: {error!r}") from error
+    if node._ignores_prefix:
+        raise Rejected("on an existing cluster, the client must read `node.prefix` when it connects, and begin its keys with it")
+    return store
 
 
 def _dispatch(store: Store, request: Message) -> Message:

@@ -181,7 +181,7 @@ impl Driver for Amqp {
             user: table.text_or("user", "guest")?,
             password: table.text_or("password", "guest")?,
             vhost: table.text_or("vhost", "/")?,
-            queue: table.text_or("queue", "splitbrain")?,
+            queue: settings.hosts.key_prefix() + &table.text_or("queue", "splitbrain")?,
             arguments: table.values("arguments")?,
         }))))))
     }

@@ -1,10 +1,12 @@
 //! How clients reach a member: the connector, and the token of an account.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use splitbrain_consensus::NodeId;
 
+use super::namespace::Namespace;
 use crate::connector::Connector;
 use crate::settings::{SettingError, Settings};
 
@@ -18,6 +20,10 @@ pub(super) struct Access {
     /// The user and the password.
     pub(super) login: Option<(String, String)>,
     tokens: Arc<Mutex<BTreeMap<NodeId, Token>>>,
+    pub(super) namespace: Namespace,
+    /// On an existing cluster, a revision before the run's first write. Watches skip the history up to it, which may be
+    /// compacted.
+    pub(super) first_revision: Arc<AtomicU64>,
 }
 
 impl Access {
@@ -27,6 +33,8 @@ impl Access {
             connector: Connector::new(settings)?,
             login: settings.table.login()?,
             tokens: Arc::default(),
+            namespace: Namespace(settings.hosts.key_prefix()),
+            first_revision: Arc::default(),
         })
     }
 

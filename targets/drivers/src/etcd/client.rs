@@ -2,6 +2,7 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::sync::atomic::Ordering;
 
 use async_trait::async_trait;
 use http_body_util::{BodyExt as _, Full, Limited};
@@ -66,7 +67,8 @@ impl EtcdConn {
     }
 
     pub(super) fn request(&self, post: &Post) -> hyper::Request<Full<Bytes>> {
-        let mut request = hyper::Request::post(post.path).header(HOST, self.addr.to_string());
+        let mut request =
+            hyper::Request::post(post.path).header(HOST, self.access.connector.authority(self.addr));
         if let Some(token) = self
             .token
             .as_ref()
@@ -74,7 +76,7 @@ impl EtcdConn {
         {
             request = request.header(AUTHORIZATION, token);
         }
-        let body = Full::new(Bytes::from(post.body.to_string()));
+        let body = Full::new(Bytes::from(self.access.namespace.encode(&post.body)));
         request.body(body).expect("a path and an address make a request")
     }
 
@@ -126,7 +128,14 @@ impl EtcdConn {
             let text = "the connection was lost before the request".to_owned();
             return Err((ErrorCode::NODE_NOT_FOUND, text));
         }
-        transcript::sent(|| format!("{} POST {} {}", self.addr, post.path, post.body));
+        transcript::sent(|| {
+            format!(
+                "{} POST {} {}",
+                self.addr,
+                post.path,
+                self.access.namespace.encode(&post.body)
+            )
+        });
         let request = self.request(post);
         let answered = timeout_at(deadline, async {
             let response = self.sender.send_request(request).await?;
@@ -147,7 +156,10 @@ impl EtcdConn {
             check_tls(status.as_u16(), &String::from_utf8_lossy(&body))?;
             return Err(gateway::failure(status.as_u16(), &body));
         }
-        let answer: Answer = serde_json::from_slice(&body)
+        let answer: Answer = self
+            .access
+            .namespace
+            .decode(&body)
             .map_err(|error| (ErrorCode::CRASH, format!("malformed response: {error}")))?;
         self.term = answer.header.raft_term;
         Ok(answer)
@@ -202,8 +214,17 @@ pub(super) async fn check_access(access: &Access, at: Endpoint) -> Result<(), St
         .await
         .map_err(no_status)
     };
+    let is_external = !access.namespace.0.is_empty();
     match read.await {
-        Err(error) if access.login.is_some() || matches!(error, StatusError::Rejected(_)) => Err(error),
+        Ok(answer) if is_external => {
+            access
+                .first_revision
+                .store(answer.header.revision, Ordering::Relaxed);
+            Ok(())
+        }
+        Err(error) if is_external || access.login.is_some() || matches!(error, StatusError::Rejected(_)) => {
+            Err(error)
+        }
         _ => Ok(()),
     }
 }

@@ -6,6 +6,7 @@ mod client;
 mod gateway;
 mod lock;
 mod log;
+mod namespace;
 mod objects;
 mod watch;
 

@@ -1,6 +1,7 @@
 //! Watches in etcd. One stream stays open as long as each request continues where the previous one ended.
 
 use std::io;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use http_body_util::{BodyExt as _, Full};
@@ -15,6 +16,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::client::{ANSWER_BYTES_MAX, EtcdConn};
 use super::gateway::{KeyValue, Post, number, text};
+use super::namespace::Namespace;
 use crate::http_client::open;
 use crate::optimistic::Lost;
 
@@ -83,7 +85,7 @@ impl EtcdConn {
             Some(watch) => watch,
             None => self.open_watch(from).await?,
         };
-        let changes = watch.changes(self.deadline).await?;
+        let changes = watch.changes(&self.access.namespace, self.deadline).await?;
         self.watch = Some(watch);
         let answer = [
             ("type".to_owned(), "watch_ok".into()),
@@ -103,7 +105,8 @@ impl EtcdConn {
             })
             .await?;
         }
-        let create = json!({ "key": first, "range_end": end, "start_revision": from.to_string() });
+        let start = from.max(self.access.first_revision.load(Ordering::Relaxed));
+        let create = json!({ "key": first, "range_end": end, "start_revision": start.to_string() });
         let post = Post {
             path: "/v3/watch",
             body: json!({ "create_request": create }),
@@ -138,13 +141,13 @@ fn lost(error: impl std::fmt::Display) -> Lost {
 
 impl Watch {
     /// What comes next, as `[revision, key, value]`. etcd tells all changes of a revision in one line, and lines are told whole.
-    async fn changes(&mut self, deadline: Instant) -> Result<Vec<Value>, Lost> {
+    async fn changes(&mut self, namespace: &Namespace, deadline: Instant) -> Result<Vec<Value>, Lost> {
         let mut told = Vec::new();
         let mut until = deadline.min(Instant::now() + FIRST_WITHIN);
         loop {
             let was_empty = told.is_empty();
             while let Some(line) = self.received.next_line() {
-                for Event { kv } in events(line.map_err(lost)?)? {
+                for Event { kv } in events(namespace, line.map_err(lost)?)? {
                     self.next = kv.mod_revision + 1;
                     told.push(change(&kv)?);
                 }
@@ -166,8 +169,8 @@ impl Watch {
 }
 
 /// The changes that a line tells.
-fn events(line: &[u8]) -> Result<Vec<Event>, Lost> {
-    let told: Line = serde_json::from_slice(line).map_err(lost)?;
+fn events(namespace: &Namespace, line: &[u8]) -> Result<Vec<Event>, Lost> {
+    let told: Line = namespace.decode(line).map_err(lost)?;
     let changes = told.result.ok_or_else(|| lost(String::from_utf8_lossy(line)))?;
     if changes.canceled {
         let mut text = format!("etcd cancelled the watch: {}", changes.cancel_reason);
@@ -194,16 +197,25 @@ mod tests {
     #[test]
     fn a_line_tells_changes_or_that_there_will_be_none() {
         let line = br#"{"result":{"header":{"revision":"9"},"events":[{"kv":{"key":"d2F0Y2hlZC8x","mod_revision":"9","value":"Nw=="}}]}}"#;
-        let told = events(line).unwrap();
+        let told = events(&Namespace::default(), line).unwrap();
         assert_eq!(change(&told[0].kv), Ok(json!([9, 1, 7])));
         assert!(
-            events(br#"{"result":{"header":{},"created":true}}"#)
-                .unwrap()
-                .is_empty()
+            events(
+                &Namespace::default(),
+                br#"{"result":{"header":{},"created":true}}"#
+            )
+            .unwrap()
+            .is_empty()
         );
         let cancelled = br#"{"result":{"header":{},"canceled":true,"compact_revision":"5"}}"#;
-        let (_, text) = events(cancelled).err().unwrap();
+        let (_, text) = events(&Namespace::default(), cancelled).err().unwrap();
         assert!(text.contains("revisions before 5"), "{text}");
-        assert!(events(br#"{"error":{"message":"etcdserver: no leader"}}"#).is_err());
+        assert!(
+            events(
+                &Namespace::default(),
+                br#"{"error":{"message":"etcdserver: no leader"}}"#
+            )
+            .is_err()
+        );
     }
 }

@@ -1,7 +1,5 @@
 //! A request that a system file declares, and how to interpret its response.
 
-use std::net::SocketAddr;
-
 use hyper::Method;
 use serde_json::{Map, Value, json};
 
@@ -75,7 +73,7 @@ impl Declared {
         };
         let built = declared
             .render(variables)
-            .map(|request| request.build(SocketAddr::from(([0; 4], 0))));
+            .map(|request| request.build("localhost"));
         match built {
             Ok(Err(error)) => Err(table.error(key, format!(
                 "the request is invalid: {error}; check the header names, and pass special characters through `urlencode`"

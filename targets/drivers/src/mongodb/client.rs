@@ -12,7 +12,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::document::UUID;
 use super::wire::Link;
-use super::{COLLECTION, Config, SECONDARY};
+use super::{Config, SECONDARY};
 use crate::client::{
     Client, Context, ROUTE_INTERVAL, before_write, malformed, register_name, unavailable, unsupported,
 };
@@ -89,6 +89,7 @@ impl MongoClient {
 
     /// Runs one command outside a transaction.
     async fn run(&mut self, (name, mut fields): Request, context: Context<'_>) -> Result<Value, Lost> {
+        fields[name] = self.config.collection.as_str().into();
         fields["$db"] = self.config.database.as_str().into();
         let write_concern = self.config.write_concern.clone();
         let link = self.link(context).await?;
@@ -125,6 +126,7 @@ impl MongoClient {
         for step in steps {
             let (name, fields) = request_of(step)?;
             let mut fields = in_transaction(fields, &config.database);
+            fields[name] = config.collection.as_str().into();
             if contents.is_empty() {
                 fields["startTransaction"] = true.into();
                 fields["readConcern"] = json!({"level": "snapshot"});
@@ -153,23 +155,24 @@ impl MongoClient {
 async fn durable_find(link: &mut Link, fields: &Value) -> Result<Value, Lost> {
     let response = link.succeed("find", fields).await?;
     let (name, mut barrier) = update(&json!({"_id": "barrier"}), &json!({"$inc": {"v": 1}}), true);
+    barrier[name] = fields["find"].clone();
     barrier["$db"] = fields["$db"].clone();
     barrier["writeConcern"] = json!({"w": 1, "j": true});
     link.succeed(name, &barrier).await.map(|_| response)
 }
 
-/// The name of a command, and its fields.
+/// The name of a command, and its fields except the collection.
 type Request = (&'static str, Value);
 
 fn find(id: &str, projection: &Value) -> Request {
-    let fields = json!({"find": COLLECTION, "filter": {"_id": id}, "projection": projection, "limit": 1, "singleBatch": true});
+    let fields = json!({"filter": {"_id": id}, "projection": projection, "limit": 1, "singleBatch": true});
     ("find", fields)
 }
 
 fn update(filter: &Value, change: &Value, upsert: bool) -> Request {
     (
         "update",
-        json!({"update": COLLECTION, "updates": [{"q": filter, "u": change, "upsert": upsert}]}),
+        json!({"updates": [{"q": filter, "u": change, "upsert": upsert}]}),
     )
 }
 
@@ -177,7 +180,7 @@ fn request_of(step: &Step) -> Result<Request, Lost> {
     let id = name(step.object());
     let modify = |change: Value, fields: Value, new: bool| {
         let fields = json!({
-            "findAndModify": COLLECTION, "query": {"_id": id}, "update": change, "fields": fields, "new": new, "upsert": true,
+            "query": {"_id": id}, "update": change, "fields": fields, "new": new, "upsert": true,
         });
         ("findAndModify", fields)
     };

@@ -58,6 +58,7 @@ struct Config {
     connector: Connector,
     account: Option<Account>,
     database: String,
+    collection: String,
     write_concern: Value,
     /// The `settings` of a new replica set.
     replica_set: Map<String, Value>,
@@ -97,7 +98,8 @@ impl Config {
     async fn prepare(&self, at: Endpoint) -> Result<(), Lost> {
         let mut link = self.open(at.addr).await?;
         let hello = link.hello().await?;
-        if hello["isreplicaset"] == true && hello.get("setName").is_none() && at.node == NodeId(1) {
+        let may_initiate = at.node == NodeId(1) && self.hosts.get(at.node).external().is_none();
+        if hello["isreplicaset"] == true && hello.get("setName").is_none() && may_initiate {
             let options = link
                 .succeed("getCmdLineOpts", &json!({"getCmdLineOpts": 1, "$db": "admin"}))
                 .await?;
@@ -118,7 +120,8 @@ impl Config {
             .await?;
         }
         let (_, primary) = self.locate(&mut link, at).await?;
-        let create = json!({"create": COLLECTION, "$db": self.database, "writeConcern": {"w": "majority"}});
+        let create =
+            json!({"create": self.collection, "$db": self.database, "writeConcern": {"w": "majority"}});
         let response = self.open(primary).await?.run("create", &create).await?;
         match response["code"].as_i64() {
             Some(NAMESPACE_EXISTS) => Ok(()),
@@ -207,6 +210,7 @@ impl Driver for MongoDb {
             connector: Connector::new(settings)?,
             account: table.login()?.map(|login| Account::new(login, auth_database)),
             hosts: settings.hosts.clone(),
+            collection: settings.hosts.key_prefix() + COLLECTION,
             database: table.text_or("database", "splitbrain")?,
             write_concern: json!({"w": w}),
             replica_set: table.values("replica-set")?,

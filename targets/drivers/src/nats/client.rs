@@ -27,6 +27,8 @@ const INBOX: &str = "_INBOX.splitbrain";
 #[derive(Debug, Deserialize)]
 struct Info {
     server_id: String,
+    #[serde(default)]
+    server_name: String,
     client_id: u64,
     #[serde(default)]
     cluster: String,
@@ -48,6 +50,8 @@ pub(super) struct NatsConn {
     /// Whether all was sent of what was last begun: else the server takes what follows for the rest.
     is_said: bool,
     dest: NodeId,
+    pub(super) server_name: String,
+    pub(super) key_prefix: String,
     /// On how many servers a stream is kept.
     pub(super) replicas: usize,
     /// When the present call is to end.
@@ -86,6 +90,8 @@ impl NatsConn {
             usable: true,
             is_said: true,
             dest,
+            server_name: info.server_name,
+            key_prefix: driver.key_prefix.clone(),
             replicas: 1,
             deadline: Instant::now(),
         };

@@ -36,6 +36,8 @@ pub struct Nats {
     /// The user and the password.
     login: Option<(String, String)>,
     token: Option<String>,
+    /// The beginning of the names of the stream and its subjects, on an existing cluster.
+    key_prefix: String,
 }
 
 /// The driver with its default settings.
@@ -46,6 +48,7 @@ pub static NATS: Nats = Nats {
     replicas: None,
     login: None,
     token: None,
+    key_prefix: String::new(),
 };
 
 #[async_trait]
@@ -97,6 +100,7 @@ impl Driver for Nats {
             },
             connector,
             token: table.text("token")?,
+            key_prefix: settings.hosts.key_prefix(),
             monitor_port: table.number("monitor-port")?.unwrap_or(8222),
             replicas: Some(table.number("replicas")?.map_or(all, usize::from)),
             login: table.text("user")?.map(|user| (user, password)),

@@ -68,6 +68,10 @@ impl Group {
 
 /// Asks a server where it stands.
 pub(crate) async fn status(driver: &Nats, of: Endpoint) -> Result<NodeStatus, StatusError> {
+    // An existing cluster has other streams too, and the endpoint does not say which group belongs to which.
+    if !driver.key_prefix.is_empty() {
+        return without_group(driver, of, false).await;
+    }
     let told = timeout(
         of.timeout,
         groups(driver, SocketAddr::new(of.addr.ip(), driver.monitor_port)),
@@ -123,7 +127,7 @@ async fn without_group(driver: &Nats, of: Endpoint, tells_groups: bool) -> Resul
     conn.deadline = Instant::now() + within;
     let found = conn.look().await;
     let (leader, last) = found.map_err(|(_, text)| StatusError::NoAnswer(text))?;
-    let leads = is_alone || leader == node.to_string();
+    let leads = is_alone || leader == conn.server_name;
     let group = Group {
         state: if leads { "LEADER" } else { "FOLLOWER" }.to_owned(),
         leader,

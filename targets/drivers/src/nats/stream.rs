@@ -85,13 +85,21 @@ impl NatsConn {
         }
     }
 
+    fn stream(&self) -> String {
+        format!("{}{STREAM}", self.key_prefix)
+    }
+
+    fn subject(&self, log: &str) -> String {
+        format!("{}{SUBJECT}.{log}", self.key_prefix)
+    }
+
     async fn api<T: DeserializeOwned>(&mut self, subject: &str, request: &Value) -> Result<T, Lost> {
         let answer = self.ask(subject, request.to_string().as_bytes()).await?;
         read(&answer)
     }
 
     async fn send(&mut self, log: &str, message: i64) -> Result<Content, Lost> {
-        let subject = format!("{SUBJECT}.{log}");
+        let subject = self.subject(log);
         let answer: Answer = read(&self.ask(&subject, message.to_string().as_bytes()).await?)?;
         match answer.error {
             None => Ok(Content::Number(answer.seq.cast_signed())),
@@ -136,12 +144,12 @@ impl NatsConn {
         places: &[(usize, u64)],
     ) -> Result<Vec<Option<Message>>, Lost> {
         let request = |(log, from): &(usize, u64)| {
-            let subject = format!("{SUBJECT}.{}", logs[*log].0);
+            let subject = self.subject(&logs[*log].0);
             json!({ "seq": (*from).max(1), "next_by_subj": subject }).to_string()
         };
         let requests: Vec<String> = places.iter().map(request).collect();
         let requests: Vec<&[u8]> = requests.iter().map(String::as_bytes).collect();
-        let subject = format!("$JS.API.STREAM.MSG.GET.{STREAM}");
+        let subject = format!("$JS.API.STREAM.MSG.GET.{}", self.stream());
         let answers = self.ask_all(&subject, &requests).await?;
         let message = |answer: &Vec<u8>| {
             let answer: Answer = read(answer)?;
@@ -157,7 +165,7 @@ impl NatsConn {
 
     /// Who leads the servers that keep the stream, and its last offset.
     pub(super) async fn look(&mut self) -> Result<(String, u64), Lost> {
-        let info = format!("$JS.API.STREAM.INFO.{STREAM}");
+        let info = format!("$JS.API.STREAM.INFO.{}", self.stream());
         let found: Answer = self.api(&info, &json!({})).await?;
         match found.error {
             Some(problem) => Err((ErrorCode::CRASH, problem.description)),
@@ -168,13 +176,13 @@ impl NatsConn {
     /// Makes the stream. Asked again for the same, a server says that it is there.
     async fn make(&mut self) -> Result<(), Lost> {
         let stream = json!({
-            "name": STREAM,
-            "subjects": [format!("{SUBJECT}.*")],
+            "name": self.stream(),
+            "subjects": [self.subject("*")],
             "storage": "file",
             "retention": "limits",
             "num_replicas": self.replicas,
         });
-        let subject = format!("$JS.API.STREAM.CREATE.{STREAM}");
+        let subject = format!("$JS.API.STREAM.CREATE.{}", self.stream());
         let made: Answer = self.api(&subject, &stream).await?;
         match made.error {
             Some(problem) => Err((ErrorCode::CRASH, problem.description)),

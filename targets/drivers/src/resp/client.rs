@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use super::topology::Report;
 use super::wire::{Command, Frame, Link, command};
-use super::{Config, LOCAL, TAG, accepted};
+use super::{Config, LOCAL, accepted};
 use crate::client::{
     Client, Context, ROUTE_INTERVAL, before_write, integer, malformed, register_name, unavailable,
     unsupported,
@@ -84,7 +84,7 @@ impl RespClient {
             _ => self.config.open(addr).await?,
         };
         // The directory may be out of date, and a replica would serve reads.
-        match Report::of(&mut link).await?.status().role {
+        match Report::of(&mut link, &self.config.tag).await?.status().role {
             Role::Leader => Ok((node, link, Instant::now())),
             _ => Err(unavailable(format!("{node} is no longer the primary"))),
         }
@@ -140,8 +140,8 @@ fn unexpected(frame: &Frame) -> Lost {
     malformed(format!("the response {frame} does not match the command"))
 }
 
-fn register(key: u64) -> String {
-    format!("{TAG}{}", register_name(key))
+fn register(tag: &str, key: u64) -> String {
+    format!("{tag}{}", register_name(key))
 }
 
 fn value(frame: Frame) -> Result<Option<i64>, Lost> {
@@ -153,8 +153,8 @@ fn value(frame: Frame) -> Result<Option<i64>, Lost> {
 }
 
 /// The command for a step. The lists of transactions are strings, because a read does not say which type it expects.
-fn command_of(step: &Step) -> Result<Command, Lost> {
-    let key = format!("{TAG}{}", name(step.object()));
+fn command_of(tag: &str, step: &Step) -> Result<Command, Lost> {
+    let key = format!("{tag}{}", name(step.object()));
     Ok(match (step, step.object().kind) {
         (Step::Read(_), Kind::Set) => command(&[&"SMEMBERS", &key]),
         (Step::Read(_), _) => command(&[&"GET", &key]),
@@ -188,12 +188,12 @@ fn content_of(step: &Step, frame: Frame) -> Result<Content, Lost> {
 #[async_trait]
 impl Client for RespClient {
     async fn read(&mut self, key: u64, context: Context<'_>) -> Result<Option<i64>, Lost> {
-        let request = command(&[&"GET", &register(key)]);
+        let request = command(&[&"GET", &register(&self.config.tag, key)]);
         value(self.link(context).await?.ask(request).await?)
     }
 
     async fn write(&mut self, key: u64, value: i64, context: Context<'_>) -> Result<(), Lost> {
-        let request = command(&[&"SET", &register(key), &value]);
+        let request = command(&[&"SET", &register(&self.config.tag, key), &value]);
         match accepted(self.link(context).await?.ask(request).await?)? {
             Frame::Text(text) if text == "OK" => self.replicate(context).await,
             other => Err(unexpected(&other)),
@@ -201,7 +201,7 @@ impl Client for RespClient {
     }
 
     async fn cas(&mut self, key: u64, from: i64, to: i64, context: Context<'_>) -> Result<bool, Lost> {
-        let (key, link) = (register(key), self.link(context).await?);
+        let (key, link) = (register(&self.config.tag, key), self.link(context).await?);
         let compare = async {
             // UNWATCH ends the watch of an earlier cas that found another value.
             let commands = [
@@ -225,7 +225,10 @@ impl Client for RespClient {
     }
 
     async fn execute(&mut self, steps: &[Step], context: Context<'_>) -> Result<Vec<Content>, Lost> {
-        let commands = steps.iter().map(command_of).collect::<Result<Vec<_>, _>>()?;
+        let commands = steps
+            .iter()
+            .map(|step| command_of(&self.config.tag, step))
+            .collect::<Result<Vec<_>, _>>()?;
         let link = self.link(context).await?;
         let frames = match commands.len() {
             1 => link.exchange(&commands).await?,

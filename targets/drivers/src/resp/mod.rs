@@ -56,6 +56,8 @@ struct Config {
     hosts: Hosts,
     connector: Connector,
     account: Account,
+    /// The beginning of every key: the prefix of the run, and [`TAG`].
+    tag: String,
     sentinel: Option<Sentinel>,
     /// How many replicas must acknowledge a write.
     wait: u16,
@@ -162,6 +164,7 @@ impl Driver for Resp {
             hosts: settings.hosts.clone(),
             connector: Connector::new(settings)?,
             account: Account::read(table)?,
+            tag: settings.hosts.key_prefix() + TAG,
             sentinel,
             wait: table.number("wait")?.unwrap_or(0),
         }))))))
@@ -173,7 +176,7 @@ impl Driver for Resp {
 
     async fn status(&self, of: Endpoint) -> Result<NodeStatus, StatusError> {
         let config = self.config()?;
-        let report = async { Report::of(&mut config.open(of.addr).await?).await };
+        let report = async { Report::of(&mut config.open(of.addr).await?, &config.tag).await };
         Ok(within(of.timeout, report).await?.status())
     }
 

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use splitbrain_consensus::{NodeId, Role};
 
 use super::wire::{Frame, Link, command};
-use super::{Account, Config, TAG, accepted};
+use super::{Account, Config, accepted};
 use crate::client::{UNAUTHORIZED, malformed, unavailable};
 use crate::driver::Endpoint;
 use crate::optimistic::Lost;
@@ -21,11 +21,11 @@ pub(super) struct Report {
 }
 
 impl Report {
-    pub(super) async fn of(link: &mut Link) -> Result<Self, Lost> {
+    pub(super) async fn of(link: &mut Link, tag: &str) -> Result<Self, Lost> {
         let commands = [
             command(&[&"INFO", &"replication"]),
             command(&[&"INFO", &"cluster"]),
-            command(&[&"EXISTS", &TAG]),
+            command(&[&"EXISTS", &tag]),
         ];
         let [replication, cluster, slot] =
             <[Frame; 3]>::try_from(link.exchange(&commands).await?).expect("each command has a response");
@@ -119,7 +119,7 @@ impl Config {
         at: Endpoint,
     ) -> Result<(NodeId, SocketAddr), Lost> {
         let address = match &self.sentinel {
-            None => Report::of(directory).await?.primary()?,
+            None => Report::of(directory, &self.tag).await?.primary()?,
             Some(sentinel) => {
                 let request = command(&[&"SENTINEL", &"get-master-addr-by-name", &sentinel.master]);
                 match accepted(directory.ask(request).await?)? {
@@ -140,7 +140,7 @@ impl Config {
     pub(super) async fn check_formed(&self, at: Endpoint) -> Result<(), Lost> {
         let mut replicas = 0;
         for host in self.hosts.with_clients() {
-            let report = Report::of(&mut self.open(SocketAddr::new(host.ip, at.addr.port())).await?).await?;
+            let report = Report::of(&mut self.open(host.addr(at.addr.port())).await?, &self.tag).await?;
             if report.status().role == Role::Candidate {
                 return Err(unavailable(format!("{} has no primary yet", host.id)));
             }

@@ -112,13 +112,13 @@ impl S3Client {
             body,
         };
         if let Some(credentials) = &self.config.credentials {
-            credentials.sign(
-                &mut request,
-                &self.http.addr.to_string(),
-                SystemTime::now().into(),
-            );
+            credentials.sign(&mut request, &self.http.authority(), SystemTime::now().into());
         }
         self.http.send(&request).await
+    }
+
+    fn target(&self, key: &str) -> String {
+        format!("/{}{key}", self.config.key_prefix)
     }
 
     pub(super) async fn check_bucket(&mut self) -> Result<(), Lost> {
@@ -143,7 +143,12 @@ impl S3Client {
         self.put("Probe", None, "1".to_owned()).await?;
         for condition in [("if-match", WRONG_ETAG), ("if-none-match", "*")] {
             let response = self
-                .send(Method::PUT, "/Probe", Some(condition), "2".to_owned())
+                .send(
+                    Method::PUT,
+                    &self.target("Probe"),
+                    Some(condition),
+                    "2".to_owned(),
+                )
                 .await?;
             match response.status {
                 412 => {}
@@ -167,7 +172,7 @@ impl S3Client {
     /// The content and the ETag of an object.
     async fn get(&mut self, key: &str) -> Result<Option<(String, String)>, Lost> {
         let response = self
-            .send(Method::GET, &format!("/{key}"), None, String::new())
+            .send(Method::GET, &self.target(key), None, String::new())
             .await?;
         if has_code(&response, "NoSuchKey") && response.status == 404 {
             return Ok(None);
@@ -180,9 +185,7 @@ impl S3Client {
 
     /// Writes an object, under a condition if there is one. Returns whether that held.
     async fn put(&mut self, key: &str, condition: Option<(&str, &str)>, body: String) -> Result<bool, Lost> {
-        let response = self
-            .send(Method::PUT, &format!("/{key}"), condition, body)
-            .await?;
+        let response = self.send(Method::PUT, &self.target(key), condition, body).await?;
         let is_rejected = response.status == 412
             || has_code(&response, "ConditionalRequestConflict")
             || has_code(&response, "NoSuchKey");
@@ -194,8 +197,9 @@ impl S3Client {
 
     async fn list(&mut self) -> Result<Vec<i64>, Lost> {
         let (mut all, mut token) = (Vec::new(), String::new());
+        let prefix = format!("{}{ELEMENT}", self.config.key_prefix);
         loop {
-            let query = format!("?{token}list-type=2&prefix={ELEMENT}");
+            let query = format!("?{token}list-type=2&prefix={prefix}");
             let response = accepted(self.send(Method::GET, &query, None, String::new()).await?)?;
             let listing: Listing = quick_xml::de::from_str(&response.body).map_err(|error| {
                 malformed(format!(
@@ -204,7 +208,7 @@ impl S3Client {
                 ))
             })?;
             for Listed { key } in &listing.contents {
-                all.push(integer(key.trim_start_matches(ELEMENT))?);
+                all.push(integer(key.trim_start_matches(&prefix))?);
             }
             if !listing.is_truncated {
                 return Ok(all);

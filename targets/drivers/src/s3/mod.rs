@@ -29,6 +29,7 @@ pub const DRIVER: S3 = S3(None);
 struct Config {
     connector: Connector,
     bucket: String,
+    key_prefix: String,
     credentials: Option<Credentials>,
     /// Whether the store implements conditional PUT, which is probed when the cluster is prepared.
     has_conditions: AtomicBool,
@@ -118,6 +119,7 @@ impl Driver for S3 {
         Ok(Some(Box::new(Self(Some(Arc::new(Config {
             connector: Connector::new(settings)?,
             bucket,
+            key_prefix: settings.hosts.key_prefix(),
             credentials,
             has_conditions: AtomicBool::new(true),
         }))))))

@@ -39,6 +39,14 @@ const fn isolation_level(name: &'static str, claim: &'static str, how: &'static 
     ReadMode::new(name, claim, how).only(WORKLOADS)
 }
 
+/// The name of the table in the sandbox, and in the text of all statements.
+const TABLE: &str = "objects";
+
+/// A statement for the run's own table.
+fn in_table(table: &str, statement: &str) -> String {
+    statement.replace(TABLE, table)
+}
+
 /// The account and the database that clients use.
 #[derive(Clone, Debug)]
 struct Account {
@@ -46,6 +54,8 @@ struct Account {
     user: Cow<'static, str>,
     password: Option<String>,
     database: Cow<'static, str>,
+    /// The name of the table.
+    table: Cow<'static, str>,
 }
 
 impl Account {
@@ -55,6 +65,7 @@ impl Account {
             user: Cow::Borrowed(user),
             password: None,
             database: Cow::Borrowed(database),
+            table: Cow::Borrowed(TABLE),
         }
     }
 
@@ -66,6 +77,7 @@ impl Account {
             user: table.text_or("user", user)?.into(),
             password: table.text("password")?,
             database: table.text_or("database", database)?.into(),
+            table: (settings.hosts.key_prefix() + TABLE).into(),
         })
     }
 }

@@ -13,7 +13,7 @@ use tokio::time::timeout;
 
 use self::replication::{LOG_BIN, READ_ONLY, REPLICATION, Replication};
 use super::transaction::{Session, Trouble, complete};
-use super::{ALL_WORKLOADS, Account, CHECK_ACCOUNT, SINGLE_ROW, isolation_level};
+use super::{ALL_WORKLOADS, Account, CHECK_ACCOUNT, SINGLE_ROW, in_table, isolation_level};
 use crate::call::{Call, Completion};
 use crate::client::RESPONSE_BYTES_MAX;
 use crate::connector::{io_errors, rejected};
@@ -160,7 +160,8 @@ impl Driver for MySql {
         let name = self.account.database.replace('`', "``");
         let database = format!("CREATE DATABASE IF NOT EXISTS `{name}`");
         let table = format!(
-            "CREATE TABLE IF NOT EXISTS `{name}`.objects (name VARCHAR(64) PRIMARY KEY, held MEDIUMTEXT NOT NULL)"
+            "CREATE TABLE IF NOT EXISTS `{name}`.{} (name VARCHAR(64) PRIMARY KEY, held MEDIUMTEXT NOT NULL)",
+            self.account.table
         );
         query(&self.account, false, at, &[&database, &table])
             .await
@@ -176,6 +177,7 @@ impl Driver for MySql {
 #[derive(Debug)]
 pub(super) struct MariaDbConn {
     conn: Conn,
+    table: String,
     /// The level that the session has, by the server's name of it.
     level: Option<&'static str>,
     /// Whether its server first catches up with the others of its cluster.
@@ -253,6 +255,7 @@ impl MariaDbConn {
     async fn connect(account: &Account, to: Endpoint) -> io::Result<Self> {
         Ok(Self {
             conn: timeout(to.timeout, open(account, true, to.addr)).await??,
+            table: account.table.to_string(),
             level: None,
             is_synced: false,
             prepares_each: false,
@@ -280,20 +283,24 @@ impl MariaDbConn {
 
     /// Whether the server has its cluster still: only one that has caught up knows.
     async fn has_cluster(&mut self) -> bool {
-        self.sync(true).await.is_ok() && self.order(IS_THERE).await.is_ok()
+        self.sync(true).await.is_ok() && self.order(&in_table(&self.table, IS_THERE)).await.is_ok()
     }
 
     /// Prepares what the connection has not prepared yet. Galera does not tell of a transaction that it undoes while a statement is being
     /// prepared, and then answers its `COMMIT` with success: so this comes before the transaction.
     async fn prepare_all(&mut self) -> Result<(), Trouble> {
         for statement in [READ, WRITE, APPEND] {
-            self.conn.prep(statement).await.map_err(|error| trouble(&error))?;
+            self.conn
+                .prep(in_table(&self.table, statement))
+                .await
+                .map_err(|error| trouble(&error))?;
         }
         Ok(())
     }
 
     /// Executes a statement, and returns the first column of its first row. The library caches prepared statements.
     async fn execute(&mut self, sql: &'static str, values: Params) -> Result<Option<String>, Trouble> {
+        let sql = in_table(&self.table, sql);
         transcript::sent(|| format!("{sql} with {values:?}"));
         let done = async {
             let statement = self.conn.prep(sql).await?;
@@ -375,7 +382,11 @@ async fn query(
         .map_err(|_| StatusError::login_timed_out())?;
     let (mut client, mut rows) = (opened?, Vec::new());
     for sql in statements {
-        let response = timeout(at.timeout, client.query::<Row, _>(*sql)).await;
+        let text = match *sql {
+            IS_THERE => in_table(&account.table, sql),
+            _ => (*sql).to_owned(),
+        };
+        let response = timeout(at.timeout, client.query::<Row, _>(text)).await;
         let response = response.map_err(|_| StatusError::NoAnswer("the request timed out".to_owned()))?;
         match response {
             Ok(response) => rows.extend(response.iter().map(texts)),

@@ -13,7 +13,7 @@ use tokio_postgres::error::SqlState;
 use tokio_postgres::{Client, Config, Error, NoTls, SimpleQueryMessage, Statement};
 
 use super::transaction::{Session, Trouble, complete};
-use super::{ALL_WORKLOADS, Account, CHECK_ACCOUNT, SINGLE_ROW, isolation_level};
+use super::{ALL_WORKLOADS, Account, CHECK_ACCOUNT, SINGLE_ROW, in_table, isolation_level};
 use crate::call::{Call, Completion};
 use crate::connector::{dial, rejected, rejection};
 use crate::driver::{Connection, Driver, Endpoint, ReadMode};
@@ -117,7 +117,9 @@ impl Driver for Postgres {
     }
 
     async fn prepare(&self, at: Endpoint) -> Result<(), StatusError> {
-        query(&self.account, at, SCHEMA).await.map(drop)
+        query(&self.account, at, &in_table(&self.account.table, SCHEMA))
+            .await
+            .map(drop)
     }
 
     fn has_isolation_levels(&self) -> bool {
@@ -212,7 +214,10 @@ impl PostgreSqlConn {
     async fn connect(account: &Account, to: Endpoint) -> io::Result<Self> {
         let connected = async {
             let (client, carrier) = open(account, to.addr).await?;
-            let prepare = async |text| client.prepare(text).await.map_err(|error| refused(&error));
+            let prepare = async |text| {
+                let prepared = client.prepare(&in_table(&account.table, text)).await;
+                prepared.map_err(|error| refused(&error))
+            };
             Ok::<_, io::Error>(Self {
                 read: prepare("SELECT held FROM objects WHERE name = $1").await?,
                 write: prepare(

@@ -83,10 +83,6 @@ fn late() -> Lost {
     (ErrorCode::TIMEOUT, "the request timed out".to_owned())
 }
 
-fn path(key: u64) -> String {
-    format!("/r{key}")
-}
-
 /// A register's value.
 fn value(data: &[u8]) -> Result<i64, Lost> {
     let value = str::from_utf8(data).ok().and_then(|text| text.parse().ok());
@@ -117,14 +113,16 @@ impl ZooKeeperConn {
             RequestBody::Connect { last_seen } => self.begin(*last_seen, SESSION_TIMEOUT_MS).await,
             RequestBody::Read { key, read_mode } => {
                 self.catch_up(read_mode.as_deref()).await?;
-                let (value, version) = match self.get(&path(*key)).await? {
+                let (value, version) = match self.get(&self.path(&format!("r{key}"))).await? {
                     Some((data, stat)) => (Some(value(&data)?), stat.modified),
                     None => (None, Version(0)),
                 };
                 Ok(ReplyBody::ReadOk { value, version })
             }
             RequestBody::Write { key, value } => {
-                let version = self.write(&path(*key), &value.to_string()).await?;
+                let version = self
+                    .write(&self.path(&format!("r{key}")), &value.to_string())
+                    .await?;
                 Ok(ReplyBody::WriteOk { version })
             }
             RequestBody::Cas { key, from, to } => self.cas(*key, *from, *to).await,
@@ -153,6 +151,11 @@ impl ZooKeeperConn {
             }
         }
         Ok(ReplyBody::ConnectOk)
+    }
+
+    /// The path of a znode below the run's root.
+    pub(super) fn path(&self, name: &str) -> String {
+        format!("{}/{name}", self.access.root)
     }
 
     /// Whether only its own account may access the znodes that it creates.
@@ -241,7 +244,7 @@ impl ZooKeeperConn {
 
     async fn cas(&mut self, key: u64, from: i64, to: i64) -> Result<ReplyBody, Lost> {
         // Until the write leaves nothing can have an effect.
-        let path = path(key);
+        let path = self.path(&format!("r{key}"));
         let found = self.get(&path).await.map_err(without_effect)?;
         if let Some((data, stat)) = found
             && value(&data).map_err(without_effect)? == from

@@ -13,8 +13,8 @@ use crate::driver::Endpoint;
 use crate::optimistic::{Lost, without_effect};
 
 /// The node below which those of a lock are.
-fn path(body: &Map<String, Value>) -> Result<String, Lost> {
-    Ok(format!("/lock-{}", integer(body, "key")?))
+fn name(body: &Map<String, Value>) -> Result<String, Lost> {
+    Ok(format!("lock-{}", integer(body, "key")?))
 }
 
 fn is_held() -> ReplyBody {
@@ -25,7 +25,7 @@ impl ZooKeeperConn {
     /// Takes the lock if nobody holds it. The lease is a session of its own, of which the server hears nothing more. The token is the
     /// number.
     pub(super) async fn acquire(&mut self, body: &Map<String, Value>) -> Result<ReplyBody, Lost> {
-        let lock = path(body)?;
+        let lock = self.path(&name(body)?);
         let lease_ms = i32::try_from(integer(body, "lease_ms")?)
             .unwrap_or(i32::MAX)
             .max(1);
@@ -55,7 +55,7 @@ impl ZooKeeperConn {
 
     /// Gives the lock back, if this token still holds it. Its session then ends by itself.
     pub(super) async fn release(&mut self, body: &Map<String, Value>) -> Result<ReplyBody, Lost> {
-        let (lock, token) = (path(body)?, integer(body, "token")?);
+        let (lock, token) = (self.path(&name(body)?), integer(body, "token")?);
         if self.delete(&format!("{lock}/{token:010}")).await? {
             let released = [("type".to_owned(), "release_ok".into())];
             return Ok(ReplyBody::Other(released.into_iter().collect()));

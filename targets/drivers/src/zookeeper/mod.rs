@@ -83,6 +83,10 @@ impl Driver for ZooKeeper {
         settings.table.only(&["user", "password", "tls"])?;
         Ok(Some(Box::new(Access {
             connector: Connector::new(settings)?,
+            root: match settings.hosts.key_prefix() {
+                prefix if prefix.is_empty() => prefix,
+                prefix => format!("/{prefix}"),
+            },
             digest: settings
                 .table
                 .login()?
@@ -109,6 +113,8 @@ struct Access {
     connector: Connector,
     /// The credentials of the scheme `digest`.
     digest: Option<String>,
+    /// On an existing cluster, the znode below which the run creates all others.
+    root: String,
 }
 
 #[async_trait]
@@ -129,14 +135,19 @@ impl Driver for Access {
         status::status(&self.connector, of).await
     }
 
-    /// A server accepts any digest, so only a write shows whether its ACLs accept the account.
+    /// Creates the root. A server accepts any digest, so only a write shows whether its ACLs accept the account.
     async fn prepare(&self, at: Endpoint) -> Result<(), StatusError> {
-        if self.digest.is_some() {
+        if self.digest.is_some() || !self.root.is_empty() {
             let mut conn = ZooKeeperConn::connect(self, at).await?;
             conn.begin(Version(0), SESSION_TIMEOUT_MS)
                 .await
                 .map_err(no_status)?;
-            conn.write("/login", "").await.map_err(no_status)?;
+            let path = if self.root.is_empty() {
+                "/login"
+            } else {
+                &self.root
+            };
+            conn.write(path, "").await.map_err(no_status)?;
         }
         Ok(())
     }

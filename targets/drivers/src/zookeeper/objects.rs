@@ -57,8 +57,8 @@ impl ZooKeeperConn {
 /// Objects that are a node each, below the root. None is ever deleted, so that no data has the version of another.
 struct Nodes<'a>(&'a mut ZooKeeperConn);
 
-fn path(object: &Object) -> String {
-    format!("/{}", name(object))
+fn path(root: &str, object: &Object) -> String {
+    format!("{root}/{}", name(object))
 }
 
 impl Store for Nodes<'_> {
@@ -67,7 +67,8 @@ impl Store for Nodes<'_> {
 
     /// A server reads several nodes at one moment: it applies no write while any client reads (`CommitProcessor`).
     async fn look(&mut self, objects: &[Object]) -> Result<Vec<Held<Option<i32>>>, Lost> {
-        let read = |frame: Frame, object| frame.step(GET_DATA).text(&path(object)).byte(0);
+        let root = self.0.access.root.clone();
+        let read = |frame: Frame, object| frame.step(GET_DATA).text(&path(&root, object)).byte(0);
         let ask = |frame| objects.iter().fold(frame, read).end_of_steps();
         let answer = self.0.ask(MULTI_READ, ask).await?;
         let held = |reader: &mut Reader<'_>| {
@@ -100,9 +101,9 @@ impl Store for Nodes<'_> {
         before: &[Held<Option<i32>>],
         after: &[Content],
     ) -> Result<bool, Lost> {
-        let is_private = self.0.is_private();
+        let (is_private, root) = (self.0.is_private(), self.0.access.root.clone());
         let step = |frame: Frame, ((object, held), after): ((&Object, &Held<Option<i32>>), &Content)| {
-            let (path, data) = (path(object), encode(after));
+            let (path, data) = (path(&root, object), encode(after));
             let make = |frame: Frame| {
                 let frame = frame.step(CREATE2).text(&path).text(&data);
                 frame.acl(is_private).int(PERSISTENT)

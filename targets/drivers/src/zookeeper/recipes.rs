@@ -9,20 +9,20 @@ use super::jute::{
 };
 use crate::optimistic::{Lost, without_effect};
 
-const SET: &str = "/set";
-const QUEUE: &str = "/queue";
+const SET: &str = "set";
+const QUEUE: &str = "queue";
 /// Written for its versions.
-const IDS: &str = "/ids";
+const IDS: &str = "ids";
 
 impl ZooKeeperConn {
     pub(super) async fn add(&mut self, element: i64) -> Result<Content, Lost> {
-        self.create_below(SET, &element.to_string(), "", PERSISTENT)
+        self.create_below(&self.path(SET), &element.to_string(), "", PERSISTENT)
             .await?;
         Ok(Content::Nothing)
     }
 
     pub(super) async fn elements(&mut self) -> Result<Content, Lost> {
-        let elements = self.children(SET).await?;
+        let elements = self.children(&self.path(SET)).await?;
         let elements = elements.iter().map(|element| element.parse().ok());
         let strange = || broke("the set contains an element that no client adds");
         elements
@@ -32,11 +32,11 @@ impl ZooKeeperConn {
     }
 
     pub(super) async fn new_id(&mut self) -> Result<Content, Lost> {
-        Ok(Content::Number(self.write(IDS, "").await?.0 as i64))
+        Ok(Content::Number(self.write(&self.path(IDS), "").await?.0 as i64))
     }
 
     pub(super) async fn enqueue(&mut self, value: i64) -> Result<Content, Lost> {
-        self.create_below(QUEUE, "", &value.to_string(), PERSISTENT_SEQUENTIAL)
+        self.create_below(&self.path(QUEUE), "", &value.to_string(), PERSISTENT_SEQUENTIAL)
             .await?;
         Ok(Content::Nothing)
     }
@@ -46,13 +46,13 @@ impl ZooKeeperConn {
     pub(super) async fn dequeue(&mut self) -> Result<Content, Lost> {
         let mut is_fresh = false;
         loop {
-            let mut children = self.children(QUEUE).await.map_err(without_effect)?;
+            let mut children = self.children(&self.path(QUEUE)).await.map_err(without_effect)?;
             if children.is_empty() && is_fresh {
                 return Ok(Content::Nothing);
             }
             children.sort_unstable();
             for child in &children {
-                let path = format!("{QUEUE}/{child}");
+                let path = self.path(&format!("{QUEUE}/{child}"));
                 let Some((data, _)) = self.get(&path).await.map_err(without_effect)? else {
                     continue;
                 };
