@@ -2,6 +2,7 @@
 
 use std::sync::mpsc::Receiver;
 
+use crate::commands::FaultCommands;
 use crate::node::Node;
 use crate::schedule::Selector;
 
@@ -21,4 +22,9 @@ pub trait Actions: Sync {
 
     /// Starts reverting an action. Returns `None` if the action needs no revert.
     fn revert(&self, name: &str, node: Node) -> Option<Receiver<Response>>;
+
+    /// The commands that inject all faults, if the cluster runs outside the sandbox.
+    fn commands(&self) -> Option<&dyn FaultCommands> {
+        None
+    }
 }

@@ -43,6 +43,7 @@
 //! ```
 
 pub mod actions;
+pub mod commands;
 pub mod conductor;
 pub mod disk;
 pub mod events;

@@ -156,7 +156,10 @@ pub fn conduct_holding(
 ) -> Result<Conducted, ConductError> {
     let part = |event| Part {
         event,
-        fault: faults::build(event),
+        fault: match arena.commands() {
+            Some(_) => Box::new(faults::Commanded::new(event)),
+            None => faults::build(event),
+        },
         state: PartState::Waiting,
         moment: None,
         fired: None,
@@ -523,7 +526,7 @@ impl<'a> Conductor<'a> {
             }
         }
         let any = |is: fn(FaultKind) -> bool| self.parts.iter().any(|part| is(part.event.variant.kind()));
-        if any(FaultKind::strikes_the_network) {
+        if any(FaultKind::strikes_the_network) && self.arena.commands().is_none() {
             let network = faults::check_network_is_whole(self.arena).map_err(ConductError::Verify)?;
             objections.extend(network);
         }

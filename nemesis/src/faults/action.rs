@@ -42,7 +42,7 @@ impl Action {
     }
 
     /// A running node in the role that the action needs. Failing that, the system gets to reject the action at another node.
-    fn choose(&self, arena: Arena<'_>) -> Result<Option<Node>, FaultError> {
+    pub(super) fn choose(&self, arena: Arena<'_>) -> Result<Option<Node>, FaultError> {
         let (selector, mut all) = actions(arena)?.targets(self.name);
         let members = arena.members();
         all.retain(|node| members.contains(node));

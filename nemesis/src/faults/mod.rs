@@ -20,6 +20,7 @@ mod action;
 mod aim;
 mod clients;
 mod clock;
+mod commanded;
 mod corrupt_file;
 mod crash_loop;
 mod flapping;
@@ -50,12 +51,14 @@ mod workloads;
 use std::io;
 
 pub use aim::Aim;
+pub(crate) use commanded::Commanded;
 pub(crate) use hold::watch_messages;
 pub(crate) use right_clock::check_clocks_are_right;
 pub(crate) use traitor::check_nobody_lies;
 pub(crate) use whole::check_network_is_whole;
 
 use crate::actions::Actions;
+use crate::commands::FaultCommands;
 use crate::disk::{Corruption, Disk, DiskError, Refusal, Tail};
 use crate::firewall::{FirewallError, Treatment};
 use crate::grudge::CutShape;
@@ -91,7 +94,12 @@ pub struct Arena<'a> {
     pub cut_off: &'a [Node],
 }
 
-impl Arena<'_> {
+impl<'a> Arena<'a> {
+    /// The commands that inject all faults, if the cluster runs outside the sandbox.
+    pub(crate) fn commands(&self) -> Option<&'a dyn FaultCommands> {
+        self.actions?.commands()
+    }
+
     /// The current members, excluding spare nodes and nodes that have left or completed. A fault that affects no member
     /// tests nothing.
     pub(crate) fn members(&self) -> Vec<Node> {

@@ -148,6 +148,22 @@ impl Network {
         Ok(network.with_workloads(Vec::new()))
     }
 
+    /// The network of `count` nodes that run outside the sandbox. It creates nothing, and has only their names and
+    /// events: the methods for namespaces and probes panic.
+    #[must_use]
+    pub fn external(count: u16) -> Self {
+        Self {
+            nodes: Node::range(count),
+            workloads: Vec::new(),
+            client_links: ClientLinks::default(),
+            namespaces: Vec::new(),
+            probes: Arc::new([]),
+            impairers: Arc::new([]),
+            blocked: Arc::default(),
+            events: Events::default(),
+        }
+    }
+
     /// The same network, in which these exempt nodes run clients. Network faults affect their links to the [nodes](Self::nodes),
     /// but never target them. No fault may be active.
     #[must_use]

@@ -101,6 +101,8 @@ pub trait Nodes: Sync {
 #[derive(Debug)]
 pub struct NodeProcesses {
     processes: Vec<(Node, Mutex<NodeProcess>)>,
+    /// The nodes that run outside the sandbox.
+    external: Vec<Node>,
     has_completed: fn(Node) -> bool,
 }
 
@@ -113,7 +115,18 @@ impl NodeProcesses {
                 .into_iter()
                 .map(|process| (process.node(), Mutex::new(process)))
                 .collect(),
+            external: Vec::new(),
             has_completed: |_| false,
+        }
+    }
+
+    /// `count` nodes that run outside the sandbox. Each counts as running, with the process ID 0, and every operation on
+    /// its process fails.
+    #[must_use]
+    pub fn external(count: u16) -> Self {
+        Self {
+            external: Node::range(count),
+            ..Self::new(Vec::new())
         }
     }
 
@@ -210,11 +223,15 @@ impl Nodes for NodeProcesses {
     }
 
     fn nodes(&self) -> Vec<Node> {
-        self.processes.iter().map(|(node, _)| *node).collect()
+        let own = self.processes.iter().map(|(node, _)| *node);
+        own.chain(self.external.iter().copied()).collect()
     }
 
     fn state(&self, node: Node) -> Result<NodeState, ProcessError> {
-        self.with(node, NodeProcess::state)
+        match self.external.contains(&node) {
+            true => Ok(NodeState::Running { pid: 0 }),
+            false => self.with(node, NodeProcess::state),
+        }
     }
 
     fn start(&self, node: Node) -> Result<u32, ProcessError> {
