@@ -47,6 +47,7 @@ pub mod verdict;
 use splitbrain_workloads as workload;
 use splitbrain_workloads::units;
 
+pub use cluster::external::heal;
 pub use cluster::supervisor::supervise;
 pub use compat::*;
 

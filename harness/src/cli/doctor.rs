@@ -32,6 +32,9 @@ pub(super) struct DoctorArgs {
     /// Break the cluster on purpose, and check that each test notices: roll back its data, and keep it down
     #[arg(long, requires = "system")]
     controls: bool,
+    /// Confirm that the checks may write to the `addresses` in the system file
+    #[arg(long, requires = "system")]
+    allow_external: bool,
     /// Print the results as one line of JSON
     #[arg(long)]
     json: bool,
@@ -75,9 +78,11 @@ pub(super) fn doctor(args: DoctorArgs) -> Result<ExitCode> {
             option: args.option,
             ..RunOptions::default()
         };
+        let mut extra = crate::config::ExtraRunOptions::default();
+        extra.allow_external = args.allow_external;
         return match args.controls {
             true => splitbrain_studies::controls::run(&options, args.json).map(ExitCode::from),
-            false => crate::run::diagnosis::diagnose(&options, args.json),
+            false => crate::run::diagnosis::diagnose_with(&options, &extra, args.json),
         };
     }
     let probe = sandbox::probe().map_err(|error| Failure::host(error.to_string()))?;

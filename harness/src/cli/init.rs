@@ -5,7 +5,7 @@ use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use splitbrain_systems::{CATALOG, CLIENT_FILES, SCHEMA, STARTERS};
+use splitbrain_systems::{CATALOG, CLIENT_FILES, Definition, SCHEMA, STARTERS};
 
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
@@ -17,12 +17,13 @@ pub(super) const EXAMPLES: &str = "\
 Examples:
   splitbrain init valkey-sentinel   # a copy of a system of the catalog
   splitbrain init http my-kv.toml   # a template for a server with an HTTP API
-  splitbrain init command           # a template with a client program in Python";
+  splitbrain init command           # a template with a client program in Python
+  splitbrain init ssh               # an existing cluster, with faults over SSH";
 
 /// The arguments of `init`.
 #[derive(Args, Debug)]
 pub(super) struct InitArgs {
-    /// A driver, or a system of the catalog [default: list them]
+    /// A driver, `ssh`, or a system of the catalog [default: list them]
     #[arg(value_name = "FROM")]
     from: Option<String>,
     /// The file to write; it must not exist
@@ -37,7 +38,7 @@ pub(super) fn init(args: &InitArgs) -> Result<Exit> {
             output::paragraph(&names.join(", "), 2, output::width())
         };
         output::print(&format!(
-            "Systems of the catalog:\n{}Drivers:\n{}\n{EXAMPLES}\n",
+            "Systems of the catalog:\n{}Templates:\n{}\n{EXAMPLES}\n",
             list(CATALOG),
             list(STARTERS)
         ));
@@ -74,8 +75,12 @@ pub(super) fn init(args: &InitArgs) -> Result<Exit> {
     }
     let file = args.file.to_string_lossy();
     let file = shlex::try_quote(&file).unwrap_or_default();
+    let consent = match Definition::parse(&text).is_ok_and(|it| it.extensions.is_external()) {
+        true => " --allow-external",
+        false => "",
+    };
     output::print(&format!(
-        "\nEdit the file, check it, and then inject faults:\n  splitbrain doctor {file}\n  splitbrain run {file} --nemesis partition,kill,pause\n"
+        "\nEdit the file, check it, and then inject faults:\n  splitbrain doctor {file}{consent}\n  splitbrain run {file} --nemesis partition,kill,pause{consent}\n"
     ));
     Ok(Exit::Pass)
 }

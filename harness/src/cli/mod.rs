@@ -86,7 +86,7 @@ fn shorten_help(option: clap::Arg) -> clap::Arg {
 }
 
 const VARIABLES: &str = "\
-Options other than --json and --junit can also be set by an environment variable (SPLITBRAIN_TIME_LIMIT=30s) or in the \
+Options other than --json, --junit and --allow-external can also be set by an environment variable (SPLITBRAIN_TIME_LIMIT=30s) or in the \
 --config file (time-limit = \"30s\"). The command line overrides the environment, which overrides the file. The variables \
 for --consistency and --coverage are SPLITBRAIN_CLAIM and SPLITBRAIN_SIGHTS.";
 
@@ -149,6 +149,14 @@ enum Command {
     /// regenerates the report and plots. Comparison and campaign reports lose their links to compacted runs; the
     /// report of a campaign database does so at the next `report FILE`.
     Gc(gc::GcArgs),
+    /// Heal the faults that a killed run left in an existing cluster
+    Heal {
+        /// Directory of the run
+        run: PathBuf,
+        /// Run the heal commands instead of showing them
+        #[arg(long)]
+        allow_external: bool,
+    },
     /// Run the bundled protocols in a deterministic simulator
     Simulate(SimulateArgs),
     /// List or reproduce published bugs in released systems
@@ -321,6 +329,9 @@ fn dispatch(command: Command, files: &[Bundled]) -> Result<ExitCode> {
         Command::Logs(args) => logs::logs(&args).map(ExitCode::from),
         Command::Serve(args) => serve::serve(&args).map(ExitCode::from),
         Command::Gc(args) => gc::gc(&args).map(ExitCode::from),
+        Command::Heal { run, allow_external } => {
+            splitbrain_runner::heal(&run, allow_external).map(ExitCode::from)
+        }
         Command::Simulate(args) => simulate::simulate(&args.options()).map(ExitCode::from),
         Command::KnownBugs(options) => known_bugs::known_bugs(&options).map(ExitCode::from),
         Command::Mutants(options) => mutants::mutants(&options).map(ExitCode::from),

@@ -15,9 +15,9 @@ pub const CATALOG: &[(&str, &str)] = files! {
     "valkey-sentinel" "valkey-cluster" "mongodb" "patroni" "seaweedfs" "minio" "rabbitmq" "consul"
 };
 
-/// The name and text of each starter: a template system file for a driver.
+/// The name and text of each starter: a template system file for a driver, or for an existing cluster.
 pub const STARTERS: &[(&str, &str)] = files! {
-    "starters": "resp" "s3" "amqp" "http" "postgres" "mysql" "etcd" "zookeeper" "nats" "command" "json-lines"
+    "starters": "resp" "s3" "amqp" "http" "postgres" "mysql" "etcd" "zookeeper" "nats" "command" "json-lines" "ssh"
 };
 
 /// The programs that accompany a starter, as starter name, file name and file text.
@@ -26,6 +26,7 @@ pub const CLIENT_FILES: &[(&str, &str, &str)] = &[
     ("command", "splitbrain.py", PYTHON_HELPER),
     ("json-lines", "node.py", include_str!("../starters/node.py")),
     ("json-lines", "splitbrain.py", PYTHON_HELPER),
+    ("ssh", "ssh-fault.sh", include_str!("../starters/ssh-fault.sh")),
 ];
 
 pub(crate) const PYTHON_HELPER: &str = include_str!("../starters/splitbrain.py");

@@ -36,6 +36,7 @@ fn node_command(system: &dyn System, driver: &'static dyn Driver, spec: &NodeSpe
         observers: spec.observers.len() as u16,
         ip: &|id| spec.nodes[usize::from(id.0) - 1].client.ip(),
         needs_secrets: false,
+        placement: None,
     };
     let plan = definition
         .file

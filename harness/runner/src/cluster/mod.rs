@@ -8,6 +8,7 @@ pub(crate) mod convergence;
 pub(crate) mod cpu_demand;
 pub(crate) mod crashes;
 pub(crate) mod exec;
+pub(crate) mod external;
 mod fifo;
 pub(crate) mod host_load;
 mod host_names;

@@ -1,6 +1,6 @@
 //! The cluster of a run: its network and its processes.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError, mpsc};
 use std::thread;
@@ -22,6 +22,7 @@ use splitbrain_systems::{
 };
 
 use super::clocks::{self, CLOCKS};
+use super::external::External;
 use super::{certificates, container, exec, host_names, maelstrom, reach, restarts, sdk, supervisor};
 use crate::config::catalog;
 use crate::config::test_file::Test;
@@ -71,6 +72,8 @@ pub(crate) struct Cluster {
     observers: Vec<NodeId>,
     /// The folder of the run, on the disk that the nodes use where no fault needs another.
     folder: PathBuf,
+    /// Set if the nodes run outside the sandbox.
+    external: Option<External>,
 }
 
 impl Cluster {
@@ -79,6 +82,9 @@ impl Cluster {
     /// # Errors
     /// [`Failure::Host`] if the host refuses something.
     pub(crate) fn build(test: &Test, system: &dyn System, folder: &RunFolder) -> Result<Self> {
+        if test.is_external() {
+            return Self::connect(test, folder.path());
+        }
         // This process runs no other cluster.
         Node::display_from(test.first_node());
         let count = u16::try_from(test.all_nodes().len()).unwrap_or(u16::MAX);
@@ -251,7 +257,41 @@ impl Cluster {
             voters,
             observers,
             folder: folder.path().to_owned(),
+            external: None,
         })
+    }
+
+    /// Connects to a cluster that Splitbrain did not start.
+    fn connect(test: &Test, directory: &Path) -> Result<Self> {
+        let (external, driver) = External::connect(test, directory)?;
+        let at = |(id, client): (u16, SocketAddr)| NodeAddrs {
+            client,
+            ..NodeAddrs::at(NodeId(id), client.ip())
+        };
+        let addrs: Vec<NodeAddrs> = (1..).zip(external.addrs()).map(at).collect();
+        Ok(Self {
+            network: Network::external(addrs.len() as u16),
+            processes: NodeProcesses::external(addrs.len() as u16),
+            exempt: NodeProcesses::new(Vec::new()),
+            driver: Box::leak(Box::new(driver)),
+            set_up: Some(Vec::new()),
+            health_wait: Duration::ZERO,
+            hosts: None,
+            plans: Vec::new(),
+            tests: Vec::new(),
+            with_clients: addrs.len(),
+            disks: Mutex::default(),
+            data: Vec::new(),
+            voters: addrs.iter().map(|at| at.id).collect(),
+            observers: Vec::new(),
+            addrs,
+            folder: directory.to_owned(),
+            external: Some(external),
+        })
+    }
+
+    pub(crate) fn external(&self) -> Option<&External> {
+        self.external.as_ref()
     }
 
     /// Lets what the nodes of a foreign system wrote at their first start be as durable as on machines where that is long ago:
@@ -278,6 +318,9 @@ impl Cluster {
     /// # Errors
     /// [`Failure::Host`] if one cannot be started.
     pub(crate) fn start(&self) -> Result<()> {
+        if let Some(external) = &self.external {
+            return external.prepare();
+        }
         (self.exempt.start_all())
             .and_then(|()| self.processes.start_all())
             .map_err(|error| host("starting the nodes", &error))
@@ -285,7 +328,11 @@ impl Cluster {
 
     /// Kills every node that runs. Returns those that had died by themselves before; and, apart from them,
     /// [`Failure::Host`] if one cannot be killed.
+    /// An existing cluster is healed instead.
     pub(crate) fn kill(&self) -> (Vec<Death>, Result<()>) {
+        if let Some(external) = &self.external {
+            return (Vec::new(), external.heal_all());
+        }
         let ((deaths, killed), (of_exempt, also_killed)) =
             (self.processes.kill_all(), self.exempt.kill_all());
         (
@@ -373,6 +420,7 @@ impl Cluster {
     /// The supervised nodes that are not ready, and what each waits for.
     pub(crate) fn pending(&self) -> Vec<(Node, String)> {
         (self.all_nodes().into_iter())
+            .filter(|_| self.external.is_none())
             .filter_map(|node| Some((node, supervisor::pending(NodeId(node.0))?)))
             .collect()
     }

@@ -116,7 +116,8 @@ pub(crate) async fn recover(
     if let Some(doubt) = doubt(view, cluster, system).await {
         return undecided(Some(doubt));
     }
-    if !is_certain() {
+    // The load of other machines, and the network between here and there, are unknown.
+    if !is_certain() || cluster.external().is_some() {
         return undecided(None);
     }
     let mut strain = match Strain::begin(cluster.processes(), cluster.folder()) {

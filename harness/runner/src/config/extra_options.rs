@@ -39,6 +39,11 @@ pub struct ExtraRunOptions {
         help_heading = "Common options"
     )]
     pub speed: Option<Speed>,
+    /// Confirm that the run may write to the `addresses` in the system file, and inject faults there. Only the command line
+    /// can set this
+    #[arg(long, help_heading = "Run")]
+    #[serde(skip)]
+    pub allow_external: bool,
     /// Break the cluster on purpose, as `doctor --controls` does
     #[arg(long, hide = true)]
     pub control: Option<Control>,
@@ -66,6 +71,7 @@ impl ExtraRunOptions {
         Self {
             writes_avoid_faults: self.writes_avoid_faults.or(lower.writes_avoid_faults),
             speed: self.speed.or(lower.speed),
+            allow_external: self.allow_external,
             control: self.control.or(lower.control),
         }
     }

@@ -10,6 +10,7 @@ pub mod compose;
 pub mod control;
 pub mod defaults;
 mod disks;
+pub mod external;
 mod extra_options;
 pub mod fault_weights;
 mod faults;

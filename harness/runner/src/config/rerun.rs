@@ -27,7 +27,12 @@ const WRITES_AVOID_FAULTS: &str = "writes-avoid-faults";
 /// The command line of `test`, with everything that shapes the run and is not a fixed default.
 #[must_use]
 pub fn command(test: &Test, all_read_modes: bool) -> String {
-    line("run", &arguments(test, all_read_modes))
+    let consent = if test.is_external() {
+        " --allow-external"
+    } else {
+        ""
+    };
+    line("run", &arguments(test, all_read_modes)) + consent
 }
 
 /// This program as the first word of a command: `splitbrain`, or a program that extends it.

@@ -9,6 +9,7 @@ use splitbrain_systems::{Asked, MembershipChanges, PROGRAM, ReadModeInfo, System
 
 use super::byzantine::nodes_can_lie;
 use super::disks::disks_can_fail;
+use super::external;
 use super::extra_options::ExtraRunOptions;
 use super::faults::faults;
 
@@ -56,6 +57,7 @@ pub fn resolve_with(options: RunOptions, extra: &ExtraRunOptions) -> Result<Test
         options.system.as_deref(),
         options.mutant.as_deref(),
     ))?;
+    external::check_consent(system, extra.allow_external)?;
     let workload = catalog::workload_of(system, options.workload.as_deref())?;
     let observers = options.observers.unwrap_or(0);
     let voters = node_count(
@@ -86,6 +88,7 @@ pub fn resolve_with(options: RunOptions, extra: &ExtraRunOptions) -> Result<Test
         time_limit,
         (voters + observers, first_node),
     )?;
+    external::check_faults(system, &nemesis)?;
     disks_can_fail(system, &nemesis)?;
     nodes_can_lie(system, &nemesis)?;
     let mut modes = read_modes(system, &options.read_mode, observers)?;
@@ -200,6 +203,8 @@ pub fn resolve_with(options: RunOptions, extra: &ExtraRunOptions) -> Result<Test
         availability: options.availability,
         workload: workload.name.to_owned(),
         workload_reads: BTreeSet::new(),
+        key_prefix: String::new(),
+        allows_external: false,
         mix,
         concurrency,
         rate,
@@ -240,6 +245,7 @@ pub fn resolve_with(options: RunOptions, extra: &ExtraRunOptions) -> Result<Test
         (test.read_modes, test.threads, test.concurrency, test.rate) = (Vec::new(), Vec::new(), 0, None);
     }
     super::suite::Settings::of(&test)?;
+    external::complete(&mut test, extra)?;
     super::faults::complete(&mut test, options.time_limit)?;
     super::upgrade::upgraded(&test)?;
     members_can_change(system, &test.schedule, voters, observers)?;

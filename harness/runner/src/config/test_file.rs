@@ -71,6 +71,12 @@ pub struct Test {
     /// The read-only operations of a workload that the system file defines.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) workload_reads: BTreeSet<String>,
+    /// On an existing cluster, what the names of the run's keys and tables begin with.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub(crate) key_prefix: String,
+    /// Whether the command line has confirmed such a cluster. A stored run cannot.
+    #[serde(skip)]
+    pub(crate) allows_external: bool,
     /// Its mix.
     pub mix: Mix,
     /// How many client threads there are. A retired process `p` goes on as `p + concurrency`.

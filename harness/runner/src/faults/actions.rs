@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use splitbrain_consensus::{NodeId, Role};
 use splitbrain_nemesis::actions::{Actions, Response};
+use splitbrain_nemesis::commands::FaultCommands;
 use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::schedule::{FaultKind, Selector};
 use splitbrain_reports::results::Fault;
@@ -72,6 +73,10 @@ impl Administrator {
 }
 
 impl Actions for Administrator {
+    fn commands(&self) -> Option<&dyn FaultCommands> {
+        Some(self.cluster.external()?)
+    }
+
     fn targets(&self, name: &str) -> (Selector, Vec<Node>) {
         let action = self
             .system

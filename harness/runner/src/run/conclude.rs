@@ -198,6 +198,14 @@ pub(super) fn conclude(
         bypassed,
         &mut checked.claims,
     );
+    let reason = match recorded
+        .unhealed
+        .as_ref()
+        .filter(|unhealed| !reason.starts_with(*unhealed))
+    {
+        Some(unhealed) => format!("{unhealed}; also, {reason}"),
+        None => reason,
+    };
     let first_ok_ns = recorded.tally.first_ok_ns;
     let changes = after.failovers.as_deref();
     // If an element is missing at the end, or may be, it has no stable latency.
@@ -243,6 +251,10 @@ pub(super) fn conclude(
     results
         .notes
         .extend(acceleration.iter().map(|it| it.note(results.load_seconds)));
+    if verdict == RunVerdict::Violation && test.is_external() {
+        // A command that failed may have had an effect, which no recorded fault shows.
+        results.notes.extend(troubles);
+    }
     let events = scenario(&results, &test.schedule);
     results
         .notes

@@ -22,7 +22,7 @@ use crate::cluster::crashes::{self, Symptoms};
 use crate::cluster::view::View;
 use crate::config::options::RunOptions;
 use crate::config::test_file::Test;
-use crate::config::{self, catalog, claims};
+use crate::config::{self, ExtraRunOptions, catalog, claims};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result, host};
 use crate::load::response::interpret;
@@ -43,6 +43,10 @@ const LINE_CHARS_MAX: usize = 400;
 /// # Errors
 /// If the options are invalid.
 pub fn tests(options: &RunOptions, store: &Path) -> Result<Vec<Test>> {
+    tests_with(options, &ExtraRunOptions::default(), store)
+}
+
+fn tests_with(options: &RunOptions, extra: &ExtraRunOptions, store: &Path) -> Result<Vec<Test>> {
     let system = catalog::system(options.system.as_deref().unwrap_or_default())?;
     let workloads: Vec<&str> = match &options.workload {
         Some(name) => vec![name],
@@ -57,11 +61,12 @@ pub fn tests(options: &RunOptions, store: &Path) -> Result<Vec<Test>> {
         }
     };
     let resolve = |workload: Option<&str>| {
-        config::resolve(RunOptions {
+        let options = RunOptions {
             workload: workload.map(str::to_owned),
             store: Some(store.to_owned()),
             ..options.clone()
-        })
+        };
+        config::resolve_with(options, extra)
     };
     match workloads.is_empty() {
         true => Ok(vec![resolve(None)?]),
@@ -74,10 +79,21 @@ pub fn tests(options: &RunOptions, store: &Path) -> Result<Vec<Test>> {
 /// # Errors
 /// If the options are invalid, or the host does not allow a run.
 pub fn diagnose(options: &RunOptions, json: bool) -> Result<ExitCode> {
+    diagnose_with(options, &ExtraRunOptions::default(), json)
+}
+
+/// Like [`diagnose`], with the extra options.
+///
+/// # Errors
+/// As [`diagnose`].
+pub fn diagnose_with(options: &RunOptions, extra: &ExtraRunOptions, json: bool) -> Result<ExitCode> {
     let store = std::env::temp_dir().join(format!("splitbrain-doctor-{}", config::draw_seed()));
-    let tests = tests(options, &store)?;
+    let tests = tests_with(options, extra, &store)?;
     preflight(&tests[0])?;
     let tests: Vec<Test> = tests.iter().map(Test::with_program).collect::<Result<_>>()?;
+    if tests[0].is_external() {
+        return inside(&tests, json).map(ExitCode::from);
+    }
     match enter_sandbox(&tests[0], &used(&tests[0])?).map_err(|error| no_sandbox(&error))? {
         Entered::Finished(code) => Ok(code),
         Entered::Inside => inside(&tests, json).map(ExitCode::from),
@@ -152,22 +168,33 @@ fn inside(tests: &[Test], json: bool) -> Result<Exit> {
             .own_system
             .as_ref()
             .map_or(test.system.clone(), |file| file.reference());
-        let faults = match test.all_nodes().len() {
-            1 => "kill,pause",
-            _ => "partition,kill,pause",
-        };
+        let faults = suggested_faults(test);
         output::print(&match logs {
             Some(logs) => format!(
                 "✗ Correct the problems above. The logs of the nodes are in\n  {}\n",
                 logs.join("nodes").display()
             ),
             None => format!(
-                "✓ Everything works. Next, inject faults:\n  splitbrain run {} --nemesis {faults}\n",
+                "✓ Everything works. Next, inject faults:\n  splitbrain run {}{faults}\n",
                 shlex::try_quote(&system).unwrap_or_default()
             ),
         });
     }
     Ok(if is_healthy { Exit::Pass } else { Exit::Missing })
+}
+
+/// The options with which a first run injects faults.
+fn suggested_faults(test: &Test) -> String {
+    let mut faults = vec!["partition", "kill", "pause"];
+    faults.retain(|fault| *fault != "partition" || test.all_nodes().len() > 1);
+    let Some(definition) = test.definition().filter(|_| test.is_external()) else {
+        return format!(" --nemesis {}", faults.join(","));
+    };
+    faults.retain(|fault| definition.fault_names().any(|name| name == *fault));
+    match faults.is_empty() {
+        true => " --allow-external".to_owned(),
+        false => format!(" --nemesis {} --allow-external", faults.join(",")),
+    }
 }
 
 fn render(sections: &[Section], width: usize) -> String {
@@ -250,6 +277,15 @@ impl<'a> Stage<'a> {
                 .to_owned()
             });
             cluster.push(finding(&id.to_string(), role.map_err(|error| error.to_string())));
+        }
+        if let Some((external, definition)) = self.cluster.external().zip(self.system.definition()) {
+            cluster.push(finding("key prefix", Ok(self.test.key_prefix.clone())));
+            cluster.extend(definition.fault_names().map(|name| {
+                let checked = external
+                    .check(name)
+                    .map(|()| "`confirm` works for every node".to_owned());
+                finding(&format!("fault {name}"), checked)
+            }));
         }
         let mut sections = vec![("Cluster".to_owned(), cluster)];
         for (index, test) in tests.iter().enumerate().filter(|(_, test)| !test.is_driverless()) {

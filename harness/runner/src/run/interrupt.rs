@@ -15,11 +15,24 @@ use crate::exit::Exit;
 /// # Errors
 /// If signals cannot be listened for.
 pub fn listen() -> io::Result<watch::Receiver<Option<Exit>>> {
+    listen_also_for_hangup(false)
+}
+
+/// Like [`listen`]. With `hangup`, SIGHUP counts as a first SIGTERM, unless it is ignored, as under nohup(1). Outside the
+/// sandbox, faults would otherwise outlive a closed terminal.
+pub(super) fn listen_also_for_hangup(hangup: bool) -> io::Result<watch::Receiver<Option<Exit>>> {
+    let status = || procfs::process::Process::myself()?.status();
+    let is_wanted = hangup && status().is_ok_and(|status| status.sigign & 1 == 0);
+    let mut hangup = is_wanted.then(|| signal(SignalKind::hangup())).transpose()?;
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;
     let (first, listener) = watch::channel(None);
     tokio::spawn(async move {
-        first.send_replace(Some(next(&mut interrupt, &mut terminate).await));
+        let exit = tokio::select! {
+            exit = next(&mut interrupt, &mut terminate) => exit,
+            Some(()) = async { hangup.as_mut()?.recv().await } => Exit::Terminated,
+        };
+        first.send_replace(Some(exit));
         let exit = next(&mut interrupt, &mut terminate).await;
         process::exit(exit.code().into());
     });

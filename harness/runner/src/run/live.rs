@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use splitbrain_nemesis::node::Node;
-use splitbrain_nemesis::schedule::{FaultKind, Schedule, Trigger};
+use splitbrain_nemesis::schedule::{FaultKind, Trigger};
 use splitbrain_reports::results::SystemError;
 use splitbrain_systems::System;
 use tokio::sync::watch;
@@ -17,6 +17,7 @@ use super::progress::{Progress, Snapshot};
 use crate::cluster::clocks;
 use crate::cluster::cpu_demand::{Demand, Meter};
 use crate::cluster::crashes::Symptoms;
+use crate::cluster::external::COMMAND_TIMEOUT;
 use crate::cluster::host_load::CpuWait;
 use crate::cluster::membership::{self, Roster};
 use crate::cluster::nodes::Cluster;
@@ -388,7 +389,7 @@ impl Stage<'_> {
         let mut tick_before = started;
         let mut faults_ended = None;
         let mut time_limit = self.test.time_limit.0;
-        let waits = longest_waits(&self.test.schedule);
+        let waits = longest_waits(&self.test);
         loop {
             if faults_ended.is_none() && nemesis.is_finished() {
                 faults_ended = Some(started.elapsed());
@@ -457,8 +458,13 @@ fn load_lasts(time_limit: Duration, postponed: Duration, faults_ended: Option<Du
     end.clamp(time_limit, latest)
 }
 
-/// How long the schedule may wait for its triggers and actions in total.
-fn longest_waits(schedule: &Schedule) -> Duration {
+/// How long the schedule may wait for its triggers, actions and commands in total.
+fn longest_waits(test: &Test) -> Duration {
+    let schedule = &test.schedule;
+    if test.is_external() {
+        // Each fault is injected, confirmed, healed and confirmed again.
+        return COMMAND_TIMEOUT * 4 * schedule.events.len() as u32;
+    }
     let actions = schedule
         .events
         .iter()

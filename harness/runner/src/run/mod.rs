@@ -71,15 +71,19 @@ pub fn run(test: &Test, json: bool, junit: Option<&Path>) -> Result<ExitCode> {
     }
     output::note(&format!("seed {}", test.seed));
     let junit = junit.map(Junit::open).transpose()?;
-    traced::run(
-        test,
-        &paths,
-        Reporting {
-            json,
-            junit: junit.as_ref(),
-            faster_run: None,
-        },
-    )
+    let reporting = Reporting {
+        json,
+        junit: junit.as_ref(),
+        faster_run: None,
+    };
+    if test.is_external() {
+        let note = format!(
+            "the run's data remains in the cluster, under names that begin with {}",
+            test.key_prefix
+        );
+        return Ok(inside(test, &create_directory(test)?, Some(note), Some(reporting))?.into());
+    }
+    traced::run(test, &paths, reporting)
 }
 
 /// Where the results of a run go, besides its directory.
@@ -161,6 +165,7 @@ fn preflight(test: &Test) -> Result<()> {
     Limits::from_environment()?;
     store::check_writable(&test.store)?;
     let system = test.system()?;
+    crate::config::external::check_consent(system, test.allows_external)?;
     crate::config::catalog::provide(system, test.program())?;
     container::provide(test)?;
     if let Some(Missing { problem, mend, or }) = system.properties().program.missing(test.program()) {
@@ -205,7 +210,7 @@ fn preflight(test: &Test) -> Result<()> {
         .into_iter()
         .map(|(event, facility)| (format!("trigger {event}"), facility));
     let needs: Vec<(String, Facility)> = of_faults.chain(of_triggers).collect();
-    if needs.is_empty() {
+    if needs.is_empty() || test.is_external() {
         return Ok(());
     }
     let facilities: Vec<Facility> = needs.iter().map(|(_, facility)| *facility).collect();
@@ -246,7 +251,7 @@ fn create_directory(test: &Test) -> Result<RunFolder> {
     Ok(folder)
 }
 
-/// The run itself, inside the sandbox. `note` is added to its results.
+/// The run itself, inside the sandbox unless the cluster exists already. `note` is added to its results.
 fn inside(
     test: &Test,
     folder: &RunFolder,

@@ -22,6 +22,7 @@ use crate::failure::{Failure, Result};
 use crate::fetch;
 use crate::history::{Clock, Encoding, NemesisLog, Recorder, Tally};
 use crate::logs::capture::Capture;
+use crate::output;
 use crate::store::limits::Limits;
 use crate::store::{RunFolder, secrets};
 use crate::suite::Suite;
@@ -33,6 +34,8 @@ pub(super) struct Recorded {
     pub(super) tally: Tally,
     pub(super) log: Arc<NemesisLog>,
     pub(super) deaths: Vec<Death>,
+    /// The faults that may remain in an existing cluster, and how to heal them.
+    pub(super) unhealed: Option<String>,
     /// What the nodes said to each other, if somebody was to listen.
     pub(super) heard: Option<std::io::Result<Heard>>,
     /// Their file operations, likewise.
@@ -45,8 +48,8 @@ pub(super) struct Recorded {
 
 /// Creates the logs and the cluster of a run, without starting anything.
 pub(super) fn stage<'a>(test: &'a Test, folder: &RunFolder) -> Result<(Stage<'a>, Recorder)> {
-    let interrupted =
-        interrupt::listen().map_err(|error| crate::failure::host("listening for signals", &error))?;
+    let interrupted = interrupt::listen_also_for_hangup(test.is_external())
+        .map_err(|error| crate::failure::host("listening for signals", &error))?;
     let system = test.system()?;
     let cannot_write = |path: &Path, error: std::io::Error| Failure::not_writable(path, &error);
     let encoding = match test.ops() {
@@ -91,7 +94,7 @@ pub(super) async fn record(test: &Test, folder: &RunFolder) -> Result<Recorded> 
     let watcher = system
         .properties()
         .file
-        .filter(|file| file.processes.is_empty() && test.maelstrom().is_none())
+        .filter(|file| !file.command.is_empty() && test.maelstrom().is_none())
         .map(|_| cluster.watch_closely())
         .transpose()?;
     let mut after = stage.play().await;
@@ -114,9 +117,19 @@ pub(super) async fn record(test: &Test, folder: &RunFolder) -> Result<Recorded> 
             "the event log is incomplete: {error}; the output of the nodes is in nodes/"
         ));
     }
-    if let Err(failure) = killed.and_then(|()| cluster.keep_data()) {
-        after.troubles.push(failure.to_string());
-    }
+    let unhealed = match killed.and_then(|()| cluster.keep_data()) {
+        Err(failure) if test.is_external() => {
+            output::note(&format!("error: {failure}"));
+            after.troubles.insert(0, failure.to_string());
+            Some(failure.to_string())
+        }
+        ended => {
+            after
+                .troubles
+                .extend(ended.err().map(|failure| failure.to_string()));
+            None
+        }
+    };
     if let Err(error) = secrets::erase(folder) {
         after.troubles.push(format!(
             "secrets cannot be removed from the run's files: {error}; delete the run"
@@ -131,6 +144,7 @@ pub(super) async fn record(test: &Test, folder: &RunFolder) -> Result<Recorded> 
         tally,
         log,
         deaths,
+        unhealed,
         heard,
         file_events: cluster.network().events().recorded_files(),
         teardown,

@@ -51,8 +51,13 @@ impl Stage<'_> {
     /// Starts the processes.
     pub(super) async fn launch(&mut self, watchers: &mut JoinSet<()>) -> Result<()> {
         let nodes = output::plural(self.test.nodes.len() as u64, "node");
+        let verb = if self.test.is_external() {
+            "connecting to"
+        } else {
+            "starting"
+        };
         self.progress
-            .phase(&format!("starting {nodes} of {}", self.test.system));
+            .phase(&format!("{verb} {nodes} of {}", self.test.system));
         maelstrom::prepare(&self.test, &self.cluster, self.pen.clock(), watchers).await?;
         self.cluster.start()
     }

@@ -83,6 +83,15 @@ impl SystemFile {
     }
 
     fn check(&self) -> Checked {
+        self.check_common()?;
+        match self.processes.is_empty() {
+            true => self.check_short_form(),
+            false => self.check_processes(),
+        }
+    }
+
+    /// The rules that do not depend on how the nodes are started.
+    pub(super) fn check_common(&self) -> Checked {
         // A stored copy of `NAME@VERSION` keeps that name.
         let suffix = self
             .install
@@ -149,10 +158,7 @@ impl SystemFile {
             let message = format!("`{key}` does not apply to images; remove it");
             require(!is_set || !self.has_containers(), &[key], &message)?;
         }
-        match self.processes.is_empty() {
-            true => self.check_short_form(),
-            false => self.check_processes(),
-        }
+        Ok(())
     }
 
     fn check_short_form(&self) -> Checked {

@@ -82,6 +82,11 @@ impl Definition {
             .workload
             .iter()
             .try_for_each(|workload| workload.complete(file))?;
+        if extensions.is_external() {
+            return self.validate_external();
+        }
+        let message = "[[fault]] is for an existing cluster; add `addresses`, or use [[action]]";
+        require(extensions.faults.is_empty(), &["fault"], message)?;
         file.validate()?;
         file.name = name;
         let has_programs = extensions.server.is_some() || !extensions.requires.is_empty();

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use splitbrain_drivers::settings::{Host, SettingError};
 use toml::de::{DeTable, DeValue};
 
+use super::external::{Address, FileFault};
 use super::server::{Requirement, Server};
 use super::workload::WorkloadProgram;
 use super::{SystemFileError, is_default};
@@ -29,6 +30,8 @@ const KEYS: &[&str] = &[
     "server",
     "requires",
     "workload",
+    "addresses",
+    "fault",
 ];
 const READ_MODE_KEYS: [&str; 4] = ["promise", "lease", "on-observers", "unsafe"];
 
@@ -69,6 +72,10 @@ pub struct Extensions {
     pub(crate) requires: BTreeMap<String, Requirement>,
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) workload: Option<WorkloadProgram>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) addresses: Vec<Address>,
+    #[serde(rename = "fault", skip_serializing_if = "is_default")]
+    pub(crate) faults: Vec<FileFault>,
     /// One for each read mode, or none at all.
     #[serde(rename = "read-mode", skip_serializing_if = "is_default")]
     pub(crate) read_modes: Vec<ReadModeKeys>,
@@ -124,6 +131,12 @@ impl Extensions {
     #[must_use]
     pub fn has_workload(&self) -> bool {
         self.workload.is_some()
+    }
+
+    /// Whether the file lists the addresses of a cluster that Splitbrain does not start.
+    #[must_use]
+    pub fn is_external(&self) -> bool {
+        !self.addresses.is_empty()
     }
 
     /// The log files of a node. The last component of a path may contain a `*`.

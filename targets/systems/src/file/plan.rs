@@ -12,7 +12,9 @@ use splitbrain_drivers::template::Variables;
 use splitbrain_drivers::{Configured, Driver};
 
 use super::containers::resolve_dependencies;
-use super::{Certificates, Container, Definition, Install, Phase, Ready, Strings, SystemFile, When};
+use super::{
+    Certificates, Container, Definition, Install, Phase, Placement, Ready, Strings, SystemFile, When,
+};
 
 /// The variables that every template has. An option of such a name would be hidden.
 const VARIABLES: [&str; 16] = [
@@ -79,6 +81,8 @@ pub(crate) struct Cluster<'a> {
     /// Replaces that of the site.
     pub(crate) ip: &'a dyn Fn(NodeId) -> IpAddr,
     pub(crate) needs_secrets: bool,
+    /// Set in a run on an existing cluster.
+    pub(crate) placement: Option<&'a Placement>,
 }
 
 impl Definition {
@@ -97,6 +101,7 @@ impl Definition {
             observers,
             ip: &site.ip,
             needs_secrets: true,
+            placement: None,
         };
         self.file.render(driver, site, cluster)
     }
@@ -108,6 +113,7 @@ impl Definition {
             observers: 0,
             ip: &site.ip,
             needs_secrets: false,
+            placement: None,
         };
         self.file.render(driver, site, cluster)
     }
@@ -422,6 +428,7 @@ impl SystemFile {
             true => Configured::new(driver, &settings)?,
             false => Configured::with_workload(driver, &settings, programs)?,
         };
+        cluster.definition.check_faults(&hosts)?;
         self.check_actions(&hosts, self.leader && driver.reports_leader())?;
         Ok(Plan {
             nodes,
@@ -454,7 +461,8 @@ impl SystemFile {
     fn common_variables(&self, site: &Site<'_>, cluster: Cluster<'_>) -> Result<Variables, SettingError> {
         let (mut variables, options) = (Variables::default(), self.options_with(site.options));
         for (name, value) in &options {
-            if VARIABLES.contains(&name.as_str()) && !self.processes.is_empty() {
+            let has_templates = !self.processes.is_empty() || cluster.definition.extensions.is_external();
+            if VARIABLES.contains(&name.as_str()) && has_templates {
                 let message = format!("an option cannot be called {name}, which is a variable; rename it");
                 return Err(SettingError::at(&["options", name], message));
             }
@@ -497,6 +505,9 @@ impl SystemFile {
                 "name": id.to_string(), "ip": (cluster.ip)(id).to_string(), "id": id.0, "index": members.len(),
                 "data": (site.data)(id).to_string_lossy(),
             }));
+            if let (Some((host, port, _)), Some(node)) = (cluster.external(id), members.last_mut()) {
+                (node["host"], node["port"]) = (host.into(), port.into());
+            }
         }
         let mut common = self.common_variables(site, cluster)?;
         let named = members
@@ -544,6 +555,16 @@ impl SystemFile {
                 variables,
                 env: env.clone(),
             };
+            if let Some((name, port, key_prefix)) = cluster.external(id) {
+                host.set_external(name, port, key_prefix);
+                for (variable, value) in [
+                    ("host", json!(name)),
+                    ("port", json!(port)),
+                    ("key_prefix", json!(key_prefix)),
+                ] {
+                    host.variables.set(variable, &value);
+                }
+            }
             host.env = self.top_level(&host).env(&self.env)?;
             hosts.push(host);
         }

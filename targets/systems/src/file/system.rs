@@ -22,7 +22,7 @@ const CLAIM_DEFAULT: &str = "linearizable";
 /// The default size of a cluster of real servers, each of which needs far more of the machine than a bundled node.
 const NODES_DEFAULT: u16 = 3;
 /// Their default rate. At their stock timeouts a run lasts minutes, and its history must fit into memory.
-const RATE_DEFAULT: u32 = 200;
+pub(super) const RATE_DEFAULT: u32 = 200;
 
 /// The placeholder read mode of a system without a driver, because every system needs one. No run has it.
 const NO_READS: ReadModeInfo = ReadModeInfo {
@@ -172,7 +172,10 @@ fn complete(
         own,
         read_modes: Vec::leak(modes.collect()),
         workloads,
-        actions: own.all_actions(driver),
+        actions: match definition.extensions.is_external() {
+            true => definition.fault_actions(),
+            false => own.all_actions(driver),
+        },
         plain: driver,
         sample: Box::leak(Box::new(sample)),
         prefix: prefix.map(Path::to_owned),
