@@ -6,7 +6,7 @@ help:
 	@echo 'make test         run the tests that need only Rust and a C toolchain'
 	@echo 'make test-systems install real servers, Chromium and Slurm, and run the other tests'
 	@echo 'make build        build target/release/splitbrain'
-	@echo 'make package      build a tarball, a Debian package and crates in dist/'
+	@echo 'make package      build a wheel, a tarball, a Debian package and crates in dist/'
 	@echo 'make lint         check formatting, clippy and rustdoc'
 	@echo 'make deny         check the licenses of dependencies, and banned crates'
 	@echo 'make semver       check that the released Rust API still compiles (CRATES selects some)'

@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::Command;
 
-use crate::support::{Workspace, assert_contains, repository, said};
+use crate::support::{Workspace, assert_contains, repository, said, schedule};
 
 /// Runs a shell script in the workspace, with `$REPOSITORY` and `$BINARY` set. It must succeed.
 pub(super) fn shell(workspace: &Workspace, script: &str) -> String {
@@ -27,6 +27,7 @@ fn packages_contain_the_binary_and_its_documentation() {
     let script = r#"
         chmod +x wrapper
         SPLITBRAIN=wrapper "$REPOSITORY/scripts/package" --without-crates dist
+        ls dist/splitbrain-*-py3-none-manylinux_*.whl
         mkdir tar
         tar -xzf dist/*.tar.gz -C tar --strip-components=1
         dpkg-deb --extract dist/*.deb deb
@@ -40,11 +41,44 @@ fn packages_contain_the_binary_and_its_documentation() {
 }
 
 #[test]
+#[ignore = "needs python3 and PyPI; run make test-systems"]
+fn the_installed_wheel_runs_partitions_from_pytest() {
+    let workspace = Workspace::new();
+    workspace.write("wrapper", "#!/bin/sh\nexec \"$BINARY\" \"$@\"\n");
+    workspace.write("faults.toml", &schedule(&["partition isolated-leader 1 4"]));
+    let tests = r#"
+import splitbrain
+
+OPTIONS = dict(nodes=3, schedule="faults.toml", time_limit="6s", rate=200, seed=1)
+
+def test_quorum_reads():
+    assert splitbrain.run("raft", read_mode=["read-index"], **OPTIONS).report.exists()
+
+def test_local_reads():
+    splitbrain.run("raft", read_mode="follower-local", consistency="linearizable", **OPTIONS)
+"#;
+    workspace.write("test_reads.py", tests);
+    let script = r#"
+        python3 "$REPOSITORY/scripts/build_wheel.py" wrapper 1.0 .
+        python3 -m venv venv
+        venv/bin/pip install --quiet pytest ./splitbrain-1.0-*.whl
+        ! venv/bin/pytest test_reads.py"#;
+    let parts = [
+        "1 failed, 1 passed",
+        "RunFailed: violation",
+        "✗",
+        "read ->",
+        "report.html",
+    ];
+    assert_contains(&shell(&workspace, script), &parts);
+}
+
+#[test]
 #[ignore = "needs actionlint; run make test-systems"]
 fn the_github_workflows_are_valid() {
     shell(
         &Workspace::new(),
-        r#"actionlint "$REPOSITORY"/deploy/github/*.yml"#,
+        r#"actionlint "$REPOSITORY"/deploy/github/*.yml "$REPOSITORY"/.github/workflows/*.yml"#,
     );
 }
 
