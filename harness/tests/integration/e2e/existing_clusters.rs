@@ -1,0 +1,252 @@
+//! Clusters that Splitbrain does not start. Each test starts its own, on loopback or in namespaces.
+
+use std::io::{BufRead as _, BufReader};
+use std::net::{TcpListener, TcpStream};
+use std::process::{Child, Command, Stdio};
+
+use nix::sys::signal::Signal;
+
+use crate::support::{Workspace, assert_contains, finish, repository, signal, wait_until};
+
+/// A system file whose fault `pause` is a file named `fault`. It cannot be healed while a file named `stuck` exists.
+fn workspace(port: u16, faults: &[&str]) -> Workspace {
+    let workspace = Workspace::with_faults(faults);
+    let text = format!(
+        r#"name = "existing"
+addresses = ["127.0.0.1:{port}"]
+leader = false
+versions = "none"
+client.driver = "json-lines"
+[[fault]]
+name = "pause"
+inject = ["touch", "fault"]
+confirm = ["test", "-e", "fault"]
+heal = ["sh", "-c", "test ! -e stuck && rm -f fault"]
+"#
+    );
+    workspace.write("system.toml", &text);
+    workspace
+}
+
+fn on_one_line(text: &str) -> String {
+    text.split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+#[test]
+fn nothing_connects_without_the_flag_or_for_what_needs_the_sandbox() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let workspace = workspace(listener.local_addr().unwrap().port(), &[]);
+    workspace.write("config.toml", "allow-external = true");
+    for (line, expected) in [
+        ("run system.toml", "add --allow-external"),
+        ("doctor system.toml", "add --allow-external"),
+        ("hunt system.toml", "need new clusters"),
+        (
+            "run system.toml --config config.toml",
+            "unknown field `allow-external`",
+        ),
+        (
+            "doctor system.toml --controls --allow-external",
+            "replaces the data",
+        ),
+        (
+            "run system.toml --allow-external --nemesis power",
+            "needs the sandbox",
+        ),
+        (
+            "run system.toml --allow-external --nemesis kill",
+            "add a [[fault]] named kill",
+        ),
+        (
+            "run system.toml --allow-external --speed 2",
+            "cannot be accelerated",
+        ),
+    ] {
+        assert_contains(&on_one_line(&workspace.expect(line, 2)), &[expected]);
+    }
+    listener.set_nonblocking(true).unwrap();
+    assert!(listener.accept().is_err());
+}
+
+#[test]
+fn an_unreachable_address_is_named_before_the_load() {
+    // A connected socket keeps its port from other tests, and accepts nothing.
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let socket = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+    let port = socket.local_addr().unwrap().port();
+    let output = workspace(port, &[]).expect("run system.toml --allow-external", 4);
+    assert_contains(
+        &on_one_line(&output),
+        &[&format!("cannot connect to n1 at 127.0.0.1, port {port}")],
+    );
+}
+
+/// `programs/prefixed.py`, until it is dropped.
+struct Server(Child, u16);
+
+impl Server {
+    fn start(argument: &str) -> Self {
+        let mut command = Command::new("python3");
+        command
+            .arg("-B")
+            .arg(repository("harness/tests/programs/prefixed.py"))
+            .arg(argument);
+        command.env("PYTHONPATH", repository("targets/systems/starters"));
+        let mut server = Self(command.stdout(Stdio::piped()).spawn().unwrap(), 0);
+        let line = BufReader::new(server.0.stdout.take().unwrap()).lines().next();
+        server.1 = line.unwrap().unwrap().parse().unwrap();
+        wait_until("the server listens", || {
+            TcpStream::connect(("127.0.0.1", server.1)).is_ok()
+        });
+        server
+    }
+}
+
+impl Drop for Server {
+    fn drop(&mut self) {
+        self.0.kill().unwrap();
+        self.0.wait().unwrap();
+    }
+}
+
+#[test]
+#[ignore = "needs python3; run make test-systems"]
+fn each_run_has_its_own_keys() {
+    let run = "run system.toml --allow-external --time-limit 3s --op-timeout 5s --keys 4 --seed 1";
+    let (prefixed, shared) = (Server::start("prefixed"), Server::start("shared"));
+    for _ in 0..2 {
+        workspace(prefixed.1, &[]).expect(run, 0);
+    }
+    let workspace = workspace(shared.1, &[]);
+    workspace.write(
+        "system.toml",
+        &format!("start-timeout = '5s'\n{}", workspace.read("system.toml")),
+    );
+    assert_contains(&workspace.expect(run, 4), &["node.prefix"]);
+}
+
+#[test]
+#[ignore = "needs python3; run make test-systems"]
+fn faults_are_healed_however_the_run_ends() {
+    let server = Server::start("prefixed");
+    let workspace = workspace(server.1, &["pause one 1 600"]);
+    let is_in_effect = || workspace.path("fault").exists();
+    let start = || {
+        let run = "run system.toml --allow-external --schedule faults.toml --time-limit 601s --op-timeout 5s";
+        let child = workspace.command(run).spawn().unwrap();
+        wait_until("the fault is injected", is_in_effect);
+        child
+    };
+    for (sent, code) in [(Signal::SIGINT, 130), (Signal::SIGTERM, 143)] {
+        let child = start();
+        signal(&child, sent);
+        finish(child, code);
+        assert!(!is_in_effect(), "{sent}");
+    }
+
+    let mut child = start();
+    child.kill().unwrap();
+    child.wait().unwrap();
+    assert_contains(
+        &workspace.expect("heal store/latest", 2),
+        &["rm -f fault", "--allow-external"],
+    );
+    assert!(is_in_effect());
+    workspace.expect("heal store/latest --allow-external", 0);
+    assert!(!is_in_effect());
+
+    let child = start();
+    workspace.write("stuck", "");
+    signal(&child, Signal::SIGINT);
+    child.wait_with_output().unwrap();
+    let reason = workspace.results().reason;
+    assert!(
+        reason.starts_with("the pause of n1 may still be in effect"),
+        "{reason}"
+    );
+    assert_contains(&reason, &["splitbrain heal /", "--allow-external"]);
+    workspace.expect("heal store/latest --allow-external", 4);
+    std::fs::remove_file(workspace.path("stuck")).unwrap();
+    workspace.expect("heal store/latest --allow-external", 0);
+    assert!(!is_in_effect());
+}
+
+/// Servers start slowly on a busy machine, so these tests run alone.
+mod exclusive {
+    use super::super::deploy::shell;
+    use crate::support::{Workspace, assert_contains, concurrently, schedule};
+
+    #[test]
+    #[ignore = "needs sshd and etcd; run make test-systems"]
+    fn etcd_over_ssh_is_linearizable_except_for_serializable_reads() {
+        let workspace = Workspace::with_faults(&[
+            "partition isolated-leader 2 9",
+            "kill primaries 12 17",
+            "pause one 21 23",
+        ]);
+        workspace.write("partition.toml", &schedule(&["partition isolated-leader 2 9"]));
+        workspace.expect("init ssh", 0);
+        let text = (workspace.read("system.toml").replace(".example", ""))
+            .replace("ssh -o BatchMode=yes", "ssh -F ssh_config")
+            .replace("sudo -n", "")
+            .replace("systemctl stop etcd", "")
+            .replace("systemctl start --no-block etcd", "sh start-etcd");
+        let modes = "[[read-mode]]\nname = 'linearizable'\n[[read-mode]]\nname = 'serializable'\n";
+        workspace.write("system.toml", &(text + modes));
+        let script = r#"
+            etcdctl --endpoints node1:2379 put r1 foreign
+            run="$BINARY run system.toml --allow-external --keys 8 --seed 1"
+            $run --read-mode linearizable --schedule faults.toml --time-limit 26s
+            $run --read-mode serializable --consistency linearizable --schedule partition.toml --time-limit 11s || echo "stale: $?"
+            echo "other data: $(etcdctl --endpoints node1:2379 get ! splitbrain_ | xargs)."
+
+            # A partition from the controlling machine itself must leave SSH open, and expire.
+            export SSH='ssh -F ssh_config' AS_ROOT= SERVER_PIDS= SERVER_STOP= SERVER_START=
+            fault() { sh ssh-fault.sh node1 "$1" partition token 5 10.99.0.254; }
+            fault inject
+            until ! fault confirm; do sleep 1; done
+            fault confirm || echo "expired: $?""#;
+        workspace.write("test.sh", script);
+        let output = shell(
+            &workspace,
+            r#"timeout 300 sh "$REPOSITORY/harness/tests/programs/ssh-cluster.sh" sh -e test.sh"#,
+        );
+        assert_contains(
+            &output,
+            &["✓ pass", "stale: 1", "other data: r1 foreign.", "expired: 1"],
+        );
+    }
+
+    /// A test command of a sandboxed cluster runs the same seed twice against that cluster. The second run would read the
+    /// values of the first if they shared keys.
+    #[test]
+    #[ignore = "needs the servers of the catalog; run make test-systems"]
+    fn drivers_keep_the_data_of_runs_apart() {
+        let cases = [
+            ("zookeeper", "zookeeper", "queue"),
+            ("nats", "nats", "log"),
+            ("postgresql", "postgres", "list-append"),
+            ("mariadb", "mysql", "list-append"),
+        ];
+        concurrently(2, &cases, |(system, driver, workload)| {
+            let workspace = Workspace::new();
+            workspace.expect(&format!("init {system}"), 0);
+            let definition = splitbrain_systems::Definition::parse(&workspace.read("system.toml")).unwrap();
+            let client = toml::to_string(&definition.file.client).unwrap();
+            let existing =
+                format!("name = '{driver}'\naddresses = ['n1']\nop-timeout = '5s'\n[client]\n{client}");
+            workspace.write("existing.toml", &existing);
+            let options = format!("--workload {workload} --time-limit 3s --seed 1");
+            let run = format!(
+                "{} run existing.toml --allow-external {options}",
+                env!("CARGO_BIN_EXE_splitbrain")
+            );
+            let test = format!(
+                "[[test]]\ncommand = ['sh', '-ec', 'cd {{{{ dir }}}}; {run} --store 1; {run} --store 2']\n"
+            );
+            workspace.write("system.toml", &(workspace.read("system.toml") + &test));
+            workspace.expect(&format!("run system.toml --nodes 1 {options}"), 0);
+            assert_contains(&workspace.read("2/latest/results.json"), &["\"pass\""]);
+        });
+    }
+}

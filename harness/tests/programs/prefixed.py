@@ -1,0 +1,26 @@
+"""A server of registers that outlives runs, and prints its port. With the argument `shared`, it ignores their prefixes."""
+
+import socket
+import sys
+from collections import defaultdict
+
+import splitbrain
+
+
+class Registers(splitbrain.Store):
+    def __init__(self):
+        self.values = {}
+
+    def read(self, key, read_mode):
+        return self.values.get(key)
+
+    def write(self, key, value):
+        self.values[key] = value
+
+
+stores = defaultdict(Registers)
+with socket.create_server(("127.0.0.1", 0)) as probe:
+    port = probe.getsockname()[1]
+store = Registers() if "shared" in sys.argv else lambda node: stores[node.prefix]
+print(port, flush=True)
+splitbrain.serve(store, "127.0.0.1", port)
