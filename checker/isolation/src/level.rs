@@ -36,7 +36,7 @@ pub enum Isolation {
 }
 
 impl Isolation {
-    /// All guarantees. Each comes after those that it implies.
+    /// All guarantees. Each is listed after the guarantees that it implies.
     pub const ALL: [Self; 10] = [
         Self::ReadUncommitted,
         Self::ReadCommitted,
@@ -139,7 +139,7 @@ impl Order {
 pub struct Level {
     /// The isolation guarantee.
     pub isolation: Isolation,
-    /// The order that it must also respect.
+    /// The order that transactions must respect in addition to the guarantee.
     pub order: Order,
 }
 
@@ -150,7 +150,7 @@ impl Level {
         order: Order::RealTime,
     };
 
-    /// All levels. Each comes after those that it implies.
+    /// All levels. Each is listed after the levels that it implies.
     ///
     /// Causal consistency is defined by sessions, so it has no variant without an order.
     pub fn all() -> impl Iterator<Item = Self> {
@@ -165,7 +165,7 @@ impl Level {
         self.isolation.implies(weaker.isolation) && self.order >= weaker.order
     }
 
-    /// Those of `levels` that imply none of the others.
+    /// Returns the weakest elements of `levels`: those that imply no other element.
     #[must_use]
     pub fn weakest(levels: &[Self]) -> Vec<Self> {
         let implies_other = |level: &&Self| {
@@ -180,7 +180,7 @@ impl Level {
             .collect()
     }
 
-    /// Those of `levels` that none of the others implies.
+    /// Returns the strongest elements of `levels`: those that no other element implies.
     #[must_use]
     pub fn strongest(levels: &[Self]) -> Vec<Self> {
         let is_implied = |level: &&Self| {
@@ -208,7 +208,7 @@ macro_rules! names {
 }
 
 impl Level {
-    /// Its name, as on the command line.
+    /// The level's name, as written on the command line.
     #[must_use]
     pub fn name(self) -> &'static str {
         match (self.isolation, self.order) {
@@ -229,7 +229,7 @@ impl Level {
 }
 
 impl Level {
-    /// A one-line description of its requirements.
+    /// A one-line description of the level's requirements.
     #[must_use]
     pub fn summary(self) -> String {
         let of = self.isolation.summary();

@@ -47,7 +47,7 @@ use crate::shrink::{self, ShrinkOptions};
 use crate::simulate::{self, SimulateOptions};
 use crate::{config, output, run};
 
-/// A file that comes with the program: its name in the manual's folder, and its content.
+/// A file that is embedded in the program: its path relative to the directory that `unpack` creates, and its content.
 pub type Bundled = (&'static str, &'static [u8]);
 
 /// Tests replicated systems: starts a cluster on this machine, injects faults, and checks the history of client operations
@@ -277,7 +277,8 @@ struct RunArgs {
     junit: Option<PathBuf>,
 }
 
-/// Runs the command line of this process. `manual` is what `unpack` writes.
+/// Parses and executes the command line of this process, and returns its exit code. `manual` contains the files that
+/// `unpack` writes. If it is empty, `unpack` fails.
 #[must_use]
 pub fn main(manual: &[Bundled]) -> ExitCode {
     complete::answer();

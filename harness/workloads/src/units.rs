@@ -110,7 +110,7 @@ pub struct SpanRange {
 }
 
 impl SpanRange {
-    /// Both ends in milliseconds.
+    /// The lower and upper bounds in milliseconds.
     #[must_use]
     pub fn millis(self) -> (u64, u64) {
         (self.low.as_millis(), self.high.as_millis())
@@ -154,14 +154,15 @@ impl From<SpanRange> for String {
     }
 }
 
-/// When the faults of a run are injected.
+/// Whether faults are injected at their scheduled times, or are delayed until the cluster is in a vulnerable state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Timing {
-    /// At the times of the schedule.
+    /// Faults are injected at their scheduled times.
     #[default]
     Scheduled,
-    /// After those times, once the cluster is in a vulnerable state, such as just after an election.
+    /// Faults are injected after their scheduled times, once the cluster is in a vulnerable state, such as just after
+    /// an election.
     Targeted,
 }
 

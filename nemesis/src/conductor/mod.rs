@@ -3,9 +3,9 @@
 //! Whether it ends with the schedule, on a stop request or with an error, the conductor first stops all active faults,
 //! in reverse order of injection, and then verifies that they are healed.
 //!
-//! A fault can start late, because another fault was slow or no leader was known. It still gets half of its scheduled
-//! duration, and the rest of the schedule waits, because faults leave each other enough targets only in their generated
-//! order. A fault that a stop cuts to less than half is not confirmed.
+//! A fault can start late, because another fault was slow or no leader was known. It still runs for half of its
+//! scheduled duration, and the rest of the schedule waits, because only the generated order guarantees that each fault
+//! has enough targets. A fault that a stop request shortens to less than half is not confirmed.
 //!
 //! A fault that needs the cluster's agreement, such as a membership change, starts and ends asynchronously
 //! (`settle.rs`). The schedule does not wait for it, because another active fault may be what blocks it.
@@ -49,14 +49,15 @@ pub enum Event {
         start_asked_ns: u64,
         /// When the fault was fully in effect.
         start_ns: u64,
-        /// The event at which it was injected, as a clause.
+        /// The event that triggered the injection, if any, as a clause for use in messages.
         trigger: Option<String>,
     },
-    /// A trigger did not fire. A fault that was to start at it is skipped, and one that was to end at it is healed.
+    /// A trigger did not fire, or it fired but its fault did not take effect at that event. If the trigger did not
+    /// fire, a fault that it was to start is skipped, and a fault that it was to end is healed.
     Missed {
         /// The fault's number in the schedule.
         id: u32,
-        /// Which trigger, and why.
+        /// A message that names the trigger and the reason why it was missed.
         reason: String,
     },
     /// A fault is healed.
@@ -69,7 +70,7 @@ pub enum Event {
         stop_ns: u64,
         /// Whether the evidence confirms both that the fault took effect and that it was healed.
         proven: bool,
-        /// The observations for and against that.
+        /// The observations that support or contradict `proven`.
         evidence: Vec<String>,
     },
     /// A node's process exited unexpectedly, and no disk or memory fault explains the exit. The node is not restarted.
@@ -84,7 +85,7 @@ pub enum Event {
 /// The outcome of a schedule that was executed without an error.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Conducted {
-    /// Whether a stop request ended it early.
+    /// Whether a stop request ended the schedule early.
     pub interrupted: bool,
     /// The nodes that are still down, because a fault caused damage that cannot be reverted.
     pub kept_down: Vec<Node>,
@@ -141,7 +142,8 @@ pub fn conduct(
     })
 }
 
-/// Like [`conduct`], but `hold` is asked before a fault that removes the leader is healed, and again until it releases the fault.
+/// Like [`conduct`], but calls `hold` before it heals a fault that removes the leader. The fault stays active, and
+/// `hold` is called again, for as long as it returns `Hold::Keep`.
 ///
 /// # Errors
 /// As [`conduct`].

@@ -64,7 +64,7 @@ pub enum Role {
     Candidate,
 }
 
-/// The operations of a system. Implement those that it has.
+/// The operations of the system under test. Implement those that it supports: the others return `Error::Unsupported`.
 pub trait Store {
     /// Returns the value of a register, or `None` if it was never written.
     fn read(&mut self, _key: u64, _read_mode: &str) -> Result<Option<i64>> {
@@ -76,7 +76,7 @@ pub trait Store {
         Err(Error::Unsupported)
     }
 
-    /// Sets a register if it holds `expected`, atomically. Returns whether it did.
+    /// Atomically sets a register to `value` if it holds `expected`. Returns whether the register was set.
     fn cas(&mut self, _key: u64, _expected: i64, _value: i64) -> Result<bool> {
         Err(Error::Unsupported)
     }
@@ -86,7 +86,7 @@ pub trait Store {
         Err(Error::Unsupported)
     }
 
-    /// Returns the fields of the response to a request of another workload, as a JSON object.
+    /// Handles a request of a workload other than registers, and returns the fields of the response as a JSON object.
     fn other(&mut self, _request: &Value) -> Result<Value> {
         Err(Error::Unsupported)
     }
@@ -94,7 +94,7 @@ pub trait Store {
 
 /// Serves one client on standard input and output, so the program must print only to standard error.
 ///
-/// `connect` gets the host name of the client's node. It is called again after any error of unknown outcome.
+/// `connect` receives the host name of the client's node. It is called again after any error with an unknown outcome.
 ///
 /// # Errors
 /// If a request is not valid JSON, or a stream fails.
@@ -102,10 +102,10 @@ pub fn run_client<S: Store>(connect: impl FnMut(&str) -> Result<S>) -> io::Resul
     serve_lines(connect, io::stdin().lock(), io::stdout())
 }
 
-/// Serves clients over TCP. Each connection has a thread and a clone of `store`.
+/// Serves clients over TCP. Each connection has its own thread and its own clone of `store`.
 ///
 /// # Errors
-/// If it cannot listen or accept. It never returns otherwise.
+/// If it cannot listen on `address` or accept a connection. It never returns otherwise.
 pub fn serve<S: Store + Clone + Send + 'static>(store: &S, address: impl ToSocketAddrs) -> io::Result<()> {
     let listener = TcpListener::bind(address)?;
     loop {

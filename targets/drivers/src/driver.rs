@@ -23,14 +23,14 @@ pub struct Endpoint {
     pub timeout: Duration,
 }
 
-/// A way in which a driver reads.
+/// A read mode that a driver supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReadMode {
     /// Its name in a system file.
     pub name: &'static str,
-    /// Its claim, unless the file states another.
+    /// The consistency model that it claims, unless the system file specifies another.
     pub claim: &'static str,
-    /// How it reads.
+    /// A description of how it performs a read.
     pub how: &'static str,
     /// The workloads in which it can be used; empty for all.
     pub workloads: &'static [&'static str],
@@ -48,7 +48,7 @@ impl ReadMode {
         }
     }
 
-    /// The same, for these workloads only.
+    /// Restricts the read mode to `workloads`.
     #[must_use]
     pub const fn only(self, workloads: &'static [&'static str]) -> Self {
         Self { workloads, ..self }
@@ -66,32 +66,32 @@ impl ReadMode {
 pub struct Action {
     /// Its name, which is the variant of the fault `action`.
     pub name: &'static str,
-    /// The role of the node that it is for; `None` for any.
+    /// The role that the target node must have, or `None` for any role.
     pub on: Option<Role>,
 }
 
-/// One wire protocol.
+/// The client implementation of one wire protocol.
 #[async_trait]
 pub trait Driver: Send + Sync {
     /// Its name, by which a system file selects it.
     fn name(&self) -> &'static str;
 
-    /// Connects to a node. `client` names the client, for protocols that ask.
+    /// Connects to a node. `client` is the client's name, for protocols that require one.
     ///
     /// # Errors
     /// If there is no connection in time. No request was sent, so the waiting operation is `fail`.
     async fn connect(&self, to: Endpoint, client: &str) -> io::Result<Box<dyn Connection>>;
 
-    /// Asks a node for its role and progress, on a new connection. A node that responds counts as ready.
+    /// Requests a node's role and progress, on a new connection. A node that returns a status counts as ready.
     ///
     /// # Errors
-    /// If there is no response in time.
+    /// If the node is unreachable, returns no status in time, rejects the credentials or uses another protocol.
     async fn status(&self, of: Endpoint) -> Result<NodeStatus, StatusError>;
 
-    /// The same for a system without a leader: whatever role the node reports is ignored.
+    /// Like `status`, for a system without a leader. The role that the node reports is ignored.
     ///
     /// # Errors
-    /// If there is no response in time.
+    /// If the node is unreachable, returns no status in time, rejects the credentials or uses another protocol.
     async fn leaderless_status(&self, of: Endpoint) -> Result<NodeStatus, StatusError> {
         Ok(NodeStatus {
             role: Role::Follower,
@@ -108,7 +108,8 @@ pub trait Driver: Send + Sync {
         Ok(())
     }
 
-    /// The driver with the settings of a system file, or `None` if it has no settings. It must not connect or start anything.
+    /// Returns a new driver that is configured with the settings of a system file, or `None` if this driver takes no
+    /// settings. It must not connect or start anything.
     ///
     /// # Errors
     /// If a key is unknown or its value is invalid.
@@ -137,13 +138,14 @@ pub trait Driver: Send + Sync {
         7000
     }
 
-    /// The workloads that it serves, the default first. Empty if that depends on the server, whose file then lists them.
+    /// The workloads that it supports, with the default first. Empty if they depend on the server, in which case the
+    /// system file lists them.
     fn workloads(&self) -> &[&'static str] {
         &[]
     }
 
-    /// The read modes that it distinguishes, the default first. A system file with another name is rejected, because a misspelled
-    /// mode would test the wrong one. Empty if any name will do.
+    /// The read modes that it supports, with the default first. A system file that names another mode is rejected,
+    /// because a misspelled name would test the wrong mode. Empty if any name is accepted.
     fn read_modes(&self) -> &'static [ReadMode] {
         &[]
     }
@@ -153,7 +155,7 @@ pub trait Driver: Send + Sync {
         None
     }
 
-    /// Whether it can compare and set a register.
+    /// Whether it supports compare-and-set on a register.
     fn has_cas(&self) -> bool {
         true
     }
@@ -168,12 +170,14 @@ pub trait Driver: Send + Sync {
         true
     }
 
-    /// Whether a client may send its requests to another node than its own, such as the primary. Responses then name their node.
+    /// Whether a client may send its requests to a node other than its own, such as the primary. Each response then
+    /// names the node that served it.
     fn routes_requests(&self) -> bool {
         false
     }
 
-    /// Whether a status has the term of the node's current role, as opposed to none or that of a position in its log.
+    /// Whether a status contains the election term of the node's current role, as opposed to no term or the term of a
+    /// log entry.
     fn reports_election_terms(&self) -> bool {
         false
     }
@@ -188,8 +192,8 @@ pub trait Driver: Send + Sync {
         false
     }
 
-    /// Whether a read mode is the isolation level of whole transactions, including their writes. A level holds only if all
-    /// transactions use it, so a run then has a single one.
+    /// Whether a read mode is the isolation level of whole transactions, including their writes. A level holds only if
+    /// all transactions use it, so a run then uses a single read mode.
     fn has_isolation_levels(&self) -> bool {
         false
     }
@@ -220,7 +224,7 @@ impl fmt::Debug for dyn Driver {
 /// A connection to one node, with at most one call in progress.
 #[async_trait]
 pub trait Connection: Send {
-    /// Sends one request and waits for the response, for [`Call::timeout`] at most.
+    /// Sends one request and waits at most [`Call::timeout`] for the response.
     ///
     /// It must never send a write twice, and may report `fail` only if the request certainly had no effect.
     async fn call(&mut self, call: &Call<'_>) -> Completion;

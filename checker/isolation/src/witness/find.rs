@@ -1,4 +1,4 @@
-//! Finding proofs. This code need not be trusted, because every proof is validated.
+//! The search for proofs. This code need not be trusted, because every proof is validated.
 
 use std::collections::BTreeSet;
 
@@ -16,10 +16,11 @@ use crate::observe::observe;
 use crate::report::{Report, Standing};
 use crate::txns::Txns;
 
-/// A proof of the verdict in `report` for `level`, which [`Proof::validate`] has accepted.
+/// Builds a proof of the verdict in `report` for `level`. It is returned only if [`Proof::validate`] accepts it.
 ///
 /// # Errors
-/// If there is no verdict, a limit was reached, or the history has counters.
+/// If `report` has no verdict for `level`, a limit was reached, the history is malformed or contains counters or
+/// accounts, or the validator rejects the proof.
 pub fn prove(calls: &Calls, report: &Report, level: Level, options: &Options) -> Result<Proof, String> {
     if counters::are_in(calls) {
         return Err(

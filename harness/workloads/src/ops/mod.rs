@@ -1,5 +1,5 @@
-//! The interface of workloads, and those other than registers. Each has a file here and an entry in
-//! [`WORKLOADS`](super::WORKLOADS).
+//! The workload interface, and the workloads other than registers. Each workload has a file in this module and an entry
+//! in [`WORKLOADS`](super::WORKLOADS).
 //!
 //! An operation has a name and a value, as in Jepsen's histories, and a request in Maelstrom's format. The generator
 //! creates both, and parses the response. The workload names the model that checks the history.
@@ -49,7 +49,7 @@ pub struct Ops<M = BuiltIn> {
     pub generator: fn(&Mix, u64) -> Box<dyn OpGenerator>,
     /// The model that checks the history.
     pub model: M,
-    /// The claim of a system that states none. It is [`OWN_RULE`] for a custom checker.
+    /// The default claim, for a system that states none. It is [`OWN_RULE`] for a custom checker.
     pub claim: &'static str,
     /// Whether a recorded call reads, writes or does both.
     pub effect: fn(&Call) -> Effect,
@@ -63,7 +63,7 @@ pub struct Ops<M = BuiltIn> {
     pub greeting: fn(&[String]) -> Option<Map<String, Value>>,
 }
 
-/// The operations of a workload with any model. Plain [`Ops`] name a built-in one.
+/// The operations of a workload with a built-in or custom model. Plain [`Ops`] has a built-in model.
 pub type Operations = Ops<Model>;
 
 impl Ops {
@@ -83,19 +83,19 @@ impl Ops {
     }
 }
 
-/// Whether an operation reads or writes.
+/// Whether an operation reads, writes or does both.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Effect {
     /// It only reads, so other operations can be checked without it.
     Reads,
     /// It only writes.
     Writes,
-    /// It does both.
+    /// It both reads and writes, as a compare-and-set does.
     Both,
 }
 
 impl Effect {
-    /// The register action that it counts as. Anything that returns data counts as a read.
+    /// The register action that represents this effect. An operation that returns data counts as a read.
     #[must_use]
     pub fn as_action(self) -> Action {
         match self {
@@ -117,7 +117,7 @@ pub struct Op {
     /// The fields of the request. Without them, the client performs the operation locally, unless it is a register
     /// operation.
     pub request: Option<Map<String, Value>>,
-    /// Whether it reads or writes.
+    /// Whether the operation reads, writes or does both.
     pub effect: Effect,
     /// An annotation for the history.
     pub mark: Option<Mark>,
@@ -130,9 +130,9 @@ pub enum Mark {
     Final,
     /// The client reads logs from their first message.
     FromBeginning,
-    /// It applies to the object with this key.
+    /// The operation applies to the object with this key.
     Of(u64),
-    /// It is this register operation. A run performs hundreds of thousands of these, so they have this compact form instead of a
+    /// A register operation. A run performs hundreds of thousands of these, so they have this compact form instead of a
     /// JSON value and request.
     Register(Request),
 }
@@ -170,7 +170,7 @@ impl Op {
         self.request.is_none() && self.as_register().is_none()
     }
 
-    /// What it counts as in statistics and evidence.
+    /// The register action that represents the operation in statistics and evidence.
     #[must_use]
     pub fn action(&self) -> Action {
         self.as_register()
@@ -183,8 +183,8 @@ pub trait OpGenerator: Send {
     /// The next operation of `thread`. A `reader` only reads, if the workload has read-only operations.
     fn next(&mut self, thread: Thread, reader: bool) -> Op;
 
-    /// Why it can generate no more operations, if it has failed. Its last operation is then discarded, and the run ends
-    /// with this error.
+    /// The error that prevents the generator from producing more operations, if any. Its last operation is then
+    /// discarded, and the run ends with this error.
     fn error(&self) -> Option<String> {
         None
     }
@@ -195,7 +195,8 @@ pub trait OpGenerator: Send {
     /// If the response is malformed. The message describes the expected one.
     fn complete(&mut self, thread: Thread, op: &Op, answer: &Map<String, Value>) -> Result<Value, String>;
 
-    /// Learns how a [register operation](Op::register) ended. It is called instead of [`complete`](Self::complete).
+    /// Records the result of a [register operation](Op::register). It is called instead of
+    /// [`complete`](Self::complete).
     fn observe(&mut self, _completion: &Completion) {}
 
     /// The registers that are known to hold a value, including retired ones. A run passes only if it reads them all at its end.
@@ -230,7 +231,7 @@ pub trait OpGenerator: Send {
     }
 
     /// The next final operation of `thread`, after all faults are healed and writes have stopped. It is called until it
-    /// returns `None`. `before` is the result of the previous one.
+    /// returns `None`. `before` is the result of the previous final operation.
     fn last(&mut self, thread: Thread, before: Option<&Value>) -> Option<Op>;
 
     /// The number of elements that a read now returns, if there are so many that reads have become rare. The workload's
@@ -239,17 +240,18 @@ pub trait OpGenerator: Send {
         None
     }
 
-    /// Makes it periodically replace all of its keys at once, so that a long history consists of independent parts.
+    /// Makes the generator periodically replace all of its keys at once, so that a long history consists of independent
+    /// parts.
     fn divide_history(&mut self) {}
 
-    /// Describes acknowledged writes that no response has shown, at the end of a run. A workload needs this if its checker accepts a
-    /// store that keeps nothing.
+    /// Describes the acknowledged writes that no response has returned by the end of a run. A workload needs this if
+    /// its checker would accept a store that discards every write.
     fn unread(&self) -> Option<String> {
         None
     }
 
-    /// Adapts a recorded operation for a minimized replay. Parts that depend on earlier responses follow those of the
-    /// replay.
+    /// Adapts a recorded operation for a minimized replay. Parts that depend on earlier responses are derived from the
+    /// responses in the replay.
     fn again(&mut self, _thread: Thread, op: &Op) -> Op {
         op.clone()
     }
@@ -328,7 +330,8 @@ impl Operations {
         }
     }
 
-    /// The highest rate at which a load of this duration leaves a state that can still be read, if one response must hold all of it.
+    /// The highest rate, in operations per second, at which the state after a load of this duration still fits in one
+    /// response. Returns `None` unless one response must contain the whole state, as for a set.
     #[must_use]
     pub fn rate_max(&self, load: Duration) -> Option<f64> {
         let is_set = matches!(self.model.built_in(), Some(BuiltIn::Set | BuiltIn::Broadcast));
