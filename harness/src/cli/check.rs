@@ -1,4 +1,4 @@
-//! `check`: judges histories, of whatever made them.
+//! `check`: checks recorded histories, whichever tool wrote them.
 
 use std::path::{Path, PathBuf};
 use std::time::Instant;

@@ -1,4 +1,4 @@
-//! Calls of a run against what its read modes claim of them: as `check` judges them by `--model` and `--consistency`.
+//! Checks the operations of a run against the claims of its read modes, or against `--model` and `--consistency`.
 
 use std::borrow::Cow;
 use std::fs;

@@ -1,4 +1,4 @@
-//! What `check` tells of each file, and of several together: for people, and for programs.
+//! The output of `check` for each file and for all together, as text and as JSON.
 
 use std::path::{Path, PathBuf};
 

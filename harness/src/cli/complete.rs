@@ -1,4 +1,4 @@
-//! Completions: a shell asks this program what may stand at a place of a command line.
+//! Shell completions: the shell asks this program for the candidates at a position of the command line.
 
 use clap::CommandFactory as _;
 use clap_complete::env::Shells;

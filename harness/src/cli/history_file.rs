@@ -1,4 +1,4 @@
-//! The history that a command is given: a file, the folder of a run, or `-` for standard input.
+//! The history argument of a command: a file, the directory of a run, or `-` for standard input.
 
 use std::collections::BinaryHeap;
 use std::fs::{self, File};

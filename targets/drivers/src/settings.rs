@@ -138,8 +138,9 @@ impl Hosts {
 
     /// What the names of the run's keys and tables begin with. It is empty in the sandbox.
     pub(crate) fn key_prefix(&self) -> String {
-        self.0[0]
-            .external()
+        self.0
+            .first()
+            .and_then(Host::external)
             .map(|external| external.key_prefix)
             .unwrap_or_default()
     }

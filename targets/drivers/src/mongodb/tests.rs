@@ -49,6 +49,7 @@ async fn call(body: RequestBody<'_>, replica_set: Option<&str>) -> (Outcome, Vec
         connector: Connector::PLAIN,
         account: None,
         database: "test".to_owned(),
+        collection: "objects".to_owned(),
         write_concern: json!({"w": 1}),
         replica_set: Map::new(),
         transactions: AtomicI64::new(0),

@@ -86,7 +86,7 @@ impl FileFault {
     }
 }
 
-/// What a run has determined about an existing cluster.
+/// The resolved addresses and the key prefix of a run on an existing cluster.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Placement {
     /// The address that each element of `addresses` resolved to.

@@ -16,7 +16,7 @@ pub struct Maelstrom {
     pub latency_ms: u32,
     /// The distribution of that latency.
     pub latency_dist: LatencyDistribution,
-    /// The most micro-operations in a transaction.
+    /// The maximum number of micro-operations in a transaction.
     pub max_txn_length: u16,
 }
 
@@ -56,9 +56,9 @@ pub enum Topology {
     /// A binary tree, filled level by level.
     #[serde(alias = "tree")]
     Tree2,
-    /// The same with three children per node.
+    /// A tree with three children per node.
     Tree3,
-    /// The same with four.
+    /// A tree with four children per node.
     Tree4,
     /// Every node is a neighbor of every other.
     Total,

@@ -175,11 +175,11 @@ pub struct Task {
     pub ready: Ready,
     /// Whether a process is restarted when it exits, or a set-up command when it fails.
     pub repeats: bool,
-    /// As in [`Process`](super::Process).
+    /// Whether the process is ready only after it has exited with status 0.
     pub oneshot: bool,
-    /// As in [`Process`](super::Process).
+    /// Whether an exit with status 0 completes the process, and is not a crash.
     pub may_exit: bool,
-    /// As in [`Process`](super::Process).
+    /// The exit status of the process after an orderly shutdown.
     pub stop_status: u8,
     /// The number of the node that runs an action, a set-up command or a test command, unless the clients' side does.
     pub node: Option<u16>,
@@ -194,7 +194,7 @@ impl Task {
         command
     }
 
-    /// The task's own command.
+    /// Builds the command that runs the task's `words` with its `env`.
     #[must_use]
     pub fn command(&self) -> std::process::Command {
         self.command_of(&self.words)
@@ -205,7 +205,7 @@ impl Install {
     /// The conda and the pip specifications, with the version.
     ///
     /// # Errors
-    /// If one is no valid template, or could be mistaken for an option or another channel.
+    /// If one is not a valid template, or could be mistaken for an option or another channel.
     pub fn packages(&self) -> Result<[Vec<String>; 2], SettingError> {
         let mut variables = Variables::default();
         variables.set("version", &self.version.as_str().into());
