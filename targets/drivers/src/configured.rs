@@ -207,7 +207,11 @@ impl Driver for Configured {
 
     async fn leaderless_status(&self, of: Endpoint) -> Result<NodeStatus, StatusError> {
         match self.checks.get(&of.node) {
-            Some(check) => check.run(of).await.map(|_| NodeStatus::new(Role::Follower, 1)),
+            Some(check) => check.run(of).await.map(|status| NodeStatus {
+                role: Role::Follower,
+                term: 1,
+                ..status
+            }),
             None => self.inner().leaderless_status(self.endpoint(of.node, of)).await,
         }
     }

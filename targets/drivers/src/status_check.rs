@@ -31,6 +31,9 @@ pub(crate) struct StatusCheck {
     /// The role of the leader. Without a selector, the text that its response contains.
     leader: Option<String>,
     term: Option<Selector>,
+    /// The position up to which the node has applied its log, and a checksum of its data there.
+    version: Option<Selector>,
+    digest: Option<Selector>,
 }
 
 #[derive(Debug)]
@@ -53,11 +56,13 @@ impl StatusCheck {
         let variables = host.variables.clone();
         let source = match table.raw("command") {
             Some(_) => {
-                table.only(&["command", "role", "leader", "term"])?;
+                table.only(&["command", "role", "leader", "term", "version", "digest"])?;
                 Source::Command(table.command("command", host, settings.dir)?)
             }
             None => {
-                let keys = ["port", "tls", "command", "role", "leader", "term"];
+                let keys = [
+                    "port", "tls", "command", "role", "leader", "term", "version", "digest",
+                ];
                 let (client, port) = (&settings.table, table.number("port")?);
                 // Another port is often a plain one for monitoring.
                 let inherits_tls =
@@ -81,7 +86,12 @@ impl StatusCheck {
                 "`role` needs `leader`, the value that it has at the leader",
             ));
         }
+        if table.raw("digest").is_some() && table.raw("version").is_none() {
+            return Err(table.error("digest", "digests are compared at equal versions; add `version`"));
+        }
         Ok(Self {
+            version: Selector::read(table, "version", &variables)?,
+            digest: Selector::read(table, "digest", &variables)?,
             source,
             role,
             leader,
@@ -172,14 +182,25 @@ impl StatusCheck {
                 .as_ref()
                 .is_some_and(|leader| response.body.contains(leader)),
         };
-        let term = self
-            .term
-            .as_ref()
-            .and_then(|term| as_integer(&term.select(&received)?));
-        let term = term.and_then(|term| u64::try_from(term).ok()).unwrap_or(0);
-        Ok(NodeStatus::new(
-            if is_leader { Role::Leader } else { Role::Follower },
-            term,
-        ))
+        let number = |selector: &Option<Selector>| {
+            u64::try_from(as_integer(&selector.as_ref()?.select(&received)?)?).ok()
+        };
+        let role = if is_leader { Role::Leader } else { Role::Follower };
+        let version = number(&self.version);
+        if let (Some(selector), None) = (&self.version, version) {
+            return Err(malformed(format!(
+                "`{}` selects no integer from {}; correct `version` of `status` in [client]",
+                selector.0,
+                response.describe()
+            )));
+        }
+        // A node omits its digest while it restores its data.
+        let digest = self.digest.as_ref().and_then(|digest| digest.select(&received));
+        Ok(NodeStatus {
+            digest: digest
+                .filter(|digest| digest != "")
+                .and_then(|digest| serde_json::from_value(digest).ok()),
+            ..NodeStatus::new(role, number(&self.term).unwrap_or(0)).at(version.unwrap_or(0))
+        })
     }
 }

@@ -20,6 +20,7 @@ mod maelstrom_test;
 mod membership;
 mod nightly;
 mod own_workloads;
+mod plain_files;
 mod processes;
 mod robustness;
 mod runs;

@@ -11,7 +11,7 @@ pub(super) const READ_MODES_MAX: usize = 255;
 /// The length limit of a name, which becomes part of file names.
 const NAME_MAX: usize = 200;
 /// The limit on the number of nodes in a cluster, which the network imposes.
-const NODES_MAX: u16 = 100;
+pub(super) const NODES_MAX: u16 = 100;
 
 type Checked = Result<(), SettingError>;
 

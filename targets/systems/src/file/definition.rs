@@ -63,6 +63,7 @@ impl Definition {
         let mut parsed = Self::new(file, extensions);
         parsed
             .validate()
+            .and_then(|()| parsed.check_swarm())
             .map_err(|error| SystemFileError::Wrong(location::describe(text, &error)))?;
         Ok(parsed)
     }
@@ -89,6 +90,16 @@ impl Definition {
         require(extensions.faults.is_empty(), &["fault"], message)?;
         file.validate()?;
         file.name = name;
+        let speaks_protocol = file
+            .client
+            .as_ref()
+            .is_none_or(|client| ["json-lines", "command"].contains(&client.driver()));
+        let message = "only the drivers json-lines and command take this key; remove it";
+        require(
+            !extensions.sessions || speaks_protocol && file.as_maelstrom().is_none(),
+            &["sessions"],
+            message,
+        )?;
         let has_programs = extensions.server.is_some() || !extensions.requires.is_empty();
         let mut modes = extensions.read_modes.iter();
         for (is_wrong, key, message) in [

@@ -10,6 +10,7 @@ use toml::de::{DeTable, DeValue};
 
 use super::external::{Address, FileFault};
 use super::server::{Requirement, Server};
+use super::swarm::Swarm;
 use super::workload::WorkloadProgram;
 use super::{SystemFileError, is_default};
 
@@ -30,6 +31,8 @@ const KEYS: &[&str] = &[
     "server",
     "requires",
     "workload",
+    "sessions",
+    "swarm",
     "addresses",
     "fault",
 ];
@@ -76,6 +79,10 @@ pub struct Extensions {
     pub(crate) addresses: Vec<Address>,
     #[serde(rename = "fault", skip_serializing_if = "is_default")]
     pub(crate) faults: Vec<FileFault>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) sessions: bool,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) swarm: Swarm,
     /// One for each read mode, or none at all.
     #[serde(rename = "read-mode", skip_serializing_if = "is_default")]
     pub(crate) read_modes: Vec<ReadModeKeys>,

@@ -16,6 +16,7 @@ mod placeholders;
 mod plan;
 mod server;
 mod suite;
+mod swarm;
 mod system;
 mod tables;
 mod workload;

@@ -277,6 +277,7 @@ impl System for Registered {
             era: keys.era.as_deref().unwrap_or(Properties::DEFAULT.era),
             clock_drift_option: keys.clock_drift_option.as_deref(),
             has_observers: keys.observers,
+            has_sessions: keys.sessions,
             needs_real_disks: keys.unsupported.disks.as_deref(),
             unsafe_modes: &self.unsafe_modes,
             release: self.release.as_ref(),

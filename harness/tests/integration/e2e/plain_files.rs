@@ -1,0 +1,83 @@
+//! What a system file can declare like a bundled system. The servers are the bundled ones, started from a file.
+
+use std::fs;
+
+use crate::support::{Workspace, assert_contains, repository};
+
+/// A workspace whose `system.toml` is the plain Raft file, after `edit`.
+fn workspace(edit: impl FnOnce(String) -> String) -> Workspace {
+    let text = fs::read_to_string(repository("scripts/plain-raft.toml")).unwrap();
+    let program = format!("{:?}", env!("CARGO_BIN_EXE_splitbrain"));
+    let workspace = Workspace::new();
+    workspace.write("system.toml", &edit(text.replace("\"splitbrain\"", &program)));
+    workspace
+}
+
+#[test]
+fn a_status_request_can_report_the_digest_of_a_replica() {
+    for (digest, code) in [("same", 0), ("{{ node }}", 1)] {
+        let status = format!(
+            r#"command = ["echo", '{{"at": 7, "sum": "{digest}"}}'], version = "/at", digest = "/sum""#
+        );
+        let keys = format!("leader = false\nclient = {{ driver = 'json-lines', status = {{ {status} }} }}");
+        let workspace = workspace(|text| {
+            text.replace("majority = true", &keys)
+                .replace("election-safety = true", "")
+        });
+        let (results, _) = workspace.run(
+            "system.toml --read-mode log --nemesis none --rate 100 --time-limit 3s",
+            code,
+        );
+        assert_eq!(
+            results
+                .reason
+                .contains("applied version 7, and held different data"),
+            code == 1
+        );
+    }
+}
+
+#[test]
+fn a_file_can_declare_sessions() {
+    let workspace = workspace(|text| {
+        let modes = text.find("[[read-mode]]").unwrap();
+        let node = text[..modes].replace("protocol=raft", "protocol=zab").replace(
+            "\"--option=clock-drift-bound-ppm={{ clock_drift_bound_ppm }}\", ",
+            "",
+        );
+        format!("sessions = true\n{node}[[read-mode]]\nname = 'local'\nclaim = 'ordered-sequential'\n")
+    });
+    workspace.run(
+        "system.toml --nemesis none --move-every 100ms --rate 200 --time-limit 3s",
+        0,
+    );
+    assert_contains(
+        &workspace.expect("doctor system.toml --json", 0),
+        &[r#"\"type\":\"connect\""#],
+    );
+}
+
+#[test]
+fn a_lease_is_skipped_under_faults_that_exceed_its_drift_bound() {
+    let workspace = workspace(|text| text);
+    let lease = "run system.toml --read-mode lease --nemesis";
+    for faults in ["clock", "drift --option clock-drift-bound-ppm=1000"] {
+        assert_contains(
+            &workspace.expect(&format!("{lease} {faults}"), 2),
+            &["exceed that bound"],
+        );
+    }
+}
+
+#[test]
+fn a_swarm_lists_valid_values_of_existing_options() {
+    for (keys, expected) in [
+        ("swarm.batch = [1]", "there is no such option"),
+        ("swarm.mutant = 1", "give a list of values"),
+        ("swarm.nodes = [0]", "a cluster has 1 to 100 nodes"),
+        ("ranges.mutant = [1, 2]\nswarm.mutant = [3]", "from 1 to 2"),
+    ] {
+        let workspace = workspace(|text| format!("{keys}\n{text}"));
+        assert_contains(&workspace.expect("hunt system.toml", 2), &[expected]);
+    }
+}
