@@ -447,6 +447,7 @@ mod tests {
     #[test]
     fn a_slow_bootstrap_does_not_use_up_a_short_budget() {
         let times = Times {
+            latency_ms: None,
             start_ms: 30_000,
             failover_ms: 8_000,
             fails_over: true,
@@ -459,6 +460,7 @@ mod tests {
     fn a_crash_is_covered_only_by_a_complete_run() {
         let field = Field::unrestricted("raft");
         let times = Times {
+            latency_ms: None,
             start_ms: 300,
             failover_ms: 400,
             fails_over: true,

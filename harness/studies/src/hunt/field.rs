@@ -10,6 +10,7 @@ use splitbrain_nemesis::schedule::{ANY_ACTION, FaultKind, FaultVariant};
 use splitbrain_reports::results::Fault;
 use splitbrain_systems::{Clocks, MembershipChanges, System};
 
+use super::swarm::Swarm;
 use super::trial::Trial;
 use crate::catalog;
 use crate::claims;
@@ -28,6 +29,8 @@ pub(super) struct Field {
     pub(super) system: &'static dyn System,
     /// The options of the system, as `NAME=VALUE`.
     pub(super) options: Vec<String>,
+    /// Those that vary between runs.
+    pub(super) varied: Swarm,
     /// The kinds of fault, and how often each is drawn.
     pub(super) kinds: Vec<(FaultKind, u32)>,
     pub(super) workloads: Vec<&'static Workload>,
@@ -108,6 +111,7 @@ impl Field {
         Ok(Self {
             system,
             options: wanted.options.to_vec(),
+            varied: Swarm::new(system, wanted.options),
             kinds,
             workloads,
             sees_messages: is_possible(FaultKind::Hold, system, &probe),
@@ -143,6 +147,7 @@ impl Field {
         let mut asked = trial.load.iter().filter(|(flag, _)| flag == "workload");
         let is_served = |name: &String| self.workloads.iter().any(|workload| workload.name == name);
         self.sizes.contains(&trial.nodes)
+            && self.varied.has(trial)
             && trial.schedule.kinds().into_iter().all(|kind| self.has_kind(kind))
             && (self.sees_messages || !trial.schedule.needs(Facility::Queues))
             && (self.sees_files || !trial.schedule.needs(Facility::Disks))
@@ -218,7 +223,12 @@ impl Field {
 
 /// Small clusters: most of what goes wrong needs three nodes. Every fourth has more.
 fn usual_sizes(system: &dyn System) -> Vec<u16> {
+    let mut listed = system
+        .definition()
+        .map_or(Vec::new(), |it| it.swarm_sizes().to_vec());
+    listed.sort_unstable();
     match system.properties().default_size.voters {
+        _ if !listed.is_empty() => listed,
         5 if !system.properties().file.is_some_and(|file| file.fixed_size) => vec![3, 3, 3, 5],
         voters => vec![voters],
     }
@@ -306,6 +316,7 @@ impl Field {
         Self {
             system,
             options: Vec::new(),
+            varied: Swarm::new(system, &[]),
             kinds,
             workloads,
             sizes,

@@ -140,10 +140,15 @@ impl Generator {
             Strategy::Crashes => self.crashes(field, times, load_ms),
             Strategy::Bursts => None,
         };
-        let trial = trial.unwrap_or_else(|| {
+        let is_first = self.turn == 1;
+        let mut trial = trial.unwrap_or_else(|| {
             strategy = Strategy::Bursts;
             self.bursts(field, times, load_ms)
         });
+        // The first run shows whether the system works at all, and a mutation keeps the options that reached its coverage.
+        if !is_first && !matches!(strategy, Strategy::Mutation) {
+            field.varied.vary(&mut trial, &mut self.random);
+        }
         Trial {
             strategy: strategy.name().to_owned(),
             seed: self.random.below(u64::from(u32::MAX)),
@@ -239,10 +244,13 @@ impl Generator {
             true => field.workload(random),
             false => field.registers_or_any(random),
         };
+        let mut flags = load.flags(field, workload, &schedule.kinds(), observers, random);
+        let timeout = load.op_timeout(field, times).filter(|_| workload.ops.is_none());
+        flags.extend(timeout.map(|timeout| ("op-timeout".to_owned(), timeout.to_string())));
         Some(Trial {
             nodes,
             observers,
-            load: load.flags(field, workload, &schedule.kinds(), observers, random),
+            load: flags,
             load_ms,
             schedule,
             // An election and a write must fit into the rest of a lease.
@@ -303,6 +311,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let (mut generator, mut corpus) = (Generator::new(1, field), Corpus::new("test"));
         let times = Times {
+            latency_ms: None,
             start_ms: 300,
             failover_ms: 400,
             fails_over: true,

@@ -5,8 +5,10 @@ use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_systems::{Asked, ReadModeInfo};
 
 use super::field::Field;
+use super::pacing::Times;
 use crate::claims;
-use crate::config::usual_rate;
+use crate::config::{usual_op_timeout, usual_rate};
+use crate::units::Span;
 use crate::workload::{Random, Workload};
 
 /// Requests per second. A run of episodes mostly waits for elections, so a low rate leaves CPU time for more clusters.
@@ -16,6 +18,10 @@ const RATE: f64 = 400.0;
 const FLOOD_RATE: f64 = 2_000.0;
 /// With this many keys, a lost write is seldom overwritten before the final reads.
 const MANY_KEYS: u64 = 2_000;
+
+/// A shortened timeout still allows this multiple of the median latency, and this much time for the host's scheduler.
+const LATENCIES_PER_TIMEOUT: u64 = 10;
+const TIMEOUT_MIN_MS: u64 = 80;
 
 /// A type of load on registers. For other workloads, it only limits the rate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -93,9 +99,7 @@ impl Load {
         let rate = match self {
             Self::Flood => stated.map_or(FLOOD_RATE, |rate| FLOOD_RATE.min(4.0 * rate)),
             Self::Light => LIGHT_RATE.min(properties.rate_max),
-            _ if self == Self::Leases || self == Self::Durability && field.system.is_bundled() => {
-                (3.0 * RATE).min(properties.rate_max)
-            }
+            Self::Leases | Self::Durability => (3.0 * RATE).min(properties.rate_max),
             _ => RATE.min(properties.rate_max),
         };
         set("rate", &rate);
@@ -119,16 +123,29 @@ impl Load {
         );
         set("readers", &readers);
         set("concurrency", &clients);
-        // Requests to a node that is cut off block their clients, which must be free again before a failover completes.
-        if field.system.is_bundled()
-            && matches!(
-                self,
-                Self::Light | Self::HotKeys | Self::Leases | Self::IdleLeases | Self::Sessions
-            )
-        {
-            set("op-timeout", &if self == Self::Leases { "80ms" } else { "150ms" });
-        }
         flags
+    }
+
+    /// A timeout below the usual one, if the system's measured times call for it. Requests to a node that is cut off block
+    /// their clients, which must be free again before a failover completes.
+    pub(super) fn op_timeout(self, field: &Field, times: Times) -> Option<Span> {
+        let of_failover_ms = match self {
+            Self::Leases => times.failover_ms / 5,
+            Self::Light | Self::HotKeys | Self::IdleLeases | Self::Sessions => times.failover_ms * 3 / 8,
+            Self::Varied | Self::Durability | Self::Flood => return None,
+        };
+        let latency_ms = match field.system.is_bundled() {
+            true => 0,
+            false => times
+                .latency_ms
+                .filter(|_| field.system.properties().has_leader)?,
+        };
+        let timeout = Span::millis(
+            of_failover_ms
+                .max(LATENCIES_PER_TIMEOUT * latency_ms)
+                .max(TIMEOUT_MIN_MS),
+        );
+        (timeout < usual_op_timeout(field.system).ok()?).then_some(timeout)
     }
 
     /// One read mode, whose reads are then dense; `None` for all together.

@@ -18,6 +18,7 @@ mod field;
 mod generator;
 mod governor;
 mod loads;
+mod omitted;
 mod pacing;
 mod pool;
 mod progress;
@@ -28,6 +29,7 @@ mod search;
 mod seen;
 mod simulator;
 mod stalls;
+mod swarm;
 mod trial;
 
 use std::path::{Path, PathBuf};
@@ -288,6 +290,8 @@ struct Saved<'a> {
     #[serde(flatten)]
     record: &'a Record,
     top_speed: u32,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    omitted: Vec<omitted::Omitted>,
 }
 
 /// Says what was found, and makes it smaller.
@@ -297,6 +301,7 @@ fn finish(options: &HuntOptions, search: &Search<'_>, subject: String, stop: Sto
     let saved = Saved {
         record: &record,
         top_speed: search.top_speed,
+        omitted: search.omitted(),
     };
     let text = serde_json::to_string_pretty(&saved).expect("a record is plain data") + "\n";
     if let Err(failure) = RunFolder::write(&folder.join(RECORD), text.as_bytes()) {
@@ -307,6 +312,17 @@ fn finish(options: &HuntOptions, search: &Search<'_>, subject: String, stop: Sto
         true => serde_json::to_string(&saved).expect("a record is plain data") + "\n",
         false => record.text(output::width()),
     });
+    for omitted in saved
+        .omitted
+        .iter()
+        .filter(|_| !options.json && record.found.is_none())
+    {
+        let text = format!(
+            "Not tried: {}; this needs {}.",
+            omitted.strategies, omitted.enabled_by
+        );
+        output::print(&(output::wrap(&text, output::width()) + "\n"));
+    }
     if saved.top_speed > 1 {
         let note = format!(
             "note: runs were accelerated up to {} times; their load lasted {:.0} s of the system's time",

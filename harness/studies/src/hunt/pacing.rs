@@ -44,6 +44,8 @@ pub(super) struct Times {
     /// How long a cluster usually takes to serve its first client; 0 until a run has ended.
     pub(super) start_ms: u64,
     pub(super) failover_ms: u64,
+    /// The lowest median latency of any run.
+    pub(super) latency_ms: Option<u64>,
     /// Whether another node may replace the leader.
     pub(super) fails_over: bool,
 }
@@ -66,6 +68,7 @@ pub(super) struct Pacing {
     runs: u64,
     /// How long each cluster took to serve its first client, sorted.
     starts_ms: Vec<u64>,
+    latency_ms: Option<u64>,
 }
 
 impl Pacing {
@@ -78,6 +81,7 @@ impl Pacing {
             probes: 0,
             runs: 0,
             starts_ms: Vec::new(),
+            latency_ms: None,
         }
     }
 
@@ -110,6 +114,7 @@ impl Pacing {
             // A busy machine only ever adds to it.
             start_ms: self.starts_ms.get(self.starts_ms.len() / 4).copied().unwrap_or(0),
             failover_ms: self.failover_time().unwrap_or(assumed).as_millis(),
+            latency_ms: self.latency_ms,
             fails_over: self.scale.failover != Failover::Never,
         }
     }
@@ -142,6 +147,10 @@ impl Pacing {
             self.starts_ms
                 .insert(self.starts_ms.partition_point(|other| *other < ms), ms);
         }
+        let latency_ms = results
+            .filter(|results| results.ops.ok > 0)
+            .map(|results| results.latency_ms.p50.ceil() as u64);
+        self.latency_ms = self.latency_ms.into_iter().chain(latency_ms).min();
         if self.probing.take_if(|seed| *seed == trial.seed).is_some() && self.scale.failover_time.is_none() {
             self.scale.failover_time = results.and_then(calibrate::failover_time).map(|time| time.0);
         }

@@ -225,7 +225,17 @@ mod tests {
         interrupted_after: u32,
         store: Option<&Path>,
     ) -> Option<(End, Trials)> {
-        let test = resolve(RunOptions::from_command(WHOLE).unwrap()).unwrap();
+        shrunk_from(WHOLE, (rate, seed), budget, interrupted_after, store)
+    }
+
+    fn shrunk_from(
+        command: &str,
+        (rate, seed): (Rate, u64),
+        budget: Duration,
+        interrupted_after: u32,
+        store: Option<&Path>,
+    ) -> Option<(End, Trials)> {
+        let test = resolve(RunOptions::from_command(command).unwrap()).unwrap();
         let whole = Setup::new(&test, test.schedule.clone());
         let fake = Fake {
             store: store.map(Path::to_owned),
@@ -270,6 +280,16 @@ mod tests {
 
     fn faults(setup: &Setup) -> usize {
         setup.test().schedule.events.len()
+    }
+
+    #[test]
+    fn varied_options_return_to_their_defaults_unless_the_failure_needs_them() {
+        let options = "snapshot-count=50,experimental-compaction-batch-limit=10,election-timeout=700";
+        let command = format!("{WHOLE} --system etcd --option {options}");
+        let needs: Rate = |setup| setup.test().options.contains_key("snapshot-count").into();
+        let (_, trials) = shrunk_from(&command, (needs, 1), HOURS, u32::MAX, None).unwrap();
+        let kept: Vec<_> = trials.best.setup.test().options.keys().collect();
+        assert_eq!(kept, ["election-timeout", "snapshot-count"]);
     }
 
     #[test]

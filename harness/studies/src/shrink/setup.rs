@@ -149,6 +149,12 @@ impl Setup {
         setup
     }
 
+    pub(super) fn without_option(&self, name: &str) -> Self {
+        let mut setup = self.clone();
+        setup.test.options.remove(name);
+        setup
+    }
+
     /// So many client threads.
     pub(super) fn with_clients(&self, clients: u64) -> Self {
         let mut setup = self.clone();

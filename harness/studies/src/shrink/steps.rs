@@ -1,5 +1,7 @@
 //! In what order a run is made smaller: what makes later runs shorter comes first.
 
+use splitbrain_systems::{Definition, System};
+
 use super::ddmin::ddmin;
 use super::least::least;
 use super::player::Stop;
@@ -63,6 +65,7 @@ impl Trials {
                 self.rate()?;
             }
             self.nodes()?;
+            self.options()?;
             if has_clients {
                 self.clients()?;
             }
@@ -95,6 +98,7 @@ impl Trials {
                 );
                 self.fails(&change, &self.best.setup.with_timeline(timeline.only(&others)))?;
             }
+            self.options()?;
             if self.confirm()? && self.best.setup.fingerprint() == before {
                 return Ok(true);
             }
@@ -270,6 +274,24 @@ impl Trials {
             };
             if self.fails(&format!("nodes {was} -> {}", voters + observers), &less)? {
                 break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the options that `hunt` varies to their defaults, one at a time.
+    fn options(&mut self) -> Result<(), Stop> {
+        let definition = self.best.setup.test().system().ok().and_then(System::definition);
+        for name in definition
+            .map(Definition::swarm_options)
+            .unwrap_or_default()
+            .into_keys()
+        {
+            if let Some(value) = self.best.setup.test().options.get(name) {
+                self.fails(
+                    &format!("option {name}={value} -> its default"),
+                    &self.best.setup.without_option(name),
+                )?;
             }
         }
         Ok(())

@@ -264,6 +264,9 @@ impl Episodes<'_> {
         let (at_leader, outage) = (self.one_in(3), self.random.choose(&[KILL, KILL, PARTITION]));
         let at = self.served_by(at_leader);
         let out = self.remove(outage, at)?;
+        // The others write only once they have a leader.
+        let failover_ms = self.script.times.failover_ms;
+        self.script.wait(if at_leader { failover_ms } else { 0 });
         self.wait_one_of(&[1_500, 2_000, 2_500]);
         self.script.heal(Some(out));
         let (rename, unlink) = (

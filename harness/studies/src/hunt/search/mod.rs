@@ -17,6 +17,7 @@ use super::crash_points::{self, CrashPoints};
 use super::field::Field;
 use super::generator::Generator;
 use super::governor::Governor;
+use super::omitted::{Omitted, omitted};
 use super::pacing::Pacing;
 use super::pool::Pool;
 use super::progress::Progress;
@@ -366,6 +367,13 @@ impl<'a> Search<'a> {
             different: seen.count(),
             estimated: seen.estimated(),
             chance_of_new: seen.chance_of_new(),
+        }
+    }
+
+    pub(super) fn omitted(&self) -> Vec<Omitted> {
+        match self.record.only_crash_points {
+            true => Vec::new(),
+            false => omitted(&self.field, self.pacing.times()),
         }
     }
 

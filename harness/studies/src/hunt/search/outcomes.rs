@@ -1,5 +1,12 @@
 //! What a hunt learns from each finished run, and which runs it keeps.
 
+use std::fs;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use splitbrain_nemesis::schedule::Schedule;
+use splitbrain_reports::results::{Claim, ClaimVerdict, Results, RunVerdict, SystemError};
+
 use super::{REFUSED_MAX, Search, TRIED};
 use crate::adopt::{settle, take_over};
 use crate::exit::Exit;
@@ -7,6 +14,7 @@ use crate::failure::{Failure, Result};
 use crate::hunt::pool::Ended;
 use crate::hunt::record::{Failed, Found, beginning};
 use crate::hunt::seen::sights_of;
+use crate::hunt::swarm::with_options;
 use crate::output;
 use crate::program::{Stored, last_words, parse_json};
 use crate::report::redraw::redraw;
@@ -15,11 +23,6 @@ use crate::report::write::write_results;
 use crate::shrink::target::Target;
 use crate::store::{RunFolder, point_latest};
 use crate::verdict::acceleration::{Acceleration, FasterRun};
-use splitbrain_nemesis::schedule::Schedule;
-use splitbrain_reports::results::{Claim, ClaimVerdict, Results, RunVerdict, SystemError};
-use std::fs;
-use std::path::Path;
-use std::time::{Duration, Instant};
 
 /// How long nodes may still write after their run was killed.
 const LAST_WRITES: Duration = Duration::from_secs(1);
@@ -60,7 +63,10 @@ impl Search<'_> {
                 return Ok(false);
             }
             let ended_as = |exit: Exit| output.status.code() == Some(exit.code().into());
-            let (is_refused, message) = (ended_as(Exit::Usage), error_of(&output.stderr));
+            let (is_refused, message) = (
+                ended_as(Exit::Usage),
+                with_options(&ended.trial, &error_of(&output.stderr)),
+            );
             // If the very first run cannot start, the user must fix something first.
             match self.first == Some(ended.trial.seed) {
                 true if is_refused => return Err(Failure::Usage(message)),
@@ -124,7 +130,7 @@ impl Search<'_> {
         }
         match results.verdict {
             RunVerdict::HarnessError if !ended.was_cut_short => {
-                let is_kept = self.note_failed(&results.reason, &folder);
+                let is_kept = self.note_failed(&with_options(&ended.trial, &results.reason), &folder);
                 if is_finding && self.crashed.is_none() {
                     self.crashed = Some((Stored { results, folder }, ended.trial.strategy, Instant::now()));
                 } else if !is_kept {

@@ -1,0 +1,98 @@
+//! What a hunt cannot try with a system, and the setting that would enable it.
+
+use serde::Serialize;
+use splitbrain_nemesis::schedule::FaultKind;
+
+use super::field::Field;
+use super::pacing::Times;
+
+/// Strategies that could not run, or ran without one of their parts.
+#[derive(Debug, PartialEq, Eq, Serialize)]
+pub(super) struct Omitted {
+    pub(super) strategies: &'static str,
+    pub(super) enabled_by: &'static str,
+}
+
+pub(super) fn omitted(field: &Field, times: Times) -> Vec<Omitted> {
+    let (system, properties) = (field.system, field.system.properties());
+    // The advice is about system files.
+    let Some(file) = properties.file else {
+        return Vec::new();
+    };
+    let has_any = |kinds: &[FaultKind]| kinds.iter().any(|kind| field.has_kind(*kind));
+    let has_fixed_leader = properties.has_leader && !times.fails_over;
+    let has_episodes = field.sizes[0] > 1 && !has_fixed_leader;
+    let has_leader = has_episodes && properties.has_leader;
+    let can_drift = field.has_kind(FaultKind::Drift) && !field.breaks_leases(&[FaultKind::Drift]);
+    let is_own_protocol =
+        ["json-lines", "command"].contains(&properties.driver.name()) && file.as_maelstrom().is_none();
+    let changes = [FaultKind::Membership, FaultKind::Action, FaultKind::Upgrade];
+    let all = [
+        (
+            !has_episodes,
+            "every strategy with events except chain",
+            "several nodes that can fail over",
+        ),
+        (
+            has_leader && !field.has_leases(),
+            "lease-race and forgotten-lease",
+            "`lease = true` in a [[read-mode]]",
+        ),
+        (
+            has_leader && field.has_leases() && !can_drift,
+            "lease-race",
+            "`clock-drift-option`, with a bound of at least 80000 ppm, and the fault drift",
+        ),
+        (
+            has_leader && is_own_protocol && !system.has_sessions(),
+            "deposed-leader with moving sessions",
+            "`sessions = true`",
+        ),
+        (
+            has_episodes && !has_any(&changes),
+            "interrupted-change",
+            "an [[action]] or --upgrade-to",
+        ),
+        (
+            !field.has_kind(FaultKind::Power),
+            "crash-points",
+            "the fault power, which needs /dev/fuse",
+        ),
+        (
+            !has_any(&super::crashes::WAYS.map(|way| way.kind())),
+            "crashes",
+            "the fault kill or power",
+        ),
+    ];
+    let omitted = all.into_iter().filter(|(is_omitted, ..)| *is_omitted);
+    omitted
+        .map(|(_, strategies, enabled_by)| Omitted {
+            strategies,
+            enabled_by,
+        })
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_strategy_is_listed_with_the_setting_that_enables_it() {
+        let times = Times {
+            start_ms: 0,
+            failover_ms: 400,
+            latency_ms: None,
+            fails_over: true,
+        };
+        let of = |system: &str| -> Vec<&str> {
+            omitted(&Field::unrestricted(system), times)
+                .iter()
+                .map(|it| it.enabled_by)
+                .collect()
+        };
+        assert_eq!(of("etcd"), ["`lease = true` in a [[read-mode]]"]);
+        let plain = concat!(env!("CARGO_MANIFEST_DIR"), "/../../scripts/plain-raft.toml");
+        assert_eq!(of(plain), ["`sessions = true`", "an [[action]] or --upgrade-to"]);
+    }
+}

@@ -1,0 +1,98 @@
+//! Varying the options of a system between runs. Small thresholds make rare code, such as snapshots, run often (Groce et al.,
+//! "Swarm Testing", ISSTA 2012).
+
+use std::collections::BTreeMap;
+
+use splitbrain_systems::{Definition, System};
+
+use super::trial::Trial;
+use crate::workload::Random;
+
+const FLAG: &str = "option";
+
+/// The options that vary, each with its values besides the default.
+#[derive(Debug, Default)]
+pub(super) struct Swarm(BTreeMap<&'static str, Vec<String>>);
+
+impl Swarm {
+    /// The lists of a system's file, except those of the `fixed` options, which are given as `NAME=VALUE`.
+    pub(super) fn new(system: &'static dyn System, fixed: &[String]) -> Self {
+        let mut lists = system
+            .definition()
+            .map(Definition::swarm_options)
+            .unwrap_or_default();
+        lists.retain(|name, _| !fixed.iter().any(|option| option.split('=').next() == Some(name)));
+        Self(lists)
+    }
+
+    /// Gives each option one of its values or its default, all equally often.
+    pub(super) fn vary(&self, trial: &mut Trial, random: &mut Random) {
+        for (name, values) in &self.0 {
+            let value = values.get(random.below(values.len() as u64 + 1) as usize);
+            trial
+                .load
+                .extend(value.map(|value| (FLAG.to_owned(), setting(name, value))));
+        }
+    }
+
+    /// Whether the file still lists the options of a trial from the corpus.
+    pub(super) fn has(&self, trial: &Trial) -> bool {
+        let is_listed = |text: &str| {
+            self.0
+                .iter()
+                .any(|(name, values)| values.iter().any(|value| setting(name, value) == text))
+        };
+        settings(trial).all(is_listed)
+    }
+}
+
+fn setting(name: &str, value: &str) -> String {
+    format!("{name}={}", value.replace(',', ",,"))
+}
+
+fn settings(trial: &Trial) -> impl Iterator<Item = &str> {
+    trial
+        .load
+        .iter()
+        .filter(|(flag, _)| flag == FLAG)
+        .map(|(_, text)| text.as_str())
+}
+
+/// Why a run failed, beginning with its varied options, which may be the cause.
+pub(super) fn with_options(trial: &Trial, reason: &str) -> String {
+    match settings(trial).collect::<Vec<_>>().join(",") {
+        options if options.is_empty() => reason.to_owned(),
+        options => format!("with --option {options}: {reason}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+    use crate::catalog;
+
+    #[test]
+    fn every_value_and_the_default_are_drawn_unless_the_user_has_set_the_option() {
+        let etcd = catalog::system("etcd").unwrap();
+        let swarm = Swarm::new(etcd, &["experimental-compaction-batch-limit=5".to_owned()]);
+        let mut random = Random::new(1, "swarm");
+        let draw = |_| {
+            let mut trial = Trial::default();
+            swarm.vary(&mut trial, &mut random);
+            assert!(swarm.has(&trial));
+            assert_eq!(Swarm::default().has(&trial), trial.load.is_empty());
+            with_options(&trial, "")
+        };
+        let expected = [
+            "",
+            "with --option snapshot-count=1000: ",
+            "with --option snapshot-count=50: ",
+        ];
+        assert_eq!(
+            (0..50).map(draw).collect::<BTreeSet<_>>(),
+            expected.map(str::to_owned).into()
+        );
+    }
+}
