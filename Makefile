@@ -1,5 +1,5 @@
 # Development tasks. Each target installs its own prerequisites.
-.PHONY: help demo test test-systems setup tools build package lint deny semver docs bench bench-table agree fuzz
+.PHONY: help demo test test-systems setup tools build package lint deny semver docs bench bench-hunt bench-table agree fuzz
 
 help:
 	@echo 'make demo         compare Raft and ZAB under the same faults'
@@ -11,6 +11,7 @@ help:
 	@echo 'make deny         check the licenses of dependencies, and banned crates'
 	@echo 'make semver       check that the released Rust API still compiles (CRATES selects some)'
 	@echo 'make bench        run the benchmarks'
+	@echo 'make bench-hunt   hunt the mutants of Raft, bundled and through a system file (MUTANTS selects some)'
 	@echo 'make bench-table  print checker timings (OPS_MAX=1000000 sets the longest history)'
 	@echo 'make fuzz         fuzz each history parser (MINUTES=10)'
 	@echo 'make agree        compare the checkers with brute force (FACTOR=120)'
@@ -51,6 +52,9 @@ semver: tools
 
 bench: tools
 	cargo bench --workspace --locked
+
+bench-hunt: build
+	@scripts/bench-hunt $(MUTANTS)
 
 bench-table: tools
 	cargo bench --locked -p splitbrain-checker --bench table -- $(or $(OPS_MAX),1000000)
