@@ -69,7 +69,8 @@ def run(system: str | os.PathLike[str], *, expect: Verdict = "pass", **options: 
     for name, value in options.items():
         command += _arguments("--" + name.replace("_", "-"), value)
     path = os.pathsep.join([os.path.dirname(sys.executable), os.environ.get("PATH", os.defpath)])
-    with subprocess.Popen(command, stdout=subprocess.PIPE, env={**os.environ, "PATH": path}) as process:
+    # In a session of its own, Ctrl-C reaches it only once, below. A second signal would end it before it has healed.
+    with subprocess.Popen(command, stdout=subprocess.PIPE, env={**os.environ, "PATH": path}, start_new_session=True) as process:
         try:
             output, _ = process.communicate()
         except BaseException:
