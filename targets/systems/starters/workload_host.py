@@ -10,9 +10,10 @@ import dataclasses
 import importlib.util
 import json
 import os
+import re
 import sys
 import traceback
-from collections import OrderedDict, deque
+from collections import deque
 from collections.abc import Callable, Generator, Iterator
 from decimal import Decimal
 from enum import Enum
@@ -25,6 +26,7 @@ import splitbrain
 from splitbrain import UNKNOWN, Message, Op
 
 SCALARS = (type(None), bool, int, float, str, bytes, Decimal, Fraction, Enum)
+LONG_NUMBER = re.compile(r"\d{19}")
 
 
 class WorkloadError(Exception):
@@ -57,7 +59,7 @@ def misuse(function: Callable[..., Any], problem: str) -> WorkloadError:
 
 
 def canonical(value: Any) -> Any:
-    """A deep copy in which equal dictionaries have the same order, so that `repr` identifies it."""
+    """A deep copy in which equal sets have the same order, so that `repr` identifies it."""
     if isinstance(value, SCALARS):
         return value
     if isinstance(value, tuple) and hasattr(value, "_fields"):
@@ -69,11 +71,11 @@ def canonical(value: Any) -> Any:
     if isinstance(value, (set, frozenset)):
         return type(value)(sorted(map(canonical, value), key=repr))
     if isinstance(value, dict):
-        keys = value if isinstance(value, OrderedDict) else sorted(value, key=repr)
+        # A model may depend on the order of the keys.
         copy = value.copy()
         copy.clear()
-        for key in keys:
-            copy[key] = canonical(value[key])
+        for key, item in value.items():
+            copy[key] = canonical(item)
         return copy
     if dataclasses.is_dataclass(value) and not isinstance(value, type):
         fields = dataclasses.fields(value)
@@ -91,6 +93,15 @@ def to_json(value: Any) -> Any:
     if isinstance(value, (set, frozenset)):
         return sorted(value)
     raise TypeError(f"{value!r} is not a JSON value; return numbers, strings, lists and dictionaries")
+
+
+def check_integers(value: Any) -> None:
+    """Splitbrain would round a larger integer, so that two different ones could seem equal."""
+    if isinstance(value, int) and not -(2**63) <= value < 2**64:
+        raise WorkloadError(f"the integer {value} does not fit into 64 bits; convert it to a string")
+    if isinstance(value, (list, tuple, set, frozenset, dict)):
+        for item in value.values() if isinstance(value, dict) else value:
+            check_integers(item)
 
 
 class Model:
@@ -212,7 +223,10 @@ def serve_model(path: str) -> None:
         request = json.loads(line)
         try:
             model = model or Model(load(path))
-            response = encode(getattr(model, request.pop("type"))(**request))
+            fields = getattr(model, request.pop("type"))(**request)
+            response = encode(fields)
+            if LONG_NUMBER.search(response):
+                check_integers(fields)
         except BaseException as error:  # noqa: BLE001 - Splitbrain interrupts a workload that hangs, to get its traceback
             response = encode({"error": explain(error)})
         responses.write(response.encode() + b"\n")
@@ -238,6 +252,7 @@ class Client(splitbrain.Store):
             # These are usually mistakes in the client, which its error message alone does not locate.
             print(explain(error), file=sys.stderr)
             raise
+        check_integers(result)
         return {"value": to_json(result) if isinstance(result, (set, frozenset)) else result}
 
 

@@ -154,13 +154,19 @@ pub(super) fn op(call: &Call) -> Value {
     op
 }
 
-/// Keywords and symbols become strings, sets become lists, and the keys of maps become their text.
+/// Keywords, symbols and integers beyond 64 bits become strings, sets become lists, and the keys of maps become their text.
 fn to_json(datum: &Datum) -> Value {
     match datum {
         Datum::Nil => Value::Null,
         Datum::Bool(flag) => (*flag).into(),
         Datum::Int(integer) => (*integer).into(),
-        Datum::Number(text) => text.parse().unwrap_or_else(|_| (**text).into()),
+        Datum::Number(text) => {
+            let is_exact = |number: &Value| !number.is_f64() || text.contains(['.', 'e', 'E']);
+            text.parse()
+                .ok()
+                .filter(is_exact)
+                .unwrap_or_else(|| (**text).into())
+        }
         Datum::Str(text) | Datum::Keyword(text) | Datum::Symbol(text) | Datum::Char(text) => (**text).into(),
         Datum::Vector(items) | Datum::List(items) => items.iter().map(to_json).collect(),
         Datum::Set(items) => items.iter().map(to_json).collect(),

@@ -60,6 +60,31 @@ fn a_model_allows_indeterminate_operations_and_no_failed_ones() {
 
 #[test]
 #[ignore = "needs python3; run make test-systems"]
+fn a_model_gets_its_state_and_its_values_unchanged() {
+    let workspace = Workspace::new();
+    let model = "def initial(): return {}
+def step(state, op):
+    return (state, next(iter(state))) if op.f == 'first' else ({**state, op.value: 1}, op.value)";
+    fs::create_dir(workspace.path("models")).unwrap();
+    workspace.write("models/model.py", model);
+    workspace.write("types.py", "raise SystemExit");
+    let large = 1_u128 << 100;
+    for (first, read, code) in [(2, 2, 0), (large, large, 0), (large, large + 1, 1)] {
+        let op = |(f, value)| {
+            format!(
+                "{{:process 0 :type :invoke :f :{f} :value {value}}}\n{{:process 0 :type :ok :f :{f} :value {value}}}\n"
+            )
+        };
+        workspace.write(
+            "history.edn",
+            &[("add", first), ("add", 1), ("first", read)].map(op).concat(),
+        );
+        workspace.expect("check --model models/model.py history.edn", code);
+    }
+}
+
+#[test]
+#[ignore = "needs python3; run make test-systems"]
 fn an_error_of_the_model_has_a_traceback_and_no_verdict() {
     let cases = [
         ("raise KeyError('lost')", "KeyError"),

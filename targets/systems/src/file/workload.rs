@@ -12,8 +12,8 @@ use super::{Definition, FileClient, FileReadMode, Protocol, SystemFile, Task};
 use crate::catalog::PYTHON_HELPER;
 
 /// Runs a Python workload. The two sources come from the environment, so that nothing has to be installed, and they
-/// always match this release.
-const PYTHON_LOADER: &str = "import os, sys, types; del sys.path[0]; \
+/// always match this release. The current directory, which may be a stored run, is not searched for modules.
+const PYTHON_LOADER: &str = "import sys; sys.path[:] = filter(None, sys.path); import os, types; \
     sys.modules['splitbrain'] = types.ModuleType('splitbrain'); \
     exec(os.environ.pop('SPLITBRAIN_HELPER'), vars(sys.modules['splitbrain'])); \
     exec(os.environ.pop('SPLITBRAIN_HOST'))";
