@@ -7,6 +7,7 @@ use std::fs::OpenOptions;
 use std::io;
 use std::path::PathBuf;
 use std::process::Stdio;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -43,6 +44,8 @@ struct Pool {
     programs: Vec<(NodeId, Program)>,
     hosts: Hosts,
     log: PathBuf,
+    /// Whether a `setup` timed out. It could still reset the data under the load, so the run must not begin.
+    has_unfinished_set_up: AtomicBool,
     /// Processes whose connection was dropped, with the name of their client.
     idle: Mutex<Vec<(String, Process)>>,
 }
@@ -289,6 +292,9 @@ impl Driver for ClientProgram {
 /// A client library may have to discover the cluster for a status request, so it gets more time than a server.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// A `setup` cannot be tried again after a timeout, so it gets the time of this many attempts.
+const SET_UP_TIMEOUTS: u32 = 4;
+
 impl ClientProgram {
     /// The driver with one program for each node that has clients.
     pub(crate) fn running(programs: Vec<Program>, settings: &Settings<'_>) -> Self {
@@ -301,17 +307,33 @@ impl ClientProgram {
                 .collect(),
             hosts: settings.hosts.clone(),
             log: settings.logs.join(LOG),
+            has_unfinished_set_up: AtomicBool::new(false),
             idle: Mutex::default(),
         })))
     }
 
     /// Lets the client of a workload create what its operations need.
     pub(crate) async fn set_up(&self, at: Endpoint) -> Result<(), StatusError> {
-        let completion = self.request("setup", at).await?;
-        match completion.error {
-            None => Ok(()),
-            Some(_) => Err(json_lines::no_status(completion)),
+        let unfinished = &self.0.as_ref().ok_or_else(not_configured)?.has_unfinished_set_up;
+        if !unfinished.load(Ordering::Relaxed) {
+            let completion = self
+                .request(
+                    "setup",
+                    Endpoint {
+                        timeout: at.timeout * SET_UP_TIMEOUTS,
+                        ..at
+                    },
+                )
+                .await?;
+            match completion.error {
+                None => return Ok(()),
+                Some(ErrorCode::TIMEOUT) => unfinished.store(true, Ordering::Relaxed),
+                Some(_) => return Err(json_lines::no_status(completion)),
+            }
         }
+        Err(StatusError::Rejected(
+            "the workload's `setup` did not return in time; correct it, or raise `start-timeout`".to_owned(),
+        ))
     }
 
     /// Sends a request without fields.
