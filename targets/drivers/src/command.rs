@@ -52,6 +52,7 @@ struct Pool {
 
 struct Process {
     node: NodeId,
+    key_prefix: String,
     _child: Child,
     stdin: ChildStdin,
     stdout: ChildStdout,
@@ -88,6 +89,7 @@ impl Pool {
             .spawn()?;
         let mut process = Process {
             node,
+            key_prefix: self.hosts.key_prefix(),
             stdin: child.stdin.take().expect("it is piped"),
             stdout: child.stdout.take().expect("it is piped"),
             _child: child,
@@ -128,6 +130,7 @@ impl Pool {
             .map(|line| format!(" ({})", transcript::excerpt(line.as_bytes())))
             .unwrap_or_default();
         match error.kind() {
+            io::ErrorKind::Unsupported => error.to_string(),
             io::ErrorKind::InvalidData => {
                 format!("the client program sent {error}; it must write only responses to standard output")
             }
@@ -173,6 +176,25 @@ impl Process {
         }
     }
 
+    fn check_init(&self, response: ReplyBody) -> io::Result<()> {
+        match response {
+            ReplyBody::Error { text, .. } => {
+                let problem = format!("an error in response to `init`: {text}");
+                Err(io::Error::new(io::ErrorKind::InvalidData, problem))
+            }
+            response
+                if self.key_prefix.is_empty() || json_lines::repeats_prefix(&response, &self.key_prefix) =>
+            {
+                Ok(())
+            }
+            _ => Err(io::Error::new(
+                io::ErrorKind::Unsupported,
+                "the client program does not keep the keys of runs apart; update its splitbrain.py, or make it use `host` and \
+                 `prefix` of `init`, and repeat `prefix` in `init_ok`",
+            )),
+        }
+    }
+
     async fn call(&mut self, client: &str, call: &Call<'_>) -> io::Result<Completion> {
         let deadline = Instant::now() + call.timeout;
         if self.is_busy {
@@ -184,9 +206,9 @@ impl Process {
                 let text = "the client program has not responded to its previous request";
                 return Ok(call.error(ErrorCode::NODE_NOT_FOUND, text));
             };
-            if let (ReplyBody::Error { text, .. }, 1) = (late?.body, self.last_msg_id) {
-                let problem = format!("an error in response to `init`: {text}");
-                return Err(io::Error::new(io::ErrorKind::InvalidData, problem));
+            let late = late?;
+            if self.last_msg_id == 1 {
+                self.check_init(late.body)?;
             }
         }
         self.begin(client, call.body.clone());

@@ -100,11 +100,7 @@ impl Over {
         };
         let completion = connection.call(&call).await;
         match completion.reply.map(|reply| reply.body) {
-            Some(ReplyBody::Other(fields))
-                if fields.get("prefix").is_some_and(|it| *it == *self.key_prefix) =>
-            {
-                Ok(())
-            }
+            Some(response) if repeats_prefix(&response, &self.key_prefix) => Ok(()),
             Some(_) => Err(rejected(format!(
                 "{} does not keep the keys of runs apart; make it repeat `prefix` in `init_ok` (docs/reference/protocol.md)",
                 to.addr
@@ -112,6 +108,11 @@ impl Over {
             None => Err(io::Error::other(completion.text)),
         }
     }
+}
+
+/// Whether a response to `init` confirms the run's prefix.
+pub(crate) fn repeats_prefix(response: &ReplyBody, prefix: &str) -> bool {
+    matches!(response, ReplyBody::Other(fields) if fields.get("prefix").is_some_and(|it| it == prefix))
 }
 
 #[async_trait]

@@ -13,7 +13,7 @@ use tokio::time::timeout;
 
 use self::replication::{LOG_BIN, READ_ONLY, REPLICATION, Replication};
 use super::transaction::{Session, Trouble, complete};
-use super::{ALL_WORKLOADS, Account, CHECK_ACCOUNT, SINGLE_ROW, in_table, isolation_level};
+use super::{ALL_WORKLOADS, Account, CHECK_ACCOUNT, SINGLE_ROW, TABLE, in_table, isolation_level};
 use crate::call::{Call, Completion};
 use crate::client::RESPONSE_BYTES_MAX;
 use crate::connector::{io_errors, rejected};
@@ -163,9 +163,12 @@ impl Driver for MySql {
             "CREATE TABLE IF NOT EXISTS `{name}`.{} (name VARCHAR(64) PRIMARY KEY, held MEDIUMTEXT NOT NULL)",
             self.account.table
         );
-        query(&self.account, false, at, &[&database, &table])
-            .await
-            .map(drop)
+        // On an existing cluster, the run creates only what has its prefix.
+        let statements = match self.account.table == TABLE {
+            true => vec![&*database, &table],
+            false => vec![&*table],
+        };
+        query(&self.account, false, at, &statements).await.map(drop)
     }
 
     fn has_isolation_levels(&self) -> bool {
