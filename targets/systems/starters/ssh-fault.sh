@@ -17,6 +17,7 @@ assign() {
 if [ -z "${ssh_port:-}" ]; then
     host=$1
     shift
+    : "${SSH:=ssh}" "${AS_ROOT:=}" "${SERVER_PIDS:=}" "${SERVER_STOP:=}" "${SERVER_START:=}"
     {
         assign SERVER_PIDS "$SERVER_PIDS"
         assign SERVER_STOP "$SERVER_STOP"

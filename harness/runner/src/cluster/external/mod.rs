@@ -13,6 +13,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use splitbrain_drivers::Configured;
+use splitbrain_drivers::secrets::redact;
 use splitbrain_drivers::settings::Hosts;
 use splitbrain_nemesis::commands::{FaultCommands, Target};
 use splitbrain_nemesis::node::Node;
@@ -77,6 +78,19 @@ impl External {
                 problem: format!("cannot connect to {}", problems.join(", or to ")),
                 mend: Some("start every node, or correct `addresses` in the system file".to_owned()),
             });
+        }
+        // Drivers find the name for TLS and the `Host` header by the IP address.
+        let named = || {
+            addrs
+                .iter()
+                .zip(addresses)
+                .map(|(addr, address)| (addr.ip(), &address.host))
+        };
+        let other_name = |(ip, name)| Some((ip, name, named().find(|it| it.0 == ip && it.1 != name)?.1));
+        if let Some((ip, name, other)) = named().find_map(other_name) {
+            return Err(Failure::Usage(format!(
+                "{name} and {other} both resolve to {ip}, so their nodes cannot be told apart; list one name with several ports, or each node's own address"
+            )));
         }
         let placement = Placement {
             addrs,
@@ -192,6 +206,21 @@ impl External {
         command::run(task, &self.definition.file.folder, &self.directory, expected)
     }
 
+    /// Everything that a command depends on, as a shell takes it.
+    fn script(&self, task: &Task) -> String {
+        let variable =
+            |(name, value): &(String, String)| rerun::quoted(&format!("{name}={}", redact(value))) + " ";
+        let (directory, env): (_, String) = (
+            self.definition.file.folder.to_string_lossy(),
+            task.env.iter().map(variable).collect(),
+        );
+        format!(
+            "cd {} && env {env}{}",
+            rerun::quoted(&directory),
+            command::line(task)
+        )
+    }
+
     fn confirm(&self, injection: &Injection) -> std::result::Result<bool, String> {
         Ok(self.run(&self.tasks(injection)?.confirm, &[0, 1])? == 0)
     }
@@ -243,7 +272,7 @@ impl FaultCommands for External {
         let injection = self.injection(target);
         let tasks = self.tasks(&injection)?;
         self.pending()
-            .add(injection, command::line(&tasks.heal), &self.directory)?;
+            .add(injection, self.script(&tasks.heal), &self.directory)?;
         self.run(&tasks.inject, &[0]).map(drop)
     }
 
@@ -285,7 +314,7 @@ pub fn heal(run: &Path, is_allowed: bool) -> Result<Exit> {
     for injection in injections.iter().rev() {
         let tasks = external.tasks(injection).map_err(Failure::Usage)?;
         let commands = [tasks.heal, tasks.confirm]
-            .map(|task| command::line(&task))
+            .map(|task| external.script(&task))
             .join("\n  ");
         output::print(&format!(
             "the {} of {}:\n  {commands}\n",
