@@ -13,6 +13,8 @@ use crate::workload::checker::{Violation, describe};
 /// How far back a counterexample may begin: in operations, and in changes of the expected result.
 const WINDOW_MAX: usize = 200;
 const CHANGES_MAX: usize = 6;
+/// How many more operations it shows because they overlap its first.
+const CONCURRENT_MAX: usize = 3;
 /// The limit on the states that a nondeterministic model may be in after one order.
 const STATES_MAX: usize = 1000;
 const SHOWN_CHARS_MAX: usize = 240;
@@ -29,9 +31,17 @@ impl Search<'_> {
         if let Some((last, order)) = stuck.dead.first()
             && let Some(path) = self.path(order, *last)
         {
-            let start = self.start(order, &path, stuck.culprit);
+            let needed = self.start(order, &path, stuck.culprit);
+            let start = needed - self.concurrent_before(order, needed);
+            // These are kept, so that a race between clients does not look like a sequence of one.
+            let fixed = match order.get(needed) {
+                Some(first) if start < needed || self.is_repeated_by(*first, stuck.culprit) => {
+                    needed - start + 1
+                }
+                _ => 0,
+            };
             let end;
-            (shown, end) = self.minimize(path[start], &order[start..], *last, stuck.culprit);
+            (shown, end) = self.minimize(path[start], (&order[start..], fixed), *last, stuck.culprit);
             let [first, last] = [path[start], end].map(|state| shortened(&self.display(state)));
             reason += &match start {
                 0 => format!(". The model's initial state is {first}"),
@@ -116,6 +126,21 @@ impl Search<'_> {
         earliest
     }
 
+    /// How many of the operations just before this place in the order overlap the one there.
+    fn concurrent_before(&self, order: &[u32], place: usize) -> usize {
+        let call = |position: &u32| self.calls[*position as usize].1;
+        let Some(began_ns) = order.get(place).map(|first| call(first).invoked_ns) else {
+            return 0;
+        };
+        let overlaps = |earlier: &&u32| call(earlier).end_ns().is_some_and(|end_ns| end_ns > began_ns);
+        order[..place]
+            .iter()
+            .rev()
+            .take(CONCURRENT_MAX)
+            .take_while(overlaps)
+            .count()
+    }
+
     fn is_repeated_by(&self, earlier: u32, later: u32) -> bool {
         let [earlier, later] = [earlier, later].map(|position| self.calls[position as usize].1);
         (&earlier.f, &earlier.argument) == (&later.f, &later.argument)
@@ -123,13 +148,16 @@ impl Search<'_> {
     }
 
     /// Removes each operation without which the others are still possible, and the culprit has the same expected result
-    /// as in `last`. Returns the rest, and the state after them.
-    fn minimize(&self, first: u32, order: &[u32], mut last: u32, culprit: u32) -> (Vec<u32>, u32) {
+    /// as in `last`. The first `fixed` ones stay. Returns the rest, and the state after them.
+    fn minimize(
+        &self,
+        first: u32,
+        (order, fixed): (&[u32], usize),
+        mut last: u32,
+        culprit: u32,
+    ) -> (Vec<u32>, u32) {
         let (expected, mut kept) = (self.expected(last, culprit), order.to_vec());
-        let keeps_first = order
-            .first()
-            .is_some_and(|first| self.is_repeated_by(*first, culprit));
-        for index in (usize::from(keeps_first)..order.len()).rev() {
+        for index in (fixed..order.len()).rev() {
             let mut rest = kept[..index].iter().chain(&kept[index + 1..]);
             let end = rest.try_fold(first, |state, position| {
                 self.after(state, *position).first().copied()

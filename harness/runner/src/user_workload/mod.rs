@@ -161,7 +161,7 @@ impl Checker for Program {
     }
 
     fn rule(&self) -> &'static str {
-        "the history satisfies the workload's model"
+        "every result must be possible in the workload's model"
     }
 
     fn is_prefix_closed(&self) -> bool {
