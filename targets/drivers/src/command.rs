@@ -19,7 +19,7 @@ use splitbrain_service::wire::{
 };
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::process::{Child, ChildStdin, ChildStdout};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::call::{Call, Completion};
 use crate::client::RESPONSE_BYTES_MAX;
@@ -154,13 +154,29 @@ impl Process {
         self.is_busy = true;
     }
 
-    /// Waits for the response to the last request. It can be cancelled, and called again.
-    async fn finish(&mut self, body: &RequestBody<'_>) -> io::Result<Reply> {
-        transcript::sent(|| transcript::excerpt(&self.unsent));
+    async fn send(&mut self) -> io::Result<()> {
+        if !self.unsent.is_empty() {
+            transcript::sent(|| transcript::excerpt(&self.unsent));
+        }
         while !self.unsent.is_empty() {
             let count = self.stdin.write(&self.unsent).await?;
             self.unsent.drain(..count);
         }
+        Ok(())
+    }
+
+    /// Waits until a new process has written something, and has thus started.
+    async fn await_output(&mut self) -> io::Result<()> {
+        if !self.unsent.is_empty() {
+            self.send().await?;
+            self.stdout.read_buf(self.received.spare()).await?;
+        }
+        Ok(())
+    }
+
+    /// Waits for the response to the last request. It can be cancelled, and called again.
+    async fn finish(&mut self, body: &RequestBody<'_>) -> io::Result<Reply> {
+        self.send().await?;
         loop {
             while let Some(line) = self.received.next_line() {
                 let line = line.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
@@ -280,11 +296,15 @@ impl Driver for ClientProgram {
 
     async fn connect(&self, to: Endpoint, client: &str) -> io::Result<Box<dyn Connection>> {
         let pool = self.0.as_ref().ok_or_else(not_configured)?;
-        let process = pool.take(to, client).map_err(|error| {
+        let mut process = pool.take(to, client).map_err(|error| {
             io::Error::other(format!(
                 "the client program cannot be started: {error}; correct `command` in [client]"
             ))
         })?;
+        if process.last_msg_id == 1 {
+            // The first call handles the response to `init`, or reports why there is none.
+            let _ = timeout(to.timeout, process.await_output()).await;
+        }
         Ok(Box::new(Lease {
             pool: Arc::clone(pool),
             client: client.to_owned(),

@@ -30,7 +30,27 @@ pub(crate) struct Clients {
     op_timeout: Duration,
 }
 
+fn name(thread: usize) -> String {
+    format!("c{thread}")
+}
+
 impl Clients {
+    /// Starts the client programs of a file's own workload, so that their start-up does not count as latency. The driver keeps
+    /// them for the load, which reports any error.
+    pub(crate) async fn start_programs(test: &Test, cluster: &Cluster, limit: Duration) {
+        let (mut starts, driver) = (JoinSet::new(), cluster.driver());
+        for (thread, place) in test
+            .placements()
+            .into_iter()
+            .enumerate()
+            .filter(|_| test.has_own_workload())
+        {
+            let to = cluster.addrs()[place.node].endpoint(limit);
+            starts.spawn(async move { driver.connect(to, &name(thread)).await.map(drop) });
+        }
+        starts.join_all().await;
+    }
+
     /// Starts all clients of `test`. Must be called within a runtime.
     ///
     /// # Errors
@@ -66,7 +86,7 @@ impl Clients {
                 && !test.writes_avoid_faults;
             let every = (test.move_every.map(|every| every.0)).or(moves.then_some(MOVE_INTERVAL));
             let session = NodeSession::new(SessionSetup {
-                client: format!("c{thread}"),
+                client: name(thread),
                 nodes: cluster.addrs().iter().map(|at| (at.id, at.client)).collect(),
                 first: place.node,
                 movement: every.map(|every| Movement { every, among: asked }),

@@ -222,6 +222,7 @@ impl Stage<'_> {
         if !self.run_first_commands().await? {
             return Ok(());
         }
+        Clients::start_programs(&self.test, &self.cluster, self.scale.start_timeout() / 4).await;
         let start_time = Duration::from_nanos(self.pen.clock().now_ns() - after.cluster_start_ns);
         self.cluster.settle(self.system, start_time)?;
         self.suite.iter().for_each(|suite| suite.order(Step::Load));
