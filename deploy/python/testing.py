@@ -9,7 +9,7 @@ import sys
 from dataclasses import dataclass
 from importlib import metadata
 from pathlib import Path
-from typing import Any, Literal
+from typing import Any, Literal, get_args
 
 Verdict = Literal["pass", "violation", "unknown", "harness-error"]
 
@@ -65,6 +65,8 @@ def run(system: str | os.PathLike[str], *, expect: Verdict = "pass", **options: 
     `allow_external=True`. `python3` in the system file and its workload mean this interpreter, with its packages.
     """
     __tracebackhide__ = True
+    if expect not in get_args(Verdict):
+        raise ValueError(f"`expect` is {expect!r}; give one of {get_args(Verdict)}")
     command = [str(binary()), "run", "--json", f"--system={os.fspath(system)}"]
     for name, value in options.items():
         command += _arguments("--" + name.replace("_", "-"), value)

@@ -253,7 +253,7 @@ class Client(splitbrain.Store):
             print(explain(error), file=sys.stderr)
             raise
         check_integers(result)
-        return {"value": to_json(result) if isinstance(result, (set, frozenset)) else result}
+        return {"value": json.loads(json.dumps(result, default=to_json, allow_nan=False))}
 
 
 def main() -> None:

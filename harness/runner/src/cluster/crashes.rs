@@ -39,7 +39,13 @@ impl Symptoms {
                 last_lines,
             }
         };
-        let mut all: Vec<Self> = cluster.processes().nodes().into_iter().map(of).collect();
+        // The nodes of an existing cluster have no logs here.
+        let nodes = cluster
+            .processes()
+            .nodes()
+            .into_iter()
+            .filter(|_| cluster.external().is_none());
+        let mut all: Vec<Self> = nodes.map(of).collect();
         let statuses = view.nodes();
         let responding = all
             .iter()

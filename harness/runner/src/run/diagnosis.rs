@@ -282,8 +282,8 @@ impl<'a> Stage<'a> {
             cluster.push(finding("key prefix", Ok(self.test.key_prefix.clone())));
             cluster.extend(definition.fault_names().map(|name| {
                 let checked = external
-                    .check(name)
-                    .map(|()| "`confirm` works for every node".to_owned());
+                    .check_with_heal(name)
+                    .map(|()| "`confirm` and `heal` work".to_owned());
                 finding(&format!("fault {name}"), checked)
             }));
         }

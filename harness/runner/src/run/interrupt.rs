@@ -15,14 +15,14 @@ use crate::exit::Exit;
 /// # Errors
 /// If signals cannot be listened for.
 pub fn listen() -> io::Result<watch::Receiver<Option<Exit>>> {
-    listen_also_for_hangup(false)
+    listen_in_run(false)
 }
 
-/// Like [`listen`]. With `hangup`, SIGHUP counts as a first SIGTERM, unless it is ignored, as under nohup(1). Outside the
-/// sandbox, faults would otherwise outlive a closed terminal.
-pub(super) fn listen_also_for_hangup(hangup: bool) -> io::Result<watch::Receiver<Option<Exit>>> {
+/// Like [`listen`]. The faults of an existing cluster would outlive a closed terminal, so there SIGHUP counts as a first
+/// SIGTERM, unless it is ignored, as under nohup(1).
+pub(super) fn listen_in_run(is_external: bool) -> io::Result<watch::Receiver<Option<Exit>>> {
     let status = || procfs::process::Process::myself()?.status();
-    let is_wanted = hangup && status().is_ok_and(|status| status.sigign & 1 == 0);
+    let is_wanted = is_external && status().is_ok_and(|status| status.sigign & 1 == 0);
     let mut hangup = is_wanted.then(|| signal(SignalKind::hangup())).transpose()?;
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;
@@ -34,6 +34,11 @@ pub(super) fn listen_also_for_hangup(hangup: bool) -> io::Result<watch::Receiver
         };
         first.send_replace(Some(exit));
         let exit = next(&mut interrupt, &mut terminate).await;
+        if is_external {
+            crate::output::note(
+                "faults may still be in effect; heal them with `splitbrain heal RUN --allow-external`",
+            );
+        }
         process::exit(exit.code().into());
     });
     Ok(listener)

@@ -48,7 +48,7 @@ pub(super) struct Recorded {
 
 /// Creates the logs and the cluster of a run, without starting anything.
 pub(super) fn stage<'a>(test: &'a Test, folder: &RunFolder) -> Result<(Stage<'a>, Recorder)> {
-    let interrupted = interrupt::listen_also_for_hangup(test.is_external())
+    let interrupted = interrupt::listen_in_run(test.is_external())
         .map_err(|error| crate::failure::host("listening for signals", &error))?;
     let system = test.system()?;
     let cannot_write = |path: &Path, error: std::io::Error| Failure::not_writable(path, &error);
@@ -120,8 +120,10 @@ pub(super) async fn record(test: &Test, folder: &RunFolder) -> Result<Recorded> 
     let unhealed = match killed.and_then(|()| cluster.keep_data()) {
         Err(failure) if test.is_external() => {
             output::note(&format!("error: {failure}"));
-            after.troubles.insert(0, failure.to_string());
-            Some(failure.to_string())
+            // The other errors usually repeat this one, and would bury its command.
+            after.notes.append(&mut after.troubles);
+            after.troubles = vec![failure.to_string().replace("\n  ", "; ")];
+            after.troubles.first().cloned()
         }
         ended => {
             after

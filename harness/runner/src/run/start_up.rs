@@ -16,6 +16,7 @@ use crate::cluster::crashes::Symptoms;
 use crate::cluster::maelstrom;
 use crate::cluster::nodes::Cluster;
 use crate::cluster::view::{View, ask, watch};
+use crate::config::external;
 use crate::failure::{Failure, Result};
 use crate::output;
 use crate::suite::Step;
@@ -149,7 +150,10 @@ impl Stage<'_> {
                 Err(error) => format!("; {id} did not respond to the status request: {error}"),
             };
         }
-        problem += &format!(". Check the last log lines for the cause. {}", more_time(system));
+        if !self.test.is_external() {
+            problem += ". Check the last log lines for the cause";
+        }
+        problem += &format!(". {}", more_time(system));
         problem += &check_driver(system);
         if has_leader && system.properties().file.is_some() {
             problem +=
@@ -177,6 +181,9 @@ pub(super) async fn statuses(
 pub(super) fn check_driver(system: &dyn System) -> String {
     let client = system.properties().file.and_then(|file| file.client.as_ref());
     client.map_or_else(String::new, |client| {
+        if external::definition(system).is_some() {
+            return format!("; check that `addresses` lists every node of a working cluster, for the driver `{}`", client.driver());
+        }
         format!(
             "; if the nodes are running, check that they listen on {{{{ ip }}}}, and that the driver `{}` and its `port` match \
              the server",

@@ -153,27 +153,36 @@ impl External {
         Ok(())
     }
 
+    /// A fault that is never injected.
+    fn sample(&self, name: &str, node: Node) -> Injection {
+        let others = (1..=self.hosts.0.len() as u16)
+            .filter(|other| *other != node.0 && name == FaultKind::Partition.name());
+        Injection {
+            name: name.to_owned(),
+            node: node.0,
+            others: others.collect(),
+            token: self.token("check", node),
+            expires: 0,
+        }
+    }
+
     /// Checks that the `confirm` command of a fault works for every node, and does not find the fault yet.
-    pub(crate) fn check(&self, name: &str) -> std::result::Result<(), String> {
-        let nodes = Node::range(self.hosts.0.len() as u16);
-        for node in &nodes {
-            let others = nodes
-                .iter()
-                .filter(|other| *other != node && name == FaultKind::Partition.name());
-            let injection = Injection {
-                name: name.to_owned(),
-                node: node.0,
-                others: others.map(|other| other.0).collect(),
-                token: self.token("check", *node),
-                expires: 0,
-            };
-            if self.confirm(&injection)? {
+    fn check(&self, name: &str) -> std::result::Result<(), String> {
+        for node in Node::range(self.hosts.0.len() as u16) {
+            if self.confirm(&self.sample(name, node))? {
                 return Err(format!(
-                    "`confirm` finds the {name} of {node} in effect before it was injected; heal the node, or make the command exit with 1 then"
+                    "`confirm` finds the {name} of {node} in effect before it was injected; run `splitbrain heal` on the run that left it, or make the command exit with 1 then"
                 ));
             }
         }
         Ok(())
+    }
+
+    /// Checks the same, and that `heal` succeeds while the fault is not in effect.
+    pub(crate) fn check_with_heal(&self, name: &str) -> std::result::Result<(), String> {
+        self.check(name)?;
+        self.run(&self.tasks(&self.sample(name, Node(1)))?.heal, &[0])
+            .map(drop)
     }
 
     /// It fits into the name of an iptables chain, which has at most 28 characters.

@@ -130,6 +130,9 @@ impl Observed<'_> {
                 .any(|fault| fault.kind == FaultKind::CorruptFile.name())
             {
                 "omit corrupt-file: it is for systems that exit when they find a corrupted file".to_owned()
+            } else if self.test.is_external() && injected == scheduled {
+                "check `inject` and `confirm` of the [[fault]]; the run's faults.log has their output"
+                    .to_owned()
             } else if self.test.schedule_file.is_some() {
                 "change the schedule so that these faults overlap no others, and last longer".to_owned()
             } else if injected < scheduled || unverified.any(overlaps) {
@@ -232,8 +235,11 @@ impl Observed<'_> {
                     .collect()
             }
         };
-        let advice =
-            || format!("the system, or its adapter, does not return what it acknowledged: {SEE_LOGS}");
+        let advice = || match self.test.has_own_workload() {
+            true => "see the client errors in the run's splitbrain.log, and their tracebacks in clients.log"
+                .to_owned(),
+            false => format!("the system, or its adapter, does not return what it acknowledged: {SEE_LOGS}"),
+        };
         Some(condition(
             READ_BACK,
             "acknowledged writes were read back",
