@@ -11,6 +11,7 @@ import importlib.util
 import json
 import os
 import re
+import signal
 import sys
 import traceback
 from collections import deque
@@ -218,6 +219,8 @@ def serve_model(path: str) -> None:
     responses = os.fdopen(os.dup(sys.stdout.fileno()), "wb", buffering=0)
     os.dup2(sys.stderr.fileno(), sys.stdout.fileno())
     encode = json.JSONEncoder(default=to_json, allow_nan=False, check_circular=False).encode
+    # A background job inherits an ignored SIGINT, by which Splitbrain asks for the traceback of a hang.
+    signal.signal(signal.SIGINT, signal.default_int_handler)
     model = None
     for line in sys.stdin.buffer:
         request = json.loads(line)

@@ -64,7 +64,7 @@ fn a_model_gets_its_state_and_its_values_unchanged() {
     let workspace = Workspace::new();
     let model = "def initial(): return {}
 def step(state, op):
-    return (state, next(iter(state))) if op.f == 'first' else ({**state, op.value: 1}, op.value)";
+    return (state, next(iter(state), None)) if op.f == 'first' else ({**state, op.value: 1}, op.value)";
     fs::create_dir(workspace.path("models")).unwrap();
     workspace.write("models/model.py", model);
     workspace.write("types.py", "raise SystemExit");
