@@ -26,6 +26,7 @@ const MANUAL: &[Bundled] = bundled! {
     "deploy/kubernetes/Containerfile"
     "deploy/kubernetes/job.yaml"
     "deploy/kubernetes/nightly.toml"
+    "deploy/python/testing.py"
     "deploy/slurm/nightly.sh"
     "docs/getting-started/glossary.md"
     "docs/getting-started/install.md"
