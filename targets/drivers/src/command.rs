@@ -3,6 +3,7 @@
 //! Each client has a process of its own. It is never killed after a timeout, because it may be slow to start: the client waits
 //! for the late response instead, and sends nothing until then.
 
+use std::collections::BTreeMap;
 use std::fs::OpenOptions;
 use std::io;
 use std::path::PathBuf;
@@ -25,7 +26,7 @@ use crate::call::{Call, Completion};
 use crate::client::RESPONSE_BYTES_MAX;
 use crate::driver::{Connection, Driver, Endpoint, not_configured};
 use crate::json_lines::{self, decode_response};
-use crate::settings::{Hosts, Program, SettingError, Settings};
+use crate::settings::{External, Program, SettingError, Settings};
 use crate::status::{NodeStatus, StatusError};
 use crate::transcript;
 
@@ -42,7 +43,9 @@ pub const COMMAND: ClientProgram = ClientProgram(None);
 struct Pool {
     /// The command for each node with clients.
     programs: Vec<(NodeId, Program)>,
-    hosts: Hosts,
+    /// The nodes of an existing cluster, and the prefix of the run there.
+    external: BTreeMap<NodeId, External>,
+    key_prefix: String,
     log: PathBuf,
     /// Whether a `setup` timed out. It could still reset the data under the load, so the run must not begin.
     has_unfinished_set_up: AtomicBool,
@@ -89,7 +92,7 @@ impl Pool {
             .spawn()?;
         let mut process = Process {
             node,
-            key_prefix: self.hosts.key_prefix(),
+            key_prefix: self.key_prefix.clone(),
             stdin: child.stdin.take().expect("it is piped"),
             stdout: child.stdout.take().expect("it is piped"),
             _child: child,
@@ -105,13 +108,8 @@ impl Pool {
             ("node_ids", json!(nodes)),
             ("port", json!(to.addr.port())),
         ];
-        let external = self.hosts.get(node).external();
-        let external = external.map(|it| {
-            [
-                ("host", json!(it.host)),
-                ("prefix", json!(self.hosts.key_prefix())),
-            ]
-        });
+        let external = self.external.get(&node);
+        let external = external.map(|it| [("host", json!(it.host)), ("prefix", json!(self.key_prefix))]);
         let body = body
             .into_iter()
             .chain(external.into_iter().flatten())
@@ -347,7 +345,13 @@ impl ClientProgram {
                 .map(|host| host.id)
                 .zip(programs)
                 .collect(),
-            hosts: settings.hosts.clone(),
+            external: settings
+                .hosts
+                .0
+                .iter()
+                .filter_map(|host| Some((host.id, host.external()?)))
+                .collect(),
+            key_prefix: settings.hosts.key_prefix(),
             log: settings.logs.join(LOG),
             has_unfinished_set_up: AtomicBool::new(false),
             idle: Mutex::default(),
