@@ -18,7 +18,7 @@ pub fn shortened(call: &Call, wanted: &[&Call]) -> Option<String> {
         "read" => read(call, wanted),
         "send" => send(call),
         "poll" => poll(call, wanted),
-        "put" => put(call),
+        "put" | "delete" => update(call),
         "watch" => watch(call),
         _ => None,
     }
@@ -130,33 +130,47 @@ fn name(log: &Datum) -> String {
     log.as_name().map_or_else(|| log.to_string(), str::to_owned)
 }
 
-/// A put of a watched key: `[revision key value]`. The revision is known only from the response.
-fn put(call: &Call) -> Option<String> {
+/// A put or a delete of a watched key: `[revision key value]`. The revision is known only from the response.
+fn update(call: &Call) -> Option<String> {
     let [_, key, value] = call.argument.elements()?[..] else {
         return None;
     };
     let answer = answer(call).and_then(Datum::elements);
     let end = match (answer.as_deref(), call.outcome) {
+        (Some([Datum::Nil, ..]), _) => " -> no such key".to_owned(),
         (Some([revision, ..]), _) => format!(" -> revision {revision}"),
         (_, Outcome::Fail) => " failed".to_owned(),
         _ => String::new(),
     };
-    Some(format!("put {value} under {key}{end}"))
+    Some(match &*call.f {
+        "delete" => format!("delete {key}{end}"),
+        _ => format!("put {value} under {key}{end}"),
+    })
 }
 
-/// The events that a watcher received.
+/// The events that a watcher received. Consecutive changes are summarized.
 fn watch(call: &Call) -> Option<String> {
-    let changes = answer(call)?.elements()?;
-    let revision = |change: Option<&&Datum>| change.and_then(|change| change.elements()?.first()?.as_int());
-    let from = &call.argument;
-    let told = match (revision(changes.first()), revision(changes.last())) {
-        (Some(first), Some(last)) if changes.len() > 1 => {
-            format!("{} changes, at revisions {first} to {last}", changes.len())
-        }
-        (Some(only), _) => format!("a change at revision {only}"),
-        (None, _) => "no change".to_owned(),
+    let events = answer(call)?.elements()?;
+    let revision = |event: &Datum| event.elements()?.first()?.as_int();
+    let describe = |run: &[&Datum]| {
+        Some(match (revision(run[0]), revision(run[run.len() - 1])) {
+            (Some(first), Some(last)) if run.len() > 1 => {
+                format!("{} changes, at revisions {first} to {last}", run.len())
+            }
+            (Some(only), _) => format!("a change at revision {only}"),
+            (None, _) => match run[0].elements()?[..] {
+                [kind, revision] => format!("{} at revision {revision}", kind.as_name()?),
+                _ => return None,
+            },
+        })
     };
-    Some(format!("watch from revision {from} -> {told}"))
+    let runs = events.chunk_by(|one, next| revision(one).is_some() && revision(next).is_some());
+    let runs: Vec<String> = runs.map(describe).collect::<Option<_>>()?;
+    let received = match runs.is_empty() {
+        true => "no change".to_owned(),
+        false => runs.join("; "),
+    };
+    Some(format!("watch from revision {} -> {received}", call.argument))
 }
 
 #[cfg(test)]

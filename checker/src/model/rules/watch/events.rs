@@ -1,0 +1,124 @@
+//! Parses the values of a watch history.
+
+use rustc_hash::FxHashMap;
+
+use crate::call::{Call, Datum};
+use crate::model::lower::{answer, int, wrong_value};
+
+/// The number that stands for a key.
+pub(super) type Key = u32;
+
+/// A put, or a delete if it has no value.
+#[derive(Clone, Copy)]
+pub(super) struct Change {
+    pub(super) revision: i64,
+    pub(super) key: Key,
+    pub(super) value: Option<i64>,
+}
+
+/// The result of a successful watch.
+pub(super) struct Received {
+    pub(super) from: i64,
+    pub(super) changes: Vec<Change>,
+    /// The revision of each progress notification, and the number of changes before it.
+    pub(super) progress: Vec<(i64, usize)>,
+    /// Whether a compaction cancelled the watch.
+    pub(super) is_cancelled: bool,
+}
+
+/// Numbers the keys, which may be of any type.
+#[derive(Default)]
+pub(super) struct Keys {
+    numbers: FxHashMap<Datum, Key>,
+    names: Vec<Datum>,
+}
+
+impl Keys {
+    fn number(&mut self, key: &Datum) -> Key {
+        if let Some(number) = self.numbers.get(key) {
+            return *number;
+        }
+        let number = self.names.len() as Key;
+        self.numbers.insert(key.clone(), number);
+        self.names.push(key.clone());
+        number
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        3 * size_of_val(&self.names[..])
+    }
+
+    /// A change as a verb phrase in the past tense.
+    pub(super) fn describe(&self, key: Key, value: Option<i64>) -> String {
+        let key = &self.names[key as usize];
+        value.map_or_else(
+            || format!("deleted {key}"),
+            |value| format!("put {value} under {key}"),
+        )
+    }
+
+    /// The key and the value that a `put` or a `delete` requests.
+    pub(super) fn requested(&mut self, call: &Call) -> Result<(Key, Option<i64>), String> {
+        let [_, key, value] = triple(call, &call.argument)?;
+        let value = match &*call.f {
+            "delete" => None,
+            _ => Some(int(call, value)?),
+        };
+        Ok((self.number(key), value))
+    }
+
+    /// The change that a successful `put` or `delete` made. The delete of an absent key makes none.
+    pub(super) fn acknowledged(&mut self, call: &Call) -> Result<Option<Change>, String> {
+        let Some(answer) = answer(call) else {
+            return Ok(None);
+        };
+        match (&*call.f, triple(call, answer)?) {
+            ("delete", [Datum::Nil, ..]) => Ok(None),
+            _ => self.change(call, answer).map(Some),
+        }
+    }
+
+    /// The result of a `watch`, if it succeeded.
+    pub(super) fn received(&mut self, call: &Call) -> Result<Option<Received>, String> {
+        let from = int(call, &call.argument)?;
+        let Some(answer) = answer(call) else {
+            return Ok(None);
+        };
+        let events =
+            (answer.elements()).ok_or_else(|| wrong_value(call, "a list of [revision key value]", answer))?;
+        let mut received = Received {
+            from,
+            changes: Vec::with_capacity(events.len()),
+            progress: Vec::new(),
+            is_cancelled: false,
+        };
+        for event in events {
+            match event.as_sequence() {
+                Some([kind, revision]) if kind.as_name() == Some("progress") => {
+                    let notification = (int(call, revision)?, received.changes.len());
+                    received.progress.push(notification);
+                }
+                Some([kind, _]) if kind.as_name() == Some("compacted") => received.is_cancelled = true,
+                _ => received.changes.push(self.change(call, event)?),
+            }
+        }
+        Ok(Some(received))
+    }
+
+    fn change(&mut self, call: &Call, event: &Datum) -> Result<Change, String> {
+        let [revision, key, value] = triple(call, event)?;
+        Ok(Change {
+            revision: int(call, revision)?,
+            key: self.number(key),
+            value: match value {
+                Datum::Nil => None,
+                _ => Some(int(call, value)?),
+            },
+        })
+    }
+}
+
+fn triple<'a>(call: &Call, value: &'a Datum) -> Result<&'a [Datum; 3], String> {
+    let items = value.as_sequence().and_then(|items| items.try_into().ok());
+    items.ok_or_else(|| wrong_value(call, "[revision key value]", value))
+}
