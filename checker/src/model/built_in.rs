@@ -131,6 +131,8 @@ models! {
     SetFull = "set-full" => rules::set_full,
     /// The subkeys of a key become visible in the order in which one client wrote them.
     Sequential = "sequential" => rules::sequential,
+    /// Leases, which expire neither before their TTL nor long after it.
+    LeaseExpiry = "lease-expiry" => rules::lease_expiry,
 }
 
 impl fmt::Display for BuiltIn {

@@ -42,6 +42,7 @@ pub(super) fn model(calls: &Calls) -> Result<BuiltIn, String> {
         ("generate", BuiltIn::UniqueIds),
         ("broadcast", BuiltIn::Broadcast),
         ("echo", BuiltIn::Echo),
+        ("grant", BuiltIn::LeaseExpiry),
     ] {
         if has(&[f]) {
             return Ok(model);

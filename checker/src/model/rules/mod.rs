@@ -16,6 +16,7 @@ mod findings;
 mod growing;
 mod interleaving;
 mod kafka;
+mod lease_expiry;
 mod leased_lock;
 mod long_fork;
 mod sequential;
@@ -35,6 +36,7 @@ pub(super) use echo::check as echo;
 pub(super) use eventual::set as eventual_set;
 pub(super) use findings::{Example, Findings};
 pub(super) use kafka::{check as kafka, is_on_logs};
+pub(super) use lease_expiry::check as lease_expiry;
 pub(super) use leased_lock::check as leased_lock;
 pub(super) use long_fork::check as long_fork;
 pub(super) use sequential::check as sequential;
@@ -126,6 +128,7 @@ pub(super) fn in_passes<S: Source>(model: BuiltIn) -> Option<Rule<S>> {
         BuiltIn::Kafka => kafka,
         BuiltIn::Broadcast => eventual_set,
         BuiltIn::LeasedLock => leased_lock,
+        BuiltIn::LeaseExpiry => lease_expiry,
         BuiltIn::Watch => watch,
         BuiltIn::Echo => echo,
         _ => return None,
