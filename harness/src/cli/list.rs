@@ -142,7 +142,7 @@ fn drivers() -> Listing {
         row(&[
             driver.name(),
             &or_any(modes),
-            &or_any(driver.workloads().to_vec()),
+            &or_any([driver.workloads(), driver.opt_in_workloads()].concat()),
         ])
     });
     Listing {

@@ -81,7 +81,7 @@ pub struct Workload {
     pub is_unsafe: bool,
 }
 
-/// The built-in workloads, in the order of `list workloads`.
+/// The built-in workloads that a system serves unless it lists its own, in the order of `list workloads`.
 pub const WORKLOADS: &[Workload] = &[
     Workload {
         name: "register",
@@ -184,6 +184,20 @@ pub const WORKLOADS: &[Workload] = &[
         "sends a payload, which must be returned unchanged",
         Some("echo"),
         &ops::ECHO,
+    ),
+];
+
+/// The built-in workloads that a system serves only if it lists them, because existing servers do not expect their requests.
+pub const OPT_IN_WORKLOADS: &[Workload] = &[
+    Workload::new(
+        "mvcc-watch",
+        "watches from old, compacted and future revisions, with deletes, progress notifications and slow consumers",
+        &ops::MVCC_WATCH,
+    ),
+    Workload::new(
+        "lease-expiry",
+        "grants, renews and reads leases; none may expire early or much too late",
+        &ops::LEASE_EXPIRY,
     ),
 ];
 

@@ -34,7 +34,7 @@ impl Model {
     pub fn depends_on_time(self) -> bool {
         matches!(
             self.built_in(),
-            None | Some(BuiltIn::Lock | BuiltIn::FencedLock | BuiltIn::LeasedLock)
+            None | Some(BuiltIn::Lock | BuiltIn::FencedLock | BuiltIn::LeasedLock | BuiltIn::LeaseExpiry)
         )
     }
 
@@ -83,6 +83,7 @@ impl Model {
             Self::BuiltIn(BuiltIn::LeasedLock) => {
                 "each holder gets a greater token than the previous one, and no update under the lock is lost"
             }
+            Self::BuiltIn(BuiltIn::LeaseExpiry) => "no lease expires before its TTL, or long after it",
             Self::BuiltIn(BuiltIn::Watch) => "every watcher receives every change once, in order",
             Self::BuiltIn(BuiltIn::UniqueIds) => "no id is issued twice",
             Self::BuiltIn(BuiltIn::Echo) => "every payload is returned unchanged",
@@ -149,10 +150,12 @@ impl Model {
         self.built_in().is_some() && calls.iter().all(|call| &*call.f == "read")
     }
 
-    /// Removes the lease durations from the calls, because they are meaningless once clocks have been skewed.
+    /// Removes the requested lease durations from the calls, because they are meaningless once clocks have been skewed.
     pub fn ignore_durations(self, calls: &mut [Call]) {
-        if self.is_one_of(&[BuiltIn::LeasedLock]) {
-            let leases = calls.iter_mut().filter(|call| &*call.f == "acquire");
+        if self.is_one_of(&[BuiltIn::LeasedLock, BuiltIn::LeaseExpiry]) {
+            let leases = calls
+                .iter_mut()
+                .filter(|call| matches!(&*call.f, "acquire" | "grant"));
             leases.for_each(|call| call.argument = Datum::Nil);
         }
     }
@@ -173,12 +176,13 @@ impl Model {
                 | M::Kv
                 | M::ListAppend
                 | M::LongFork
-                | M::Watch
                 | M::LeasedLock,
             ) => &["write", "w", "put", "append"],
             Some(M::Set | M::Broadcast | M::CausalReverse | M::Sequential) => {
                 &["add", "remove", "broadcast", "write"]
             }
+            Some(M::Watch) => &["put", "delete", "compact"],
+            Some(M::LeaseExpiry) => &["grant"],
             Some(M::Counter) => &["add", "inc", "increment", "dec", "decrement"],
             Some(M::Queue | M::FifoQueue | M::Stack) => &["enqueue", "push"],
             Some(M::Bank | M::OverdraftBank) => &["transfer"],

@@ -241,6 +241,10 @@ impl Driver for Configured {
         self.clients().workloads()
     }
 
+    fn opt_in_workloads(&self) -> &[&'static str] {
+        self.plain.opt_in_workloads()
+    }
+
     fn read_modes(&self) -> &'static [ReadMode] {
         self.protocol().read_modes()
     }

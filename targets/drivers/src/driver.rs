@@ -144,6 +144,11 @@ pub trait Driver: Send + Sync {
         &[]
     }
 
+    /// Further workloads that it supports. A system file gets them only if it lists them.
+    fn opt_in_workloads(&self) -> &[&'static str] {
+        &[]
+    }
+
     /// The read modes that it supports, with the default first. A system file that names another mode is rejected,
     /// because a misspelled name would test the wrong mode. Empty if any name is accepted.
     fn read_modes(&self) -> &'static [ReadMode] {

@@ -134,11 +134,7 @@ fn own_system(file: &Path) -> Result<&'static dyn System> {
     for (index, name) in own.workloads.iter().enumerate() {
         let path = ["workloads", &index.to_string()];
         let workload = workload(name).map_err(|error| invalid(&path, &error))?;
-        if !driver.workloads().is_empty()
-            && !driver
-                .workloads()
-                .contains(&workload.requests_of.unwrap_or(workload.name))
-        {
+        if !can_serve(driver, workload.requests_of.unwrap_or(workload.name)) {
             let served = driver.workloads().join(", ");
             let problem = format!(
                 "the {} driver cannot serve {name} with these settings; use only {served}",
@@ -163,6 +159,13 @@ fn own_system(file: &Path) -> Result<&'static dyn System> {
             .map_err(|error| invalid(&["versions"], &error))?;
     }
     Ok(system)
+}
+
+/// Whether a system file with this driver may list the workload.
+fn can_serve(driver: &dyn Driver, workload: &str) -> bool {
+    driver.workloads().is_empty()
+        || driver.workloads().contains(&workload)
+        || driver.opt_in_workloads().contains(&workload)
 }
 
 /// The error for the value at `path` in a system file.
@@ -382,7 +385,7 @@ pub fn workload_of(system: &dyn System, name: Option<&str>) -> Result<&'static W
     let names: Vec<&str> = served.iter().map(|workload| workload.name).collect();
     let driver = system.properties().driver;
     let mend = match system.properties().file {
-        Some(_) if !driver.workloads().is_empty() && !driver.workloads().contains(&workload.name) => {
+        Some(_) if !can_serve(driver, workload.name) => {
             format!(
                 "; for the workloads of the {} driver and the settings that they need, see docs/reference/drivers.md",
                 driver.name()

@@ -13,7 +13,7 @@ use splitbrain_systems::{CATALOG, FileClient, System, catalog_definition};
 use crate::failure::{Failure, Result};
 use crate::fetch::packages;
 use crate::workload::checker::Checker;
-use crate::workload::{Model, WORKLOADS, Workload};
+use crate::workload::{Model, OPT_IN_WORKLOADS, WORKLOADS, Workload};
 
 /// The systems, drivers, workloads, checkers and faults of a program. The default has the built-in ones.
 pub struct Registry {
@@ -46,7 +46,7 @@ impl Default for Registry {
                 .collect(),
             with_catalog: OnceLock::new(),
             drivers: DRIVERS.to_vec(),
-            workloads: WORKLOADS.iter().collect(),
+            workloads: WORKLOADS.iter().chain(OPT_IN_WORKLOADS).collect(),
             checkers: Vec::new(),
             faults: Vec::new(),
         }

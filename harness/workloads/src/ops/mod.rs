@@ -8,9 +8,11 @@ mod bank;
 mod consumer_log;
 mod counter;
 mod ids;
+mod lease_expiry;
 mod lock;
 mod log;
 pub mod maelstrom;
+mod mvcc_watch;
 mod queue;
 mod set;
 mod txn;
@@ -30,8 +32,10 @@ use super::{Completion, KeyDistribution, Mix, Model, Request, Thread, Weights};
 pub use bank::BANK;
 pub use counter::{COUNTER, PN_COUNTER};
 pub use ids::{ECHO, UNIQUE_IDS};
+pub use lease_expiry::LEASE_EXPIRY;
 pub use lock::{LOCK, UNFENCED_LOCK};
 pub use log::LOG;
+pub use mvcc_watch::MVCC_WATCH;
 pub use queue::{FIFO_QUEUE, QUEUE};
 pub use set::{BROADCAST, SET};
 pub use txn::{LIST_APPEND, RW_REGISTER};
@@ -413,11 +417,11 @@ fn is_list_of_integers(value: &Value) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::WORKLOADS;
+    use crate::{OPT_IN_WORKLOADS, WORKLOADS};
 
     #[test]
     fn an_answer_that_does_not_fit_is_met_by_what_is_expected() {
-        for workload in WORKLOADS {
+        for workload in WORKLOADS.iter().chain(OPT_IN_WORKLOADS) {
             let Some(ops) = workload.ops else { continue };
             let mut generator = (ops.generator)(&(workload.mix)(), 1);
             let op = (0..10).map(|_| generator.next(Thread(0), false));

@@ -9,7 +9,7 @@ use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::body::Bytes;
 use hyper::client::conn::http1::SendRequest;
 use hyper::header::{AUTHORIZATION, HOST};
-use serde_json::json;
+use serde_json::{Value, json};
 use splitbrain_consensus::{CatchUp, NodeId, Role, Version};
 use splitbrain_service::wire::{Era, ErrorCode, Reply, ReplyBody, RequestBody, Served};
 use tokio::time::{Instant, timeout, timeout_at};
@@ -66,7 +66,8 @@ impl EtcdConn {
         })
     }
 
-    pub(super) fn request(&self, post: &Post) -> hyper::Request<Full<Bytes>> {
+    /// The HTTP request for `post`, with `more` messages of its stream after the body.
+    pub(super) fn request(&self, post: &Post, more: &str) -> hyper::Request<Full<Bytes>> {
         let mut request =
             hyper::Request::post(post.path).header(HOST, self.access.connector.authority(self.addr));
         if let Some(token) = self
@@ -76,7 +77,7 @@ impl EtcdConn {
         {
             request = request.header(AUTHORIZATION, token);
         }
-        let body = Full::new(Bytes::from(self.access.namespace.encode(&post.body)));
+        let body = Full::new(Bytes::from(self.access.namespace.encode(&post.body) + more));
         request.body(body).expect("a path and an address make a request")
     }
 
@@ -136,7 +137,7 @@ impl EtcdConn {
                 self.access.namespace.encode(&post.body)
             )
         });
-        let request = self.request(post);
+        let request = self.request(post, "");
         let answered = timeout_at(deadline, async {
             let response = self.sender.send_request(request).await?;
             let status = response.status();
@@ -161,9 +162,17 @@ impl EtcdConn {
             .namespace
             .decode(&body)
             .map_err(|error| (ErrorCode::CRASH, format!("malformed response: {error}")))?;
-        self.term = answer.header.raft_term;
+        self.term = answer.result.as_deref().unwrap_or(&answer).header.raft_term;
         Ok(answer)
     }
+}
+
+/// A response with the fields of this JSON object.
+pub(super) fn reply(fields: Value) -> ReplyBody {
+    let Value::Object(fields) = fields else {
+        unreachable!("a response is an object");
+    };
+    ReplyBody::Other(fields)
 }
 
 #[async_trait]

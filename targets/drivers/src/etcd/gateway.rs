@@ -99,6 +99,14 @@ pub(super) struct Answer {
     /// The lease that was granted.
     #[serde(default, rename = "ID", deserialize_with = "number")]
     pub(super) lease: u64,
+    /// Its TTL, which is 0 once it has expired.
+    #[serde(default, rename = "TTL", deserialize_with = "number")]
+    pub(super) ttl_s: u64,
+    /// The number of keys that were deleted.
+    #[serde(default, deserialize_with = "number")]
+    pub(super) deleted: u64,
+    /// The only message of a streamed response.
+    pub(super) result: Option<Box<Answer>>,
     /// The leader's id; 0 where the member knows none.
     #[serde(default, deserialize_with = "number")]
     pub(super) leader: u64,

@@ -4,6 +4,7 @@ mod access;
 mod actions;
 mod client;
 mod gateway;
+mod lease;
 mod lock;
 mod log;
 mod namespace;
@@ -62,6 +63,10 @@ impl Driver for Etcd {
 
     fn workloads(&self) -> &[&'static str] {
         WORKLOADS
+    }
+
+    fn opt_in_workloads(&self) -> &[&'static str] {
+        &["mvcc-watch", "lease-expiry"]
     }
 
     fn read_modes(&self) -> &'static [ReadMode] {

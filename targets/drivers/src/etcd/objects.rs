@@ -29,6 +29,11 @@ impl EtcdConn {
             Some("acquire") => return self.acquire(body).await,
             Some("release") => return self.release(body).await,
             Some("put") => return self.put_watched(body).await,
+            Some("delete") => return self.delete_watched(body).await,
+            Some("compact") => return self.compact(body).await,
+            Some("grant") => return self.grant(body).await,
+            Some("renew") => return self.renew(body).await,
+            Some("lookup") => return self.lookup(body).await,
             Some("watch") => return self.watch(body).await,
             _ => {}
         }

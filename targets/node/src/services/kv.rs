@@ -144,7 +144,9 @@ async fn answer(door: Door<Raft>, request: Request<Incoming>) -> Response<Reply>
         let text = format!("the body is truncated or longer than {REQUEST_BYTES_MAX} bytes");
         return failed(&Problem::Malformed(text));
     };
-    match gateway::request(&path, &body.to_bytes()) {
+    let body = body.to_bytes();
+    let (body, wants_progress) = gateway::split_progress_request(&path, &body);
+    match gateway::request(&path, body) {
         Err(problem) => failed(&problem),
         Ok(gateway::Request::Write(command)) => {
             let command = command.encode();
@@ -164,7 +166,7 @@ async fn answer(door: Door<Raft>, request: Request<Incoming>) -> Response<Reply>
         }
         Ok(gateway::Request::Watch { key, end, from }) => {
             let (lines, told) = mpsc::channel(LINES_MAX);
-            tokio::spawn(watch(door, (key, end), from, lines));
+            tokio::spawn(watch(door, (key, end), from, wants_progress, lines));
             reply(200, Reply::Lines(told))
         }
         Ok(gateway::Request::Status) => status(&door).await,
@@ -213,6 +215,7 @@ async fn watch(
     door: Door<Raft>,
     (key, end): (Vec<u8>, Vec<u8>),
     from: u64,
+    mut wants_progress: bool,
     lines: mpsc::Sender<Bytes>,
 ) -> Option<()> {
     let tell = async |line: Value| lines.send(Bytes::from(format!("{line}\n"))).await.ok();
@@ -239,6 +242,9 @@ async fn watch(
             Err(refused) => return tell(gateway::watch_ended(header, revision, &refused)).await,
         }
         if next > revision {
+            if std::mem::take(&mut wants_progress) {
+                tell(gateway::progress(header, revision)).await?;
+            }
             tokio::select! {
                 changed = applied.changed() => changed.ok()?,
                 () = lines.closed() => return None,

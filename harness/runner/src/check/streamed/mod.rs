@@ -27,7 +27,7 @@ use crate::config::test_file::Test;
 use crate::failure::{Failure, Result};
 use crate::output;
 use crate::workload::ops::{EVENTUAL, OWN_RULE};
-use crate::workload::{Operations, WORKLOADS};
+use crate::workload::{OPT_IN_WORKLOADS, Operations, WORKLOADS};
 
 /// The minimum number of operations in a window of a set, a counter or a queue.
 const WINDOW_OPS: usize = if cfg!(test) { 12 } else { 4096 };
@@ -77,7 +77,10 @@ impl<'a> Streamed<'a> {
     /// `None` if the workload needs its whole history, or the file cannot be streamed.
     pub(super) fn of(test: &'a Test, file: &Path) -> Option<Self> {
         // Other workloads may have keys in their values. The stable latencies of a Maelstrom program need every read.
-        let is_built_in = WORKLOADS.iter().any(|workload| workload.name == test.workload);
+        let is_built_in = WORKLOADS
+            .iter()
+            .chain(OPT_IN_WORKLOADS)
+            .any(|workload| workload.name == test.workload);
         let ops = test.ops().filter(|_| is_built_in && test.maelstrom().is_none())?;
         let (path, name) = (file.to_owned(), run_history::open(file).ok()?.1);
         let mut streamed = Self {

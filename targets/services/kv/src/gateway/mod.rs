@@ -7,8 +7,8 @@ mod fields;
 mod request;
 mod response;
 
-pub use request::{Request, request};
-pub use response::{Header, Standing, changes, created, failure, response, status, watch_ended};
+pub use request::{Request, request, split_progress_request};
+pub use response::{Header, Standing, changes, created, failure, progress, response, status, watch_ended};
 
 /// Why a request is not carried out: it had no effect, and never will.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

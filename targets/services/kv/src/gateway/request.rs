@@ -1,6 +1,6 @@
 //! What a request asks for.
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::Problem;
 use super::fields::Fields;
@@ -71,6 +71,19 @@ pub fn request(path: &str, body: &[u8]) -> Result<Request> {
     let mut fields = Fields::of(body)?;
     let request = known(&mut fields)?;
     fields.end().map(|()| request)
+}
+
+/// Removes a progress request that follows the first message of a watch stream, and returns whether there was one.
+#[must_use]
+pub fn split_progress_request<'a>(path: &str, body: &'a [u8]) -> (&'a [u8], bool) {
+    let mut messages = serde_json::Deserializer::from_slice(body).into_iter::<Value>();
+    if path == "/v3/watch" && matches!(messages.next(), Some(Ok(_))) {
+        let (first, rest) = body.split_at(messages.byte_offset());
+        if serde_json::from_slice::<Value>(rest).is_ok_and(|rest| rest == json!({"progress_request": {}})) {
+            return (first, true);
+        }
+    }
+    (body, false)
 }
 
 fn of(op: Op) -> Request {

@@ -162,6 +162,12 @@ pub fn created(header: Header, revision: u64) -> Value {
     json!({ "result": { "header": header.at(revision), "created": true } })
 }
 
+/// The notification that a watch has delivered all changes up to `revision`.
+#[must_use]
+pub fn progress(header: Header, revision: u64) -> Value {
+    json!({ "result": { "header": header.at(revision) } })
+}
+
 /// What a watch says of changes; those of one revision are told together.
 #[must_use]
 pub fn changes(header: Header, revision: u64, changes: &[(u64, Change)]) -> Value {
