@@ -27,6 +27,7 @@ pub mod json_lines;
 pub mod mongodb;
 pub mod nats;
 mod optimistic;
+mod padding;
 pub mod resp;
 pub mod s3;
 pub mod secrets;

@@ -8,6 +8,7 @@ use splitbrain_consensus::NodeId;
 
 use super::namespace::Namespace;
 use crate::connector::Connector;
+use crate::padding::{Padding, VALUE_BYTES_MAX};
 use crate::settings::{SettingError, Settings};
 
 /// The token that a member issued, if any. Its clients share it, because a login costs a bcrypt hash and needs a quorum. Whoever
@@ -24,16 +25,35 @@ pub(super) struct Access {
     /// On an existing cluster, a revision before the run's first write. Watches skip the history up to it, which may be
     /// compacted.
     pub(super) first_revision: Arc<AtomicU64>,
+    pub(super) padding: Padding,
+    /// What the workload `mvcc-watch` omits.
+    pub(super) omits_deletes: bool,
+    pub(super) omits_compaction: bool,
+    pub(super) omits_progress_requests: bool,
 }
 
 impl Access {
     pub(super) fn read(settings: &Settings<'_>) -> Result<Self, SettingError> {
-        settings.table.only(&["user", "password", "tls"])?;
+        settings.table.only(&[
+            "user",
+            "password",
+            "tls",
+            "deletes",
+            "compaction",
+            "progress-requests",
+            VALUE_BYTES_MAX,
+        ])?;
+        let key_prefix = settings.hosts.key_prefix();
         Ok(Self {
+            padding: Padding::read(settings)?,
+            omits_deletes: settings.table.flag("deletes")? == Some(false),
+            // A compaction would also discard the history of an existing cluster's other keys.
+            omits_compaction: settings.table.flag("compaction")? == Some(false) || !key_prefix.is_empty(),
+            omits_progress_requests: settings.table.flag("progress-requests")? == Some(false),
             connector: Connector::new(settings)?,
             login: settings.table.login()?,
             tokens: Arc::default(),
-            namespace: Namespace(settings.hosts.key_prefix()),
+            namespace: Namespace(key_prefix),
             first_revision: Arc::default(),
         })
     }

@@ -98,11 +98,12 @@ impl EtcdConn {
     }
 
     async fn register(&mut self, body: &RequestBody<'_>) -> Result<ReplyBody, Lost> {
-        let Some(post) = gateway::post(body) else {
+        let Some(post) = gateway::post(body, self.access.padding) else {
             let text = "the etcd client does not support this request".to_owned();
             return Err((ErrorCode::NOT_SUPPORTED, text));
         };
-        let answer = self.ask(post).await?;
+        let mut answer = self.ask(post).await?;
+        answer.strip(self.access.padding);
         answer.reply(body).map_err(|text| (ErrorCode::CRASH, text))
     }
 

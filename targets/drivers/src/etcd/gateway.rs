@@ -10,6 +10,7 @@ use splitbrain_service::wire::{ErrorCode, ReplyBody, RequestBody};
 
 use super::SERIALIZABLE;
 use crate::client::UNAUTHORIZED;
+use crate::padding::Padding;
 
 /// Marks a request that was rejected because it has no valid token.
 pub(super) const EXPIRED: ErrorCode = ErrorCode(u16::MAX - 3);
@@ -55,9 +56,9 @@ pub(super) fn txn(compare: &[Value], success: &[Value], failure: &[Value]) -> Po
 }
 
 /// The request that does this to a register; `None` where it is about none.
-pub(super) fn post(body: &RequestBody<'_>) -> Option<Post> {
+pub(super) fn post(body: &RequestBody<'_>, padding: Padding) -> Option<Post> {
     let register = |key: u64| text(format!("r{key}"));
-    let put = |key: u64, value: i64| put(&format!("r{key}"), value.to_string());
+    let put = |key: u64, value: i64| put(&format!("r{key}"), padding.encode(value));
     let (path, body) = match body {
         RequestBody::Read { key, read_mode } => {
             let serializable = read_mode.as_deref() == Some(SERIALIZABLE);
@@ -71,7 +72,7 @@ pub(super) fn post(body: &RequestBody<'_>) -> Option<Post> {
             "/v3/kv/txn",
             json!({
                 "compare": [{
-                    "key": register(*key), "target": "VALUE", "result": "EQUAL", "value": text(from.to_string()),
+                    "key": register(*key), "target": "VALUE", "result": "EQUAL", "value": text(padding.encode(*from)),
                 }],
                 "success": [{ "requestPut": put(*key, *to) }],
                 "failure": [{ "requestRange": { "key": register(*key) } }],
@@ -165,6 +166,10 @@ fn bytes<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<u8>, D::Error
 }
 
 impl KeyValue {
+    pub(super) fn strip(&mut self, padding: Padding) {
+        self.value = padding.strip(&self.value).to_vec();
+    }
+
     /// The register's value, and the revision at which it was written, which counts all writes of the cluster.
     fn read(&self) -> Result<(i64, Version), String> {
         Ok((self.integer()?, Version(self.mod_revision)))
@@ -180,6 +185,17 @@ impl KeyValue {
 }
 
 impl Answer {
+    /// Removes the padding from the registers that it returns.
+    pub(super) fn strip(&mut self, padding: Padding) {
+        let ranges = self
+            .responses
+            .iter_mut()
+            .filter_map(|inner| inner.response_range.as_mut());
+        for kv in ranges.flat_map(|range| &mut range.kvs).chain(&mut self.kvs) {
+            kv.strip(padding);
+        }
+    }
+
     /// What each range of a transaction found.
     pub(super) fn ranges(self) -> impl Iterator<Item = Vec<KeyValue>> {
         let ranges = self
@@ -291,7 +307,7 @@ mod tests {
             key: 1,
             read_mode: Some(SERIALIZABLE.into()),
         };
-        let Post { path, body } = post(&read).unwrap();
+        let Post { path, body } = post(&read, Padding::NONE).unwrap();
         assert_eq!((path, &body["serializable"]), ("/v3/kv/range", &json!(true)));
         let header = r#""header":{"cluster_id":"122","member_id":"165","revision":"9","raft_term":"2"}"#;
         let kvs =

@@ -13,6 +13,7 @@ use splitbrain_service::forms::integer;
 use splitbrain_service::wire::{ErrorCode, LineBuffer, ReplyBody};
 use tokio::time::{Instant, timeout_at};
 
+use super::access::Access;
 use super::client::{ANSWER_BYTES_MAX, EtcdConn, reply};
 use super::gateway::{Header, KeyValue, Post, number, text};
 use super::namespace::Namespace;
@@ -76,12 +77,18 @@ fn watched_key(body: &Map<String, Value>) -> Result<String, Lost> {
 
 impl EtcdConn {
     pub(super) async fn put_watched(&mut self, body: &Map<String, Value>) -> Result<ReplyBody, Lost> {
-        let value = integer(body, "value")?.to_string();
+        let value = self.access.padding.encode(integer(body, "value")?);
         let revision = self.put(&watched_key(body)?, &value).await?;
         Ok(reply(json!({"type": "put_ok", "revision": revision})))
     }
 
     pub(super) async fn delete_watched(&mut self, body: &Map<String, Value>) -> Result<ReplyBody, Lost> {
+        if self.access.omits_deletes {
+            return Err((
+                ErrorCode::ABORT,
+                "deletes are disabled by `deletes = false`".to_owned(),
+            ));
+        }
         let delete = Post {
             path: "/v3/kv/deleterange",
             body: json!({ "key": text(watched_key(body)?) }),
@@ -92,9 +99,8 @@ impl EtcdConn {
     }
 
     pub(super) async fn compact(&mut self, body: &Map<String, Value>) -> Result<ReplyBody, Lost> {
-        if !self.access.namespace.0.is_empty() {
-            let text =
-                "an existing cluster is not compacted, because that would discard the history of other keys";
+        if self.access.omits_compaction {
+            let text = "compaction is disabled by `compaction = false`, and on an existing cluster";
             return Err((ErrorCode::ABORT, text.to_owned()));
         }
         let compact = Post {
@@ -115,9 +121,7 @@ impl EtcdConn {
             Some(watch) => watch,
             None => self.open_watch(from, is_mvcc).await?,
         };
-        let events = watch
-            .receive(&self.access.namespace, limit, self.deadline)
-            .await?;
+        let events = watch.receive(&self.access, limit, self.deadline).await?;
         self.watch = Some(watch).filter(|watch| !watch.is_cancelled);
         Ok(reply(json!({"type": "watch_ok", "events": events})))
     }
@@ -139,7 +143,8 @@ impl EtcdConn {
             path: "/v3/watch",
             body: json!({ "create_request": create }),
         };
-        let request = self.request(&post, if is_mvcc { PROGRESS_REQUEST } else { "" });
+        let wants_progress = is_mvcc && !self.access.omits_progress_requests;
+        let request = self.request(&post, if wants_progress { PROGRESS_REQUEST } else { "" });
         let opened = async {
             let mut sender = open(&self.access.connector, self.addr).await?;
             let response = sender.send_request(request).await;
@@ -173,18 +178,16 @@ fn failed(error: impl std::fmt::Display) -> Lost {
 impl Watch {
     /// The next events. It stops reading after `limit` of them, but returns whole lines, because each line has all
     /// changes of its revisions.
-    async fn receive(
-        &mut self,
-        namespace: &Namespace,
-        limit: u64,
-        deadline: Instant,
-    ) -> Result<Vec<Value>, Lost> {
+    async fn receive(&mut self, access: &Access, limit: u64, deadline: Instant) -> Result<Vec<Value>, Lost> {
         let mut events = Vec::new();
         let mut until = deadline.min(Instant::now() + FIRST_WITHIN);
         loop {
             let was_empty = events.is_empty();
             while let Some(line) = self.received.next_line() {
-                let response = parse(namespace, line.map_err(failed)?)?;
+                let mut response = parse(&access.namespace, line.map_err(failed)?)?;
+                for event in &mut response.events {
+                    event.kv.strip(access.padding);
+                }
                 events.extend(response.events(self.is_mvcc, &mut self.next)?);
                 self.is_cancelled = response.canceled;
                 if self.is_cancelled || events.len() as u64 >= limit {

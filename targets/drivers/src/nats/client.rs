@@ -17,6 +17,7 @@ use crate::call::{Call, Completion};
 use crate::connector::{dial, rejected};
 use crate::driver::{Connection, Endpoint};
 use crate::optimistic::Lost;
+use crate::padding::Padding;
 use crate::stream::Stream;
 use crate::{tls, transcript};
 
@@ -52,6 +53,7 @@ pub(super) struct NatsConn {
     dest: NodeId,
     pub(super) server_name: String,
     pub(super) key_prefix: String,
+    pub(super) padding: Padding,
     /// On how many servers a stream is kept.
     pub(super) replicas: usize,
     /// When the present call is to end.
@@ -92,6 +94,7 @@ impl NatsConn {
             dest,
             server_name: info.server_name,
             key_prefix: driver.key_prefix.clone(),
+            padding: driver.padding,
             replicas: 1,
             deadline: Instant::now(),
         };

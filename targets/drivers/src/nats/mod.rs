@@ -12,6 +12,7 @@ use splitbrain_consensus::Role;
 
 use crate::connector::Connector;
 use crate::driver::{Connection, Driver, Endpoint, ReadMode};
+use crate::padding::{Padding, VALUE_BYTES_MAX};
 use crate::settings::{SettingError, Settings};
 use crate::status::{NodeStatus, StatusError};
 use client::NatsConn;
@@ -38,6 +39,7 @@ pub struct Nats {
     token: Option<String>,
     /// The beginning of the names of the stream and its subjects, on an existing cluster.
     key_prefix: String,
+    padding: Padding,
 }
 
 /// The driver with its default settings.
@@ -49,6 +51,7 @@ pub static NATS: Nats = Nats {
     login: None,
     token: None,
     key_prefix: String::new(),
+    padding: Padding::NONE,
 };
 
 #[async_trait]
@@ -89,6 +92,7 @@ impl Driver for Nats {
             "password",
             "token",
             "tls",
+            VALUE_BYTES_MAX,
         ])?;
         let all = settings.hosts.with_clients().count().min(REPLICAS_MAX);
         let password = table.text_or("password", "")?;
@@ -99,6 +103,7 @@ impl Driver for Nats {
                 _ => Connector::PLAIN,
             },
             connector,
+            padding: Padding::read(settings)?,
             token: table.text("token")?,
             key_prefix: settings.hosts.key_prefix(),
             monitor_port: table.number("monitor-port")?.unwrap_or(8222),

@@ -15,6 +15,7 @@ use super::Nats;
 use super::client::NatsConn;
 use crate::driver::Endpoint;
 use crate::optimistic::{Lost, without_effect};
+use crate::padding::Padding;
 use crate::status::StatusError;
 
 /// The stream that has all logs.
@@ -100,7 +101,8 @@ impl NatsConn {
 
     async fn send(&mut self, log: &str, message: i64) -> Result<Content, Lost> {
         let subject = self.subject(log);
-        let answer: Answer = read(&self.ask(&subject, message.to_string().as_bytes()).await?)?;
+        let payload = self.padding.encode(message);
+        let answer: Answer = read(&self.ask(&subject, payload.as_bytes()).await?)?;
         match answer.error {
             None => Ok(Content::Number(answer.seq.cast_signed())),
             // It may have been proposed before something went wrong.
@@ -119,7 +121,7 @@ impl NatsConn {
             let mut next = Vec::new();
             for ((log, _), message) in places.iter().zip(found) {
                 if let Some(message) = message {
-                    polled[*log].push(json!([message.seq, told(&message.data)]));
+                    polled[*log].push(json!([message.seq, told(&message.data, self.padding)]));
                     next.push((*log, message.seq + 1));
                 }
             }
@@ -207,10 +209,10 @@ fn read<T: DeserializeOwned>(answer: &[u8]) -> Result<T, Lost> {
 }
 
 /// What a message says, which comes in base64. What is no number is told as it is: nobody sent it, and that is for the checker to say.
-fn told(data: &str) -> Value {
+fn told(data: &str, padding: Padding) -> Value {
     let text = STANDARD.decode(data).map_or_else(
         |_| data.to_owned(),
-        |bytes| String::from_utf8_lossy(&bytes).into_owned(),
+        |bytes| String::from_utf8_lossy(padding.strip(&bytes)).into_owned(),
     );
     text.parse::<i64>().map_or_else(|_| text.into(), Value::from)
 }
@@ -221,9 +223,9 @@ mod tests {
 
     #[test]
     fn a_message_is_told_as_it_is_kept() {
-        assert_eq!(told("LTEy"), json!(-12));
-        assert_eq!(told("MTJQVUI="), json!("12PUB"));
-        assert_eq!(told(""), json!(""));
+        assert_eq!(told("LTEy", Padding::NONE), json!(-12));
+        assert_eq!(told("MTJQVUI=", Padding::NONE), json!("12PUB"));
+        assert_eq!(told("", Padding::NONE), json!(""));
     }
 
     #[test]

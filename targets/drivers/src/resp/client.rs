@@ -17,6 +17,7 @@ use crate::client::{
 };
 use crate::driver::Endpoint;
 use crate::optimistic::{Lost, decode, name};
+use crate::padding::Padding;
 use crate::transcript;
 
 /// How many messages a poll returns of each log.
@@ -144,10 +145,10 @@ fn register(tag: &str, key: u64) -> String {
     format!("{tag}{}", register_name(key))
 }
 
-fn value(frame: Frame) -> Result<Option<i64>, Lost> {
+fn value(frame: Frame, padding: Padding) -> Result<Option<i64>, Lost> {
     match accepted(frame)? {
         Frame::Nil => Ok(None),
-        Frame::Text(text) => integer(&text).map(Some),
+        Frame::Text(text) => integer(padding.strip_text(&text)).map(Some),
         other => Err(unexpected(&other)),
     }
 }
@@ -176,7 +177,7 @@ fn content_of(step: &Step, frame: Frame) -> Result<Content, Lost> {
             decode(text.as_bytes()).map_err(|(_, text)| malformed(text))?
         }
         (Step::Read(_) | Step::ReadFrom(..), Frame::Array(elements)) => {
-            let element = |frame| value(frame)?.ok_or_else(|| unexpected(&Frame::Nil));
+            let element = |frame| value(frame, Padding::NONE)?.ok_or_else(|| unexpected(&Frame::Nil));
             Content::List(elements.into_iter().map(element).collect::<Result<_, _>>()?)
         }
         (Step::Append(..), Frame::Integer(length)) => Content::Number(length.saturating_sub(1)),
@@ -189,11 +190,16 @@ fn content_of(step: &Step, frame: Frame) -> Result<Content, Lost> {
 impl Client for RespClient {
     async fn read(&mut self, key: u64, context: Context<'_>) -> Result<Option<i64>, Lost> {
         let request = command(&[&"GET", &register(&self.config.tag, key)]);
-        value(self.link(context).await?.ask(request).await?)
+        let frame = self.link(context).await?.ask(request).await?;
+        value(frame, self.config.padding)
     }
 
     async fn write(&mut self, key: u64, value: i64, context: Context<'_>) -> Result<(), Lost> {
-        let request = command(&[&"SET", &register(&self.config.tag, key), &value]);
+        let request = command(&[
+            &"SET",
+            &register(&self.config.tag, key),
+            &self.config.padding.encode(value),
+        ]);
         match accepted(self.link(context).await?.ask(request).await?)? {
             Frame::Text(text) if text == "OK" => self.replicate(context).await,
             other => Err(unexpected(&other)),
@@ -201,6 +207,7 @@ impl Client for RespClient {
     }
 
     async fn cas(&mut self, key: u64, from: i64, to: i64, context: Context<'_>) -> Result<bool, Lost> {
+        let padding = self.config.padding;
         let (key, link) = (register(&self.config.tag, key), self.link(context).await?);
         let compare = async {
             // UNWATCH ends the watch of an earlier cas that found another value.
@@ -212,12 +219,12 @@ impl Client for RespClient {
             let mut frames = link.exchange(&commands).await?;
             let found = frames.swap_remove(2);
             accepted(frames.swap_remove(1))?;
-            value(found)
+            value(found, padding)
         };
         if before_write(context, compare).await? != Some(from) {
             return Ok(false);
         }
-        let set = command(&[&"SET", &key, &to]);
+        let set = command(&[&"SET", &key, &padding.encode(to)]);
         match transaction(link, vec![set]).await? {
             Some(_) => self.replicate(context).await.map(|()| true),
             None => Ok(false),

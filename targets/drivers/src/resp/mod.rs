@@ -17,6 +17,7 @@ use crate::client::{Calls, UNAUTHORIZED, unavailable, within};
 use crate::connector::Connector;
 use crate::driver::{Connection, Driver, Endpoint, ReadMode};
 use crate::optimistic::Lost;
+use crate::padding::{Padding, VALUE_BYTES_MAX};
 use crate::settings::{Hosts, SettingError, Settings, Table};
 use crate::status::{NodeStatus, StatusError};
 use client::RespClient;
@@ -61,6 +62,7 @@ struct Config {
     sentinel: Option<Sentinel>,
     /// How many replicas must acknowledge a write.
     wait: u16,
+    padding: Padding,
 }
 
 #[derive(Debug)]
@@ -143,7 +145,7 @@ impl Driver for Resp {
 
     fn configure(&self, settings: &Settings<'_>) -> Result<Option<Box<dyn Driver>>, SettingError> {
         let table = &settings.table;
-        table.only(&["user", "password", "sentinel", "wait", "tls"])?;
+        table.only(&["user", "password", "sentinel", "wait", "tls", VALUE_BYTES_MAX])?;
         let mut sentinel = None;
         if let Some(table) = table.table("sentinel")? {
             table.only(&["master", "port", "host", "user", "password"])?;
@@ -166,6 +168,7 @@ impl Driver for Resp {
             account: Account::read(table)?,
             tag: settings.hosts.key_prefix() + TAG,
             sentinel,
+            padding: Padding::read(settings)?,
             wait: table.number("wait")?.unwrap_or(0),
         }))))))
     }

@@ -252,12 +252,12 @@ impl Client for S3Client {
     async fn read(&mut self, key: u64, _context: Context<'_>) -> Result<Option<i64>, Lost> {
         self.get(&register_name(key))
             .await?
-            .map(|(text, _)| integer(&text))
+            .map(|(text, _)| integer(self.config.padding.strip_text(&text)))
             .transpose()
     }
 
     async fn write(&mut self, key: u64, value: i64, _context: Context<'_>) -> Result<(), Lost> {
-        self.put(&register_name(key), None, value.to_string())
+        self.put(&register_name(key), None, self.config.padding.encode(value))
             .await
             .map(drop)
     }
@@ -266,8 +266,9 @@ impl Client for S3Client {
         self.require_conditions(ErrorCode::NOT_SUPPORTED)?;
         let key = register_name(key);
         match before_write(context, self.get(&key)).await? {
-            Some((text, etag)) if integer(&text)? == from => {
-                self.put(&key, Some(("if-match", &etag)), to.to_string()).await
+            Some((text, etag)) if integer(self.config.padding.strip_text(&text))? == from => {
+                self.put(&key, Some(("if-match", &etag)), self.config.padding.encode(to))
+                    .await
             }
             _ => Ok(false),
         }

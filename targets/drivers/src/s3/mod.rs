@@ -13,6 +13,7 @@ use splitbrain_consensus::Role;
 use crate::client::{Calls, within};
 use crate::connector::Connector;
 use crate::driver::{Connection, Driver, Endpoint, ReadMode, not_configured};
+use crate::padding::{Padding, VALUE_BYTES_MAX};
 use crate::settings::{SettingError, Settings};
 use crate::status::{NodeStatus, StatusError};
 use client::S3Client;
@@ -30,6 +31,7 @@ struct Config {
     connector: Connector,
     bucket: String,
     key_prefix: String,
+    padding: Padding,
     credentials: Option<Credentials>,
     /// Whether the store implements conditional PUT, which is probed when the cluster is prepared.
     has_conditions: AtomicBool,
@@ -94,7 +96,15 @@ impl Driver for S3 {
 
     fn configure(&self, settings: &Settings<'_>) -> Result<Option<Box<dyn Driver>>, SettingError> {
         let table = &settings.table;
-        table.only(&["bucket", "access-key", "secret-key", "token", "region", "tls"])?;
+        table.only(&[
+            "bucket",
+            "access-key",
+            "secret-key",
+            "token",
+            "region",
+            "tls",
+            VALUE_BYTES_MAX,
+        ])?;
         let credentials = match (table.text("access-key")?, table.text("secret-key")?) {
             (None, None) => None,
             (Some(access_key), Some(secret_key)) => Some(Credentials {
@@ -121,6 +131,7 @@ impl Driver for S3 {
             bucket,
             key_prefix: settings.hosts.key_prefix(),
             credentials,
+            padding: Padding::read(settings)?,
             has_conditions: AtomicBool::new(true),
         }))))))
     }

@@ -114,14 +114,17 @@ impl ZooKeeperConn {
             RequestBody::Read { key, read_mode } => {
                 self.catch_up(read_mode.as_deref()).await?;
                 let (value, version) = match self.get(&self.path(&format!("r{key}"))).await? {
-                    Some((data, stat)) => (Some(value(&data)?), stat.modified),
+                    Some((data, stat)) => (Some(value(self.access.padding.strip(&data))?), stat.modified),
                     None => (None, Version(0)),
                 };
                 Ok(ReplyBody::ReadOk { value, version })
             }
             RequestBody::Write { key, value } => {
                 let version = self
-                    .write(&self.path(&format!("r{key}")), &value.to_string())
+                    .write(
+                        &self.path(&format!("r{key}")),
+                        &self.access.padding.encode(*value),
+                    )
                     .await?;
                 Ok(ReplyBody::WriteOk { version })
             }
@@ -247,8 +250,10 @@ impl ZooKeeperConn {
         let path = self.path(&format!("r{key}"));
         let found = self.get(&path).await.map_err(without_effect)?;
         if let Some((data, stat)) = found
-            && value(&data).map_err(without_effect)? == from
-            && let Some(version) = self.set(&path, &to.to_string(), stat.data_version).await?
+            && value(self.access.padding.strip(&data)).map_err(without_effect)? == from
+            && let Some(version) = self
+                .set(&path, &self.access.padding.encode(to), stat.data_version)
+                .await?
         {
             return Ok(ReplyBody::CasOk { version });
         }

@@ -15,6 +15,7 @@ use splitbrain_consensus::Version;
 use crate::client::no_status;
 use crate::connector::Connector;
 use crate::driver::{Connection, Driver, Endpoint, ReadMode};
+use crate::padding::{Padding, VALUE_BYTES_MAX};
 use crate::settings::{SettingError, Settings};
 use crate::status::{NodeStatus, StatusError};
 use client::ZooKeeperConn;
@@ -80,9 +81,12 @@ impl Driver for ZooKeeper {
     }
 
     fn configure(&self, settings: &Settings<'_>) -> Result<Option<Box<dyn Driver>>, SettingError> {
-        settings.table.only(&["user", "password", "tls"])?;
+        settings
+            .table
+            .only(&["user", "password", "tls", VALUE_BYTES_MAX])?;
         Ok(Some(Box::new(Access {
             connector: Connector::new(settings)?,
+            padding: Padding::read(settings)?,
             root: match settings.hosts.key_prefix() {
                 prefix if prefix.is_empty() => prefix,
                 prefix => format!("/{prefix}"),
@@ -115,6 +119,7 @@ struct Access {
     digest: Option<String>,
     /// On an existing cluster, the znode below which the run creates all others.
     root: String,
+    padding: Padding,
 }
 
 #[async_trait]
