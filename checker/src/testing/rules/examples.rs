@@ -217,6 +217,112 @@ fn a_final_watch_must_reach_the_last_acknowledged_change() {
 }
 
 #[test]
+fn watches_have_deletes_notifications_and_keys_of_any_type() {
+    let put = op(0, "put", r#"[nil "a" 7]"#, "ok", r#"[1 "a" 7]"#);
+    let delete = |outcome, result| op(1, "delete", r#"[nil "a" nil]"#, outcome, result);
+    let deleted = delete("ok", r#"[2 "a" nil]"#);
+    for (from, events, expected) in [
+        (
+            "1",
+            r#"[[1 "a" 7] [:progress 1] [2 "a" nil] [:progress 9]]"#,
+            "valid",
+        ),
+        ("1", "[[:compacted 2]]", "valid"),
+        ("5", "[[:progress 2]]", "valid"),
+        ("1", r#"[[2 "a" nil]]"#, "missed-change"),
+        ("1", r#"[[1 "a" 7] [:progress 2]]"#, "premature-progress"),
+        ("2", r#"[[:progress 2] [2 "a" nil]]"#, "premature-progress"),
+        ("5", r#"[[2 "a" nil]]"#, "disordered-changes"),
+        ("1", r#"[[1 "a" nil]]"#, "contradicting-changes"),
+        ("3", r#"[[3 "a" nil]]"#, "repeated-change"),
+        ("3", r#"[[3 "b" nil]]"#, "unexpected-change"),
+    ] {
+        let ops: [&str; 4] = [
+            &put,
+            &deleted,
+            &ok(0, "compact", "2"),
+            &op(2, "watch", from, "ok", events),
+        ];
+        assert_eq!(verdict(BuiltIn::Watch, &ops), expected, "{events}");
+    }
+    let miss = ok(3, "delete", r#"[nil "a" nil]"#);
+    assert_eq!(verdict(BuiltIn::Watch, &[&put, &miss]), "missing-key");
+    assert_eq!(verdict(BuiltIn::Watch, &[&miss, &put]), "valid");
+    assert_eq!(verdict(BuiltIn::Watch, &[&put, &deleted, &miss]), "valid");
+    assert_eq!(
+        verdict(BuiltIn::Watch, &[&delete("info", "nil"), &put, &miss]),
+        "valid"
+    );
+}
+
+/// The verdict on leases of one second. Each operation is its time in milliseconds, key, function and result.
+fn lease_verdict(mut ops: Vec<(u64, u64, &str, &str)>) -> &'static str {
+    ops.sort_unstable();
+    let mut text = String::new();
+    for (process, (ms, key, f, result)) in (0..).zip(ops) {
+        let requested = if f == "grant" { "1000" } else { "nil" };
+        let outcome = if result == "nil" { "info" } else { "ok" };
+        for (end, line) in (0..).zip(op(process, f, requested, outcome, result).lines()) {
+            writeln!(text, "{{:time {} :key {key} {}", ms * 1_000_000 + end, &line[1..]).unwrap();
+        }
+    }
+    verdict(BuiltIn::LeaseExpiry, &[&text])
+}
+
+#[test]
+fn a_lease_lasts_for_its_ttl_after_each_renewal() {
+    let start = [(0, 1, "grant", "1000"), (10, 1, "read", "true")];
+    for (ops, expected) in [
+        (&[][..], "unknown"),
+        (&[(1000, 1, "read", "false")], "valid"),
+        (&[(900, 1, "read", "false")], "early-expiry"),
+        (&[(900, 1, "renew", "false")], "early-expiry"),
+        (
+            &[(800, 1, "renew", "true"), (1700, 1, "read", "false")],
+            "early-expiry",
+        ),
+        (&[(800, 1, "renew", "nil"), (1700, 1, "read", "false")], "valid"),
+        (
+            &[(1000, 1, "read", "false"), (1100, 1, "read", "true")],
+            "revived-lease",
+        ),
+    ] {
+        assert_eq!(lease_verdict([&start, ops].concat()), expected, "{ops:?}");
+    }
+}
+
+#[test]
+fn a_lease_is_late_only_after_one_leader_was_available_for_long() {
+    let late = |interval_ms: usize, later_term, more: &[_]| {
+        let mut ops = vec![
+            (0, 1, "grant", "1000"),
+            (10_001, 1, "read", "true"),
+            (10_002, 1, "read", "false"),
+        ];
+        for ms in (100..10_000).step_by(interval_ms) {
+            ops.push((
+                ms,
+                ms,
+                "grant",
+                if ms < 5_000 {
+                    "{:ttl 1000 :term 1}"
+                } else {
+                    later_term
+                },
+            ));
+        }
+        ops.extend_from_slice(more);
+        lease_verdict(ops)
+    };
+    let (same, next) = ("{:ttl 1000 :term 1}", "{:ttl 1000 :term 2}");
+    assert_eq!(late(100, same, &[]), "late-expiry");
+    assert_eq!(late(100, next, &[]), "valid");
+    assert_eq!(late(2_000, same, &[]), "valid");
+    assert_eq!(late(100, same, &[(50, 1, "renew", "nil")]), "valid");
+    assert_eq!(late(100, same, &[(5_050, 1, "renew", "true")]), "valid");
+}
+
+#[test]
 fn a_lease_is_measured_only_with_timestamps() {
     let (first, second) = (op(0, "acquire", "5", "ok", "1"), op(1, "acquire", "5", "ok", "2"));
     let lock = |ops: &[&str]| verdict(BuiltIn::LeasedLock, ops);

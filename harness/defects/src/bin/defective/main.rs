@@ -6,9 +6,11 @@
 //! defective add|check ADDRESS FILE    the commands of a test suite
 //! ```
 
+mod leases;
 mod server;
 mod store;
 mod suite;
+mod watches;
 
 use std::io::{self, BufRead, BufReader, Write};
 use std::net::TcpListener;

@@ -8,7 +8,9 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
+use crate::leases;
 use crate::store::{Store, is_update};
+use crate::watches;
 
 /// How many requests are served correctly.
 const HEALTHY_REQUESTS: u64 = 30;
@@ -71,8 +73,9 @@ impl Server {
             }
             _ => self.requests += 1,
         }
+        let request = &leases::with_time(request, &self.defect);
         let is_healthy = self.requests <= HEALTHY_REQUESTS;
-        let response = match (self.defect.as_str(), is_update(request)) {
+        let mut response = match (self.defect.as_str(), is_update(request)) {
             ("hangs", _) if !is_healthy => return Ok(None),
             ("drops-writes", true) if !is_healthy => self.store.clone().apply(request),
             ("stale-reads", false) if !is_healthy => self.replica.apply(request),
@@ -90,6 +93,7 @@ impl Server {
             (_, true) => self.update(request)?,
             (_, false) => self.store.apply(request),
         };
+        watches::corrupt(&mut response, &self.defect);
         if !self.is_unreliable {
             return Ok(Some(response));
         }

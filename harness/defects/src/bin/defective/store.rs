@@ -5,6 +5,9 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Map, Value, json};
 
+use crate::leases::Leases;
+use crate::watches::Watches;
+
 /// The state of all objects. Keys are the JSON text of those in the requests.
 #[derive(Clone, Default)]
 pub(crate) struct Store {
@@ -17,8 +20,9 @@ pub(crate) struct Store {
     balances: BTreeMap<String, i64>,
     /// The token and the expiry of each lock that is held.
     locks: BTreeMap<String, (u64, Instant)>,
-    events: Vec<Value>,
-    /// The source of IDs, tokens and revisions.
+    watches: Watches,
+    leases: Leases,
+    /// The source of IDs and tokens.
     sequence: u64,
 }
 
@@ -27,7 +31,15 @@ pub(crate) fn is_update(request: &Value) -> bool {
     let steps = || request["txn"].as_array().into_iter().flatten();
     match request["type"].as_str().unwrap_or_default() {
         "txn" => steps().any(|step| step[0] != "r"),
-        kind => !["read", "poll", "watch", "echo", "list_committed_offsets"].contains(&kind),
+        kind => ![
+            "read",
+            "poll",
+            "watch",
+            "lookup",
+            "echo",
+            "list_committed_offsets",
+        ]
+        .contains(&kind),
     }
 }
 
@@ -39,7 +51,7 @@ fn name(key: &Value) -> String {
     key.as_str().map_or_else(|| key.to_string(), str::to_owned)
 }
 
-fn number(value: &Value) -> i64 {
+pub(crate) fn number(value: &Value) -> i64 {
     value.as_i64().unwrap_or_default()
 }
 
@@ -66,19 +78,8 @@ impl Store {
                 *self.balances.entry(name(&request["from"])).or_default() -= number(&request["amount"]);
                 *self.balances.entry(name(&request["to"])).or_default() += number(&request["amount"]);
             }
-            "put" => {
-                let revision = self.next();
-                self.events
-                    .push(json!([revision, request["key"], request["value"]]));
-                return json!({"revision": revision});
-            }
-            "watch" => {
-                let events = self
-                    .events
-                    .iter()
-                    .filter(|event| number(&event[0]) >= number(&request["from"]));
-                return json!({"events": events.collect::<Vec<_>>()});
-            }
+            "put" | "delete" | "compact" | "watch" => return self.watches.apply(request),
+            "grant" | "renew" | "lookup" => return self.leases.apply(request),
             _ => return error(10),
         }
         json!({"version": 0})

@@ -75,6 +75,23 @@ fn test(workload: &str, defect: &str, breaks: bool) {
     }
 }
 
+#[test]
+fn defects_of_watches_and_leases_are_violations() {
+    for (workload, defect, anomaly) in [
+        ("mvcc-watch", "hides-deletes", "missed-change"),
+        ("mvcc-watch", "premature-progress", "premature-progress"),
+        ("mvcc-watch", "hides-compaction", "premature-progress"),
+        ("lease-expiry", "fast-clock", "early-expiry"),
+        ("lease-expiry", "stopped-clock", "late-expiry"),
+    ] {
+        let workspace = Workspace::new();
+        workspace.write_system(defect, workload, "linearizable");
+        let options = "--seed 1 --rate 150 --concurrency 6 --time-limit 60s --stop-on-violation";
+        let (code, output) = workspace.execute(&format!("run system.toml --json {options}"));
+        assert!(code == 1 && output.contains(anomaly), "{defect}: {output}");
+    }
+}
+
 /// Two tests for each workload. It lists the defects that do not break its claim, with the reason.
 macro_rules! matrix {
     ($($name:ident: $workload:literal tolerates [$($harmless:literal),*];)*) => {$(
@@ -113,6 +130,9 @@ matrix! {
     pn_counter: "pn-counter" tolerates [];
     log: "log" tolerates [];
     watch: "watch" tolerates [];
+    mvcc_watch: "mvcc-watch" tolerates [];
+    // Its updates are idempotent.
+    lease_expiry: "lease-expiry" tolerates ["applies-twice"];
     // A dequeue is an update, so there are no reads that could be stale.
     queue: "queue" tolerates ["stale-reads"];
     fifo_queue: "fifo-queue" tolerates ["stale-reads"];
