@@ -26,7 +26,8 @@ const MEMORY_LIMIT: usize = 4 << 30;
 pub struct JudgeOptions {
     /// Data model: register, cas-register, multi-register, kv, set, counter, queue, fifo-queue, stack, lock,
     /// fenced-lock or list-append; or a workload with its own invariant: bank, overdraft-bank, unique-ids, kafka,
-    /// broadcast, set-full, sequential, long-fork, causal-reverse, adya-g2, leased-lock, watch or echo; or FILE.py
+    /// broadcast, set-full, sequential, long-fork, causal-reverse, adya-g2, leased-lock, lease-expiry, watch or echo;
+    /// or FILE.py
     /// [default: inferred from the operations]
     #[arg(long, value_parser = model)]
     model: Option<Model>,
