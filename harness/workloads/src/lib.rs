@@ -199,6 +199,11 @@ pub const OPT_IN_WORKLOADS: &[Workload] = &[
         "grants, renews and reads leases; none may expire early or much too late",
         &ops::LEASE_EXPIRY,
     ),
+    Workload::new(
+        "register-delete",
+        "read, write and delete on independent registers; a deleted value must not return",
+        &ops::REGISTER_DELETE,
+    ),
 ];
 
 /// A workload with an optional Maelstrom name.

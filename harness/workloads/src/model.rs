@@ -130,13 +130,13 @@ impl Model {
     pub fn has_keys(self) -> bool {
         self.built_in().is_none()
             || self.spans_objects()
-            || self.is_one_of(&[BuiltIn::LeasedLock, BuiltIn::Watch])
+            || self.is_one_of(&[BuiltIn::LeasedLock, BuiltIn::Watch, BuiltIn::Register])
     }
 
     /// Whether its workloads may use `--ops-per-key`.
     #[must_use]
     pub fn replaces_keys(self) -> bool {
-        self.built_in().is_none() || self.has_transactions()
+        self.built_in().is_none() || self.has_transactions() || self.is_one_of(&[BuiltIn::Register])
     }
 
     /// Whether it has read-only operations. A dequeue is not one.

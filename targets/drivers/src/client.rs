@@ -14,6 +14,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 use crate::call::{Call, Completion};
 use crate::connector::{Connector, rejection};
 use crate::driver::Connection;
+use crate::key_access::KeyAccess;
 use crate::optimistic::{Lost, without_effect};
 use crate::status::StatusError;
 use crate::stream::Stream;
@@ -43,6 +44,10 @@ pub(crate) trait Client: Send {
     }
 
     async fn write(&mut self, _key: u64, _value: i64, _context: Context<'_>) -> Result<(), Lost> {
+        Err(unsupported())
+    }
+
+    async fn delete(&mut self, _key: u64, _context: Context<'_>) -> Result<(), Lost> {
         Err(unsupported())
     }
 
@@ -170,6 +175,15 @@ impl Calls {
                 false => ReplyBody::error(ErrorCode::PRECONDITION_FAILED, "the register holds another value"),
             },
             RequestBody::Other { ref body, .. } => {
+                if let Some((key, access)) = KeyAccess::parse(body)? {
+                    let mut found = None;
+                    match access {
+                        KeyAccess::Get => found = self.client.read(key, context).await?,
+                        KeyAccess::Set(value) => self.client.write(key, value, context).await?,
+                        KeyAccess::Unset => self.client.delete(key, context).await?,
+                    }
+                    return Ok(access.reply(found));
+                }
                 let asked = forms::asked(body)?;
                 ReplyBody::Other(
                     asked

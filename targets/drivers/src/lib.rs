@@ -24,6 +24,7 @@ pub mod etcd;
 pub mod http;
 mod http_client;
 pub mod json_lines;
+mod key_access;
 pub mod mongodb;
 pub mod nats;
 mod optimistic;

@@ -16,6 +16,7 @@ const ELEMENTS_SHOWN: usize = 12;
 pub fn shortened(call: &Call, wanted: &[&Call]) -> Option<String> {
     match &*call.f {
         "read" => read(call, wanted),
+        "write" if call.argument == Datum::Nil => delete(call),
         "send" => send(call),
         "poll" => poll(call, wanted),
         "put" | "delete" => update(call),
@@ -35,6 +36,16 @@ pub fn names_keys(call: &Call) -> bool {
 /// The result of a successful operation.
 fn answer(call: &Call) -> Option<&Datum> {
     call.answer.as_ref().filter(|_| call.outcome == Outcome::Ok)
+}
+
+/// A write of nil to a keyed register.
+fn delete(call: &Call) -> Option<String> {
+    let end = if call.outcome == Outcome::Fail {
+        " failed"
+    } else {
+        ""
+    };
+    Some(format!("delete {}{end}", call.key.as_ref()?))
 }
 
 /// A read of a long collection.

@@ -16,6 +16,7 @@ use std::io;
 use async_trait::async_trait;
 
 use crate::driver::{Action, Connection, Driver, Endpoint, ReadMode};
+use crate::key_access::REGISTER_DELETE;
 use crate::settings::{SettingError, Settings};
 use crate::status::{NodeStatus, StatusError};
 use access::Access;
@@ -66,7 +67,7 @@ impl Driver for Etcd {
     }
 
     fn opt_in_workloads(&self) -> &[&'static str] {
-        &["mvcc-watch", "lease-expiry"]
+        &["mvcc-watch", "lease-expiry", REGISTER_DELETE]
     }
 
     fn read_modes(&self) -> &'static [ReadMode] {

@@ -12,6 +12,7 @@ use splitbrain_service::wire::{ErrorCode, ReplyBody};
 use super::SERIALIZABLE;
 use super::client::EtcdConn;
 use super::gateway::{KeyValue, Post, is_of, put, text, txn};
+use crate::key_access::KeyAccess;
 use crate::optimistic::{self, Held, Lost, Store, decode, encode, name, without_effect};
 
 /// The elements of the set and of the queue are below these, up to the key that follows all that begin so.
@@ -37,11 +38,14 @@ impl EtcdConn {
             Some("watch") => return self.watch(body).await,
             _ => {}
         }
+        let is_serializable = body.get("read_mode").is_some_and(|mode| mode == SERIALIZABLE);
+        if let Some((key, access)) = KeyAccess::parse(body)? {
+            return self.access_key(key, access, is_serializable).await;
+        }
         let asked = match forms::asked(body) {
             Ok(asked) => asked,
             Err((code, text)) => return Ok(ReplyBody::error(code, text)),
         };
-        let is_serializable = body.get("read_mode").is_some_and(|mode| mode == SERIALIZABLE);
         let brought = match asked.steps.as_slice() {
             [] => {
                 let text = "the etcd client does not support this request";
@@ -62,6 +66,27 @@ impl EtcdConn {
             },
         };
         Ok(ReplyBody::Other(asked.form.answer(vec![brought])))
+    }
+
+    async fn access_key(
+        &mut self,
+        key: u64,
+        access: KeyAccess,
+        is_serializable: bool,
+    ) -> Result<ReplyBody, Lost> {
+        let (key, padding) = (format!("r{key}"), self.access.padding);
+        let (path, body) = match access {
+            KeyAccess::Get => (
+                "/v3/kv/range",
+                json!({ "key": text(key), "serializable": is_serializable }),
+            ),
+            KeyAccess::Set(value) => ("/v3/kv/put", put(&key, padding.encode(value))),
+            KeyAccess::Unset => ("/v3/kv/deleterange", json!({ "key": text(key) })),
+        };
+        let mut response = self.ask(Post { path, body }).await?;
+        response.strip(padding);
+        let found = response.kvs.first().map(KeyValue::integer).transpose();
+        Ok(access.reply(found.map_err(|text| (ErrorCode::CRASH, text))?))
     }
 
     async fn transact(&mut self, asked: &forms::Asked, is_serializable: bool) -> Result<ReplyBody, Lost> {

@@ -206,6 +206,14 @@ impl Client for RespClient {
         }
     }
 
+    async fn delete(&mut self, key: u64, context: Context<'_>) -> Result<(), Lost> {
+        let request = command(&[&"DEL", &register(&self.config.tag, key)]);
+        match accepted(self.link(context).await?.ask(request).await?)? {
+            Frame::Integer(_) => self.replicate(context).await,
+            other => Err(unexpected(&other)),
+        }
+    }
+
     async fn cas(&mut self, key: u64, from: i64, to: i64, context: Context<'_>) -> Result<bool, Lost> {
         let padding = self.config.padding;
         let (key, link) = (register(&self.config.tag, key), self.link(context).await?);

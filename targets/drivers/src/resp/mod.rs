@@ -16,6 +16,7 @@ use splitbrain_service::wire::ErrorCode;
 use crate::client::{Calls, UNAUTHORIZED, unavailable, within};
 use crate::connector::Connector;
 use crate::driver::{Connection, Driver, Endpoint, ReadMode};
+use crate::key_access::REGISTER_DELETE;
 use crate::optimistic::Lost;
 use crate::padding::{Padding, VALUE_BYTES_MAX};
 use crate::settings::{Hosts, SettingError, Settings, Table};
@@ -126,6 +127,10 @@ impl Driver for Resp {
             "bank",
             "unique-ids",
         ]
+    }
+
+    fn opt_in_workloads(&self) -> &[&'static str] {
+        &[REGISTER_DELETE]
     }
 
     fn read_modes(&self) -> &'static [ReadMode] {

@@ -262,6 +262,11 @@ impl Client for S3Client {
             .map(drop)
     }
 
+    async fn delete(&mut self, key: u64, _context: Context<'_>) -> Result<(), Lost> {
+        let target = self.target(&register_name(key));
+        accepted(self.send(Method::DELETE, &target, None, String::new()).await?).map(drop)
+    }
+
     async fn cas(&mut self, key: u64, from: i64, to: i64, context: Context<'_>) -> Result<bool, Lost> {
         self.require_conditions(ErrorCode::NOT_SUPPORTED)?;
         let key = register_name(key);

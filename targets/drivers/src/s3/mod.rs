@@ -13,6 +13,7 @@ use splitbrain_consensus::Role;
 use crate::client::{Calls, within};
 use crate::connector::Connector;
 use crate::driver::{Connection, Driver, Endpoint, ReadMode, not_configured};
+use crate::key_access::REGISTER_DELETE;
 use crate::padding::{Padding, VALUE_BYTES_MAX};
 use crate::settings::{SettingError, Settings};
 use crate::status::{NodeStatus, StatusError};
@@ -76,9 +77,14 @@ impl Driver for S3 {
         ]
     }
 
+    fn opt_in_workloads(&self) -> &[&'static str] {
+        &[REGISTER_DELETE]
+    }
+
     fn read_modes(&self) -> &'static [ReadMode] {
         const OBJECTS: &[&str] = &[
             "register",
+            REGISTER_DELETE,
             "counter",
             "pn-counter",
             "queue",

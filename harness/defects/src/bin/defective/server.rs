@@ -16,7 +16,7 @@ use crate::watches;
 const HEALTHY_REQUESTS: u64 = 30;
 /// `loses-data` takes effect this long after the first update. It equals the load of the tests, so the final reads come later.
 const LOAD: Duration = Duration::from_secs(2);
-/// How many updates stale reads are behind, at most.
+/// Stale reads are behind by between one and two times this many updates, of which some have changed the store.
 const STALE_UPDATES: u64 = 40;
 /// An unreliable server executes one in this many requests without responding, and takes `DELAY` for each.
 const TIMEOUT_ONE_IN: u64 = 37;
@@ -28,6 +28,7 @@ pub(crate) struct Server {
     store: Store,
     /// An earlier state, for stale reads.
     replica: Store,
+    next_replica: Store,
     journal: File,
     requests: u64,
     updates: u64,
@@ -53,6 +54,7 @@ impl Server {
             defect: defect.to_owned(),
             is_unreliable: defect != settings,
             replica: store.clone(),
+            next_replica: store.clone(),
             store,
             journal,
             requests: 0,
@@ -78,6 +80,7 @@ impl Server {
         let mut response = match (self.defect.as_str(), is_update(request)) {
             ("hangs", _) if !is_healthy => return Ok(None),
             ("drops-writes", true) if !is_healthy => self.store.clone().apply(request),
+            ("keeps-deleted-keys", _) if request["type"] == "unset" => json!({}),
             ("stale-reads", false) if !is_healthy => self.replica.apply(request),
             ("applies-twice", true) if !is_healthy => {
                 let response = self.update(request)?;
@@ -104,7 +107,7 @@ impl Server {
     fn update(&mut self, request: &Value) -> io::Result<Value> {
         self.first_update.get_or_insert_with(Instant::now);
         if self.updates.is_multiple_of(STALE_UPDATES) {
-            self.replica = self.store.clone();
+            self.replica = std::mem::replace(&mut self.next_replica, self.store.clone());
         }
         self.updates += 1;
         let response = self.store.apply(request);

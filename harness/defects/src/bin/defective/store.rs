@@ -36,6 +36,7 @@ pub(crate) fn is_update(request: &Value) -> bool {
             "poll",
             "watch",
             "lookup",
+            "get",
             "echo",
             "list_committed_offsets",
         ]
@@ -63,7 +64,9 @@ impl Store {
             "read" => return self.read(request),
             "cas" if self.values.get(&key) != Some(&request["from"]) => return error(22),
             "cas" => drop(self.values.insert(key, request["to"].clone())),
-            "write" => drop(self.values.insert(key, request["value"].clone())),
+            "get" => return json!({"value": self.values.get(&key)}),
+            "unset" => drop(self.values.remove(&key)),
+            "write" | "set" => drop(self.values.insert(key, request["value"].clone())),
             "add" if request["delta"].is_i64() => self.total += number(&request["delta"]),
             "add" => self.elements.push(request["element"].clone()),
             "broadcast" => self.elements.push(request["message"].clone()),

@@ -76,8 +76,9 @@ fn test(workload: &str, defect: &str, breaks: bool) {
 }
 
 #[test]
-fn defects_of_watches_and_leases_are_violations() {
+fn defects_of_deletes_watches_and_leases_are_violations() {
     for (workload, defect, anomaly) in [
+        ("register-delete", "keeps-deleted-keys", "delete "),
         ("mvcc-watch", "hides-deletes", "missed-change"),
         ("mvcc-watch", "premature-progress", "premature-progress"),
         ("mvcc-watch", "hides-compaction", "premature-progress"),
@@ -122,6 +123,7 @@ macro_rules! matrix {
 matrix! {
     // Their updates are idempotent.
     register: "register" tolerates ["applies-twice"];
+    register_delete: "register-delete" tolerates ["applies-twice"];
     rw_register: "rw-register" tolerates ["applies-twice"];
     set: "set" tolerates [];
     broadcast: "broadcast" tolerates [];
