@@ -9,6 +9,7 @@
 //! | [`network`] | A bridge, a network namespace per node, probes and packet capture |
 //! | [`process`] | Starting, killing, pausing and resuming nodes, and detecting crashes |
 //! | [`disk`] | A file system that can lose unsynced data, fill up and fail |
+//! | [`data`] | Data directories whose files may be corrupted |
 //! | [`facility`] | The host features that faults need in addition to a sandbox |
 //! | [`firewall`] | Dropping and counting packets in a namespace |
 //! | [`impair`] | Delaying, reordering, duplicating and corrupting packets |
@@ -45,6 +46,7 @@
 pub mod actions;
 pub mod commands;
 pub mod conductor;
+pub mod data;
 pub mod disk;
 pub mod events;
 pub mod facility;

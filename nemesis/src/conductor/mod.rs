@@ -23,6 +23,7 @@ pub use hold::{Held, Hold};
 pub use stop::StopRequest;
 
 use crate::events::{Fired, LogFollower};
+use crate::faults::minority_corruption::revert_and_restart;
 use crate::faults::{self, Arena, Evidence, Fault, FaultError};
 use crate::node::Node;
 use crate::process::{Death, NodeState, ProcessError};
@@ -465,10 +466,15 @@ impl<'a> Conductor<'a> {
 
     fn note_deaths(&mut self) -> Result<(), ConductError> {
         for node in self.arena.nodes.nodes() {
-            if let NodeState::Died(death) = self.arena.nodes.state(node).map_err(ConductError::Watch)?
-                && !self.deaths.contains(&death)
-                && !faults::is_excused(self.arena, &death)
-            {
+            let NodeState::Died(death) = self.arena.nodes.state(node).map_err(ConductError::Watch)? else {
+                continue;
+            };
+            if faults::is_excused(self.arena, &death) {
+                // On a FUSE disk, an armed trigger would take the revert for an operation of the node.
+                if self.armed.is_none() || self.arena.nodes.disk(node).is_none() {
+                    revert_and_restart(self.arena, node).map_err(ConductError::Watch)?;
+                }
+            } else if !self.deaths.contains(&death) {
                 self.deaths.push(death.clone());
                 (self.sink)(Event::Died {
                     time_ns: (self.clock)(),

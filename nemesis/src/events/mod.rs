@@ -15,6 +15,7 @@ use std::time::Duration;
 pub use files::FileEvent;
 pub(crate) use logs::LogFollower;
 pub(crate) use messages::{Connections, Flow, Packet};
+pub(crate) use pattern::matches_path;
 
 use crate::node::Node;
 use crate::schedule::{EventKind, Trigger};

@@ -25,7 +25,7 @@ fn matches(pattern: &[u8], text: &[u8]) -> bool {
 }
 
 /// Whether `pattern` matches a path. A pattern without `/` matches a name in any directory.
-pub(super) fn matches_path(pattern: &str, path: &str) -> bool {
+pub(crate) fn matches_path(pattern: &str, path: &str) -> bool {
     let name = path.rsplit('/').next().filter(|_| !pattern.contains('/'));
     matches(pattern.as_bytes(), name.unwrap_or(path).as_bytes())
 }

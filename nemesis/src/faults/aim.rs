@@ -9,7 +9,7 @@ use super::{Arena, Evidence, FaultError};
 use crate::node::{Node, NodeSet, names};
 use crate::process::NodeState;
 use crate::rng;
-use crate::schedule::ScheduledFault;
+use crate::schedule::{FaultVariant, ScheduledFault};
 
 /// The longest time for which a fault that targets the leader waits for one. An election takes less, unless it cannot
 /// succeed.
@@ -18,6 +18,9 @@ const LEADER_POLL: Duration = Duration::from_millis(20);
 
 /// Chooses the nodes that a fault targets.
 pub struct Aim {
+    /// The variant and the seed of the fault.
+    pub(super) variant: FaultVariant,
+    pub(super) seed: u64,
     set: NodeSet,
     /// The nodes that the schedule names. If there are any, they override `set`.
     named: Vec<Node>,
@@ -32,6 +35,8 @@ pub struct Aim {
 impl Aim {
     pub(super) fn new(set: NodeSet, scheduled: &ScheduledFault) -> Self {
         Self {
+            variant: scheduled.variant,
+            seed: scheduled.seed,
             set,
             named: scheduled.nodes.clone(),
             rng: rng::from_seed(scheduled.seed),
@@ -39,6 +44,11 @@ impl Aim {
             leaderless: false,
             cut_off: Vec::new(),
         }
+    }
+
+    /// Whether the schedule names the nodes.
+    pub(super) fn has_names(&self) -> bool {
+        !self.named.is_empty()
     }
 
     /// Chooses among the nodes that `fits` accepts, and returns them in ascending order.
@@ -185,7 +195,6 @@ mod tests {
     use std::sync::atomic::{AtomicU32, Ordering};
 
     use super::*;
-    use crate::schedule::FaultVariant;
 
     #[test]
     fn leader_that_comes_late_is_waited_for() {

@@ -30,6 +30,7 @@ mod kill;
 mod loss;
 mod membership;
 mod memory;
+pub(crate) mod minority_corruption;
 mod parallel;
 mod partition;
 mod pause;
@@ -341,10 +342,14 @@ fn runs_again(arena: Arena<'_>, node: Node, before: u32) -> Result<Evidence, Fau
     Ok(evidence)
 }
 
-/// Whether a disk or memory fault explains a node's exit. That fault restarts the node.
+/// Whether a disk fault, a memory fault or corrupted files explain a node's exit. The node is then restarted, if possible.
 pub(crate) fn is_excused(arena: Arena<'_>, death: &Death) -> bool {
     let disk = arena.nodes.disk(death.node);
-    death.is_for_want_of_memory() || disk.is_some_and(|disk| disk.excuses(death))
+    let is_corrupted = arena
+        .nodes
+        .data(death.node)
+        .is_some_and(|data| data.is_corrupted());
+    is_corrupted || death.is_for_want_of_memory() || disk.is_some_and(|disk| disk.excuses(death))
 }
 
 /// The disk of a node.

@@ -43,6 +43,7 @@ pub use throttle::{Throttle, Throttled};
 
 use splitbrain_clock::real;
 
+use crate::data::DataDirectory;
 use crate::disk::Disk;
 use crate::network::Namespace;
 use crate::node::Node;
@@ -171,6 +172,7 @@ pub struct NodeProcess {
     logs_before: log_tail::Lengths,
     clock: Option<ClockControl>,
     disk: Option<Disk>,
+    data: Option<DataDirectory>,
     /// The number of its network namespace.
     namespace: u64,
     gate: Gate,
@@ -209,6 +211,7 @@ impl NodeProcess {
             logs_before: log_tail::Lengths::default(),
             clock: None,
             disk: None,
+            data: None,
             namespace,
             gate: Gate::default(),
             descendants: None,
@@ -243,6 +246,13 @@ impl NodeProcess {
     #[must_use]
     pub fn disk(&self) -> Option<&Disk> {
         self.disk.as_ref()
+    }
+
+    /// Allows faults to corrupt the files in its data directory. Only a minority of the nodes may have one.
+    #[must_use]
+    pub fn with_data(mut self, data: Option<DataDirectory>) -> Self {
+        self.data = data;
+        self
     }
 
     /// With `watch`, the crash of a server that the first process started also counts as a crash of the node.

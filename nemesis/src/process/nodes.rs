@@ -6,6 +6,7 @@ use super::{
     ClockControl, Death, Exited, Killed, LogFiles, Memory, NodeProcess, NodeState, ProcessError,
     ThreadStates, Throttle,
 };
+use crate::data::DataDirectory;
 use crate::disk::Disk;
 use crate::node::Node;
 
@@ -78,6 +79,11 @@ pub trait Nodes: Sync {
     fn clock(&self, node: Node) -> Option<ClockControl>;
     /// The FUSE disk that holds a node's data directory, if it has one.
     fn disk(&self, node: Node) -> Option<Disk>;
+
+    /// Its data directory, if it belongs to the minority whose files may be corrupted.
+    fn data(&self, _node: Node) -> Option<DataDirectory> {
+        None
+    }
 
     /// Whether its programs have finished their work and exited, so that a fault would have no effect on it.
     fn has_completed(&self, _node: Node) -> bool {
@@ -161,6 +167,7 @@ impl NodeProcesses {
                 Err(error) => killed = killed.and(Err(error)),
             }
         }
+        deaths.retain(|death| !self.is_corrupted(death.node));
         (deaths, killed)
     }
 
@@ -175,7 +182,14 @@ impl NodeProcesses {
                 deaths.push(death);
             }
         }
+        deaths.retain(|death| !self.is_corrupted(death.node));
         Ok(deaths)
+    }
+
+    /// Whether a fault has corrupted files of a node, and let it run with them. Its exits are then expected.
+    #[must_use]
+    pub fn is_corrupted(&self, node: Node) -> bool {
+        self.data(node).is_some_and(|data| data.is_corrupted())
     }
 
     /// Marks the programs that currently listen on a TCP port as servers, whose failure is a crash of their node. Call
@@ -297,6 +311,10 @@ impl Nodes for NodeProcesses {
             process.set_upgraded(upgraded);
             Ok(())
         })
+    }
+
+    fn data(&self, node: Node) -> Option<DataDirectory> {
+        self.with(node, |process| Ok(process.data.clone())).ok()?
     }
 
     fn disk(&self, node: Node) -> Option<Disk> {

@@ -80,6 +80,7 @@ impl NodeProcess {
             last_lines,
             had_no_memory: matches!(&self.state, State::Up { denied, .. } if !denied.is_empty()),
         };
+        self.data.iter().for_each(|data| data.record_exit(&death));
         self.state = State::Died(death.clone());
         ProcessError::Died(Box::new(death))
     }

@@ -232,7 +232,7 @@ impl Bag {
             .collect();
         if let Some(variant) = named
             .iter()
-            .find(|variant| kind != FaultKind::Action && !variants.contains(variant))
+            .find(|variant| kind != FaultKind::Action && !variant.exists(count))
         {
             return Err(ScheduleError::NoVariant {
                 variant: *variant,

@@ -6,6 +6,7 @@ use std::str::FromStr;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 use super::control::{ANY_ACTION, HoldVariant, UpgradeVariant};
+use super::corruption;
 use super::custom::CustomFault;
 use super::links::{DelayVariant, LinksVariant};
 use super::variants::{
@@ -235,7 +236,7 @@ impl FaultKind {
             Self::DiskError => "disks fail: reads, writes and syncs fail with EIO",
             Self::SlowDisk => "each sync takes 100 ms longer",
             Self::CorruptFile => {
-                "a process is killed and restarted with a corrupted log: it must detect that and exit"
+                "a process is killed and restarted with a corrupted log, and must exit; under minority-*, it may keep running"
             }
             Self::Membership => {
                 "membership changes: a spare node joins, a member leaves, or a spare replaces a member"
@@ -311,7 +312,7 @@ impl FaultKind {
         usize::from(self == Self::Membership)
     }
 
-    /// The host features that it needs in addition to a sandbox.
+    /// The host features that it needs in addition to a sandbox. A [variant](FaultVariant::needs) may need fewer.
     #[must_use]
     pub fn needs(self) -> &'static [Facility] {
         match self {
@@ -390,7 +391,11 @@ impl FaultKind {
             Self::DiskFull => some(count).map(FaultVariant::DiskFull).collect(),
             Self::DiskError => some(count).map(FaultVariant::DiskError).collect(),
             Self::SlowDisk => sets.map(FaultVariant::SlowDisk).collect(),
-            Self::CorruptFile if count > 0 => FileCorruption::ALL.map(FaultVariant::CorruptFile).into(),
+            Self::CorruptFile if count > 0 => {
+                let of_minority = corruption::variants().filter(|variant| variant.exists(count));
+                let of_log = FileCorruption::ALL.map(FaultVariant::CorruptFile);
+                of_log.into_iter().chain(of_minority).collect()
+            }
             Self::CorruptFile => Vec::new(),
             Self::Membership => {
                 let variants = MembershipVariant::ALL.into_iter();

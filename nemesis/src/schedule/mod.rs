@@ -7,6 +7,7 @@
 
 mod bursts;
 mod control;
+pub(crate) mod corruption;
 mod custom;
 mod generate;
 mod kinds;
@@ -192,9 +193,7 @@ impl ScheduledFault {
             (Naming::MustNot, false) => Err(ScheduleError::TakesNoNames { id, variant }),
             (Naming::Must, false) => Ok(()),
             _ if kind == FaultKind::Action => Ok(()),
-            _ if !kind.variants(members).contains(&variant) => {
-                Err(ScheduleError::TooFewNodes { kind, nodes: members })
-            }
+            _ if !variant.exists(members) => Err(ScheduleError::TooFewNodes { kind, nodes: members }),
             _ => Ok(()),
         }
     }
@@ -377,7 +376,9 @@ impl Schedule {
     /// Whether its faults or triggers need this host feature.
     #[must_use]
     pub fn needs(&self, facility: Facility) -> bool {
-        self.kinds().iter().any(|kind| kind.needs().contains(&facility))
+        self.events
+            .iter()
+            .any(|fault| fault.variant.needs().contains(&facility))
             || self.trigger_needs().iter().any(|(_, needed)| *needed == facility)
     }
 

@@ -6,7 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use super::control::{ActionName, HoldVariant, UpgradeVariant, action_name};
 use super::links::{DelayVariant, LinksVariant};
-use super::{CustomFault, FaultKind};
+use super::{CustomFault, FaultKind, corruption};
+use crate::facility::Facility;
 use crate::grudge::{CutShape, PartitionShape};
 use crate::node::NodeSet;
 
@@ -72,7 +73,7 @@ pub enum FaultVariant {
     Action(ActionName),
     /// Restart a node with another version.
     Upgrade(UpgradeVariant),
-    /// A fault from another crate, at these nodes.
+    /// A fault from another crate, at these nodes; or a variant that [corrupts a minority](Self::corrupts_minority).
     Custom(&'static CustomFault, NodeSet),
 }
 
@@ -102,12 +103,23 @@ impl TryFrom<Named> for FaultVariant {
 }
 
 impl FaultVariant {
-    /// The variant of this name. Only the system knows its actions, so any name is accepted for one.
+    /// The variant of this name. Only the system knows its actions, so any name is accepted for one. A variant that
+    /// [corrupts a minority](Self::corrupts_minority) can be followed by `:` and a file pattern.
     #[must_use]
     pub fn named(kind: FaultKind, name: &str) -> Option<Self> {
         match kind {
             FaultKind::Action => Some(Self::Action(action_name(name))),
+            FaultKind::CorruptFile if corruption::parse(name).is_some() => corruption::named(name),
             _ => Self::all(kind).into_iter().find(|known| known.name() == name),
+        }
+    }
+
+    /// The host features that it needs in addition to a sandbox.
+    #[must_use]
+    pub fn needs(self) -> &'static [Facility] {
+        match self {
+            Self::Custom(fault, _) => fault.needs,
+            _ => self.kind().needs(),
         }
     }
 
@@ -153,6 +165,7 @@ impl FaultVariant {
             Self::Hold(_) => FaultKind::Hold,
             Self::Action(_) => FaultKind::Action,
             Self::Upgrade(_) => FaultKind::Upgrade,
+            Self::Custom(..) if self.corrupts_minority() => FaultKind::CorruptFile,
             Self::Custom(fault, _) => FaultKind::Custom(fault),
         }
     }
@@ -173,7 +186,8 @@ impl FaultVariant {
             | Self::Corrupt(variant)
             | Self::Slow(variant) => variant.name(),
             Self::Terminate(nodes) | Self::CrashLoop(nodes) | Self::SlowCpu(nodes) => nodes.name(),
-            Self::Memory(nodes) | Self::Custom(_, nodes) => nodes.name(),
+            Self::Memory(nodes) => nodes.name(),
+            Self::Custom(fault, nodes) => corruption::variant_name(fault).unwrap_or(nodes.name()),
             Self::Power(nodes) | Self::TornWrite(nodes) | Self::SlowDisk(nodes) => nodes.name(),
             Self::DiskFull(nodes) | Self::DiskError(nodes) => nodes.name(),
             Self::CorruptFile(variant) => variant.name(),
@@ -233,6 +247,7 @@ impl FaultVariant {
     /// The set that selects its targets, for the types that have one.
     fn node_set(self) -> Option<NodeSet> {
         match self {
+            _ if self.corrupts_minority() => None,
             Self::Kill(set) | Self::Pause(set) | Self::Terminate(set) | Self::CrashLoop(set) => Some(set),
             Self::SlowCpu(set) | Self::Memory(set) | Self::Power(set) | Self::TornWrite(set) => Some(set),
             Self::DiskFull(set) | Self::DiskError(set) | Self::SlowDisk(set) => Some(set),
@@ -266,6 +281,7 @@ impl FaultVariant {
     #[must_use]
     pub fn stops(self) -> Option<NodeSet> {
         match self {
+            _ if self.corrupts_minority() => Some(NodeSet::One),
             Self::SlowCpu(_) | Self::SlowDisk(_) => None,
             Self::Custom(fault, _) if !fault.stops_nodes => None,
             Self::CorruptFile(_) | Self::Upgrade(_) => Some(NodeSet::One),
@@ -309,6 +325,7 @@ impl FaultVariant {
             self,
             Self::Traitor(TraitorVariant::Third) | Self::Upgrade(UpgradeVariant::RoundTrip)
         ) || self.is_strict()
+            || self.corrupts_minority()
     }
 
     /// Whether it targets the leader. Such variants are scheduled early, because most bugs need them.
