@@ -101,13 +101,17 @@ fn apart(nodes: &[NodeView], began: Instant, target: &mut Option<Target>) -> Vec
             Some(_) => None,
         }
     };
-    nodes.iter().filter_map(problem).collect()
+    nodes
+        .iter()
+        .filter(|view| !view.is_optional)
+        .filter_map(problem)
+        .collect()
 }
 
 /// The nodes that have not answered since `began`, a sentence each: all that keeps those apart that have no leader.
 fn silent(nodes: &[NodeView], began: Instant) -> Vec<String> {
     let answered = |view: &NodeView| view.said.is_some_and(|(_, at)| at >= began);
-    let silent = nodes.iter().filter(|view| !answered(view));
+    let silent = nodes.iter().filter(|view| !view.is_optional && !answered(view));
     silent
         .map(|view| format!("{} did not respond", view.name))
         .collect()

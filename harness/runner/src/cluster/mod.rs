@@ -5,6 +5,7 @@ pub(crate) mod clocks;
 pub(crate) mod command;
 pub(crate) mod container;
 pub(crate) mod convergence;
+pub(crate) mod corrupted;
 pub(crate) mod cpu_demand;
 pub(crate) mod crashes;
 pub(crate) mod exec;

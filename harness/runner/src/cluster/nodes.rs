@@ -10,6 +10,7 @@ use splitbrain_clock::real;
 use splitbrain_consensus::NodeId;
 use splitbrain_drivers::Driver;
 use splitbrain_drivers::settings::Hosts;
+use splitbrain_nemesis::data::DataDirectory;
 use splitbrain_nemesis::disk::{Model, Mount};
 use splitbrain_nemesis::facility::Facility;
 use splitbrain_nemesis::network::{Network, address};
@@ -25,6 +26,7 @@ use super::clocks::{self, CLOCKS};
 use super::external::External;
 use super::{certificates, container, exec, host_names, maelstrom, reach, restarts, sdk, supervisor};
 use crate::config::catalog;
+use crate::config::minority::corruptible_nodes;
 use crate::config::test_file::Test;
 use crate::config::upgrade::{check_programs, upgraded};
 use crate::failure::{Failure, Result, host};
@@ -169,6 +171,7 @@ impl Cluster {
             true => Model::Strict,
             false => Model::Journaled,
         };
+        let corruptible = corruptible_nodes(test)?;
         let mut disks = Vec::new();
         let processes = all.iter().map(|node| {
             let clock = Path::new(CLOCKS).join(node.to_string());
@@ -205,6 +208,11 @@ impl Cluster {
             let process = NodeProcess::new(*node, command, logs, network.namespace(*node))
                 .map_err(|error| host("preparing a node", &error))?
                 .with_disk(disk)
+                .with_data(
+                    corruptible
+                        .contains(node)
+                        .then(|| DataDirectory::new(data.clone())),
+                )
                 .supervising(set_up.is_some())
                 .forwarding_termination(
                     plans
@@ -420,7 +428,7 @@ impl Cluster {
     /// The supervised nodes that are not ready, and what each waits for.
     pub(crate) fn pending(&self) -> Vec<(Node, String)> {
         (self.all_nodes().into_iter())
-            .filter(|_| self.external.is_none())
+            .filter(|node| self.external.is_none() && !self.is_corrupted(*node))
             .filter_map(|node| Some((node, supervisor::pending(NodeId(node.0))?)))
             .collect()
     }
@@ -431,7 +439,7 @@ impl Cluster {
             Some(format!(
                 "on {}, {}",
                 self.label(node_of(at)),
-                restarts::problem(at.id)?
+                restarts::problem(at.id).filter(|_| !self.is_corrupted(node_of(at)))?
             ))
         };
         self.set_up

@@ -28,7 +28,7 @@ impl Reach {
     pub(crate) fn observe(cluster: &Cluster, now_ns: u64) -> Result<Self> {
         let network = cluster.network();
         let exit = |node: &Node| {
-            let age = supervisor::completed_since(NodeId(node.0))?;
+            let age = supervisor::completed_since(NodeId(node.0)).filter(|_| !cluster.is_corrupted(*node))?;
             Some((*node, now_ns.saturating_sub(age.as_nanos() as u64)))
         };
         let without_clients = network.nodes_without_clients();

@@ -73,6 +73,8 @@ pub(crate) struct NodeView {
     pub(crate) gains: bool,
     /// Whether it lacks what a later leader has, or did not say where it stands.
     is_behind: bool,
+    /// Whether the cluster counts as converged without it.
+    pub(crate) is_optional: bool,
     /// When it was last seen to have caught up.
     pub(crate) caught_up: Option<Instant>,
     /// The longest time for which a transaction in doubt kept its locks there, as it said in any of its lives.
@@ -142,6 +144,7 @@ impl View {
             said: None,
             gains: false,
             is_behind: false,
+            is_optional: false,
             caught_up: None,
             in_doubt_ms: None,
         };

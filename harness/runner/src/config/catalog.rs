@@ -442,9 +442,22 @@ pub fn faults(wanted: &[String]) -> Result<ChosenFaults> {
             variants.extend(FaultVariant::named(kind, variant));
             continue;
         }
+        if let Some(variant) = FaultVariant::named(kind, variant).filter(|it| it.corrupts_minority()) {
+            variants.insert(variant);
+            continue;
+        }
         let known = kind.variants(usize::MAX);
         let what = format!("variant of the fault {kind}");
         variants.insert(*names::find(&what, variant, &known, |variant| variant.name())?);
+    }
+    if let Some(variant) = variants
+        .iter()
+        .find(|it| it.corrupts_minority() && whole.contains(&it.kind()))
+    {
+        return Err(Failure::Usage(format!(
+            "--nemesis corrupt-file does not include {}; name each variant that you want",
+            variant.name()
+        )));
     }
     variants.retain(|variant| !whole.contains(&variant.kind()));
     let is_chosen =

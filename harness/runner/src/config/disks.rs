@@ -1,21 +1,33 @@
-//! Faults of disks, which need a file system of the run's own.
+//! Disk faults, which need a FUSE file system for each node.
 
 use splitbrain_nemesis::facility::Facility;
-use splitbrain_nemesis::schedule::FaultKind;
+use splitbrain_nemesis::schedule::{FaultKind, FaultVariant};
 use splitbrain_systems::System;
 
+use super::test_file::Test;
 use crate::failure::Result;
 use crate::failure::contradiction;
 
-/// Refuses faults of disks where the data of the system cannot lie on such a file system.
+impl Test {
+    /// The host features that its faults of this type need.
+    pub(crate) fn needs_of(&self, kind: FaultKind) -> &'static [Facility] {
+        let scheduled = self.schedule.events.iter().map(|fault| fault.variant);
+        let variants = self.fault_variants.iter().copied().chain(scheduled);
+        let needs = variants.filter(|it| it.kind() == kind).map(FaultVariant::needs);
+        needs.max_by_key(|needs| needs.len()).unwrap_or(kind.needs())
+    }
+}
+
+/// Rejects disk faults if the system cannot store its data on such a file system.
 ///
 /// # Errors
 /// [`Failure::Usage`](crate::failure::Failure::Usage), with the reason.
-pub(super) fn disks_can_fail(system: &dyn System, nemesis: &[FaultKind]) -> Result<()> {
-    let strikes = nemesis
-        .iter()
-        .find(|kind| kind.needs().contains(&Facility::Disks));
-    match (system.properties().needs_real_disks, strikes) {
+pub(super) fn disks_can_fail(system: &dyn System, test: &Test) -> Result<()> {
+    let needs_disks = |kind: &&FaultKind| test.needs_of(**kind).contains(&Facility::Disks);
+    match (
+        system.properties().needs_real_disks,
+        test.nemesis.iter().find(needs_disks),
+    ) {
         (Some(reason), Some(kind)) => Err(contradiction(format!(
             "the fault {kind} is impossible with {}: {reason}; omit the fault",
             system.name()
@@ -30,7 +42,7 @@ mod tests {
     use crate::config::resolve;
 
     #[test]
-    fn faults_of_disks_are_refused_where_they_would_only_show_our_file_system() {
+    fn disk_faults_are_rejected_for_a_system_that_needs_real_disks() {
         let resolved = |line: &str| {
             let options = RunOptions::from_command(&format!("splitbrain run --system {line}")).unwrap();
             resolve(options).map_err(|failure| failure.to_string())
@@ -41,6 +53,7 @@ mod tests {
             "{error}"
         );
         assert!(resolved("galera --nemesis kill").is_ok());
+        assert!(resolved("galera --nemesis corrupt-file:minority-bit-flip").is_ok());
         assert!(resolved("postgresql --nemesis power").is_ok());
     }
 }

@@ -89,7 +89,6 @@ pub fn resolve_with(options: RunOptions, extra: &ExtraRunOptions) -> Result<Test
         (voters + observers, first_node),
     )?;
     external::check_faults(system, &nemesis)?;
-    disks_can_fail(system, &nemesis)?;
     nodes_can_lie(system, &nemesis)?;
     let mut modes = read_modes(system, &options.read_mode, observers)?;
     if options.read_mode.is_empty() {
@@ -244,10 +243,12 @@ pub fn resolve_with(options: RunOptions, extra: &ExtraRunOptions) -> Result<Test
     if test.is_driverless() {
         (test.read_modes, test.threads, test.concurrency, test.rate) = (Vec::new(), Vec::new(), 0, None);
     }
+    disks_can_fail(system, &test)?;
     super::suite::Settings::of(&test)?;
     external::complete(&mut test, extra)?;
     super::faults::complete(&mut test, options.time_limit)?;
     super::upgrade::upgraded(&test)?;
+    super::minority::corruptible_nodes(&test)?;
     members_can_change(system, &test.schedule, voters, observers)?;
     let possible = all_read_modes(system, observers).count();
     test.command = rerun::command(&test, test.read_modes.len() == possible);

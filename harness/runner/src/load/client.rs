@@ -178,7 +178,7 @@ impl Client {
     }
 
     /// The node that its next request goes to, as an index into the run's nodes.
-    pub(super) fn node(&self) -> usize {
+    pub(crate) fn node(&self) -> usize {
         self.session.node()
     }
 

@@ -25,6 +25,7 @@ use crate::faults::failovers;
 use crate::history::read_nemesis;
 use crate::output;
 use crate::output::summary::rejection;
+use crate::report::cause;
 use crate::report::messages::{Journals, Summary};
 use crate::report::responders::Scene;
 use crate::report::scenario::scenario;
@@ -33,7 +34,7 @@ use crate::store::{RunFolder, secrets};
 use crate::verdict::acceleration::{Acceleration, under_virtual_clocks};
 use crate::verdict::decision::{self, Stakes};
 use crate::verdict::evidence::{self, CLIENTS_MOVED, FAILOVER, Observed};
-use crate::verdict::{elections, reach, suite};
+use crate::verdict::{corruption, elections, reach, suite};
 
 /// Checks what was recorded and writes the files of the run. Errors in writing are returned beside the results: they keep a run
 /// from passing, but hide no violation. `more_notes` are added to its notes.
@@ -279,6 +280,8 @@ pub(super) fn conclude(
     if let (Some(found), None) = (&mut results.counterexample, test.ops()) {
         found.answered = Scene::new(test, &results.era, history, &results.faults, &nemesis).describe(found);
     }
+    let anomaly_ns = cause::anomaly_ns(&results, &nemesis);
+    corruption::attribute(&mut results, &recorded.corrupted, anomaly_ns);
     let mut results = secrets::redacted_results(results);
     let mut written = vec![
         // The schedule and the time limit may have been adapted since the file was first written.
@@ -371,6 +374,7 @@ fn system_error(recorded: &Recorded, troubles: &mut Vec<String>) -> (Option<Syst
     let doubts = after.recovery.iter().flat_map(|recovery| &recovery.doubts);
     if crashed.is_empty() && doubts.chain(after.final_reads.iter().flatten()).next().is_some() {
         crashed.extend(symptoms.clone().filter_map(Symptoms::as_crash));
+        crashed.retain(|ended| !recorded.corrupted.contains(&ended.node));
     }
     if !crashed.is_empty() {
         troubles.insert(0, crashes::in_short(&crashed));

@@ -7,6 +7,7 @@ use splitbrain_checker::history::VersionScope;
 use tokio::time::{self, Instant};
 
 use super::live::{AFTERWARDS, Aftermath, Stage, TICK, UNTOLD, ticks};
+use crate::cluster::corrupted::recover_without_corrupted;
 use crate::cluster::nodes::Cluster;
 use crate::cluster::recovery::{Limits, Recovery, recover};
 use crate::cluster::replicas::LastReads;
@@ -49,15 +50,22 @@ impl Stage<'_> {
         // The few operations of a slow Maelstrom run may all be of one kind.
         let may_go_on = !self.test.schedule.events.is_empty() || self.test.maelstrom().is_some();
         let ok_ops_min = self.test.ok_ops_min();
+        let majority = self.test.system_extensions.majority;
         let recovered = async {
-            let mut recovery = recover(view, members, &cluster, system, limits).await;
+            let recovery = recover(view, members, &cluster, system, limits);
+            let mut recovery =
+                recover_without_corrupted(recovery, (view, members, &cluster), limits.timeout, majority)
+                    .await;
             if recovery == Recovery::default() {
                 time::sleep(AFTERWARDS.saturating_sub(view.unchanged_for())).await;
                 let deadline = Instant::now() + limits.timeout;
                 // The status of a server often does not show whether it has rejoined its cluster.
                 let rejoined_by = cluster.set_up().map(|_| Instant::now() + REJOIN_WAIT);
-                let awaits_node =
-                    || rejoined_by.is_some_and(|by| Instant::now() < by) && !load.served.has_resumed();
+                let awaits_node = || {
+                    rejoined_by.is_some_and(|by| Instant::now() < by)
+                        && !load.served.has_resumed()
+                        && cluster.out_of_service(view).is_empty()
+                };
                 let awaits_service = || !load.served.has(ok_ops_min, weights) && Instant::now() < deadline;
                 let pending = || cluster.set_up().map_or_else(Vec::new, |_| cluster.pending());
                 let awaits_process = || !pending().is_empty() && Instant::now() < deadline;
@@ -90,13 +98,22 @@ impl Stage<'_> {
     pub(super) async fn final_reads(
         &mut self,
         view: &View,
-        clients: Vec<Client>,
+        mut clients: Vec<Client>,
         keys: FinalKeys,
         after: &mut Aftermath,
     ) -> Result<()> {
         let mut interrupted = self.interrupted.clone();
         if interrupted.borrow().is_some() {
             return Ok(());
+        }
+        for node in self.cluster.out_of_service(view) {
+            // Without any client, no final read would be missed.
+            if clients.iter().any(|client| client.node() != node.index()) {
+                clients.retain(|client| client.node() != node.index());
+                after.notes.push(format!(
+                    "{node} stopped serving after its files were corrupted, so the final reads omit it"
+                ));
+            }
         }
         let (members, has_keys) = (self.members(), !keys.is_empty());
         let compared = async {

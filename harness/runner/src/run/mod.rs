@@ -200,7 +200,7 @@ fn preflight(test: &Test) -> Result<()> {
         })?;
     }
     let of_faults = test.nemesis.iter().flat_map(|kind| {
-        kind.needs()
+        test.needs_of(*kind)
             .iter()
             .map(move |facility| (format!("fault {kind}"), *facility))
     });

@@ -8,7 +8,8 @@ use std::time::{Duration, Instant};
 use splitbrain_consensus::NodeId;
 use splitbrain_nemesis::events::FileEvent;
 use splitbrain_nemesis::network::ear::Heard;
-use splitbrain_nemesis::process::Death;
+use splitbrain_nemesis::node::Node;
+use splitbrain_nemesis::process::{Death, Nodes as _};
 
 use super::live::{Aftermath, Stage};
 use super::progress::Progress;
@@ -26,6 +27,7 @@ use crate::output;
 use crate::store::limits::Limits;
 use crate::store::{RunFolder, secrets};
 use crate::suite::Suite;
+use crate::verdict::corruption;
 use crate::verdict::early::Early;
 
 /// What the live part leaves, beside the files.
@@ -34,6 +36,8 @@ pub(super) struct Recorded {
     pub(super) tally: Tally,
     pub(super) log: Arc<NemesisLog>,
     pub(super) deaths: Vec<Death>,
+    /// The names of the nodes that ran with corrupted files.
+    pub(super) corrupted: Vec<String>,
     /// The faults that may remain in an existing cluster, and how to heal them.
     pub(super) unhealed: Option<String>,
     /// What the nodes said to each other, if somebody was to listen.
@@ -141,7 +145,12 @@ pub(super) async fn record(test: &Test, folder: &RunFolder) -> Result<Recorded> 
         log.failure()
             .map(|error| format!("nemesis.jsonl cannot be written: {error}")),
     );
+    let mut corrupted = cluster.all_nodes();
+    corrupted.retain(|node| cluster.is_corrupted(*node));
+    let exits_note = |node: &Node| corruption::exits_note(&cluster.processes().data(*node)?.exits());
+    after.notes.extend(corrupted.iter().filter_map(exits_note));
     Ok(Recorded {
+        corrupted: corrupted.iter().map(ToString::to_string).collect(),
         after,
         tally,
         log,

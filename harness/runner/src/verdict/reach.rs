@@ -141,8 +141,7 @@ fn client_links(faults: &[Injected<'_>], reach: &Reach) -> Condition {
 
 /// Built-in systems are known to use their data directories.
 fn disks(test: &Test, faults: &[Injected<'_>], reach: &Reach, files: &[FileEvent]) -> Condition {
-    let is_of_disks =
-        |fault: &&Injected<'_>| fault.scheduled.variant.kind().needs().contains(&Facility::Disks);
+    let is_of_disks = |fault: &&Injected<'_>| fault.scheduled.variant.needs().contains(&Facility::Disks);
     let faults: Vec<&Injected<'_>> = faults.iter().filter(is_of_disks).collect();
     let has_containers = test.own_system.as_ref().is_some_and(|file| file.has_containers());
     let problems = match test.own_system.is_some() && !faults.is_empty() {

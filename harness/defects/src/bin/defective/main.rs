@@ -3,10 +3,12 @@
 //! ```text
 //! defective tcp DEFECT DATA ADDRESS   serves the client protocol
 //! defective stdio DEFECT DATA         runs as a Maelstrom program
+//! defective relay ADDRESS SERVER      forwards connections to the server
 //! defective add|check ADDRESS FILE    the commands of a test suite
 //! ```
 
 mod leases;
+mod relay;
 mod server;
 mod store;
 mod suite;
@@ -42,9 +44,12 @@ fn main() -> io::Result<()> {
             let server = Mutex::new(Server::open(defect, Path::new(data))?);
             serve(&server, io::stdin().lock(), io::stdout())
         }
+        ["relay", address, server] => relay::run(address, server),
         ["add", address, file] => suite::add(address, Path::new(file)),
         ["check", address, file] => suite::check(address, Path::new(file)),
-        _ => Err(io::Error::other("unknown command; use tcp, stdio, add or check")),
+        _ => Err(io::Error::other(
+            "unknown command; use tcp, stdio, relay, add or check",
+        )),
     }
 }
 

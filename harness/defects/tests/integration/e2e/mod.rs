@@ -1,6 +1,7 @@
 //! These tests run real processes, so `scripts/test` runs several per core.
 
 mod controls;
+mod corruption;
 mod maelstrom;
 mod suite;
 mod workloads;

@@ -159,7 +159,7 @@ fn aftermath(kind: FaultKind) -> Option<&'static str> {
         K::Hold => "its messages had been held until",
         K::Pause => "it had been paused until",
         K::Power | K::TornWrite => "it had no power until",
-        K::CorruptFile => "its log had been corrupted until",
+        K::CorruptFile => "it had been under file corruption until",
         _ => return None,
     })
 }

@@ -12,6 +12,7 @@ use splitbrain_nemesis::node::names;
 use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_reports::results::{Condition, Fault};
 
+use super::corruption::corrupts_minority;
 use crate::config::time_scale::{FAILOVER_WAIT, Failover};
 use crate::output::summary::rejection;
 use crate::units::Span;
@@ -125,11 +126,13 @@ impl Observed<'_> {
             {
                 "correct the action's `command`, `undo` or `on`; the run's actions.log has their output"
                     .to_owned()
+            } else if unverified.clone().any(corrupts_minority) {
+                "give a pattern of files that the server writes in its data directory, as in corrupt-file:minority-bit-flip:*.log; a rollback also needs a --fault-time in which they change".to_owned()
             } else if unverified
                 .clone()
                 .any(|fault| fault.kind == FaultKind::CorruptFile.name())
             {
-                "omit corrupt-file: it is for systems that exit when they find a corrupted file".to_owned()
+                "these variants of corrupt-file are for systems that exit when they find a corrupted file; use corrupt-file:minority-bit-flip".to_owned()
             } else if self.test.is_external() && injected == scheduled {
                 "check `inject` and `confirm` of the [[fault]]; the run's faults.log has their output"
                     .to_owned()

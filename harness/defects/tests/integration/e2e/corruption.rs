@@ -1,0 +1,101 @@
+//! File corruption on a minority. n1 is the server and the other nodes are relays. Each node checks its file `state` when it
+//! starts, and each test chooses its reaction to a corrupted one.
+
+use splitbrain::results::{Results, RunVerdict, SystemError};
+
+use crate::support::{SERVER, Workspace};
+
+const FLIP: &str = "minority-bit-flip:state";
+const TRUNCATE: &str = "minority-truncated:state";
+
+fn run(variant: &str, node: &str, reaction: &str) -> Results {
+    let workspace = Workspace::new();
+    let system = format!(
+        r#"name = 'corruptible'
+        nodes = 3
+        leader = false
+        versions = 'none'
+        workloads = ['set']
+        read-mode = [{{ name = 'read', claim = 'linearizable' }}]
+        [[process]]
+        ready = {{ port = 7000 }}
+        command = ['sh', '-c', '''
+            mkdir -p {{{{ data }}}} && cd {{{{ data }}}} && echo $$ > pid
+            [ -e state ] || printf 'the intact state' > state
+            [ "$(cat state)" = 'the intact state' ] || {{ echo 'bad checksum' >&2; {reaction}; }}
+            [ {{{{ node }}}} = n1 ] && exec {SERVER} tcp correct . {{{{ ip }}}}:7000
+            exec {SERVER} relay {{{{ ip }}}}:7000 n1:7000''']"#
+    );
+    workspace.write("system.toml", &system);
+    let schedule = format!(
+        "wait-for-load = true
+        fault = [{{ kind = 'corrupt-file', variant = '{variant}', nodes = ['{node}'], start = '1s', stop = '2s' }}]"
+    );
+    workspace.write("faults.toml", &schedule);
+    let line = "run system.toml --json --time-limit 3s --rate 60 --seed 1 --schedule faults.toml";
+    serde_json::from_str(&workspace.execute(line).1).unwrap()
+}
+
+#[track_caller]
+fn assert_result(results: &Results, verdict: RunVerdict, text: &str) {
+    let all = format!("{}\n{}", results.reason, results.notes.join("\n"));
+    assert_eq!(results.verdict, verdict, "{all}");
+    assert!(all.contains(text), "{all}");
+}
+
+#[test]
+fn a_node_that_refuses_to_start_gets_its_file_back() {
+    for (variant, reaction) in [(FLIP, "exit 1"), (TRUNCATE, "exit 0")] {
+        let results = run(variant, "n1", reaction);
+        assert_result(
+            &results,
+            RunVerdict::Pass,
+            "n1 had 1 exit after its files were corrupted",
+        );
+    }
+}
+
+#[test]
+fn a_node_that_repairs_itself_passes() {
+    let results = run(FLIP, "n1", "rm state");
+    assert_result(&results, RunVerdict::Pass, "the fault is verified");
+}
+
+#[test]
+fn the_others_are_checked_without_a_node_that_stays_down() {
+    for reaction in ["echo >> state; kill -ABRT $$", "exec sleep 600"] {
+        let results = run(FLIP, "n2", reaction);
+        assert_result(&results, RunVerdict::Pass, "the final reads omit it");
+    }
+}
+
+#[test]
+fn a_cluster_that_depends_on_that_node_is_unknown() {
+    let results = run(FLIP, "n1", "echo >> state; exit 1");
+    assert_result(&results, RunVerdict::Unknown, "the system may depend on it");
+}
+
+#[test]
+fn serving_wrong_data_is_a_violation_that_needed_corruption() {
+    for variant in [FLIP, TRUNCATE, "minority-rollback:journal"] {
+        let results = run(variant, "n1", "rm journal");
+        assert_result(&results, RunVerdict::Violation, "needed file corruption on n1");
+    }
+}
+
+#[test]
+fn the_exit_of_another_node_is_a_crash_that_needed_corruption() {
+    let results = run(FLIP, "n2", "kill $(cat ../../n3/data/pid)");
+    assert_eq!(results.system_error, Some(SystemError::Crash));
+    assert_result(&results, RunVerdict::HarnessError, "needed file corruption on n2");
+}
+
+#[test]
+fn a_corruption_without_effect_is_named() {
+    for (variant, cause) in [
+        ("minority-bit-flip:*.wal", "the pattern `*.wal` matches no file"),
+        ("minority-rollback:state", "nothing to roll back"),
+    ] {
+        assert_result(&run(variant, "n1", "exit 1"), RunVerdict::Unknown, cause);
+    }
+}

@@ -1,0 +1,129 @@
+//! The fixed minority of nodes whose files a run may corrupt.
+
+use std::collections::BTreeSet;
+
+use splitbrain_nemesis::node::Node;
+use splitbrain_nemesis::schedule::FaultKind;
+
+use super::test_file::Test;
+use crate::failure::{Result, contradiction};
+use crate::workload::mix_seed;
+
+/// The nodes whose files may be corrupted: those that the schedule names, or else voters that the seed selects. It is empty
+/// if the test has no such fault.
+///
+/// # Errors
+/// [`Failure::Usage`](crate::failure::Failure::Usage) if they would not be a minority, or a file pattern is invalid.
+pub(crate) fn corruptible_nodes(test: &Test) -> Result<BTreeSet<Node>> {
+    let faults = || {
+        test.schedule
+            .events
+            .iter()
+            .filter(|it| it.variant.corrupts_minority())
+    };
+    // A schedule can be generated again during the run, with other requested variants.
+    let requested = test
+        .fault_variants
+        .iter()
+        .copied()
+        .filter(|it| it.corrupts_minority());
+    let variants: Vec<_> = requested.chain(faults().map(|fault| fault.variant)).collect();
+    let Some(variant) = variants.first() else {
+        return Ok(BTreeSet::new());
+    };
+    let is_invalid = |pattern: &str| pattern.is_empty() || pattern.starts_with('/');
+    if let Some(invalid) = variants
+        .iter()
+        .find(|it| it.file_pattern().is_some_and(is_invalid))
+    {
+        return Err(contradiction(format!(
+            "the file pattern of `{invalid}` can match nothing; give a name such as *.log, or a path relative to the data directory"
+        )));
+    }
+    let voters = test.layout().voters;
+    let size_max = voters.saturating_sub(1) / 2;
+    if size_max == 0 {
+        return Err(contradiction(format!(
+            "{variant} needs a minority, and so at least 3 voting nodes; raise --nodes"
+        )));
+    }
+    if test.nemesis.contains(&FaultKind::Membership) {
+        return Err(contradiction(format!(
+            "membership changes could turn the nodes of {variant} into a majority; omit one of these faults"
+        )));
+    }
+    let named: BTreeSet<Node> = faults().flat_map(|fault| fault.nodes.iter().copied()).collect();
+    if named.len() > size_max {
+        return Err(contradiction(format!(
+            "the schedule corrupts files on {} nodes, but a minority of {voters} is at most {size_max}; name fewer nodes, or raise --nodes",
+            named.len()
+        )));
+    }
+    if !named.is_empty() {
+        return Ok(named);
+    }
+    // Without majority quorums, two nodes may hold all replicas of some data.
+    let size = if test.system_extensions.majority {
+        size_max
+    } else {
+        1
+    };
+    let mut nodes = Node::range(voters as u16);
+    nodes.sort_by_key(|node| mix_seed(test.seed, &format!("minority {}", node.0)));
+    Ok(nodes.into_iter().take(size).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::options::RunOptions;
+    use crate::config::resolve;
+
+    const FLIP: &str = "--nemesis corrupt-file:minority-bit-flip";
+
+    fn nodes(options: &str) -> Result<BTreeSet<Node>> {
+        corruptible_nodes(&resolve(
+            RunOptions::from_command(&format!("splitbrain run {options}")).unwrap(),
+        )?)
+    }
+
+    #[test]
+    fn the_seed_selects_a_minority_of_the_voters() {
+        let mut seen = BTreeSet::new();
+        for seed in 0..20 {
+            let nodes = nodes(&format!(
+                "--system zookeeper --nodes 5 --observers 2 --seed {seed} {FLIP}"
+            ))
+            .unwrap();
+            assert_eq!(nodes.len(), 2);
+            seen.extend(nodes);
+        }
+        assert_eq!(Vec::from_iter(seen), Node::range(5));
+        assert_eq!(nodes(&format!("--system minio {FLIP}")).unwrap().len(), 1);
+        assert!(nodes("--nemesis corrupt-file").unwrap().is_empty());
+    }
+
+    #[test]
+    fn corruption_beyond_a_minority_is_rejected() {
+        let directory = tempfile::tempdir().unwrap();
+        let schedule = directory.path().join("faults.toml");
+        let fault = |node, start| {
+            format!(
+                "[[fault]]\nkind = 'corrupt-file'\nvariant = 'minority-truncated:*.wal'\nnodes = ['{node}']\nstart = '{start}s'\nstop = '{start}500ms'\n"
+            )
+        };
+        std::fs::write(&schedule, fault("n1", 1) + &fault("n3", 2)).unwrap();
+        let named = format!("--schedule {}", schedule.display());
+        assert_eq!(Vec::from_iter(nodes(&named).unwrap()), [Node(1), Node(3)]);
+        for (options, cause) in [
+            (format!("{named} --nodes 4"), "at most 1"),
+            (format!("{FLIP} --nodes 2"), "use more nodes"),
+            (format!("{FLIP},membership"), "into a majority"),
+            (format!("{FLIP}:/etc/hosts"), "relative to the data directory"),
+            (format!("{FLIP},corrupt-file"), "name each variant"),
+        ] {
+            let error = nodes(&options).unwrap_err().to_string();
+            assert!(error.contains(cause), "{options}: {error}");
+        }
+    }
+}

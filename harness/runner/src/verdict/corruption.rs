@@ -1,0 +1,85 @@
+//! What the results say about nodes that ran with corrupted files.
+
+use std::collections::BTreeSet;
+
+use splitbrain_nemesis::process::Death;
+use splitbrain_nemesis::schedule::{FaultKind, FaultVariant};
+use splitbrain_reports::results::{Fault, Results, RunVerdict, SystemError};
+
+use crate::output::plural;
+
+/// Whether a fault corrupts files on the fixed minority.
+pub(crate) fn corrupts_minority(fault: &Fault) -> bool {
+    fault.kind == FaultKind::CorruptFile.name()
+        && FaultVariant::named(FaultKind::CorruptFile, &fault.variant)
+            .is_some_and(FaultVariant::corrupts_minority)
+}
+
+/// Marks a violation or a crash that followed corruption, because many systems do not claim to tolerate it. `anomaly_ns` is
+/// the time of the finding, if that is known.
+pub(crate) fn attribute(results: &mut Results, corrupted: &[String], anomaly_ns: Option<u64>) {
+    if results.verdict != RunVerdict::Violation && results.system_error != Some(SystemError::Crash) {
+        return;
+    }
+    let precedes = |fault: &&Fault| anomaly_ns.is_none_or(|at| fault.felt_ns().start <= at);
+    let faults = results.faults.iter().filter(|fault| corrupts_minority(fault));
+    let targets = faults.filter(precedes).flat_map(|fault| &fault.nodes);
+    let nodes: BTreeSet<&str> = targets
+        .filter(|node| corrupted.contains(node))
+        .map(String::as_str)
+        .collect();
+    if !nodes.is_empty() {
+        let nodes = Vec::from_iter(nodes).join(" and ");
+        results.reason +=
+            &format!("; this needed file corruption on {nodes}, unless it also happens without corrupt-file");
+    }
+}
+
+/// A note about the exits of one corrupted node, if it had any.
+pub(crate) fn exits_note(exits: &[Death]) -> Option<String> {
+    let last = exits.last()?;
+    Some(format!(
+        "{} had {} after its files were corrupted, which is allowed; the last: {}",
+        last.node,
+        plural(exits.len() as u64, "exit"),
+        last.in_short()
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_finding_after_corruption_is_attributed_to_it() {
+        let is_attributed = |verdict, variant: &str, anomaly_ns| {
+            let fault = Fault {
+                kind: "corrupt-file".to_owned(),
+                variant: variant.to_owned(),
+                nodes: vec!["n2".to_owned()],
+                start_ns: 10,
+                ..Fault::default()
+            };
+            let mut results = Results {
+                verdict,
+                faults: vec![fault],
+                ..Results::default()
+            };
+            attribute(&mut results, &["n2".to_owned()], anomaly_ns);
+            results.reason.contains("needed file corruption on n2")
+        };
+        assert!(is_attributed(
+            RunVerdict::Violation,
+            "minority-bit-flip:*.log",
+            Some(11)
+        ));
+        assert!(is_attributed(RunVerdict::Violation, "minority-rollback", None));
+        assert!(!is_attributed(
+            RunVerdict::Violation,
+            "minority-bit-flip",
+            Some(9)
+        ));
+        assert!(!is_attributed(RunVerdict::Violation, "leader-bit-flip", Some(11)));
+        assert!(!is_attributed(RunVerdict::Pass, "minority-bit-flip", None));
+    }
+}
