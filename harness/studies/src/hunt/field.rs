@@ -10,6 +10,7 @@ use splitbrain_nemesis::schedule::{ANY_ACTION, FaultKind, FaultVariant};
 use splitbrain_reports::results::Fault;
 use splitbrain_systems::{Clocks, MembershipChanges, System};
 
+use super::corruption::Corruptions;
 use super::swarm::Swarm;
 use super::trial::Trial;
 use crate::catalog;
@@ -33,6 +34,7 @@ pub(super) struct Field {
     pub(super) varied: Swarm,
     /// The kinds of fault, and how often each is drawn.
     pub(super) kinds: Vec<(FaultKind, u32)>,
+    pub(super) corruptions: Corruptions,
     pub(super) workloads: Vec<&'static Workload>,
     /// How many nodes have a vote, one choice as likely as another, the smallest first.
     pub(super) sizes: Vec<u16>,
@@ -80,8 +82,10 @@ impl Field {
     pub(super) fn new(system: &'static dyn System, wanted: &Wanted<'_>) -> Result<Self> {
         let asked_for = catalog::faults(wanted.faults)?;
         let probe = sandbox::probe().map_err(|error| Failure::host(format!("no sandbox: {error}")))?;
+        let corruptions = Corruptions::new(&asked_for.variants);
         let possible = FaultKind::all().into_iter().filter(|kind| {
-            is_possible(*kind, system, &probe) && (*kind != FaultKind::Upgrade || wanted.has_upgrade)
+            corruptions.enables(*kind)
+                || is_possible(*kind, system, &probe) && (*kind != FaultKind::Upgrade || wanted.has_upgrade)
         });
         let kinds: Vec<(FaultKind, u32)> = match wanted.faults.is_empty() {
             true => possible
@@ -113,6 +117,7 @@ impl Field {
             options: wanted.options.to_vec(),
             varied: Swarm::new(system, wanted.options),
             kinds,
+            corruptions,
             workloads,
             sees_messages: is_possible(FaultKind::Hold, system, &probe),
             syncs: None,
@@ -131,7 +136,7 @@ impl Field {
     /// Whether the system must tolerate this variant, and has it. Its file may have lost an action since a corpus was saved.
     pub(super) fn has_variant(&self, variant: FaultVariant) -> bool {
         let FaultVariant::Action(name) = variant else {
-            return !variant.must_be_asked_for();
+            return !variant.must_be_asked_for() || self.corruptions.contains(variant);
         };
         name == ANY_ACTION
             || self
@@ -318,6 +323,7 @@ impl Field {
             options: Vec::new(),
             varied: Swarm::new(system, &[]),
             kinds,
+            corruptions: Corruptions::default(),
             workloads,
             sizes,
             sees_messages: true,

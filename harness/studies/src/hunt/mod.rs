@@ -11,6 +11,7 @@
 //! The bundled protocols are simulated at the same time, with the CPU time that is left (`simulator.rs`).
 
 mod corpus;
+mod corruption;
 mod crash_points;
 mod crashes;
 mod episodes;

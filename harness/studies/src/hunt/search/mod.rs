@@ -286,9 +286,10 @@ impl<'a> Search<'a> {
             Some(trial) => (trial.clone(), trial),
             None if self.record.only_crash_points => return Ok(false),
             None => {
-                let trial =
+                let mut trial =
                     self.generator
                         .next(&self.field, &mut self.corpus, times, left.as_millis() as u64);
+                self.field.corruptions.apply(&mut trial.schedule);
                 let fitted = self.pacing.fit(&trial, left);
                 (trial, fitted)
             }

@@ -1,0 +1,70 @@
+//! The variants of `corrupt-file` that a hunt uses only if `--nemesis` names them.
+
+use std::collections::BTreeSet;
+
+use splitbrain_nemesis::schedule::{FaultKind, FaultVariant, Schedule};
+
+/// The requested variants of `corrupt-file`. It is empty unless one of them corrupts a minority.
+#[derive(Default)]
+pub(super) struct Corruptions(Vec<FaultVariant>);
+
+impl Corruptions {
+    pub(super) fn new(requested: &BTreeSet<FaultVariant>) -> Self {
+        let variants = requested.iter().filter(|it| it.kind() == FaultKind::CorruptFile);
+        match requested.iter().any(|it| it.corrupts_minority()) {
+            true => Self(variants.copied().collect()),
+            false => Self::default(),
+        }
+    }
+
+    pub(super) fn contains(&self, variant: FaultVariant) -> bool {
+        self.0.contains(&variant)
+    }
+
+    /// Whether they make this fault type possible on a host without FUSE.
+    pub(super) fn enables(&self, kind: FaultKind) -> bool {
+        self.0.iter().any(|it| it.kind() == kind) && self.0.iter().all(|it| it.needs().is_empty())
+    }
+
+    /// Replaces the variants that the strategies chose. The run selects the nodes, so that they stay a minority.
+    pub(super) fn apply(&self, schedule: &mut Schedule) {
+        let is_replaced =
+            |variant: FaultVariant| !self.0.is_empty() && variant.kind() == FaultKind::CorruptFile;
+        for fault in schedule
+            .events
+            .iter_mut()
+            .filter(|fault| is_replaced(fault.variant))
+        {
+            if !self.contains(fault.variant) {
+                fault.variant = self.0[(fault.seed % self.0.len() as u64) as usize];
+            }
+            fault.nodes.clear();
+            fault.at.iter_mut().for_each(|at| at.target = None);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use splitbrain_nemesis::schedule::Intervals;
+
+    use super::*;
+    use crate::catalog;
+
+    #[test]
+    fn only_a_named_variant_corrupts_a_minority() {
+        let variants = |name: &str| {
+            let requested = catalog::faults(&[name.to_owned()]).unwrap();
+            let intervals = Intervals::for_time_limit(30_000);
+            let mut schedule = Schedule::generate(1, &requested.kinds, 30_000, &intervals, 3).unwrap();
+            Corruptions::new(&requested.variants).apply(&mut schedule);
+            let names: BTreeSet<_> = schedule.events.iter().map(|it| it.variant.name()).collect();
+            Vec::from_iter(names)
+        };
+        assert_eq!(variants("corrupt-file"), ["leader-bit-flip", "one-truncated"]);
+        assert_eq!(
+            variants("corrupt-file:minority-rollback:*.log"),
+            ["minority-rollback:*.log"]
+        );
+    }
+}
