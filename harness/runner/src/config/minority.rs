@@ -52,6 +52,11 @@ pub(crate) fn corruptible_nodes(test: &Test) -> Result<BTreeSet<Node>> {
             "membership changes could turn the nodes of {variant} into a majority; omit one of these faults"
         )));
     }
+    if test.availability.is_some() {
+        return Err(contradiction(format!(
+            "under {variant}, a node may stop serving for good; omit --availability"
+        )));
+    }
     let named: BTreeSet<Node> = faults().flat_map(|fault| fault.nodes.iter().copied()).collect();
     if named.len() > size_max {
         return Err(contradiction(format!(
@@ -119,6 +124,7 @@ mod tests {
             (format!("{named} --nodes 4"), "at most 1"),
             (format!("{FLIP} --nodes 2"), "use more nodes"),
             (format!("{FLIP},membership"), "into a majority"),
+            (format!("{FLIP} --availability 0.9"), "omit --availability"),
             (format!("{FLIP}:/etc/hosts"), "relative to the data directory"),
             (format!("{FLIP},corrupt-file"), "name each variant"),
         ] {
