@@ -30,6 +30,19 @@ pub(crate) fn below(bound: u64, rng: &mut ChaCha8Rng) -> u64 {
     }
 }
 
+/// Like [`below`], but a generator in the same state usually returns the same number for a similar `bound` (Lamping and
+/// Veach, "A Fast, Minimal Memory, Consistent Hash Algorithm", 2014).
+pub(crate) fn below_consistently(bound: u64, rng: &mut ChaCha8Rng) -> u64 {
+    let mut chosen = 0;
+    loop {
+        let next = ((u128::from(chosen) + 1) << 64) / (u128::from(rng.next_u64()) + 1);
+        match u64::try_from(next) {
+            Ok(next) if next < bound => chosen = next,
+            _ => return chosen,
+        }
+    }
+}
+
 /// A number in `low..=high`; `low` where the range is empty.
 pub(crate) fn between(low: u64, high: u64, rng: &mut ChaCha8Rng) -> u64 {
     if high <= low {
@@ -73,6 +86,16 @@ mod tests {
         }
         assert!(draws.iter().all(|draw| (3..=6).contains(draw)));
         assert_eq!(between(9, 2, &mut rng), 9);
+    }
+
+    #[test]
+    fn a_consistent_draw_changes_only_to_a_new_number() {
+        let draw = |bound, seed| below_consistently(bound, &mut from_seed(seed));
+        for seed in 0..200 {
+            let (before, after) = (draw(10, seed), draw(12, seed));
+            assert!(before < 10 && (after == before || (10..12).contains(&after)));
+        }
+        assert!((0..10).all(|number| (0..200).any(|seed| draw(10, seed) == number)));
     }
 
     #[test]

@@ -119,10 +119,9 @@ impl MinorityCorruption {
             let Some(original) = data.read(file)?.filter(|contents| contents.used() > 0) else {
                 continue;
             };
-            let (offset, bit) = (
-                rng::below(original.used(), &mut self.rng),
-                rng::below(8, &mut self.rng),
-            );
+            let bit = rng::below(8, &mut self.rng);
+            // A replay then corrupts the same byte, although the size of the file varies between runs.
+            let offset = rng::below_consistently(original.used(), &mut self.rng);
             let name = format!("`{}` ({} bytes)", file.display(), original.size());
             let (corrupted, done) = match self.method {
                 Method::Truncation => (
