@@ -180,7 +180,7 @@ fn run(bug: &KnownBug, version: &str, told: &[&str], seed: u64, options: &KnownB
         .args([format!("--seed={seed}"), format!("--speed={}", options.speed)])
         .arg("--store")
         .arg(store);
-    if let Some(faults) = bug.faults {
+    if let Some(faults) = schedule(bug, told) {
         command.arg("--schedule").arg(kept(bug.id, faults, store)?);
     }
     let Stored { results, folder } = stored(&mut command, &format!("the run of {} {version}", bug.system))?;
@@ -194,6 +194,12 @@ fn run(bug: &KnownBug, version: &str, told: &[&str], seed: u64, options: &KnownB
         version: results.system_version,
         report: report.is_file().then_some(report),
     })
+}
+
+/// The schedule of a run with these further options. A control that selects its own faults has none.
+fn schedule(bug: &KnownBug, options: &[&str]) -> Option<&'static str> {
+    bug.faults
+        .filter(|_| !options.iter().any(|option| option.starts_with("--nemesis=")))
 }
 
 /// The file of the faults of a bug, beside the runs: who repeats one finds it there.
@@ -309,13 +315,13 @@ mod tests {
     fn each_names_versions_that_can_be_had_and_a_run_that_can_be() {
         let store = tempfile::tempdir().unwrap();
         for bug in KNOWN_BUGS {
-            let faults = bug.faults.map_or(String::new(), |faults| {
-                format!(
-                    " --schedule={}",
-                    kept(bug.id, faults, store.path()).unwrap().display()
-                )
-            });
             for (version, told) in [(bug.affected, bug.affected_by), (bug.unaffected, bug.remedy)] {
+                let faults = schedule(bug, told).map_or(String::new(), |faults| {
+                    format!(
+                        " --schedule={}",
+                        kept(bug.id, faults, store.path()).unwrap().display()
+                    )
+                });
                 let name = bug.system_in(version);
                 let properties = catalog::system(&name).unwrap().properties();
                 let is_released = properties.release.is_some()
