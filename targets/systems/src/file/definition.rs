@@ -84,11 +84,13 @@ impl Definition {
             .iter()
             .try_for_each(|workload| workload.complete(file))?;
         if extensions.is_external() {
-            return self.validate_external();
+            self.validate_external()?;
+        } else {
+            let message = "[[fault]] is for an existing cluster; add `addresses`, or use [[action]]";
+            require(extensions.faults.is_empty(), &["fault"], message)?;
+            file.validate()?;
         }
-        let message = "[[fault]] is for an existing cluster; add `addresses`, or use [[action]]";
-        require(extensions.faults.is_empty(), &["fault"], message)?;
-        file.validate()?;
+        let Self { file, extensions } = self;
         file.name = name;
         let speaks_protocol = file
             .client
