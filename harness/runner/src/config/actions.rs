@@ -3,13 +3,31 @@
 use splitbrain_nemesis::schedule::{ANY_ACTION, FaultKind, FaultVariant, Schedule};
 use splitbrain_systems::System;
 
-use crate::failure::{Result, contradiction};
+use crate::failure::{Failure, Result, contradiction};
 use crate::names;
+
+/// Rejects a value of `--nemesis` that names an action without its type.
+///
+/// # Errors
+/// [`Failure::Usage`] with the correct spelling.
+pub fn reject_bare_actions(wanted: &[String], system: &dyn System) -> Result<()> {
+    let is_action = |name: &&String| {
+        system.properties().actions.iter().any(|it| it.name == *name)
+            && FaultKind::all().iter().all(|kind| kind.name() != *name)
+    };
+    match wanted.iter().find(is_action) {
+        Some(name) => Err(Failure::Usage(format!(
+            "`{name}` is an action of {}; write --nemesis action:{name}",
+            system.name()
+        ))),
+        None => Ok(()),
+    }
+}
 
 /// Checks the name of each action, and replaces `any` by the system's actions in turn.
 ///
 /// # Errors
-/// [`Failure::Usage`](crate::failure::Failure::Usage) if the system has no such action.
+/// [`Failure::Usage`] if the system has no such action.
 pub(super) fn name_actions(schedule: &mut Schedule, system: &dyn System) -> Result<()> {
     let actions = system.properties().actions;
     let mut turn = None;
@@ -38,4 +56,18 @@ pub(super) fn name_actions(schedule: &mut Schedule, system: &dyn System) -> Resu
         *schedule = schedule.once().repeated(times);
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::catalog;
+
+    #[test]
+    fn an_action_without_its_type_gets_the_correct_spelling() {
+        let etcd = catalog::system("etcd").unwrap();
+        let check = |name: &str| reject_bare_actions(&[name.to_owned()], etcd).map_err(|it| it.to_string());
+        assert!(check("compact").unwrap_err().contains("--nemesis action:compact"));
+        assert_eq!(check("kill"), Ok(()));
+    }
 }

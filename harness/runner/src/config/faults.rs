@@ -86,6 +86,7 @@ pub(super) fn faults(
         };
         return Ok((chosen, schedule));
     }
+    super::actions::reject_bare_actions(&options.nemesis, system)?;
     let chosen = catalog::faults(&options.nemesis)?;
     if chosen.kinds.is_empty() && says_how {
         return Err(contradiction(

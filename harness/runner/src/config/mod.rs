@@ -30,6 +30,7 @@ pub mod time_scale;
 mod unused;
 pub(crate) mod upgrade;
 
+pub use actions::reject_bare_actions;
 pub use byzantine::{unpromised, unpromised_by, without_trust_in_nodes};
 pub use extra_options::ExtraRunOptions;
 pub use faults::{Generated, drawn, generate, has_long_fault};

@@ -154,6 +154,7 @@ pub fn hunt(options: &HuntOptions) -> Result<Exit> {
     let (system, named) = catalog::subject(catalog::asked_for(asked_for, planted))?;
     let planted = planted.map(|text| catalog::mutant(system, text)).transpose()?;
     let mutant = planted.or(named);
+    config::reject_bare_actions(&options.nemesis, system)?;
     check(system, &catalog::faults(&options.nemesis)?, options.budget)?;
     let pieces = options.option.iter().flat_map(|text| text.split(','));
     let settings = RunOptions {
