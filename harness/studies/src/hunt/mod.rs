@@ -299,7 +299,7 @@ struct Saved<'a> {
 /// Says what was found, and makes it smaller.
 fn finish(options: &HuntOptions, search: &Search<'_>, subject: String, stop: Stop) -> Result<Exit> {
     let record = search.record(subject);
-    let folder = search.folder();
+    let folder = search.directory();
     let saved = Saved {
         record: &record,
         top_speed: search.top_speed,

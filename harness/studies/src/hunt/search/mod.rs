@@ -74,7 +74,7 @@ pub(super) struct Plan {
 
 /// A hunt in progress.
 pub(super) struct Search<'a> {
-    folder: &'a Path,
+    directory: &'a Path,
     /// The arguments of every run.
     arguments: Vec<String>,
     budget: Duration,
@@ -109,7 +109,7 @@ pub(super) struct Search<'a> {
 }
 
 impl<'a> Search<'a> {
-    pub(super) fn new(folder: &'a Path, options: &HuntOptions, plan: Plan, corpus: Corpus) -> Self {
+    pub(super) fn new(directory: &'a Path, options: &HuntOptions, plan: Plan, corpus: Corpus) -> Self {
         let Plan {
             arguments,
             simulated,
@@ -120,7 +120,7 @@ impl<'a> Search<'a> {
             memory,
         } = plan;
         Self {
-            folder,
+            directory,
             arguments,
             budget: options.budget.0,
             generator: Generator::new(seed, &field),
@@ -155,8 +155,8 @@ impl<'a> Search<'a> {
     }
 
     /// The hunt's directory, to which a failing run is moved.
-    pub(super) fn folder(&self) -> &Path {
-        self.folder
+    pub(super) fn directory(&self) -> &Path {
+        self.directory
     }
 
     /// Searches until a claim is violated, the budget is spent, or a signal arrives.
@@ -176,11 +176,11 @@ impl<'a> Search<'a> {
             self.pool.dismiss().await;
             ended
         });
-        if let Some((Stored { results, folder }, strategy, _)) =
+        if let Some((Stored { results, folder: run }, strategy, _)) =
             self.crashed.take().filter(|_| self.record.found.is_none())
         {
-            self.record.failed.retain(|failed| failed.run != folder);
-            self.keep(results, &folder, strategy);
+            self.record.failed.retain(|failed| failed.run != run);
+            self.keep(results, &run, strategy);
         }
         self.progress.finish();
         self.record.seconds = self.begun.elapsed().as_secs_f64();
@@ -301,7 +301,7 @@ impl<'a> Search<'a> {
         self.top_speed = self.top_speed.max(speed);
         self.started += 1;
         self.first.get_or_insert(trial.seed);
-        let store = self.folder.join(TRIED);
+        let store = self.directory.join(TRIED);
         fs::create_dir_all(&store).map_err(|error| Failure::not_writable(&store, &error))?;
         let first_node = self
             .field
@@ -314,7 +314,7 @@ impl<'a> Search<'a> {
             .args([
                 "run",
                 "--json",
-                "--sights",
+                "--coverage",
                 "--stop-on-violation",
                 &format!("--speed={speed}"),
             ])
@@ -357,7 +357,7 @@ impl<'a> Search<'a> {
 
     /// Where the faults of a run are written.
     fn faults(&self, trial: &Trial) -> PathBuf {
-        self.folder
+        self.directory
             .join(TRIED)
             .join(format!("faults-{}.toml", trial.seed))
     }

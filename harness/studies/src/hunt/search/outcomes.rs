@@ -57,7 +57,7 @@ impl Search<'_> {
         }
         self.governor
             .observe(self.pacing.failover_time().map(|time| time.0));
-        let Some(Stored { results, folder }) = stored else {
+        let Some(Stored { results, folder: run }) = stored else {
             self.crash_points.learn(ended.trial.seed, &[], &[], false);
             if ended.was_cut_short {
                 return Ok(false);
@@ -75,7 +75,7 @@ impl Search<'_> {
             }
             if !is_refused {
                 let reason = format!("a run ended without results, {}: {message}", output.status);
-                self.note_failed(&reason, self.folder);
+                self.note_failed(&reason, self.directory);
             }
             return Ok(false);
         };
@@ -92,7 +92,7 @@ impl Search<'_> {
         }
         let is_complete = self.record.weigh_evidence(&results);
         self.stalls.learn(&ended.fitted, &results);
-        let (sights, file_events) = RunFolder::open(&folder)
+        let (coverage, file_events) = RunFolder::open(&run)
             .map(|run| sights_of(&run))
             .unwrap_or_default();
         let faults = if is_checked { &results.faults[..] } else { &[] };
@@ -105,11 +105,11 @@ impl Search<'_> {
             .crash_points
             .learn(ended.trial.seed, faults, &file_events, is_complete);
         if self.is_guided && !is_systematic {
-            self.corpus.learn(&ended.trial, &sights);
+            self.corpus.learn(&ended.trial, &coverage);
             self.save_corpus();
         } else {
-            for sight in &sights {
-                self.corpus.seen.add(sight);
+            for point in &coverage {
+                self.corpus.seen.add(point);
             }
         }
         // A system that fails before it has served a client is set up wrongly, which is no finding.
@@ -118,7 +118,7 @@ impl Search<'_> {
                 .error_of_system()
                 .is_some_and(|it| it != SystemError::NoStart);
         if results.verdict == RunVerdict::Violation || is_finding && !self.field.system.is_bundled() {
-            self.keep(results, &folder, ended.trial.strategy);
+            self.keep(results, &run, ended.trial.strategy);
             return Ok(true);
         }
         if let Some(FasterRun {
@@ -130,15 +130,19 @@ impl Search<'_> {
         }
         match results.verdict {
             RunVerdict::HarnessError if !ended.was_cut_short => {
-                let is_kept = self.note_failed(&with_options(&ended.trial, &results.reason), &folder);
+                let is_kept = self.note_failed(&with_options(&ended.trial, &results.reason), &run);
                 if is_finding && self.crashed.is_none() {
-                    self.crashed = Some((Stored { results, folder }, ended.trial.strategy, Instant::now()));
+                    self.crashed = Some((
+                        Stored { results, folder: run },
+                        ended.trial.strategy,
+                        Instant::now(),
+                    ));
                 } else if !is_kept {
-                    remove(&folder);
+                    remove(&run);
                 }
             }
             // It may lack evidence, but only a violation matters here.
-            _ => remove(&folder),
+            _ => remove(&run),
         }
         Ok(false)
     }
@@ -189,14 +193,14 @@ impl Search<'_> {
             again: crate::rerun::repro(&run.display().to_string()),
             run: Some(run.to_owned()),
         });
-        take_over(run, self.folder)?;
-        found.run = Some(self.folder.to_owned());
-        found.again = crate::rerun::repro(&self.folder.display().to_string());
-        if let Some(store) = self.folder.parent().and_then(Path::parent) {
-            point_latest(store, self.folder)?;
+        take_over(run, self.directory)?;
+        found.run = Some(self.directory.to_owned());
+        found.again = crate::rerun::repro(&self.directory.display().to_string());
+        if let Some(store) = self.directory.parent().and_then(Path::parent) {
+            point_latest(store, self.directory)?;
         }
         let all_read_modes = !results.command.contains(" --read-mode ");
-        let (run, test) = settle(self.folder, None, all_read_modes)?;
+        let (run, test) = settle(self.directory, None, all_read_modes)?;
         results.command.clone_from(&test.command);
         write_results(&run, &results)?;
         if let Err(failure) = redraw(&run) {
@@ -207,7 +211,7 @@ impl Search<'_> {
     }
 
     /// Records a run that ended with an error. Returns whether it is the first with that error, and is therefore kept.
-    fn note_failed(&mut self, reason: &str, folder: &Path) -> bool {
+    fn note_failed(&mut self, reason: &str, run: &Path) -> bool {
         let failed = &mut self.record.failed;
         if let Some(known) = failed.iter_mut().find(|known| alike(&known.reason, reason)) {
             known.times += 1;
@@ -219,17 +223,17 @@ impl Search<'_> {
         failed.push(Failed {
             reason: reason.to_owned(),
             times: 1,
-            run: folder.to_owned(),
+            run: run.to_owned(),
         });
-        let (folder, reason) = (folder.display(), beginning(reason));
+        let (run, reason) = (run.display(), beginning(reason));
         self.progress
-            .say(&format!("a run ended with an error: {folder}: {reason}"));
+            .say(&format!("a run ended with an error: {run}: {reason}"));
         true
     }
 
     /// Removes the temporary files, and the runs that are not kept.
     pub(in crate::hunt) fn tidy(&self) {
-        let tried = self.folder.join(TRIED);
+        let tried = self.directory.join(TRIED);
         // It links to a run, which may be kept.
         let _ = fs::remove_file(tried.join("latest"));
         let found = self.record.found.iter().filter_map(|found| found.run.as_deref());
@@ -245,7 +249,7 @@ impl Search<'_> {
             let _ = fs::remove_dir(family.path()).or_else(|_| fs::remove_file(family.path()));
         }
         let _ = fs::remove_dir(&tried);
-        let _ = fs::remove_dir(self.folder);
+        let _ = fs::remove_dir(self.directory);
     }
 }
 
@@ -277,9 +281,9 @@ fn alike(a: &str, b: &str) -> bool {
 }
 
 /// Removes the directory of a run. The nodes of a run that was just killed may still write to it. A failure does not end the hunt.
-fn remove(folder: &Path) {
+fn remove(run: &Path) {
     let begun = Instant::now();
-    while fs::remove_dir_all(folder).is_err() && folder.exists() && begun.elapsed() < LAST_WRITES {
+    while fs::remove_dir_all(run).is_err() && run.exists() && begun.elapsed() < LAST_WRITES {
         std::thread::sleep(LAST_WRITES / 20);
     }
 }
@@ -297,12 +301,9 @@ mod tests {
 
     #[test]
     fn reasons_are_alike_whatever_their_numbers() {
-        assert!(alike(
-            "n2 (process 17) ended by itself",
-            "n1 (process 4) ended by itself"
-        ));
+        assert!(alike("n2 (process 17) exited", "n1 (process 4) exited"));
         assert!(alike("n1 ended; so did n2", "n1 ended; so did n2 and n3"));
         assert!(!alike("n1 ended; so did n2", "n1 ended; so did n2; n3 panicked"));
-        assert!(!alike("n2 ended by itself", "no node led within 20 s"));
+        assert!(!alike("n2 exited", "no node led within 20 s"));
     }
 }
