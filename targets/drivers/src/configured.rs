@@ -11,6 +11,7 @@ use splitbrain_consensus::{NodeId, Role};
 use crate::call::{Call, Completion};
 use crate::command::ClientProgram;
 use crate::driver::{Action, Connection, Driver, Endpoint, ReadMode};
+use crate::membership::Membership;
 use crate::settings::{Host, Program, SettingError, Settings};
 use crate::status::{NodeStatus, StatusError};
 use crate::status_check::StatusCheck;
@@ -231,6 +232,10 @@ impl Driver for Configured {
 
     async fn act(&self, name: &str, at: Endpoint, leader: Endpoint) -> Result<String, StatusError> {
         self.inner().act(name, at, leader).await
+    }
+
+    fn membership(&self) -> Option<&dyn Membership> {
+        self.inner().membership()
     }
 
     fn port(&self) -> u16 {

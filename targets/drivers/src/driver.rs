@@ -9,6 +9,7 @@ use async_trait::async_trait;
 use splitbrain_consensus::{NodeId, Role};
 
 use crate::call::{Call, Completion};
+use crate::membership::Membership;
 use crate::settings::{SettingError, Settings};
 use crate::status::{NodeStatus, StatusError};
 
@@ -131,6 +132,11 @@ pub trait Driver: Send + Sync {
             "the {} driver has no action {name}",
             self.name()
         )))
+    }
+
+    /// The requests with which its protocol changes the members of a cluster, if it has them.
+    fn membership(&self) -> Option<&dyn Membership> {
+        None
     }
 
     /// The standard port of its protocol.

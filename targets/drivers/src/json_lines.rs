@@ -1,5 +1,7 @@
 //! The driver for the client protocol itself: one JSON message per line, over TCP.
 
+mod membership;
+
 use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -17,6 +19,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 use crate::call::{Call, Completion};
 use crate::connector::{Connector, rejected};
 use crate::driver::{Action, Connection, Driver, Endpoint};
+use crate::membership::Membership;
 use crate::settings::{SettingError, Settings};
 use crate::status::{NodeStatus, StatusError};
 use crate::stream::Stream;
@@ -117,6 +120,10 @@ pub(crate) fn repeats_prefix(response: &ReplyBody, prefix: &str) -> bool {
 
 #[async_trait]
 impl Driver for Over {
+    fn membership(&self) -> Option<&dyn Membership> {
+        Some(self)
+    }
+
     fn name(&self) -> &'static str {
         JsonLines.name()
     }

@@ -25,6 +25,7 @@ pub mod http;
 mod http_client;
 pub mod json_lines;
 mod key_access;
+pub mod membership;
 pub mod mongodb;
 pub mod nats;
 mod optimistic;

@@ -64,6 +64,9 @@ pub const ALIASES: &str = "hostnames";
 /// The variable that holds a node's [`External`]. No template can name it.
 const EXTERNAL: &str = "external node";
 
+/// The variable that marks a spare node. No template can name it.
+const SPARE: &str = "spare node";
+
 /// A node of a cluster that Splitbrain did not start.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct External {
@@ -80,6 +83,17 @@ impl Host {
         self.variables
             .set(EXTERNAL, &[host, &port.to_string(), key_prefix].into());
         self.variables.set(ALIASES, &[host].into());
+    }
+
+    /// Marks a node that is not in the initial cluster, and that a membership change can add.
+    pub fn set_spare(&mut self) {
+        self.variables.set(SPARE, &["yes"].into());
+    }
+
+    /// Whether it is a [spare node](Self::set_spare).
+    #[must_use]
+    pub fn is_spare(&self) -> bool {
+        !self.variables.list(SPARE).is_empty()
     }
 
     pub(crate) fn external(&self) -> Option<External> {
@@ -123,6 +137,11 @@ impl Hosts {
     /// The nodes that have clients.
     pub fn with_clients(&self) -> impl Iterator<Item = &Host> {
         self.0.iter().filter(|host| host.has_clients)
+    }
+
+    /// The same without spare nodes.
+    pub fn initial_members(&self) -> impl Iterator<Item = &Host> {
+        self.with_clients().filter(|host| !host.is_spare())
     }
 
     /// The node with this name or IP address. Drivers connect to nothing else, whatever a server redirects them to.

@@ -28,7 +28,12 @@ pub const ACTIONS: &[Action] = &[
     },
 ];
 
-async fn post(access: &Access, to: Endpoint, path: &'static str, body: Value) -> Result<Answer, StatusError> {
+pub(super) async fn post(
+    access: &Access,
+    to: Endpoint,
+    path: &'static str,
+    body: Value,
+) -> Result<Answer, StatusError> {
     let mut conn = EtcdConn::connect(access, to).await?;
     conn.ask(Post { path, body })
         .await

@@ -94,6 +94,8 @@ pub(super) struct Answer {
     pub(super) succeeded: bool,
     #[serde(default)]
     responses: Vec<Inner>,
+    #[serde(default)]
+    pub(super) members: Vec<super::membership::Listed>,
     /// The token that a login returned.
     #[serde(default)]
     pub(super) token: String,

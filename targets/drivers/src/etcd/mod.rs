@@ -7,6 +7,7 @@ mod gateway;
 mod lease;
 mod lock;
 mod log;
+mod membership;
 mod namespace;
 mod objects;
 mod watch;
@@ -17,6 +18,7 @@ use async_trait::async_trait;
 
 use crate::driver::{Action, Connection, Driver, Endpoint, ReadMode};
 use crate::key_access::REGISTER_DELETE;
+use crate::membership::Membership;
 use crate::settings::{SettingError, Settings};
 use crate::status::{NodeStatus, StatusError};
 use access::Access;
@@ -106,6 +108,10 @@ impl Driver for Etcd {
 
 #[async_trait]
 impl Driver for Access {
+    fn membership(&self) -> Option<&dyn Membership> {
+        Some(self)
+    }
+
     fn name(&self) -> &'static str {
         Etcd.name()
     }

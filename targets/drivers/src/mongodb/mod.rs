@@ -2,6 +2,7 @@
 
 mod client;
 mod document;
+mod membership;
 mod scram;
 #[cfg(test)]
 mod tests;
@@ -19,6 +20,7 @@ use splitbrain_consensus::{NodeId, Role};
 use crate::client::{Calls, unavailable, within};
 use crate::connector::Connector;
 use crate::driver::{Action, Connection, Driver, Endpoint, ReadMode, not_configured};
+use crate::membership::Membership;
 use crate::optimistic::{Lost, without_effect};
 use crate::settings::{Hosts, SettingError, Settings, scalar};
 use crate::status::{NodeStatus, StatusError};
@@ -106,7 +108,7 @@ impl Config {
             let replication = &options["parsed"]["replication"];
             let members = self
                 .hosts
-                .with_clients()
+                .initial_members()
                 .map(|host| json!({"_id": host.id.0, "host": format!("{}:{}", host.id, at.addr.port())}));
             let config = json!({
                 "_id": replication.get("replSet").unwrap_or(&replication["replSetName"]),
@@ -244,6 +246,10 @@ impl Driver for MongoDb {
         let last = &hello["lastWrite"]["opTime"];
         let term = last["t"].as_u64().unwrap_or(0);
         Ok(NodeStatus::new(role, term).at(last["ts"].as_u64().unwrap_or(0)))
+    }
+
+    fn membership(&self) -> Option<&dyn Membership> {
+        Some(&**self.0.as_ref()?)
     }
 
     fn actions(&self) -> &'static [Action] {

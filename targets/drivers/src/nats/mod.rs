@@ -1,6 +1,7 @@
 //! The driver for NATS JetStream.
 
 mod client;
+mod membership;
 mod status;
 mod stream;
 mod wire;
@@ -12,6 +13,7 @@ use splitbrain_consensus::Role;
 
 use crate::connector::Connector;
 use crate::driver::{Connection, Driver, Endpoint, ReadMode};
+use crate::membership::Membership;
 use crate::padding::{Padding, VALUE_BYTES_MAX};
 use crate::settings::{SettingError, Settings};
 use crate::status::{NodeStatus, StatusError};
@@ -36,6 +38,8 @@ pub struct Nats {
     replicas: Option<usize>,
     /// The user and the password.
     login: Option<(String, String)>,
+    /// The same for the system account.
+    system_login: Option<(String, String)>,
     token: Option<String>,
     /// The beginning of the names of the stream and its subjects, on an existing cluster.
     key_prefix: String,
@@ -49,6 +53,7 @@ pub static NATS: Nats = Nats {
     monitor_port: MONITOR_PORT,
     replicas: None,
     login: None,
+    system_login: None,
     token: None,
     key_prefix: String::new(),
     padding: Padding::NONE,
@@ -90,12 +95,15 @@ impl Driver for Nats {
             "replicas",
             "user",
             "password",
+            "system-user",
+            "system-password",
             "token",
             "tls",
             VALUE_BYTES_MAX,
         ])?;
-        let all = settings.hosts.with_clients().count().min(REPLICAS_MAX);
+        let all = settings.hosts.initial_members().count().min(REPLICAS_MAX);
         let password = table.text_or("password", "")?;
+        let system_password = table.text_or("system-password", "")?;
         let connector = Connector::new(settings)?;
         Ok(Some(Box::new(Self {
             monitor: match table.flag("monitor-tls")? {
@@ -104,6 +112,7 @@ impl Driver for Nats {
             },
             connector,
             padding: Padding::read(settings)?,
+            system_login: table.text("system-user")?.map(|user| (user, system_password)),
             token: table.text("token")?,
             key_prefix: settings.hosts.key_prefix(),
             monitor_port: table.number("monitor-port")?.unwrap_or(8222),
@@ -123,6 +132,10 @@ impl Driver for Nats {
     async fn leaderless_status(&self, of: Endpoint) -> Result<NodeStatus, StatusError> {
         NatsConn::connect(self, of).await?;
         Ok(NodeStatus::new(Role::Follower, 1))
+    }
+
+    fn membership(&self) -> Option<&dyn Membership> {
+        self.system_login.is_some().then_some(self)
     }
 
     async fn prepare(&self, at: Endpoint) -> Result<(), StatusError> {

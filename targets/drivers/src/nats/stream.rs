@@ -86,7 +86,7 @@ impl NatsConn {
         }
     }
 
-    fn stream(&self) -> String {
+    pub(super) fn stream(&self) -> String {
         format!("{}{STREAM}", self.key_prefix)
     }
 

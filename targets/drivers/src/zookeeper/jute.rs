@@ -12,6 +12,7 @@ pub(super) const SYNC: i32 = 9;
 pub(super) const CHECK: i32 = 13;
 pub(super) const MULTI: i32 = 14;
 pub(super) const CREATE2: i32 = 15;
+pub(super) const RECONFIG: i32 = 16;
 pub(super) const MULTI_READ: i32 = 22;
 pub(super) const AUTH: i32 = 100;
 /// The number of every `AUTH` request.
@@ -67,7 +68,7 @@ impl Frame {
         self
     }
 
-    fn long(mut self, value: i64) -> Self {
+    pub(super) fn long(mut self, value: i64) -> Self {
         self.0.extend(value.to_be_bytes());
         self
     }

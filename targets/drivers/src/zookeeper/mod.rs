@@ -3,6 +3,7 @@
 mod client;
 mod jute;
 mod lock;
+mod membership;
 mod objects;
 mod recipes;
 mod status;
@@ -15,6 +16,7 @@ use splitbrain_consensus::Version;
 use crate::client::no_status;
 use crate::connector::Connector;
 use crate::driver::{Connection, Driver, Endpoint, ReadMode};
+use crate::membership::Membership;
 use crate::padding::{Padding, VALUE_BYTES_MAX};
 use crate::settings::{SettingError, Settings};
 use crate::status::{NodeStatus, StatusError};
@@ -124,6 +126,10 @@ struct Access {
 
 #[async_trait]
 impl Driver for Access {
+    fn membership(&self) -> Option<&dyn Membership> {
+        Some(self)
+    }
+
     fn name(&self) -> &'static str {
         ZooKeeper.name()
     }

@@ -1,0 +1,68 @@
+//! ZooKeeper's dynamic reconfiguration. A member's address is what follows `server.ID=` in the configuration.
+
+use async_trait::async_trait;
+use splitbrain_consensus::Version;
+
+use super::client::{ZooKeeperConn, broke};
+use super::jute::{CLOSE_SESSION, RECONFIG};
+use super::{Access, SESSION_TIMEOUT_MS};
+use crate::client::within;
+use crate::driver::Endpoint;
+use crate::membership::{Member, Membership};
+use crate::optimistic::Lost;
+use crate::status::StatusError;
+
+/// The length of a null string.
+const NULL: i32 = -1;
+
+/// Opens a session, and reads the configuration that the server has applied.
+async fn configuration(access: &Access, at: Endpoint) -> Result<(ZooKeeperConn, String), Lost> {
+    let connected = ZooKeeperConn::connect(access, at).await;
+    let mut conn = connected.map_err(|error| broke(error.to_string()))?;
+    conn.begin(Version(0), SESSION_TIMEOUT_MS).await?;
+    let (data, _) =
+        (conn.get("/zookeeper/config").await?).ok_or_else(|| broke("there is no configuration"))?;
+    Ok((conn, String::from_utf8_lossy(&data).into_owned()))
+}
+
+async fn reconfigure(access: &Access, at: Endpoint, joins: bool, server: &str) -> Result<(), Lost> {
+    let (mut conn, text) = configuration(access, at).await?;
+    // The version makes a delayed request fail.
+    let version = text.lines().find_map(|line| line.strip_prefix("version="));
+    let version = version.and_then(|hex| i64::from_str_radix(hex, 16).ok());
+    let version = version.ok_or_else(|| broke("the configuration has no version"))?;
+    let response = conn.ask(RECONFIG, |frame| {
+        let frame = match joins {
+            true => frame.text(server).int(NULL),
+            false => frame.int(NULL).text(server),
+        };
+        frame.int(NULL).long(version)
+    });
+    let response = response.await?;
+    match response.error {
+        0 => Ok(()),
+        _ => Err(response.refusal()),
+    }
+}
+
+#[async_trait]
+impl Membership for Access {
+    async fn list(&self, at: Endpoint) -> Result<Vec<String>, StatusError> {
+        within(at.timeout, async {
+            let (mut conn, text) = configuration(self, at).await?;
+            conn.ask(CLOSE_SESSION, |frame| frame).await?;
+            let voters = text.lines().filter(|line| line.contains(":participant"));
+            Ok(voters.map(str::to_owned).collect())
+        })
+        .await
+    }
+
+    async fn add(&self, at: Endpoint, member: &Member) -> Result<(), StatusError> {
+        let server = format!("server.{}={}", member.id.0, member.address);
+        within(at.timeout, reconfigure(self, at, true, &server)).await
+    }
+
+    async fn remove(&self, at: Endpoint, member: &Member) -> Result<(), StatusError> {
+        within(at.timeout, reconfigure(self, at, false, &member.id.0.to_string())).await
+    }
+}
