@@ -10,7 +10,7 @@ pub struct MembersInForce {
     pub members: Vec<Node>,
     /// The version at which this membership took effect. It increases with every change.
     pub since: u64,
-    /// The node that reported it as committed. `None` for the initial membership, before any report.
+    /// The node that reported it as committed. `None` for the initial membership, or if several nodes confirmed it.
     pub said_by: Option<Node>,
 }
 
@@ -34,6 +34,11 @@ pub trait Membership: Sync {
 
     /// The current voters, or `None` if they cannot change.
     fn voters(&self) -> Option<Vec<Node>>;
+
+    /// Why the requested membership has not been reached, if that is known.
+    fn obstacle(&self) -> Option<String> {
+        None
+    }
 }
 
 /// The membership of a cluster that cannot be reconfigured.

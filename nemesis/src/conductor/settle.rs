@@ -205,8 +205,6 @@ impl Conductor<'_> {
             return Ok(());
         };
         let mut evidence = Evidence::default();
-        // The time spent healing does not count, because the fault was only partly in effect then.
-        weigh_duration(stop_asked_ns.saturating_sub(start_ns), part.event, &mut evidence);
         part.state = PartState::Healed;
         let mut observed = Ok(());
         let after = part.fault.evidence_after(self.arena);
@@ -228,6 +226,8 @@ impl Conductor<'_> {
                 }
             }
         }
+        // The time spent healing does not count, because the fault was only partly in effect then.
+        weigh_duration(stop_asked_ns.saturating_sub(start_ns), part.event, &mut evidence);
         let proven = evidence.is_proof();
         let injected = part
             .fired

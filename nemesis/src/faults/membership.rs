@@ -171,7 +171,7 @@ impl Fault for Membership {
             None => {
                 let wanted = told(&change.wanted);
                 let sentence = format!("no node reported the membership {wanted} before the timeout");
-                evidence.add(false, sentence);
+                evidence.add(false, with_obstacle(sentence, arena));
             }
         }
         if self.leaderless {
@@ -190,7 +190,7 @@ impl Fault for Membership {
         Ok(())
     }
 
-    fn evidence_after(&mut self, _arena: Arena<'_>) -> Result<Evidence, FaultError> {
+    fn evidence_after(&mut self, arena: Arena<'_>) -> Result<Evidence, FaultError> {
         let mut evidence = Evidence::default();
         let Some(change) = &self.change else {
             return Ok(evidence);
@@ -200,9 +200,16 @@ impl Fault for Membership {
         } else if change.came.is_some() {
             let members = told(&change.before.members);
             let sentence = format!("no node reported the restored membership {members} before the timeout");
-            evidence.add(false, sentence);
+            evidence.add(false, with_obstacle(sentence, arena));
         }
         Ok(evidence)
+    }
+}
+
+fn with_obstacle(sentence: String, arena: Arena<'_>) -> String {
+    match arena.membership.obstacle() {
+        Some(obstacle) => format!("{sentence}: {obstacle}"),
+        None => sentence,
     }
 }
 
@@ -221,11 +228,11 @@ fn said(in_force: &MembersInForce, were: &str) -> String {
         since,
         said_by,
     } = in_force;
-    let who = said_by.map_or_else(|| "the cluster".to_owned(), |node| node.to_string());
-    format!(
-        "{who} reported that as of version {since} the membership {were} {}",
-        told(members)
-    )
+    let members = told(members);
+    match said_by {
+        Some(node) => format!("{node} reported that as of version {since} the membership {were} {members}"),
+        None => format!("a majority reported that the membership {were} {members}"),
+    }
 }
 
 #[cfg(test)]

@@ -32,6 +32,7 @@ fn node_command(system: &dyn System, driver: &'static dyn Driver, spec: &NodeSpe
         ..Site::sample(spec.nodes.len() as u16, &options, None)
     };
     let cluster = Cluster {
+        spares: 0,
         definition,
         observers: spec.observers.len() as u16,
         ip: &|id| spec.nodes[usize::from(id.0) - 1].client.ip(),
@@ -94,7 +95,13 @@ macro_rules! external {
             }
 
             fn properties(&self) -> Properties<'_> {
-                Properties { driver: $driver, file: None, program: self, ..Self::registered().properties() }
+                Properties {
+                    driver: $driver,
+                    file: None,
+                    program: self,
+                    membership: Properties::DEFAULT.membership,
+                    ..Self::registered().properties()
+                }
             }
 
             fn check_option(&self, name: &str, value: &str) -> Result<(), String> {

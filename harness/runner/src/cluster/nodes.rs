@@ -24,7 +24,9 @@ use splitbrain_systems::{
 
 use super::clocks::{self, CLOCKS};
 use super::external::External;
-use super::{certificates, container, exec, host_names, maelstrom, reach, restarts, sdk, supervisor};
+use super::{
+    certificates, container, exec, host_names, maelstrom, reach, reconfiguration, restarts, sdk, supervisor,
+};
 use crate::config::catalog;
 use crate::config::minority::corruptible_nodes;
 use crate::config::test_file::Test;
@@ -59,6 +61,8 @@ pub(crate) struct Cluster {
     pub(crate) health_wait: Duration,
     /// The variables of the templates of a system file.
     hosts: Option<Hosts>,
+    /// The definition and those variables, and the same for the new version of an upgrade.
+    versions: Vec<(&'static Definition, Hosts)>,
     /// The plans of the supervised nodes, and the test commands.
     plans: Vec<NodePlan>,
     tests: Vec<(Phase, Task)>,
@@ -119,7 +123,7 @@ impl Cluster {
         };
         let (mut driver, mut port, mut set_up) = (system.properties().driver, CLIENT_PORT, None);
         let (mut hosts, mut health_wait) = (None, Duration::ZERO);
-        let (mut plans, mut tests) = (Vec::new(), Vec::new());
+        let (mut plans, mut tests, mut versions) = (Vec::new(), Vec::new(), Vec::new());
         if let Some(file) = file.filter(|file| file.has_suite()) {
             tests = plan(file, test, folder, &data_of)?.tests;
             let mut places = all.iter().map(|node| Some(node.0)).chain([None]);
@@ -144,14 +148,23 @@ impl Cluster {
             };
             // Clients hold it for as long as the run, which is this process.
             driver = Box::leak(Box::new(plan.driver));
+            versions.extend(test.system()?.definition().map(|it| (it, plan.hosts.clone())));
             hosts = Some(plan.hosts);
+            for node in Node::range(count)
+                .into_iter()
+                .filter(|_| test.schedule.spares() > 0)
+            {
+                reconfiguration::prepare(node, node.index() >= test.nodes.len())
+                    .map_err(|error| host("preparing a node", &error))?;
+            }
         }
         let upgrade = upgraded(test)?;
         if let Some((new, file)) = upgrade
             .as_ref()
             .and_then(|new| Some((new, new.system().ok()?.properties().file?)))
         {
-            let mut nodes = plan(file, new, folder, &data_of)?.nodes;
+            let Plan { mut nodes, hosts, .. } = plan(file, new, folder, &data_of)?;
+            versions.extend(new.system()?.definition().map(|it| (it, hosts)));
             container::prepare(&mut nodes, count.into(), true)?;
             for (id, node) in (1..).map(NodeId).zip(&nodes) {
                 check_programs(node)?;
@@ -256,6 +269,7 @@ impl Cluster {
             set_up,
             health_wait,
             hosts,
+            versions,
             plans,
             tests,
             with_clients: polled.len(),
@@ -285,6 +299,7 @@ impl Cluster {
             set_up: Some(Vec::new()),
             health_wait: Duration::ZERO,
             hosts: None,
+            versions: Vec::new(),
             plans: Vec::new(),
             tests: Vec::new(),
             with_clients: addrs.len(),
@@ -319,6 +334,20 @@ impl Cluster {
         disks
             .try_for_each(|(mount, _)| mount.disk().settle())
             .map_err(|error| host("syncing a disk", &error))
+    }
+
+    /// Stores how `node` starts when it joins these members for the `generation`th time.
+    pub(super) fn prepare_join(&self, node: Node, members: &[Node], generation: u32) -> std::io::Result<()> {
+        let (id, members) = (
+            NodeId(node.0),
+            Vec::from_iter(members.iter().map(|it| NodeId(it.0))),
+        );
+        for ((definition, hosts), is_upgraded) in self.versions.iter().zip([false, true]) {
+            let plan = definition.join_plan(hosts, id, &members, generation);
+            let plan = plan.map_err(|error| std::io::Error::other(definition.file.explain(&error)))?;
+            supervisor::prepare_join(id, &plan, generation, is_upgraded)?;
+        }
+        Ok(())
     }
 
     /// Starts every node.
@@ -498,6 +527,11 @@ impl Cluster {
         &self.addrs[..self.with_clients]
     }
 
+    /// The same without spare nodes.
+    pub(crate) fn initial_members(&self) -> &[NodeAddrs] {
+        &self.addrs[..self.with_clients.min(self.voters.len() + self.observers.len())]
+    }
+
     /// The folder of the run.
     #[must_use]
     pub(crate) fn folder(&self) -> &Path {
@@ -561,8 +595,14 @@ pub(super) fn render(file: &SystemFile, test: &Test, site: Site<'_>) -> Result<P
     let count = |nodes: usize| u16::try_from(nodes).unwrap_or(u16::MAX);
     let observers = count(test.requested_observers());
     let nodes = count(test.layout().voters).saturating_add(observers);
+    let spares = count(test.schedule.spares());
     Definition::new(file.clone(), test.system_extensions.clone())
-        .plan(catalog::driver_of(file)?, &Site { nodes, ..site }, observers)
+        .plan_with_spares(
+            catalog::driver_of(file)?,
+            &Site { nodes, ..site },
+            observers,
+            spares,
+        )
         .map_err(|error| Failure::Usage(file.explain(&error)))
 }
 

@@ -160,7 +160,7 @@ pub(crate) async fn recover(
 /// A node that rejects the driver, for example its login, is running, and may well serve other clients. So may a leader that is too slow
 /// for the regular status requests.
 async fn doubt(view: &View, cluster: &Cluster, system: &dyn System) -> Option<String> {
-    for at in cluster.with_clients() {
+    for at in cluster.initial_members() {
         match ask(cluster.driver(), view.has_leader, *at, PROBE_INTERVAL).await {
             Err(StatusError::Rejected(why)) => {
                 return Some(format!("the driver cannot use {}: {why}", at.id));

@@ -25,6 +25,7 @@ use splitbrain_systems::{Container, NodePlan, Task, state_dir};
 
 use super::container::{self, Entered};
 use super::readiness::{Output, Probe, Timing, cannot_start, failing_check};
+use super::reconfiguration::orders;
 use super::restarts::{self, Attempt};
 use super::{exec, isolation, sdk};
 
@@ -43,7 +44,7 @@ const TEMPLATES: &str = "templates";
 /// The variable that makes a supervisor execute the plan of the upgraded node, and the file of that plan.
 pub(super) const UPGRADED: &str = "SPLITBRAIN_UPGRADED";
 const UPGRADED_PLAN: &str = "upgraded-plan.json";
-const POLL: Duration = Duration::from_millis(25);
+pub(super) const POLL: Duration = Duration::from_millis(25);
 /// The pause before a process is restarted or a command is repeated.
 pub(crate) const REPEAT_DELAY: Duration = Duration::from_millis(500);
 static IS_TERMINATING: AtomicBool = AtomicBool::new(false);
@@ -58,6 +59,51 @@ pub(super) fn prepare(node: NodeId, plan: &NodePlan) -> io::Result<()> {
 /// The same for the plan that applies after an upgrade.
 pub(super) fn prepare_upgrade(node: NodeId, plan: &NodePlan) -> io::Result<()> {
     fs::write(state_dir(node).join(UPGRADED_PLAN), serde_json::to_vec(plan)?)
+}
+
+/// The same for a node that joins for the `generation`th time.
+pub(super) fn prepare_join(
+    node: NodeId,
+    plan: &NodePlan,
+    generation: u32,
+    is_upgraded: bool,
+) -> io::Result<()> {
+    let path = plan_path(&state_dir(node), generation, is_upgraded);
+    fs::write(path, serde_json::to_vec(plan)?)
+}
+
+fn plan_path(dir: &Path, generation: u32, is_upgraded: bool) -> PathBuf {
+    let name = if is_upgraded { UPGRADED_PLAN } else { PLAN };
+    match generation {
+        0 => dir.join(name),
+        _ => dir.join(format!("{generation}-{name}")),
+    }
+}
+
+pub(super) fn read_plan(dir: &Path, generation: u32) -> io::Result<NodePlan> {
+    let path = plan_path(dir, generation, is_upgraded());
+    Ok(serde_json::from_slice(&fs::read(path)?)?)
+}
+
+/// Makes the next start of a node its first, and sets what it waits for until then.
+pub(super) fn reset(dir: &Path, pending: &str) -> io::Result<()> {
+    exec::write_atomically(&dir.join(PENDING), pending.as_bytes())?;
+    for entry in fs::read_dir(dir)? {
+        let name = entry?.file_name();
+        if name == SET_UP || name.to_string_lossy().starts_with(COMPLETED) {
+            fs::remove_file(dir.join(name))?;
+        }
+    }
+    Ok(())
+}
+
+/// Adds a note to the results of the run.
+pub(super) fn note(dir: &Path, note: &str) -> io::Result<()> {
+    let mut notes = OpenOptions::new()
+        .create(true)
+        .append(true)
+        .open(dir.join(NOTES))?;
+    writeln!(notes, "{note}")
 }
 
 /// What a node waits for; `None` if all its processes are ready.
@@ -106,23 +152,17 @@ pub(crate) fn notes(node: NodeId) -> Vec<String> {
 /// Supervises the node whose state is in `dir`.
 #[must_use]
 pub fn supervise(dir: &Path) -> ExitCode {
-    let plan = if is_upgraded() { UPGRADED_PLAN } else { PLAN };
-    let supervised = fs::read(dir.join(plan)).and_then(|plan| {
-        let plan = serde_json::from_slice(&plan)?;
-        let mut supervisor = Supervisor {
-            plan: &plan,
-            dir,
-            running: Vec::new(),
-            attempts: BTreeMap::new(),
-            spawned: 0,
-            container: None,
-            has_forwarded: false,
-        };
-        let ended = supervisor.run();
-        // The last lines explain a crash.
-        supervisor.pause(Duration::ZERO);
-        ended
-    });
+    extern "C" fn note_termination(_: libc::c_int) {
+        IS_TERMINATING.store(true, Ordering::Relaxed);
+    }
+    // SAFETY: the handler only stores to an atomic.
+    let handled = unsafe { signal(Signal::SIGTERM, SigHandler::Handler(note_termination)) };
+    let supervised = handled
+        .map_err(io::Error::from)
+        .and_then(|_| match orders::exist(dir) {
+            true => orders::follow(dir),
+            false => execute(dir, None),
+        });
     match supervised {
         Ok(None) => ExitCode::SUCCESS,
         Ok(Some((name, status))) => exit_like(&name, status),
@@ -132,6 +172,24 @@ pub fn supervise(dir: &Path) -> ExitCode {
             ExitCode::FAILURE
         }
     }
+}
+
+/// Executes the node's plan. A node that can join and leave has a `generation`, and is in its namespaces already.
+pub(super) fn execute(dir: &Path, generation: Option<u32>) -> io::Result<Exited> {
+    let mut supervisor = Supervisor {
+        plan: &read_plan(dir, generation.unwrap_or(0))?,
+        dir,
+        generation,
+        running: Vec::new(),
+        attempts: BTreeMap::new(),
+        spawned: 0,
+        container: None,
+        has_forwarded: false,
+    };
+    let ended = supervisor.run();
+    // The last lines explain a crash.
+    supervisor.pause(Duration::ZERO);
+    ended
 }
 
 /// The harness reports the name and the exit status of a node's first process.
@@ -147,11 +205,12 @@ fn exit_like(name: &str, status: ExitStatus) -> ExitCode {
 }
 
 /// A task that has exited, unless that was requested.
-type Exited = Option<(String, ExitStatus)>;
+pub(super) type Exited = Option<(String, ExitStatus)>;
 
 struct Supervisor<'a> {
     plan: &'a NodePlan,
     dir: &'a Path,
+    generation: Option<u32>,
     /// Each process by its index in the plan, and since when it is due to be restarted.
     running: Vec<(usize, Child, Option<Instant>)>,
     /// The processes that have a restart policy and have yet to recover, by their indexes.
@@ -171,17 +230,12 @@ fn is_upgraded() -> bool {
     std::env::var_os(UPGRADED).is_some()
 }
 
-fn is_terminating() -> bool {
+pub(super) fn is_terminating() -> bool {
     IS_TERMINATING.load(Ordering::Relaxed)
 }
 
 impl Supervisor<'_> {
     fn run(&mut self) -> io::Result<Exited> {
-        extern "C" fn note_termination(_: libc::c_int) {
-            IS_TERMINATING.store(true, Ordering::Relaxed);
-        }
-        // SAFETY: the handler only stores to an atomic.
-        unsafe { signal(Signal::SIGTERM, SigHandler::Handler(note_termination)) }?;
         // A container's `/proc` does not show this process.
         let mut output = Output::open();
         let is_first = !self.dir.join(SET_UP).exists();
@@ -296,17 +350,6 @@ impl Supervisor<'_> {
         self.dir.join(format!("{COMPLETED}-{index}"))
     }
 
-    /// Adds a note to the results of the run.
-    fn note(&self, note: &str) -> io::Result<()> {
-        writeln!(
-            OpenOptions::new()
-                .create(true)
-                .append(true)
-                .open(self.dir.join(NOTES))?,
-            "{note}"
-        )
-    }
-
     fn await_dependencies(&self) -> io::Result<()> {
         for (index, name, condition) in &self.plan.awaits {
             self.wait_for(&format!("{name} to be {condition}"))?;
@@ -328,7 +371,9 @@ impl Supervisor<'_> {
             self.await_dependencies()?;
         }
         self.wait_for("its set-up")?;
-        isolation::isolate(plan, self.dir).map_err(failed("create the namespaces of the node"))?;
+        if self.generation.is_none() {
+            isolation::isolate(plan, self.dir).map_err(failed("create the namespaces of the node"))?;
+        }
         fs::create_dir_all(&plan.data).map_err(failed("create the data directory"))?;
         for (path, content, _) in plan.files.iter().filter(|(_, _, once)| is_first || !once) {
             if plan.container.is_some() {
@@ -363,6 +408,9 @@ impl Supervisor<'_> {
                     (false, false) => return Ok(Some((task.name.clone(), status))),
                 }
             }
+        }
+        if is_first && self.generation > Some(0) {
+            orders::sync(&plan.data).map_err(failed("sync the data directory"))?;
         }
         fs::write(self.dir.join(SET_UP), "").map(|()| None)
     }
@@ -406,6 +454,11 @@ impl Supervisor<'_> {
     /// Waits a moment. Returns how the node ends, if it does.
     fn poll(&mut self) -> io::Result<Option<Exited>> {
         self.pause(real(POLL));
+        if let Some(generation) = self.generation
+            && orders::must_stop(self.dir, generation)?
+        {
+            return Ok(Some(None));
+        }
         let stop_signal = self
             .container
             .as_ref()
@@ -441,10 +494,10 @@ impl Supervisor<'_> {
                         fs::write(self.dir.join(COMPLETED), "")?;
                     }
                     if !task.oneshot {
-                        self.note(&format!(
-                            "`{}` exited with status 0, and was not started again",
-                            task.name
-                        ))?;
+                        note(
+                            self.dir,
+                            &format!("`{}` exited with status 0, and was not started again", task.name),
+                        )?;
                     }
                     continue;
                 }
@@ -454,7 +507,7 @@ impl Supervisor<'_> {
                     let waited = due.get_or_insert_with(Instant::now).elapsed();
                     if waited >= REPEAT_DELAY {
                         eprintln!("splitbrain: restarting `{}` after {status}", task.name);
-                        self.note(&format!("`{}` was restarted after {status}", task.name))?;
+                        note(self.dir, &format!("`{}` was restarted after {status}", task.name))?;
                         (child, due) = (self.spawn(task)?, None);
                     }
                 }

@@ -79,6 +79,8 @@ pub(crate) struct NodeView {
     pub(crate) caught_up: Option<Instant>,
     /// The longest time for which a transaction in doubt kept its locks there, as it said in any of its lives.
     in_doubt_ms: Option<u64>,
+    /// Whether it runs no server, or one that has not joined the cluster. Neither clients nor status requests go there.
+    is_outside: bool,
 }
 
 /// What the leader of the latest term said last.
@@ -147,6 +149,7 @@ impl View {
             is_optional: false,
             caught_up: None,
             in_doubt_ms: None,
+            is_outside: false,
         };
         let nodes = names.iter().map(fresh).collect();
         Arc::new(Self {
@@ -163,6 +166,14 @@ impl View {
 
     pub(crate) fn nodes(&self) -> MutexGuard<'_, Vec<NodeView>> {
         self.nodes.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn set_outside(&self, node: Node, is_outside: bool) {
+        self.nodes()[node.index()].is_outside = is_outside;
+    }
+
+    pub(crate) fn is_outside(&self, index: usize) -> bool {
+        self.nodes()[index].is_outside
     }
 
     /// The nodes that lead, or believe that they do, in the order of their terms.
@@ -221,7 +232,11 @@ impl View {
     /// Waits until some node leads; in a system without a leader, until all nodes have said that they are there.
     pub(crate) async fn ready(&self) {
         if !self.has_leader {
-            while self.nodes().iter().any(|view| view.said.is_none()) {
+            while self
+                .nodes()
+                .iter()
+                .any(|view| view.said.is_none() && !view.is_outside)
+            {
                 time::sleep(real(POLL_INTERVAL_AT_START)).await;
             }
             return;
@@ -365,7 +380,10 @@ pub(crate) async fn watch(
     let index = node_of(&at).index();
     loop {
         let asked_ns = clock.now_ns();
-        let (found, status) = look(Arc::clone(&cluster), system, at).await;
+        let (found, status) = match view.is_outside(index) {
+            true => (Some((Standing::Down, None)), None),
+            false => look(Arc::clone(&cluster), system, at).await,
+        };
         view.note(index, status);
         // The role of a node that runs but does not respond is unknown.
         let (standing, term) = found.unwrap_or((Standing::Unknown, None));

@@ -15,6 +15,7 @@ mod extra_options;
 pub mod fault_weights;
 mod faults;
 mod levels;
+mod membership;
 pub(crate) mod minority;
 mod node_names;
 pub mod options;

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path;
 
 use splitbrain_nemesis::network::NODES_MAX;
-use splitbrain_nemesis::schedule::{DRIFT_PPM, FaultKind, Schedule};
-use splitbrain_systems::{Asked, MembershipChanges, PROGRAM, ReadModeInfo, System, SystemFile};
+use splitbrain_nemesis::schedule::{DRIFT_PPM, FaultKind};
+use splitbrain_systems::{Asked, PROGRAM, ReadModeInfo, System, SystemFile};
 
 use super::byzantine::nodes_can_lie;
 use super::disks::disks_can_fail;
@@ -249,7 +249,7 @@ pub fn resolve_with(options: RunOptions, extra: &ExtraRunOptions) -> Result<Test
     super::faults::complete(&mut test, options.time_limit)?;
     super::upgrade::upgraded(&test)?;
     super::minority::corruptible_nodes(&test)?;
-    members_can_change(system, &test.schedule, voters, observers)?;
+    super::membership::check(system, &test.schedule, voters, observers)?;
     let possible = all_read_modes(system, observers).count();
     test.command = rerun::command(&test, test.read_modes.len() == possible);
     Ok(test)
@@ -366,49 +366,6 @@ fn node_count(system: &dyn System, voters: u16, observers: u16) -> Result<u16> {
             "a cluster of {n} nodes; at most {NODES_MAX} are supported"
         ))),
         (voters, _) => Ok(voters),
-    }
-}
-
-/// Whether the faults can let members come and go, if they are to: there must be some that can, and room for a spare node.
-fn members_can_change(system: &dyn System, schedule: &Schedule, voters: u16, observers: u16) -> Result<()> {
-    let spares = schedule.spares();
-    if spares == 0 {
-        return Ok(());
-    }
-    let nodes = usize::from(voters + observers);
-    if nodes + spares > usize::from(NODES_MAX) {
-        return Err(contradiction(format!(
-            "the fault membership adds a spare node to a cluster of {nodes}; at most {NODES_MAX} are \
-             supported in total"
-        )));
-    }
-    match system.coming_and_going() {
-        MembershipChanges::Voters => return Ok(()),
-        MembershipChanges::Observers => {}
-        MembershipChanges::Nobody(reason) => {
-            return Err(contradiction(format!(
-                "the fault membership is impossible with {}: {reason}; omit the fault",
-                system.name()
-            )));
-        }
-    }
-    if observers == 0 {
-        return Err(contradiction(format!(
-            "only observers can join or leave a cluster of {}, but there are none; add --observers, or omit \
-             the fault membership",
-            system.name()
-        )));
-    }
-    let events = schedule.events.iter();
-    let mut named = events
-        .filter(|event| event.variant.kind() == FaultKind::Membership)
-        .flat_map(|event| &event.nodes);
-    match named.find(|node| node.0 <= voters) {
-        Some(node) => Err(contradiction(format!(
-            "{node} is scheduled to join or leave, but it is a voter, and the voters of {} never change",
-            system.name()
-        ))),
-        None => Ok(()),
     }
 }
 

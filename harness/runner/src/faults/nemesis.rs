@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use splitbrain_nemesis::conductor::{ConductError, Conducted, Held, Hold, StopRequest, conduct_holding};
 use splitbrain_nemesis::faults::Arena;
+use splitbrain_nemesis::membership::Membership;
 use splitbrain_nemesis::schedule::Schedule;
 
 use super::actions::Administrator;
@@ -15,7 +16,6 @@ use super::control::Applying;
 use super::failovers::Failovers;
 use super::holding::Holder;
 use super::quiet::Quiet;
-use crate::cluster::membership::Roster;
 use crate::cluster::nodes::Cluster;
 use crate::cluster::view::View;
 use crate::config::test_file::Test;
@@ -29,7 +29,7 @@ pub(crate) struct Context {
     pub(crate) scale: TimeScale,
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) view: Arc<View>,
-    pub(crate) roster: Arc<Roster>,
+    pub(crate) membership: Arc<dyn Membership + Send>,
     pub(crate) administrator: Administrator,
     pub(crate) log: Arc<NemesisLog>,
     pub(crate) load: Arc<Load>,
@@ -80,12 +80,15 @@ impl Context {
             primaries: &primaries,
             has_leader: self.view.has_leader,
             moments: &*self.view,
-            membership: &*self.roster,
+            membership: &*self.membership,
             actions: Some(&self.administrator),
             cut_off: &[],
         };
         let events = arena.network.events();
         self.load.events.get_or_init(|| events.clone());
+        if self.test.schedule.spares() > 0 {
+            self.load.view.get_or_init(|| Arc::clone(&self.view));
+        }
         if self.test.writes_avoid_faults {
             self.load.avoided.get_or_init(|| Arc::clone(&self.log));
         }

@@ -15,6 +15,7 @@ use tokio::time;
 use super::errors::Errors;
 use super::response::{interpret, perform};
 use super::{Latencies, NodeSession, Pace, Served};
+use crate::cluster::view::View;
 use crate::failure::Failure;
 use crate::history::{Event, NemesisLog, Pen, Response};
 use crate::workload::ops::{Effect, Mark, Op, OpGenerator};
@@ -46,6 +47,8 @@ pub struct Load {
     pub(crate) events: OnceLock<Events>,
     /// The faults, if writes avoid their nodes.
     pub(crate) avoided: OnceLock<Arc<NemesisLog>>,
+    /// Which nodes are in the cluster, if that can change.
+    pub(crate) view: OnceLock<Arc<View>>,
 }
 
 impl Load {
@@ -68,6 +71,7 @@ impl Load {
             errors: Errors::default(),
             events: OnceLock::new(),
             avoided: OnceLock::new(),
+            view: OnceLock::new(),
             nodes,
             concurrency,
             pen,
@@ -153,6 +157,21 @@ impl Client {
                 },
             }
             let refused = loop {
+                // A server that has not joined yet may serve an empty cluster of its own.
+                while self
+                    .load
+                    .view
+                    .get()
+                    .is_some_and(|view| view.is_outside(self.node()))
+                {
+                    due_ns = None;
+                    if time::timeout(PAUSE_MIN, stop.wait_for(|stop| *stop))
+                        .await
+                        .is_ok()
+                    {
+                        return Ok(self);
+                    }
+                }
                 let is_reader = self.placement.reader
                     || [self.node(), self.session.server()]
                         .iter()

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use splitbrain_nemesis::membership::Membership;
 use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::schedule::{FaultKind, Trigger};
 use splitbrain_reports::results::SystemError;
@@ -22,6 +23,7 @@ use crate::cluster::host_load::CpuWait;
 use crate::cluster::membership::{self, Roster};
 use crate::cluster::nodes::Cluster;
 use crate::cluster::reach::Reach;
+use crate::cluster::reconfiguration::Reconfiguration;
 use crate::cluster::recovery::Recovery;
 use crate::cluster::replicas::{Comparison, LastReads};
 use crate::cluster::view::View;
@@ -173,10 +175,7 @@ impl Stage<'_> {
         let played = match self.start(&view, &mut watchers, &mut after).await {
             // The conclusion reports it.
             Ok(true) if clocks::bypassed().is_some() => Ok(()),
-            Ok(true) => {
-                let roster = self.watch_members(&view, &mut watchers);
-                self.load(&view, roster, &mut watchers, &mut after).await
-            }
+            Ok(true) => self.load(&view, &mut watchers, &mut after).await,
             Ok(false) => Ok(()),
             Err(failure) => Err(failure),
         };
@@ -212,13 +211,36 @@ impl Stage<'_> {
         roster
     }
 
+    /// Starts changing the members of a system file's cluster on request, if the schedule has such faults.
+    fn reconfigure(&self, view: &Arc<View>, watchers: &mut JoinSet<()>) -> Option<Arc<Reconfiguration>> {
+        let definition = self
+            .system
+            .definition()
+            .filter(|_| self.test.schedule.spares() > 0)?;
+        let (cluster, view) = (Arc::clone(&self.cluster), Arc::clone(view));
+        let changes = Reconfiguration::new(
+            cluster,
+            definition,
+            view,
+            self.test.op_timeout.0,
+            self.pen.clock(),
+        );
+        let changes = Arc::new(changes);
+        watchers.spawn(Arc::clone(&changes).run());
+        Some(changes)
+    }
+
     async fn load(
         &mut self,
         view: &Arc<View>,
-        roster: Arc<Roster>,
         watchers: &mut JoinSet<()>,
         after: &mut Aftermath,
     ) -> Result<()> {
+        let changes = self.reconfigure(view, watchers);
+        let membership: Arc<dyn Membership + Send> = match changes.clone() {
+            Some(changes) => changes,
+            None => self.watch_members(view, watchers),
+        };
         if !self.run_first_commands().await? {
             return Ok(());
         }
@@ -244,7 +266,7 @@ impl Stage<'_> {
             scale: self.scale,
             cluster: Arc::clone(&self.cluster),
             view: Arc::clone(view),
-            roster,
+            membership,
             administrator: Administrator {
                 system: self.system,
                 cluster: Arc::clone(&self.cluster),
@@ -259,7 +281,9 @@ impl Stage<'_> {
         });
         let nemesis = nemesis.map_err(|error| crate::failure::host("starting the nemesis", &error))?;
         let clocks = self.read_clocks()?;
-        let played = self.until_time_is_up(view, &mut clients, &nemesis).await;
+        let played = self
+            .until_time_is_up(view, &mut clients, &nemesis, changes.as_deref())
+            .await;
         let diverged = self.has_diverged(view).then(|| Broken::diverged(clock.now_ns()));
         after.broken = self.early.end().or(diverged);
         // Heal first: what is drained afterwards then has a cluster that can answer.
@@ -283,9 +307,15 @@ impl Stage<'_> {
         }
         // A violation or an error needs no further evidence.
         let is_ended_by_suite = self.is_ended_by_suite();
+        // A cluster in the middle of a change need not recover, and may lack a node that has clients.
+        let has_members = changes.is_none_or(|it| it.has_what_is_wanted());
         let is_whole = |after: &Aftermath| {
             let is_decided = is_ended_by_suite || after.broken.is_some() || load.malformed.get().is_some();
-            played.is_ok() && after.troubles.is_empty() && after.kept_down.is_empty() && !is_decided
+            played.is_ok()
+                && after.troubles.is_empty()
+                && after.kept_down.is_empty()
+                && has_members
+                && !is_decided
         };
         if is_whole(after) {
             let start_up = Duration::from_nanos(start_ns - after.cluster_start_ns);
@@ -329,6 +359,7 @@ impl Stage<'_> {
             }
         } else if after.broken.is_some()
             && (played.is_ok() && drained.is_ok() && after.troubles.is_empty() && after.kept_down.is_empty())
+            && has_members
             && self.test.ops().is_none()
             && !self.test.is_driverless()
         {
@@ -381,6 +412,7 @@ impl Stage<'_> {
         view: &View,
         clients: &mut Clients,
         nemesis: &Nemesis,
+        changes: Option<&Reconfiguration>,
     ) -> Result<()> {
         let started = Instant::now();
         let era = self.system.era();
@@ -403,7 +435,11 @@ impl Stage<'_> {
                     adapted.as_secs()
                 ));
             }
-            if started.elapsed() >= load_lasts(time_limit, postponed + waits, faults_ended) {
+            // Each node gets as long to join or leave as the cluster had to start, however late the previous one was.
+            let changing = changes.map_or(Duration::ZERO, |it| {
+                it.progressed().duration_since(started + time_limit) + self.scale.start_timeout()
+            });
+            if started.elapsed() >= load_lasts(time_limit, postponed + waits + changing, faults_ended) {
                 return Ok(());
             }
             tokio::select! {

@@ -169,7 +169,7 @@ impl SetUp<'_> {
             None => real(PREPARE_TIMEOUT),
         };
         let (began, mut rejected_since) = (Instant::now(), BTreeMap::new());
-        for node in self.cluster.with_clients().iter().cycle() {
+        for node in self.cluster.initial_members().iter().cycle() {
             let Err(error) = self.cluster.driver().prepare(node.endpoint(limit)).await else {
                 break;
             };

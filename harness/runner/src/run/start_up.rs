@@ -74,18 +74,23 @@ impl Stage<'_> {
             return Ok(false);
         }
         for at in self.cluster.addrs() {
+            let is_spare = self
+                .cluster
+                .hosts()
+                .is_some_and(|hosts| hosts.get(at.id).is_spare());
+            view.set_outside(Node(at.id.0), is_spare);
             let (cluster, view, log) = (Arc::clone(&self.cluster), Arc::clone(view), Arc::clone(&self.log));
             watchers.spawn(watch(cluster, system, *at, view, log, self.pen.clock()));
         }
         let (mut interrupted, mut looks) = (self.interrupted.clone(), ticks());
         let (deadline, untold) = (time::sleep(self.scale.start_timeout()), time::sleep(UNTOLD));
         let cluster = Arc::clone(&self.cluster);
+        let members = self.test.nodes.len();
         let ready = async {
             view.ready().await;
             // The first node of many systems leads at once, but none can replace it before the others have joined.
             if cluster.set_up().is_some() {
-                view.converge(cluster.addrs().len(), Duration::MAX, &mut None)
-                    .await;
+                view.converge(members, Duration::MAX, &mut None).await;
             }
         };
         let rejected = async {
@@ -169,7 +174,7 @@ pub(super) async fn statuses(
     has_leader: bool,
 ) -> Vec<(NodeId, std::result::Result<NodeStatus, StatusError>)> {
     let (mut asked, driver) = (JoinSet::new(), cluster.driver());
-    for at in cluster.with_clients().iter().copied() {
+    for at in cluster.initial_members().iter().copied() {
         asked.spawn(async move { (at.id, ask(driver, has_leader, at, STATUS_TIMEOUT).await) });
     }
     let mut statuses = asked.join_all().await;

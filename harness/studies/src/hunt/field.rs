@@ -219,9 +219,11 @@ impl Field {
     /// How many nodes have a vote, and how many have none.
     pub(super) fn cluster(&self, kinds: &[FaultKind], random: &mut Random) -> (u16, u16) {
         let voters = random.choose(&self.sizes);
-        let come_and_go = kinds.contains(&FaultKind::Membership)
-            && matches!(self.system.coming_and_going(), MembershipChanges::Observers);
-        let observers = self.system.has_observers() && (come_and_go || random.below(3) == 0);
+        let observers = self.system.has_observers()
+            && match kinds.contains(&FaultKind::Membership) {
+                true => matches!(self.system.coming_and_going(), MembershipChanges::Observers),
+                false => random.below(3) == 0,
+            };
         (voters, u16::from(observers))
     }
 }

@@ -50,6 +50,24 @@ mod exclusive {
     }
 
     #[test]
+    #[ignore = "needs etcd, ZooKeeper, NATS and conda-forge; run make test-systems"]
+    fn a_node_is_replaced_in_every_system_with_membership() {
+        let systems = [
+            "rabbitmq",
+            "mongodb --mix read=1,write=1",
+            "consul --option raft_multiplier=1 --mix read=1,write=1",
+            "zookeeper",
+            "nats",
+            "etcd",
+        ];
+        concurrently(2, &systems, |system| {
+            let workspace = Workspace::with_faults(&["membership replace 1s 2s n3 n4"]);
+            let options = "--nodes 3 --schedule faults.toml --rate 50 --time-limit 4s --seed 1";
+            workspace.expect(&format!("run {system} {options}"), 0);
+        });
+    }
+
+    #[test]
     #[ignore = "needs conda-forge; run make test-systems"]
     fn the_valkey_tutorial_finds_lost_writes() {
         let workspace = Workspace::new();

@@ -106,8 +106,8 @@ fn members_that_cannot_change_are_refused_with_the_mend() {
             "n2 is scheduled to join or leave, but it is a voter",
         ),
         (
-            &["--system", "etcd", "--nemesis", "membership"],
-            "impossible with etcd",
+            &["--system", "galera", "--nemesis", "membership"],
+            "no [membership] table",
         ),
         (&["--nodes", "100", "--nemesis", "membership"], "at most"),
     ];

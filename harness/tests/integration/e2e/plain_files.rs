@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::support::{Workspace, assert_contains, repository};
+use crate::support::{Workspace, assert_contains, repository, schedule};
 
 /// A workspace whose `system.toml` is the plain Raft file, after `edit`.
 fn workspace(edit: impl FnOnce(String) -> String) -> Workspace {
@@ -79,5 +79,68 @@ fn a_swarm_lists_valid_values_of_existing_options() {
     ] {
         let workspace = workspace(|text| format!("{keys}\n{text}"));
         assert_contains(&workspace.expect("hunt system.toml", 2), &[expected]);
+    }
+}
+
+/// n3 is replaced by the spare, and later returns with an empty disk.
+const REPLACE: &str = "membership replace 1s 2s n3 n4";
+const SMALL_RUN: &str = "system.toml --nodes 3 --schedule faults.toml --rate 100 --time-limit 3s";
+
+#[test]
+fn a_node_is_replaced_and_returns_with_an_empty_disk() {
+    let marks = "[[file]]\npath = 'generation-{{ generation }}'\ntemplate = ''\n";
+    let workspace = workspace(|text| text + marks);
+    workspace.write("faults.toml", &schedule(&[REPLACE, "kill all 1500ms 1800ms"]));
+    let (results, _) = workspace.run(SMALL_RUN, 0);
+    assert_eq!((results.spares, results.faults.len()), (1, 2));
+    let has = |node, generation| {
+        let path = format!("store/latest/nodes/{node}/data/generation-{generation}");
+        workspace.path(&path).exists()
+    };
+    assert!(has("n1", 0) && has("n3", 1) && !has("n3", 0));
+}
+
+#[test]
+fn a_new_member_that_serves_wrong_data_is_a_violation() {
+    let status =
+        r#"command = ["echo", '{"at": 7, "sum": "{{ node == "n4" }}"}'], version = "/at", digest = "/sum""#;
+    let keys = format!("leader = false\nclient = {{ driver = 'json-lines', status = {{ {status} }} }}");
+    let workspace = workspace(|text| {
+        text.replace("majority = true", &keys)
+            .replace("election-safety = true", "")
+    });
+    workspace.write("faults.toml", &schedule(&[REPLACE]));
+    let (results, _) = workspace.run(&format!("{SMALL_RUN} --read-mode log"), 1);
+    assert_contains(&results.reason, &["n4", "held different data"]);
+}
+
+#[test]
+fn a_membership_command_that_fails_is_recorded_and_prevents_a_pass() {
+    let keys = "start-timeout = '10s'\n\
+        membership = { remove = ['sh', '-c', 'echo no such tool; false'], list = ['echo', 'n1 n2 n3'] }";
+    let workspace = workspace(|text| text.replace("membership = {}", keys));
+    workspace.write("faults.toml", &schedule(&["membership leave 1s 2s n3"]));
+    let (results, _) = workspace.run(SMALL_RUN, 3);
+    assert_contains(&results.reason, &["removing n3", "no such tool"]);
+    let log = fs::read_to_string(workspace.path("store/latest/membership.log")).unwrap();
+    assert_contains(&log, &["no such tool"]);
+}
+
+#[test]
+fn an_incomplete_membership_table_is_rejected() {
+    for (table, expected) in [
+        ("{ list = ['true'] }", "give both `remove` and `list`"),
+        (
+            "{ list = ['true'], remove = ['{{ membr }}'] }",
+            "unknown variable `membr`",
+        ),
+        ("{}\nclient = { driver = 'resp' }", "cannot change members"),
+    ] {
+        let workspace = workspace(|text| {
+            let node = &text[..text.find("[[read-mode]]").unwrap()];
+            node.replace("membership = {}", &format!("membership = {table}"))
+                + "[[read-mode]]\nname = 'primary'"
+        });
+        assert_contains(&workspace.expect("run system.toml", 2), &[expected]);
     }
 }

@@ -6,7 +6,7 @@ use splitbrain_drivers::settings::{Hosts, SettingError};
 use splitbrain_drivers::{Action, Driver};
 
 use super::check::{check_plain_name, require};
-use super::plan::NODE_FIELDS;
+use super::plan::node_fields;
 use super::{SystemFile, Task, is_default};
 
 /// An administrative action.
@@ -84,15 +84,7 @@ impl SystemFile {
             return Ok(Vec::new());
         };
         let mut host = hosts.get(node).clone();
-        let field = |(variable, field): (&str, &str)| {
-            Some((
-                field.to_owned(),
-                hosts.get(leader).variables.evaluate(variable).ok()??,
-            ))
-        };
-        let fields = NODE_FIELDS.into_iter().filter_map(field);
-        host.variables
-            .set("leader", &fields.collect::<serde_json::Map<_, _>>().into());
+        host.variables.set("leader", &node_fields(hosts.get(leader)));
         let renderer = self.renderer(&host, "action", index).placed(action.on_node);
         let mut tasks = vec![renderer.task("command", &action.command, false)?];
         if !action.undo.is_empty() {

@@ -64,6 +64,7 @@ impl Definition {
         parsed
             .validate()
             .and_then(|()| parsed.check_swarm())
+            .and_then(|()| parsed.validate_membership())
             .map_err(|error| SystemFileError::Wrong(location::describe(text, &error)))?;
         Ok(parsed)
     }

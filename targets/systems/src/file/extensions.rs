@@ -9,6 +9,7 @@ use splitbrain_drivers::settings::{Host, SettingError};
 use toml::de::{DeTable, DeValue};
 
 use super::external::{Address, FileFault};
+use super::membership::Membership;
 use super::server::{Requirement, Server};
 use super::swarm::Swarm;
 use super::workload::WorkloadProgram;
@@ -33,6 +34,7 @@ const KEYS: &[&str] = &[
     "workload",
     "sessions",
     "swarm",
+    "membership",
     "addresses",
     "fault",
 ];
@@ -83,6 +85,8 @@ pub struct Extensions {
     pub(crate) sessions: bool,
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) swarm: Swarm,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) membership: Option<Membership>,
     /// One for each read mode, or none at all.
     #[serde(rename = "read-mode", skip_serializing_if = "is_default")]
     pub(crate) read_modes: Vec<ReadModeKeys>,

@@ -166,6 +166,7 @@ impl Definition {
             ("unprivileged", file.unprivileged),
             ("logs", !extensions.logs.is_empty()),
             ("observers", extensions.observers),
+            ("membership", extensions.membership.is_some()),
             ("server", extensions.server.is_some()),
             ("requires", !extensions.requires.is_empty()),
             ("precondition", !extensions.preconditions.is_empty()),
@@ -228,6 +229,7 @@ impl Definition {
             message,
         )?;
         let cluster = Cluster {
+            spares: 0,
             definition: self,
             observers: 0,
             ip: &|id| placement.addrs[usize::from(id.0) - 1].ip(),

@@ -12,6 +12,7 @@ use splitbrain_drivers::template::Variables;
 use splitbrain_drivers::{Configured, Driver};
 
 use super::containers::resolve_dependencies;
+use super::membership::{ALL_NODES, set_generation};
 use super::{
     Certificates, Container, Definition, Install, Phase, Placement, Ready, Strings, SystemFile, When,
 };
@@ -30,6 +31,12 @@ pub(super) const NODE_FIELDS: [(&str, &str); 5] = [
     ("index", "index"),
     ("data", "data"),
 ];
+
+/// A node as an element of those lists.
+pub(super) fn node_fields(host: &Host) -> Value {
+    let field = |(variable, field)| Some((field, host.variables.evaluate(variable).ok()??));
+    NODE_FIELDS.into_iter().filter_map(field).collect()
+}
 
 /// The directory in which the harness and the supervisor of a node exchange its plan and its state. The sandbox has its own `/run`.
 #[must_use]
@@ -78,6 +85,8 @@ pub(crate) struct Cluster<'a> {
     pub(crate) definition: &'a Definition,
     /// How many of the nodes with clients, the last ones, are observers.
     pub(crate) observers: u16,
+    /// How many spare nodes follow those of the site.
+    pub(crate) spares: u16,
     /// Replaces that of the site.
     pub(crate) ip: &'a dyn Fn(NodeId) -> IpAddr,
     pub(crate) needs_secrets: bool,
@@ -96,9 +105,24 @@ impl Definition {
         site: &Site<'_>,
         observers: u16,
     ) -> Result<Plan, SettingError> {
+        self.plan_with_spares(driver, site, observers, 0)
+    }
+
+    /// The same with spare nodes for membership changes, which are numbered after those of the site.
+    ///
+    /// # Errors
+    /// As [`plan`](Self::plan).
+    pub fn plan_with_spares(
+        &self,
+        driver: &'static dyn Driver,
+        site: &Site<'_>,
+        observers: u16,
+        spares: u16,
+    ) -> Result<Plan, SettingError> {
         let cluster = Cluster {
             definition: self,
             observers,
+            spares,
             ip: &site.ip,
             needs_secrets: true,
             placement: None,
@@ -111,6 +135,7 @@ impl Definition {
         let cluster = Cluster {
             definition: self,
             observers: 0,
+            spares: 0,
             ip: &site.ip,
             needs_secrets: false,
             placement: None,
@@ -256,7 +281,7 @@ impl Renderer<'_> {
             .map_err(|error| SettingError::in_template(&self.path(keys), error))
     }
 
-    fn env(&self, env: &Strings) -> Result<Vec<(String, String)>, SettingError> {
+    pub(super) fn env(&self, env: &Strings) -> Result<Vec<(String, String)>, SettingError> {
         let own = env
             .iter()
             .map(|(name, value)| Ok((name.clone(), self.text(&["env", name], value)?)));
@@ -376,7 +401,7 @@ impl SystemFile {
                     .0
                     .iter()
                     .zip(&groups)
-                    .filter(|(_, group)| **group == setup.group.as_ref())
+                    .filter(|(host, group)| **group == setup.group.as_ref() && !host.is_spare())
                 {
                     let renderer = self.renderer(host, "setup", index);
                     if renderer.holds(setup.condition.as_ref())? {
@@ -429,6 +454,7 @@ impl SystemFile {
             false => Configured::with_workload(driver, &settings, programs)?,
         };
         cluster.definition.check_faults(&hosts)?;
+        cluster.definition.check_membership(&hosts, &driver)?;
         self.check_actions(&hosts, self.leader && driver.reports_leader())?;
         Ok(Plan {
             nodes,
@@ -447,6 +473,13 @@ impl SystemFile {
             in_container: self.has_containers() && host.has_aliases(),
             node: None,
             table: Vec::new(),
+        }
+    }
+
+    pub(super) fn table_renderer<'a>(&'a self, host: &'a Host, key: &str) -> Renderer<'a> {
+        Renderer {
+            table: vec![key.to_owned()],
+            ..self.top_level(host)
         }
     }
 
@@ -491,7 +524,7 @@ impl SystemFile {
         site: &Site<'_>,
         cluster: Cluster<'_>,
     ) -> Result<(Hosts, Vec<Option<&String>>), SettingError> {
-        let mut groups = vec![None; site.nodes.into()];
+        let mut groups = vec![None; (site.nodes + cluster.spares).into()];
         for faults in [true, false] {
             for group in self.groups.iter().filter(|group| group.faults == faults) {
                 groups.extend(vec![Some(&group.name); group.count.into()]);
@@ -514,7 +547,12 @@ impl SystemFile {
             .iter()
             .filter_map(|(group, nodes)| Some(((*group)?.clone(), json!(nodes))));
         common.set("groups", &named.collect::<Map<_, _>>().into());
-        common.set("nodes", &json!(members[&None]));
+        common.set("nodes", &json!(members[&None][..site.nodes.into()]));
+        let has_membership = cluster.definition.extensions.membership.is_some();
+        if has_membership {
+            common.set(ALL_NODES, &json!(members[&None]));
+        }
+        let is_spare = |id: u16| id > site.nodes && id <= site.nodes + cluster.spares;
         let path = std::env::var("PATH").unwrap_or_default();
         let path = site
             .prefix
@@ -531,14 +569,17 @@ impl SystemFile {
             .then(|| site.nodes - cluster.observers);
         let mut hosts = Vec::new();
         for (id, group) in ids() {
-            let (own, peers): (Vec<&Value>, Vec<&Value>) =
+            let (own, mut peers): (Vec<&Value>, Vec<&Value>) =
                 members[&group].iter().partition(|node| node["id"] == id.0);
+            peers.retain(|peer| !peer["id"].as_u64().is_some_and(|id| is_spare(id as u16)));
             let mut variables = common.clone();
             for (name, field) in NODE_FIELDS {
                 variables.set(name, &own[0][field]);
             }
             variables.set("peers", &json!(peers));
             if let Some(voters) = voters {
+                // Spare nodes vote, and are never combined with observers.
+                let voters = voters + cluster.spares;
                 variables.set("voters", &voters.into());
                 variables.set("observer", &(id.0 > voters).into());
             }
@@ -555,6 +596,12 @@ impl SystemFile {
                 variables,
                 env: env.clone(),
             };
+            if has_membership {
+                set_generation(&mut host, 0);
+            }
+            if is_spare(id.0) {
+                host.set_spare();
+            }
             if let Some((name, port, key_prefix)) = cluster.external(id) {
                 host.set_external(name, port, key_prefix);
                 for (variable, value) in [
@@ -571,7 +618,7 @@ impl SystemFile {
         Ok((Hosts(hosts), groups))
     }
 
-    fn node_plan(
+    pub(super) fn node_plan(
         &self,
         host: &Host,
         group: Option<&String>,

@@ -311,9 +311,10 @@ impl System for Registered {
                 },
                 None => Properties::DEFAULT.fallback_claim,
             },
-            membership: MembershipChanges::Nobody(
-                "a system file changes members by an [[action]] with `undo`",
-            ),
+            membership: match keys.membership {
+                Some(_) => MembershipChanges::Voters,
+                None => MembershipChanges::Nobody("its file has no [membership] table"),
+            },
             actions: &self.actions,
             clocks: match self.own.libfaketime {
                 true => Clocks::Preload,

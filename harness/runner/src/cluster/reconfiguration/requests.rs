@@ -1,0 +1,163 @@
+//! One membership request, by a command of the system file or through the driver. All are recorded in a log.
+
+use std::fs::{self, OpenOptions};
+use std::io::Write as _;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use splitbrain_clock::real;
+use splitbrain_consensus::NodeId;
+use splitbrain_drivers::settings::{Hosts, SettingError};
+use splitbrain_nemesis::node::Node;
+use splitbrain_systems::{Definition, Task, state_dir};
+use tokio::time::timeout;
+
+use crate::cluster::command::Logged;
+use crate::cluster::nodes::Cluster;
+use crate::history::Clock;
+
+/// The log, in the run's directory.
+const LOG: &str = "membership.log";
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(20);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Request {
+    List,
+    Add,
+    Remove,
+}
+
+pub(super) struct Requests {
+    pub(super) cluster: Arc<Cluster>,
+    pub(super) definition: &'static Definition,
+    pub(super) clock: Clock,
+}
+
+/// Whether a text contains the name or the IP address of a node, as a whole word.
+fn mentions(text: &str, name: &str, ip: IpAddr) -> bool {
+    let ip = ip.to_string();
+    let mut numbers = text.split(|c: char| !c.is_ascii_digit() && c != '.');
+    let mut words = text.split(|c: char| !c.is_ascii_alphanumeric());
+    numbers.any(|it| it.trim_matches('.') == ip) || words.any(|it| it == name)
+}
+
+impl Requests {
+    pub(super) fn hosts(&self) -> &Hosts {
+        self.cluster
+            .hosts()
+            .expect("only files with templates change members")
+    }
+
+    /// The nodes that the member `at` lists.
+    pub(super) async fn list(&self, at: Node) -> Result<Vec<Node>, String> {
+        let text = self.send(Request::List, at, at, 0).await?;
+        let hosts = self.hosts().0.iter();
+        let listed = hosts.filter(|host| mentions(&text, &host.id.to_string(), host.ip));
+        let listed: Vec<Node> = listed.map(|host| Node(host.id.0)).collect();
+        // Otherwise, empty output would confirm every removal.
+        match listed.contains(&at) {
+            true => Ok(listed),
+            false => Err(format!(
+                "the list of {at} has neither its own name nor its IP address"
+            )),
+        }
+    }
+
+    /// Sends a request about `member` to the member `at`, and returns the output.
+    pub(super) async fn send(
+        &self,
+        request: Request,
+        at: Node,
+        member: Node,
+        generation: u32,
+    ) -> Result<String, String> {
+        let title = match request {
+            Request::List => format!("listing the members at {at}"),
+            Request::Add => format!("adding {member} through {at}"),
+            Request::Remove => format!("removing {member} through {at}"),
+        };
+        let result = self.attempt(request, at, NodeId(member.0), generation).await;
+        let result = result.map_err(|error| format!("{title} failed: {error}"));
+        let seconds = self.clock.now_ns() as f64 / 1e9;
+        let line = match &result {
+            Ok(output) => format!("{seconds:.3} s: {title} succeeded: {}\n", output.trim_end()),
+            Err(error) => format!("{seconds:.3} s: {error}\n"),
+        };
+        let path = self.cluster.folder().join(LOG);
+        let log = OpenOptions::new().create(true).append(true).open(&path);
+        if let Err(error) = log.and_then(|mut log| log.write_all(line.as_bytes())) {
+            tracing::warn!("cannot write {}: {error}", path.display());
+        }
+        result
+    }
+
+    async fn attempt(
+        &self,
+        request: Request,
+        at: Node,
+        member: NodeId,
+        generation: u32,
+    ) -> Result<String, String> {
+        let (definition, hosts) = (self.definition, self.hosts());
+        let explain = |error: SettingError| definition.file.explain(&error);
+        if let Some(commands) = definition
+            .member_commands(hosts, NodeId(at.0), member)
+            .map_err(explain)?
+        {
+            return match (request, commands.add) {
+                (Request::List, _) => self.execute(&commands.list, at).await,
+                (Request::Add, Some(add)) => self.execute(&add, at).await,
+                (Request::Add, None) => Ok(String::new()),
+                (Request::Remove, _) => self.execute(&commands.remove, at).await,
+            };
+        }
+        let member = definition.member(hosts, member, generation).map_err(explain)?;
+        let driver = self.cluster.driver().membership();
+        let driver = driver.ok_or("the driver cannot change members")?;
+        let at = self.cluster.addrs()[at.index()].endpoint(REQUEST_TIMEOUT);
+        let response = timeout(2 * REQUEST_TIMEOUT, async {
+            match request {
+                Request::List => driver.list(at).await.map(|members| members.join(" ")),
+                Request::Add => driver.add(at, &member).await.map(|()| String::new()),
+                Request::Remove => driver.remove(at, &member).await.map(|()| String::new()),
+            }
+        });
+        let response = response.await.map_err(|_| "the request timed out")?;
+        response.map_err(|error| error.to_string())
+    }
+
+    async fn execute(&self, task: &Task, at: Node) -> Result<String, String> {
+        let directory = state_dir(NodeId(at.0));
+        let output = tempfile::NamedTempFile::new_in(directory).map_err(|error| error.to_string())?;
+        let logged = Logged {
+            cluster: &self.cluster,
+            dir: self.cluster.folder(),
+            log: output.path(),
+            limit: real(COMMAND_TIMEOUT),
+        };
+        logged
+            .execute(task)
+            .await
+            .map_err(|failure| failure.to_string())??;
+        let bytes = fs::read(output.path()).map_err(|error| error.to_string())?;
+        Ok(String::from_utf8_lossy(&bytes).into_owned())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_is_found_by_its_whole_name_or_address() {
+        let is_found = |text| mentions(text, "n1", IpAddr::from([10, 77, 0, 1]));
+        for text in ["rabbit@n1", "n1-2", "server.1=10.77.0.1:7001", "[\"n1\"]"] {
+            assert!(is_found(text), "{text}");
+        }
+        for text in ["n10", "in1", "http://10.77.0.10:7001", "110.77.0.1", ""] {
+            assert!(!is_found(text), "{text}");
+        }
+    }
+}
