@@ -51,12 +51,16 @@ pub(super) fn omitted(field: &Field, times: Times) -> Vec<Omitted> {
         (
             has_episodes && !has_any(&changes),
             "interrupted-change",
-            "an [[action]] or --upgrade-to",
+            "[membership], an [[action]] or --upgrade-to",
         ),
         (
             !field.has_kind(FaultKind::Power),
             "crash-points",
-            "the fault power, which needs /dev/fuse",
+            match (properties.needs_real_disks, field.sees_files) {
+                (Some(_), _) => "a server that supports disk faults, without `unsupported.disks`",
+                (None, false) => "access to /dev/fuse",
+                (None, true) => "the fault power",
+            },
         ),
         (
             !has_any(&super::crashes::WAYS.map(|way| way.kind())),
@@ -93,6 +97,12 @@ mod tests {
         };
         assert_eq!(of("etcd"), ["`lease = true` in a [[read-mode]]"]);
         let plain = concat!(env!("CARGO_MANIFEST_DIR"), "/../../scripts/plain-raft.toml");
-        assert_eq!(of(plain), ["`sessions = true`", "an [[action]] or --upgrade-to"]);
+        assert_eq!(of(plain), ["`sessions = true`"]);
+        for (sees_files, expected) in [(true, "the fault power"), (false, "access to /dev/fuse")] {
+            let mut field = Field::unrestricted("etcd");
+            field.kinds.retain(|(kind, _)| *kind != FaultKind::Power);
+            field.sees_files = sees_files;
+            assert_eq!(omitted(&field, times).last().unwrap().enabled_by, expected);
+        }
     }
 }
