@@ -8,6 +8,7 @@ use super::episodes::{self, Episodes, Shape};
 use super::field::Field;
 use super::loads::Load;
 use super::pacing::Times;
+use super::pairs::Pairs;
 use super::trial::Trial;
 use crate::workload::{Random, Workload};
 
@@ -32,12 +33,14 @@ enum Strategy {
     /// A variation of a run that reached new coverage.
     Mutation,
     Crashes,
+    /// Faults at the messages that earlier runs have logged.
+    Pairs,
 }
 
 /// The order in which strategies take turns. A slow system completes few runs, so every prefix is diverse.
-const TURNS: [Strategy; 32] = {
+const TURNS: [Strategy; 35] = {
     use Shape::*;
-    use Strategy::*;
+    use Strategy::{Bursts, Crashes, Episodes, Mutation, Pairs};
     [
         Bursts,
         Episodes(Rotation),
@@ -49,6 +52,7 @@ const TURNS: [Strategy; 32] = {
         Episodes(InterruptedChange),
         Episodes(LeaseRace),
         Bursts,
+        Pairs,
         Episodes(ShortTerms),
         Episodes(LateMessage),
         Episodes(ReelectedLeader),
@@ -56,6 +60,7 @@ const TURNS: [Strategy; 32] = {
         Episodes(Rotation),
         Bursts,
         Episodes(Chain),
+        Pairs,
         Episodes(LeaseRace),
         Episodes(ShortTerms),
         Episodes(LaggingNode),
@@ -65,12 +70,13 @@ const TURNS: [Strategy; 32] = {
         Episodes(LateMessage),
         Episodes(InterruptedChange),
         Episodes(ForgottenLease),
-        Mutation,
+        Pairs,
         Episodes(LeaseRace),
         Episodes(ReelectedLeader),
         Crashes,
         Episodes(LateMessage),
         Mutation,
+        Pairs,
     ]
 };
 
@@ -91,6 +97,7 @@ impl Strategy {
             Self::Bursts => "bursts",
             Self::Mutation => "mutation",
             Self::Crashes => "crashes",
+            Self::Pairs => "pairs",
         }
     }
 }
@@ -102,6 +109,7 @@ pub(super) struct Generator {
     first: Vec<&'static Workload>,
     /// How many runs were generated.
     turn: usize,
+    pub(super) pairs: Pairs,
 }
 
 impl Generator {
@@ -112,6 +120,7 @@ impl Generator {
             random: Random::new(seed, "hunt"),
             first,
             turn: 0,
+            pairs: Pairs::default(),
         }
     }
 
@@ -138,6 +147,7 @@ impl Generator {
             Strategy::Episodes(shape) => self.episodes(shape, field, times, (load_ms, left_ms)),
             Strategy::Mutation => self.mutation(field, corpus),
             Strategy::Crashes => self.crashes(field, times, load_ms),
+            Strategy::Pairs => self.pairs(field, times, (load_ms, left_ms)),
             Strategy::Bursts => None,
         };
         let is_first = self.turn == 1;
@@ -145,8 +155,8 @@ impl Generator {
             strategy = Strategy::Bursts;
             self.bursts(field, times, load_ms)
         });
-        // The first run shows whether the system works at all, and a mutation keeps the options that reached its coverage.
-        if !is_first && !matches!(strategy, Strategy::Mutation) {
+        // The first run shows whether the system works at all, and these keep the options of the run that they vary.
+        if !is_first && !matches!(strategy, Strategy::Mutation | Strategy::Pairs) {
             field.varied.vary(&mut trial, &mut self.random);
         }
         Trial {
@@ -259,6 +269,24 @@ impl Generator {
         })
     }
 
+    fn pairs(&mut self, field: &Field, times: Times, (load_ms, left_ms): (u64, u64)) -> Option<Trial> {
+        use FaultKind::{Action, Hold, Kill, Membership, Partition, Pause, Power};
+        let origin = self.pairs.origin()?;
+        let mut kinds = vec![Hold, Kill, Pause, Partition, Power, Action, Membership];
+        kinds.retain(|kind| field.has_kind(*kind));
+        let load_ms = (2 * load_ms).max(FAILOVERS * times.failover_ms).min(left_ms);
+        let episodes = Episodes::new(field, &kinds, (origin.nodes, 0), times, &mut self.random);
+        let (schedule, load_ms) = episodes.pairs(|random| self.pairs.next(&origin, random), load_ms)?;
+        Some(Trial {
+            nodes: origin.nodes,
+            observers: origin.observers,
+            load: origin.load.clone(),
+            load_ms,
+            schedule,
+            ..Trial::default()
+        })
+    }
+
     /// Crashes in a row under a flood of writes; `None` if nothing may crash.
     fn crashes(&mut self, field: &Field, times: Times, load_ms: u64) -> Option<Trial> {
         let mut ways = crashes::WAYS.to_vec();
@@ -316,6 +344,11 @@ mod tests {
             failover_ms: 400,
             fails_over: true,
         };
+        let lines = [
+            (2, "n1", "lost contact with n2"),
+            (4, "n2", "installing a snapshot"),
+        ];
+        crate::hunt::pairs::tests::learn(&mut generator.pairs, field, &lines);
         let mut check = |turn| {
             let trial = generator.next(field, &mut corpus, times, 3_000);
             let arguments = trial

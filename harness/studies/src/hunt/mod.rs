@@ -21,6 +21,7 @@ mod governor;
 mod loads;
 mod omitted;
 mod pacing;
+mod pairs;
 mod pool;
 mod progress;
 mod promising;

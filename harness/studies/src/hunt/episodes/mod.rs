@@ -3,6 +3,7 @@
 //! Each begins with a cluster that serves its clients. Counting messages and syncs then steps through the phases of an election or a
 //! recovery without knowing the protocol. Targets are relative to events and roles, so an episode means the same in every run.
 
+mod pair;
 mod shapes;
 
 use splitbrain_nemesis::grudge::PartitionShape;
@@ -119,9 +120,7 @@ impl<'a> Episodes<'a> {
 
     /// Episodes that take about `load_ms`, and the length of their schedule. `None` if the run lacks the faults for this shape.
     pub(super) fn generate(mut self, shape: Shape, load_ms: u64) -> Option<(Schedule, u64)> {
-        // The other shapes wait until the remaining nodes serve clients.
-        let has_fixed_leader = self.field.system.properties().has_leader && !self.script.times.fails_over;
-        if (self.nodes == 1 || has_fixed_leader) && shape != Shape::Chain {
+        if !self.fails_over() && shape != Shape::Chain {
             return None;
         }
         loop {
@@ -143,6 +142,11 @@ impl<'a> Episodes<'a> {
                 return Some(self.script.finish());
             }
         }
+    }
+
+    /// Whether the remaining nodes serve clients while any one is out. Most episodes wait for that.
+    fn fails_over(&self) -> bool {
+        self.nodes > 1 && (!self.field.system.properties().has_leader || self.script.times.fails_over)
     }
 
     /// Lets the node that is `out` rejoin. A restart afterwards shows whether it has persisted what it learned.

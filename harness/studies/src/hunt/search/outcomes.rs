@@ -23,6 +23,7 @@ use crate::report::write::write_results;
 use crate::shrink::target::Target;
 use crate::store::{RunFolder, point_latest};
 use crate::verdict::acceleration::{Acceleration, FasterRun};
+use splitbrain_runner::{history::read_nemesis, logs};
 
 /// How long nodes may still write after their run was killed.
 const LAST_WRITES: Duration = Duration::from_secs(1);
@@ -96,6 +97,13 @@ impl Search<'_> {
             .map(|run| sights_of(&run))
             .unwrap_or_default();
         let faults = if is_checked { &results.faults[..] } else { &[] };
+        if let Ok(run) = RunFolder::open(&run) {
+            let roles = read_nemesis(&run.nemesis()).unwrap_or_default();
+            let lines = logs::events(&run, None, &[], std::iter::empty());
+            self.generator
+                .pairs
+                .learn((&ended.trial, &self.field), faults, &roles, lines);
+        }
         if self.field.learn_syncs(faults, &file_events) {
             output::note(
                 "note: the nodes do not sync their files under load, so faults no longer wait for a sync",
