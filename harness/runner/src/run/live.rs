@@ -218,13 +218,8 @@ impl Stage<'_> {
             .definition()
             .filter(|_| self.test.schedule.spares() > 0)?;
         let (cluster, view) = (Arc::clone(&self.cluster), Arc::clone(view));
-        let changes = Reconfiguration::new(
-            cluster,
-            definition,
-            view,
-            self.test.op_timeout.0,
-            self.pen.clock(),
-        );
+        let timeouts = (self.test.op_timeout.0, self.scale.start_timeout());
+        let changes = Reconfiguration::new(cluster, definition, view, timeouts, self.pen.clock());
         let changes = Arc::new(changes);
         watchers.spawn(Arc::clone(&changes).run());
         Some(changes)

@@ -72,7 +72,7 @@ impl Reconfiguration {
         cluster: Arc<Cluster>,
         definition: &'static Definition,
         view: Arc<View>,
-        op_timeout: Duration,
+        (op_timeout, start_timeout): (Duration, Duration),
         clock: Clock,
     ) -> Self {
         let members: Vec<Node> = cluster.voters().iter().map(|id| Node(id.0)).collect();
@@ -94,6 +94,7 @@ impl Reconfiguration {
                 cluster,
                 definition,
                 clock,
+                command_timeout: start_timeout / 2,
             }),
             view,
             op_timeout,
@@ -187,10 +188,12 @@ impl Reconfiguration {
             self.state().obstacle = Some(format!("{node} waits for {what}"));
             sleep(real(POLL)).await;
         }
+        let mut is_requested = self.requests.definition.adds_member_first();
         loop {
-            if !self
-                .is_confirmed(Request::Add, node, members, majority(members))
-                .await
+            if !std::mem::replace(&mut is_requested, true)
+                || !self
+                    .is_confirmed(Request::Add, node, members, majority(members))
+                    .await
             {
                 self.change(Request::Add, node, members).await;
             }

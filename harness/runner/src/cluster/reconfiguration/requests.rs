@@ -6,7 +6,6 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use splitbrain_clock::real;
 use splitbrain_consensus::NodeId;
 use splitbrain_drivers::settings::{Hosts, SettingError};
 use splitbrain_nemesis::node::Node;
@@ -19,7 +18,6 @@ use crate::history::Clock;
 
 /// The log, in the run's directory.
 const LOG: &str = "membership.log";
-const COMMAND_TIMEOUT: Duration = Duration::from_secs(20);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,6 +31,7 @@ pub(super) struct Requests {
     pub(super) cluster: Arc<Cluster>,
     pub(super) definition: &'static Definition,
     pub(super) clock: Clock,
+    pub(super) command_timeout: Duration,
 }
 
 /// Whether a text contains the name or the IP address of a node, as a whole word.
@@ -135,7 +134,7 @@ impl Requests {
             cluster: &self.cluster,
             dir: self.cluster.folder(),
             log: output.path(),
-            limit: real(COMMAND_TIMEOUT),
+            limit: self.command_timeout,
         };
         logged
             .execute(task)
