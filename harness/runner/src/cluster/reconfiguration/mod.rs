@@ -188,6 +188,7 @@ impl Reconfiguration {
             self.state().obstacle = Some(format!("{node} waits for {what}"));
             sleep(real(POLL)).await;
         }
+        self.state().obstacle = None;
         let mut is_requested = self.requests.definition.adds_member_first();
         loop {
             if !std::mem::replace(&mut is_requested, true)
