@@ -4,26 +4,28 @@ use std::collections::BTreeSet;
 
 use splitbrain_nemesis::schedule::{FaultKind, FaultVariant, Schedule};
 
-/// The requested variants of `corrupt-file`. It is empty unless one of them corrupts a minority.
+/// The requested variants that corrupt a minority.
 #[derive(Default)]
 pub(super) struct Corruptions(Vec<FaultVariant>);
 
 impl Corruptions {
     pub(super) fn new(requested: &BTreeSet<FaultVariant>) -> Self {
-        let variants = requested.iter().filter(|it| it.kind() == FaultKind::CorruptFile);
-        match requested.iter().any(|it| it.corrupts_minority()) {
-            true => Self(variants.copied().collect()),
-            false => Self::default(),
-        }
+        Self(
+            requested
+                .iter()
+                .copied()
+                .filter(|it| it.corrupts_minority())
+                .collect(),
+        )
     }
 
     pub(super) fn contains(&self, variant: FaultVariant) -> bool {
         self.0.contains(&variant)
     }
 
-    /// Whether they make this fault type possible on a host without FUSE.
+    /// Whether they make this fault type possible without FUSE disks.
     pub(super) fn enables(&self, kind: FaultKind) -> bool {
-        self.0.iter().any(|it| it.kind() == kind) && self.0.iter().all(|it| it.needs().is_empty())
+        self.0.iter().any(|it| it.kind() == kind)
     }
 
     /// Replaces the variants that the strategies chose. The run selects the nodes, so that they stay a minority.
@@ -50,6 +52,17 @@ mod tests {
 
     use super::*;
     use crate::catalog;
+    use crate::units::Span;
+
+    #[test]
+    fn a_hunt_accepts_only_these_variants() {
+        let is_accepted = |name: &str| {
+            let requested = catalog::faults(&[name.to_owned()]).unwrap();
+            crate::hunt::check(catalog::system("galera").unwrap(), &requested, Span::seconds(1)).is_ok()
+        };
+        assert!(is_accepted("corrupt-file:minority-bit-flip:*.ibd"));
+        assert!(!is_accepted("corrupt-file") && !is_accepted("kill:one"));
+    }
 
     #[test]
     fn only_a_named_variant_corrupts_a_minority() {

@@ -258,10 +258,14 @@ pub fn hunt(options: &HuntOptions) -> Result<Exit> {
 /// # Errors
 /// [`Failure::Usage`], with what to write instead.
 pub(crate) fn check(system: &dyn System, faults: &ChosenFaults, budget: Span) -> Result<()> {
-    let unsuited = faults.kinds.iter().find(|kind| !field::suits(**kind, system));
+    let corruptions = corruption::Corruptions::new(&faults.variants);
+    let unsuited = faults
+        .kinds
+        .iter()
+        .find(|kind| !field::suits(**kind, system) && !corruptions.enables(**kind));
     let problem = match unsuited {
         _ if budget.0.is_zero() => "the budget must be more than 0".to_owned(),
-        _ if !faults.variants.is_empty() => {
+        _ if !faults.variants.iter().all(|variant| variant.corrupts_minority()) => {
             "hunt takes fault types and chooses their variants itself; write kill, not kill:one".to_owned()
         }
         Some(kind) => {
