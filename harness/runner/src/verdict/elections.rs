@@ -35,7 +35,10 @@ pub(crate) fn irregularities(test: &Test, nemesis: &[NemesisEvent]) -> Vec<Irreg
     // file may replace a member.
     let may_replace = has(FaultKind::Membership) || has(FaultKind::Action) && !system.is_bundled();
     let is_durable = test.layout().voters > 1 && !may_replace;
-    find(nemesis, properties.era, is_claimed, is_durable)
+    let mut found = find(nemesis, properties.era, is_claimed, is_durable);
+    // A node that returns with an empty disk is expected to report an earlier term.
+    found.retain(|it| it.is_violation || system.is_bundled() || !has(FaultKind::Membership));
+    found
 }
 
 /// A claim of election safety is tested only if a leader has reported its term.

@@ -133,6 +133,11 @@ impl Observed<'_> {
                 .any(|fault| fault.kind == FaultKind::CorruptFile.name())
             {
                 "these variants of corrupt-file are for systems that exit when they find a corrupted file; use corrupt-file:minority-bit-flip".to_owned()
+            } else if self.test.own_system.is_some()
+                && (unverified.clone()).any(|fault| fault.kind == FaultKind::Membership.name())
+            {
+                "check [membership] against the run's membership.log; if the change was only slow, raise `start-timeout`"
+                    .to_owned()
             } else if self.test.is_external() && injected == scheduled {
                 "check `inject` and `confirm` of the [[fault]]; the run's faults.log has their output"
                     .to_owned()
