@@ -150,11 +150,12 @@ impl Cluster {
             driver = Box::leak(Box::new(plan.driver));
             versions.extend(test.system()?.definition().map(|it| (it, plan.hosts.clone())));
             hosts = Some(plan.hosts);
+            let exit_status = system.definition().map_or(0, Definition::member_exit_status);
             for node in Node::range(count)
                 .into_iter()
                 .filter(|_| test.schedule.spares() > 0)
             {
-                reconfiguration::prepare(node, node.index() >= test.nodes.len())
+                reconfiguration::prepare(node, node.index() >= test.nodes.len(), exit_status)
                     .map_err(|error| host("preparing a node", &error))?;
             }
         }

@@ -302,6 +302,7 @@ impl Stage<'_> {
         }
         // A violation or an error needs no further evidence.
         let is_ended_by_suite = self.is_ended_by_suite();
+        after.troubles.extend(changes.as_ref().and_then(|it| it.error()));
         // A cluster in the middle of a change need not recover, and may lack a node that has clients.
         let has_members = changes.is_none_or(|it| it.has_what_is_wanted());
         let is_whole = |after: &Aftermath| {
@@ -464,7 +465,8 @@ impl Stage<'_> {
                     }
                     // A mutant may violate a claim after one of its nodes has crashed.
                     let has_crashed = !self.system.is_bundled() && !self.log.state().crashed.is_empty();
-                    if self.has_diverged(view) || self.early.is_active() && has_crashed {
+                    let cannot_change = changes.is_some_and(|it| it.error().is_some());
+                    if self.has_diverged(view) || self.early.is_active() && has_crashed || cannot_change {
                         return Ok(());
                     }
                     if self.is_ended_by_suite() || nemesis.has_failed() || clients.load().malformed.get().is_some() {

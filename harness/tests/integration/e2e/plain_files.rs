@@ -144,3 +144,16 @@ fn an_incomplete_membership_table_is_rejected() {
         assert_contains(&workspace.expect("run system.toml", 2), &[expected]);
     }
 }
+
+#[test]
+fn only_the_declared_exit_of_a_joining_server_is_no_crash() {
+    let exits_once = "[[process]]\nif = 'joining'\nready.log = 'is up'\n\
+        command = ['sh', '-c', '[ -e started ] || { touch started; exit 7; }; echo is up; exec sleep 600']\n";
+    for (table, code) in [("{ exit-status = 7 }", 0), ("{}", 4)] {
+        let workspace =
+            workspace(|text| text.replace("membership = {}", &format!("membership = {table}")) + exits_once);
+        workspace.write("faults.toml", &schedule(&["membership join 1s 2s n4"]));
+        let output = workspace.expect(&format!("run {SMALL_RUN} --stop-on-violation"), code);
+        assert_contains(&output, &["n4", " 7"]);
+    }
+}

@@ -32,6 +32,8 @@ pub(crate) struct Membership {
     add_first: bool,
     #[serde(skip_serializing_if = "is_default")]
     address: Option<String>,
+    #[serde(skip_serializing_if = "is_default")]
+    exit_status: u8,
 }
 
 /// The commands of `[membership]`, rendered for one request.
@@ -46,7 +48,7 @@ pub struct MemberCommands {
     pub list: Task,
 }
 
-/// Sets the variables that tell whether, and for which time, a node joins a running cluster.
+/// Sets the variables `joining` and `generation`.
 pub(super) fn set_generation(host: &mut Host, generation: u32) {
     host.variables.set("joining", &(generation > 0).into());
     host.variables.set("generation", &generation.into());
@@ -63,6 +65,12 @@ impl Definition {
     #[must_use]
     pub fn adds_member_first(&self) -> bool {
         self.extensions.membership.as_ref().is_some_and(|it| it.add_first)
+    }
+
+    /// The status other than 0 with which a server may exit while it joins or leaves.
+    #[must_use]
+    pub fn member_exit_status(&self) -> u8 {
+        self.extensions.membership.as_ref().map_or(0, |it| it.exit_status)
     }
 
     /// The commands that the member `at` executes to add or remove `member`; `None` if the driver does that.

@@ -15,9 +15,8 @@ use splitbrain_clock::real;
 use splitbrain_consensus::NodeId;
 use splitbrain_nemesis::membership::{MembersInForce, Membership};
 use splitbrain_nemesis::node::{Node, names};
-use splitbrain_nemesis::process::Nodes as _;
 use splitbrain_systems::{Definition, state_dir};
-use tokio::task::{JoinSet, spawn_blocking};
+use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::nodes::{Cluster, node_of};
@@ -48,19 +47,21 @@ struct State {
     progressed: Instant,
     /// Why the current change is not complete.
     obstacle: Option<String>,
+    error: Option<String>,
     /// The generation of each node.
     generations: Vec<u32>,
     /// How many changes have been requested, in order to try each member in turn.
     attempts: usize,
 }
 
-fn order(node: Node, generation: u32, phase: Phase) -> io::Result<()> {
-    Order { generation, phase }.write(&state_dir(NodeId(node.0)))
-}
-
 /// Gives a node its first order, before it starts.
-pub(super) fn prepare(node: Node, is_spare: bool) -> io::Result<()> {
-    order(node, 0, if is_spare { Phase::Idle } else { Phase::Member })
+pub(super) fn prepare(node: Node, is_spare: bool, exit_status: u8) -> io::Result<()> {
+    let order = Order {
+        generation: 0,
+        phase: if is_spare { Phase::Idle } else { Phase::Member },
+        exit_status,
+    };
+    order.write(&state_dir(NodeId(node.0)))
 }
 
 fn majority(members: &[Node]) -> usize {
@@ -86,6 +87,7 @@ impl Reconfiguration {
             is_changing: false,
             progressed: Instant::now(),
             obstacle: None,
+            error: None,
             generations: vec![0; cluster.addrs().len()],
             attempts: 0,
         };
@@ -106,12 +108,27 @@ impl Reconfiguration {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    fn order(&self, node: Node, generation: u32, phase: Phase) -> io::Result<()> {
+        let exit_status = self.requests.definition.member_exit_status();
+        Order {
+            generation,
+            phase,
+            exit_status,
+        }
+        .write(&state_dir(NodeId(node.0)))
+    }
+
+    /// The error of the host that has ended the changes, if any.
+    pub(crate) fn error(&self) -> Option<String> {
+        self.state().error.clone()
+    }
+
     /// When the last node finished joining or leaving.
     pub(crate) fn progressed(&self) -> Instant {
         self.state().progressed
     }
 
-    /// Makes changes until the task is dropped. After an error of the host, the change stays incomplete.
+    /// Makes changes until the task is dropped, or the host fails.
     pub(crate) async fn run(self: Arc<Self>) {
         loop {
             let Some((node, mut members)) = self.begin() else {
@@ -129,7 +146,9 @@ impl Reconfiguration {
             };
             let mut state = self.state();
             if let Err(error) = changed {
-                state.obstacle = Some(format!("cannot prepare {node}: {error}"));
+                state.error = Some(format!(
+                    "preparing {node} for a membership change failed: {error}"
+                ));
                 return;
             }
             (state.in_force.members, state.in_force.since) = (members, state.in_force.since + 1);
@@ -149,10 +168,10 @@ impl Reconfiguration {
 
     async fn remove(&self, node: Node, others: &[Node]) -> io::Result<()> {
         let generation = self.state().generations[node.index()];
-        order(node, generation, Phase::Leaving)?;
+        self.order(node, generation, Phase::Leaving)?;
         self.change(Request::Remove, node, others).await;
         self.view.set_outside(node, true);
-        order(node, generation, Phase::Idle)
+        self.order(node, generation, Phase::Idle)
     }
 
     async fn add(&self, node: Node, members: &[Node]) -> io::Result<()> {
@@ -179,7 +198,7 @@ impl Reconfiguration {
         {
             sleep(RETRY_DELAY).await;
         }
-        order(node, generation, Phase::Joining)?;
+        self.order(node, generation, Phase::Joining)?;
         let pending = || match orders::generation(&state_dir(id)) == generation {
             true => supervisor::pending(id),
             false => Some("its start".to_owned()),
@@ -189,12 +208,13 @@ impl Reconfiguration {
             sleep(real(POLL)).await;
         }
         self.state().obstacle = None;
-        let mut is_requested = self.requests.definition.adds_member_first();
+        if !self.requests.definition.adds_member_first() {
+            self.request(Request::Add, node, members).await;
+        }
         loop {
-            if !std::mem::replace(&mut is_requested, true)
-                || !self
-                    .is_confirmed(Request::Add, node, members, majority(members))
-                    .await
+            if !self
+                .is_confirmed(Request::Add, node, members, majority(members))
+                .await
             {
                 self.change(Request::Add, node, members).await;
             }
@@ -206,13 +226,7 @@ impl Reconfiguration {
             }
             sleep(RETRY_DELAY).await;
         }
-        // As after the first start of the cluster, because some servers do not sync their first files.
-        let cluster = Arc::clone(&self.requests.cluster);
-        spawn_blocking(move || cluster.processes().disk(node).map(|disk| disk.settle()))
-            .await?
-            .transpose()
-            .map_err(io::Error::other)?;
-        order(node, generation, Phase::Member)?;
+        self.order(node, generation, Phase::Member)?;
         self.view.set_outside(node, false);
         Ok(())
     }

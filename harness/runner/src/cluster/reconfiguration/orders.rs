@@ -5,7 +5,6 @@
 
 use std::fs::{self, File};
 use std::io;
-use std::os::unix::process::ExitStatusExt as _;
 use std::path::Path;
 use std::thread;
 
@@ -41,6 +40,8 @@ pub(in crate::cluster) struct Order {
     /// How often the node has been told to join. Each time, it starts with an empty data directory.
     pub(in crate::cluster) generation: u32,
     pub(in crate::cluster) phase: Phase,
+    /// The status other than 0 with which the server may exit while it joins or leaves.
+    pub(in crate::cluster) exit_status: u8,
 }
 
 impl Order {
@@ -99,7 +100,15 @@ pub(in crate::cluster) fn follow(state: &Path) -> io::Result<Exited> {
         };
         match (&exited, phase) {
             (None, _) => {}
-            (Some((_, status)), _) if status.signal().is_some() || phase == Phase::Member => {
+            (Some(_), Phase::Member) => return Ok(exited),
+            (Some((name, status)), _)
+                if !status.success() && status.code() != Some(order.exit_status.into()) =>
+            {
+                if let Some(code) = status.code() {
+                    eprintln!(
+                        "splitbrain: `{name}` was joining or leaving; if that is its normal exit status then, set `exit-status = {code}` in [membership]"
+                    );
+                }
                 return Ok(exited);
             }
             (Some((name, status)), Phase::Joining) => {
@@ -107,10 +116,7 @@ pub(in crate::cluster) fn follow(state: &Path) -> io::Result<Exited> {
                 supervisor::note(state, &note)?;
                 thread::sleep(REPEAT_DELAY);
             }
-            (Some((name, status)), _) => {
-                eprintln!("splitbrain: `{name}` ended with {status} while the node was leaving");
-                has_left = Some(order.generation);
-            }
+            (Some(_), _) => has_left = Some(order.generation),
         }
         kill_descendants()?;
     }
