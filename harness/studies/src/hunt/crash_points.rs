@@ -3,7 +3,7 @@
 //! A first run takes the cluster through each phase and records its file operations. Later runs provoke a phase again, and crash one
 //! node, or all nodes, after one of these operations.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 use serde::{Deserialize, Serialize};
 use splitbrain_nemesis::events::FileEvent;
@@ -152,7 +152,9 @@ struct Crash {
 /// The crash points of a hunt, and which of them remain.
 pub(super) struct CrashPoints {
     phases: Vec<Phase>,
-    pub(super) points: Vec<CrashPoint>,
+    points: Vec<CrashPoint>,
+    /// The points that turned out to be background work, which happened in their phase by coincidence.
+    coincidences: BTreeSet<usize>,
     /// The number of attempts to record the points, and the seed of the run that is doing so.
     surveys: u32,
     surveying: Option<u64>,
@@ -167,12 +169,30 @@ impl CrashPoints {
         Self {
             phases: Phase::all(field),
             points: Vec::new(),
+            coincidences: BTreeSet::new(),
             surveys: 0,
             surveying: None,
             waiting: VecDeque::new(),
             running: Vec::new(),
             random: Random::new(seed, "crash points"),
         }
+    }
+
+    pub(super) fn points(&self) -> Vec<CrashPoint> {
+        let real = self
+            .points
+            .iter()
+            .enumerate()
+            .filter(|(index, _)| !self.coincidences.contains(index));
+        real.map(|(_, point)| point.clone()).collect()
+    }
+
+    /// Whether the load alone causes the operation of a point of another phase.
+    fn is_background(&self, point: &CrashPoint) -> bool {
+        let is_like = |it: &CrashPoint| {
+            (it.trigger.event, &it.trigger.path) == (point.trigger.event, &point.trigger.path)
+        };
+        point.phase != STEADY && self.points.iter().any(|it| it.phase == STEADY && is_like(it))
     }
 
     /// Whether points remain to be recorded or tested.
@@ -256,7 +276,8 @@ impl CrashPoints {
             (false, _) => FaultVariant::Power(NodeSet::One),
         };
         let at = Some(Box::new(Trigger {
-            within_ms: Some(times.phase_ms()),
+            // Background work, such as switching to a new log file, is rare.
+            within_ms: Some(phase.map_or(run_ms(times), |_| times.phase_ms())),
             ..trigger.clone()
         }));
         faults.push(ScheduledFault {
@@ -294,8 +315,16 @@ impl CrashPoints {
                     .iter()
                     .any(|fault| fault.id as usize == id && fault.proven && fault.trigger.is_some())
             };
+            let has_missed = is_injected(ids.start) && faults.iter().all(|it| it.id as usize != ids.end - 1);
+            let point = &self.points[crash.point];
+            if has_missed && !point.one && !point.all && self.is_background(point) {
+                self.coincidences.insert(crash.point);
+                self.waiting.retain(|other| other.point != crash.point);
+                continue;
+            }
             let point = &mut self.points[crash.point];
             if is_complete && ids.clone().all(is_injected) {
+                self.coincidences.remove(&crash.point);
                 *(if crash.of_all {
                     &mut point.all
                 } else {
@@ -316,14 +345,18 @@ impl CrashPoints {
 /// frequent ones.
 fn points(phases: &[Phase], faults: &[Fault], events: &[FileEvent]) -> Vec<CrashPoint> {
     let is_like = |a: &FileEvent, b: &FileEvent| (a.op, &a.path) == (b.op, &b.path);
-    let mut groups = vec![(
-        STEADY,
-        "any",
-        events
-            .iter()
-            .filter(|event| event.fault.is_none())
-            .collect::<Vec<_>>(),
-    )];
+    // The other nodes only serve the load while a follower is out.
+    let is_uninvolved = |event: &FileEvent, fault: &Fault| {
+        phases
+            .get(fault.id as usize)
+            .is_some_and(|phase| phase.outage_ms.is_some())
+            && event.fault == Some(fault.id)
+            && !event.healed
+            && !fault.nodes.contains(&event.node.to_string())
+    };
+    let is_steady =
+        |event: &&FileEvent| event.fault.is_none() || faults.iter().any(|it| is_uninvolved(event, it));
+    let mut groups = vec![(STEADY, "any", events.iter().filter(is_steady).collect::<Vec<_>>())];
     for (id, phase) in (0..).zip(phases) {
         let Some(fault) = faults
             .iter()
@@ -473,6 +506,36 @@ mod tests {
             crashes.learn(trial.seed, &[fault(0), fault(1)], &[], is_complete);
             assert_eq!([crashes.points[0].one, crashes.points[0].all], [is_complete; 2]);
         }
+    }
+
+    #[test]
+    fn background_work_is_a_steady_point_and_not_one_of_the_phase_that_it_overlapped() {
+        let field = Field::unrestricted("raft");
+        let times = Times {
+            latency_ms: None,
+            start_ms: 300,
+            failover_ms: 400,
+            fails_over: true,
+        };
+        let mut crashes = CrashPoints::new(&field, 1);
+        let survey = crashes.next(&field, times).unwrap();
+        let switch = |node, healed| FileEvent {
+            healed,
+            ..event(Some(0), node, FileOp::Rename, "wal", 1)
+        };
+        crashes.learn(
+            survey.seed,
+            &[fault(0)],
+            &[switch(1, false), switch(2, true)],
+            true,
+        );
+        let phases = |crashes: &CrashPoints| Vec::from_iter(crashes.points().into_iter().map(|it| it.phase));
+        assert_eq!(phases(&crashes), [STEADY, "start-up"]);
+        // The restarts are injected, but the crashes 3 and 5 after them are not.
+        let trial = crashes.next(&field, times).unwrap();
+        crashes.learn(trial.seed, &[0, 1, 2, 4].map(fault), &[], true);
+        assert_eq!(phases(&crashes), [STEADY]);
+        assert!(!crashes.has_more());
     }
 
     #[test]

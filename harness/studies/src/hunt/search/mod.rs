@@ -383,7 +383,7 @@ impl<'a> Search<'a> {
         Record {
             subject,
             seen: self.seen(),
-            crash_points: self.crash_points.points.clone(),
+            crash_points: self.crash_points.points(),
             ..self.record.clone()
         }
     }
