@@ -106,12 +106,14 @@ impl OpGenerator for Leases {
         };
         if op.f == "grant" {
             let ttl_ms = field(answer, "grant_ok", "ttl_ms", "an integer", Value::is_u64)?;
+            // A new leader may restart all leases, which without terms would look like a late expiry.
+            let term = field(answer, "grant_ok", "leader_term", "an integer", Value::is_u64)?;
             self.held
                 .insert(key, answer.get("lease").cloned().unwrap_or_default());
             if self.renewals.len() < RENEWED_MAX {
                 self.renewals.insert(key, 1 + self.random.below(RENEWALS_MAX));
             }
-            return Ok(json!({"ttl": ttl_ms, "term": answer.get("leader_term")}));
+            return Ok(json!({"ttl": ttl_ms, "term": term}));
         }
         let kind = if op.f == "renew" { "renew_ok" } else { "lookup_ok" };
         let is_held = field(answer, kind, "held", "a boolean", Value::is_boolean)?;

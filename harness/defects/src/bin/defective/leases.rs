@@ -17,7 +17,7 @@ impl Leases {
         if request["type"] == "grant" {
             let ttl_ms = number(&request["ttl_ms"]);
             self.0.insert(key, (ttl_ms, now_ms + ttl_ms));
-            return json!({"ttl_ms": ttl_ms});
+            return json!({"ttl_ms": ttl_ms, "leader_term": 1});
         }
         let lease = self.0.get_mut(&key).filter(|(_, expiry_ms)| now_ms < *expiry_ms);
         let is_held = lease.is_some();
