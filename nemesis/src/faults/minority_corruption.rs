@@ -213,9 +213,9 @@ impl MinorityCorruption {
     }
 
     fn report(&mut self, node: Node, outcome: Outcome) {
-        let (Ok(sentence) | Err(sentence)) = &outcome;
-        self.evidence
-            .add(outcome.is_ok(), format!("on {node}, {sentence}"));
+        let is_ok = outcome.is_ok();
+        let (Ok(sentence) | Err(sentence)) = outcome;
+        self.evidence.add(is_ok, format!("on {node}, {sentence}"));
     }
 }
 

@@ -12,6 +12,8 @@ use super::view::View;
 
 /// How often a corrupted node is checked for an exit while it catches up.
 const EXIT_POLL: Duration = Duration::from_secs(2);
+/// One missed status request does not show that a node has stopped serving.
+const SILENCE: Duration = Duration::from_secs(5);
 
 impl Cluster {
     /// Whether a fault has corrupted files of this node, and let it run with them.
@@ -23,8 +25,7 @@ impl Cluster {
     pub(crate) fn out_of_service(&self, view: &View) -> Vec<Node> {
         let mut nodes = self.processes().nodes();
         nodes.retain(|node| {
-            self.is_corrupted(*node)
-                && (self.pid(*node).is_none() || view.nodes()[node.index()].said.is_none())
+            self.is_corrupted(*node) && (self.pid(*node).is_none() || view.has_been_silent(*node, SILENCE))
         });
         nodes
     }

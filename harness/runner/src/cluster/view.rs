@@ -224,6 +224,12 @@ impl View {
         }
     }
 
+    /// Whether a node has responded to no status request for this long.
+    pub(crate) fn has_been_silent(&self, node: Node, duration: Duration) -> bool {
+        let view = &self.nodes()[node.index()];
+        view.said.is_none() && view.since.elapsed() >= duration
+    }
+
     /// Whether no node has answered when it was asked last.
     pub(crate) fn is_silent(&self) -> bool {
         self.nodes().iter().all(|view| view.said.is_none())

@@ -9,7 +9,7 @@ use super::test_file::Test;
 use crate::failure::{Result, contradiction};
 use crate::workload::mix_seed;
 
-/// The nodes whose files may be corrupted: those that the schedule names, or else voters that the seed selects. It is empty
+/// The nodes whose files may be corrupted: those that the schedule names, or else one voter that the seed selects. It is empty
 /// if the test has no such fault.
 ///
 /// # Errors
@@ -67,15 +67,10 @@ pub(crate) fn corruptible_nodes(test: &Test) -> Result<BTreeSet<Node>> {
     if !named.is_empty() {
         return Ok(named);
     }
-    // Without majority quorums, two nodes may hold all replicas of some data.
-    let size = if test.system_extensions.majority {
-        size_max
-    } else {
-        1
-    };
+    // Two nodes can be a quorum of data that has fewer replicas than the cluster has nodes.
     let mut nodes = Node::range(voters as u16);
     nodes.sort_by_key(|node| mix_seed(test.seed, &format!("minority {}", node.0)));
-    Ok(nodes.into_iter().take(size).collect())
+    Ok(nodes.into_iter().take(1).collect())
 }
 
 #[cfg(test)]
@@ -93,18 +88,17 @@ mod tests {
     }
 
     #[test]
-    fn the_seed_selects_a_minority_of_the_voters() {
+    fn the_seed_selects_one_of_the_voters() {
         let mut seen = BTreeSet::new();
-        for seed in 0..20 {
+        for seed in 0..60 {
             let nodes = nodes(&format!(
                 "--system zookeeper --nodes 5 --observers 2 --seed {seed} {FLIP}"
             ))
             .unwrap();
-            assert_eq!(nodes.len(), 2);
+            assert_eq!(nodes.len(), 1);
             seen.extend(nodes);
         }
         assert_eq!(Vec::from_iter(seen), Node::range(5));
-        assert_eq!(nodes(&format!("--system minio {FLIP}")).unwrap().len(), 1);
         assert!(nodes("--nemesis corrupt-file").unwrap().is_empty());
     }
 
