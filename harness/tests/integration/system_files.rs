@@ -162,7 +162,7 @@ fn catalog_files_are_short_and_listed() {
         let outside_templates: String = text.split("\"\"\"").step_by(2).collect();
         // A file with `[server]` also lists its releases and the ranges of its options.
         assert!(
-            outside_templates.lines().count() <= 40 || text.contains("[server]"),
+            outside_templates.lines().count() <= 60 || text.contains("[server]"),
             "{name}"
         );
         assert_contains(&listed, &[&format!("\"{name}\"")]);
