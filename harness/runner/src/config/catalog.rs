@@ -135,7 +135,9 @@ fn own_system(file: &Path) -> Result<&'static dyn System> {
         let path = ["workloads", &index.to_string()];
         let workload = workload(name).map_err(|error| invalid(&path, &error))?;
         if !can_serve(driver, workload.requests_of.unwrap_or(workload.name)) {
-            let served = driver.workloads().join(", ");
+            let served = [driver.workloads(), driver.opt_in_workloads()]
+                .concat()
+                .join(", ");
             let problem = format!(
                 "the {} driver cannot serve {name} with these settings; use only {served}",
                 driver.name()

@@ -11,6 +11,7 @@ use splitbrain_checker::history::VersionScope;
 use splitbrain_drivers::secrets::redact;
 use splitbrain_drivers::transcript;
 use splitbrain_nemesis::sandbox::Entered;
+use splitbrain_service::wire::ErrorCode;
 use tokio::runtime;
 use tokio::task::JoinSet;
 
@@ -28,7 +29,7 @@ use crate::failure::{Failure, Result, host};
 use crate::load::response::interpret;
 use crate::load::{NodeSession, SessionSetup};
 use crate::store::{RunFolder, secrets};
-use crate::workload::Thread;
+use crate::workload::{OPT_IN_WORKLOADS, Thread};
 use crate::{fetch, output};
 
 /// How many operations of a workload are generated to find one of each kind.
@@ -342,7 +343,11 @@ impl<'a> Stage<'a> {
                     let (exchanged, transcript) = transcript::record(session.call(&op)).await;
                     let result = describe(&exchanged.completion);
                     // A comparison that fails is a response like any other.
+                    // So is the abort of a request that the driver's settings disable.
+                    let is_disabled = exchanged.completion.error == Some(ErrorCode::ABORT)
+                        && OPT_IN_WORKLOADS.iter().any(|it| it.name == workload.name);
                     let is_served = exchanged.completion.error.is_none()
+                        || is_disabled
                         || op.as_register().is_some() && !exchanged.refused;
                     let (_, malformed) = interpret(
                         &mut *generator,

@@ -76,7 +76,12 @@ mod tests {
     #[test]
     fn every_value_and_the_default_are_drawn_unless_the_user_has_set_the_option() {
         let etcd = catalog::system("etcd").unwrap();
-        let fixed = ["experimental-compaction-batch-limit=5", "value-bytes-max=0"];
+        let fixed = [
+            "experimental-compaction-batch-limit=5",
+            "value-bytes-max=0",
+            "compaction=true",
+            "progress-requests=true",
+        ];
         let swarm = Swarm::new(etcd, &fixed.map(str::to_owned));
         let mut random = Random::new(1, "swarm");
         let draw = |_| {
