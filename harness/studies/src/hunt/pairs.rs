@@ -176,7 +176,7 @@ impl Pairs {
         let messages = self.0.iter_mut().filter(|(_, it)| Rc::ptr_eq(&it.origin, origin));
         let ranked = messages.map(|(text, it)| ((it.priority(), random.below(u64::MAX)), text, it));
         let (_, text, message) = ranked.min_by_key(|(rank, ..)| *rank)?;
-        // Messages of one step come together, so they begin with different interruptions.
+        // One step logs several messages, so they begin with different interruptions.
         let interruption = INTERRUPTIONS[(text.len() + message.attempts) % INTERRUPTIONS.len()];
         message.attempts += 1;
         Some(Pair {

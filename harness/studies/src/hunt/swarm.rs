@@ -9,6 +9,7 @@ use super::trial::Trial;
 use crate::workload::Random;
 
 const FLAG: &str = "option";
+const FAILED_STARTS_MAX: u32 = 2;
 
 /// The options that vary, each with its values besides the default.
 #[derive(Debug, Default)]
@@ -46,6 +47,34 @@ impl Swarm {
     }
 }
 
+/// For each varied value, how many runs failed to start with it; `None` once one has started.
+#[derive(Debug, Default)]
+pub(super) struct Starts(BTreeMap<String, Option<u32>>);
+
+impl Starts {
+    pub(super) fn learn(&mut self, trial: &Trial, has_started: bool) {
+        for setting in settings(trial) {
+            let failures = self.0.entry(setting.to_owned()).or_insert(Some(0));
+            *failures = failures.filter(|_| !has_started).map(|count| count + 1);
+        }
+    }
+
+    /// The error for the values with which the system has failed to start repeatedly, and has never started.
+    pub(super) fn error(&self) -> Option<String> {
+        let invalid = self
+            .0
+            .iter()
+            .filter(|(_, failures)| **failures >= Some(FAILED_STARTS_MAX));
+        let invalid: Vec<&str> = invalid.map(|(setting, _)| setting.as_str()).collect();
+        (!invalid.is_empty()).then(|| {
+            format!(
+                "the system never started with {}; remove the value from [swarm], or see why with `run --option`",
+                invalid.join(" or ")
+            )
+        })
+    }
+}
+
 fn setting(name: &str, value: &str) -> String {
     format!("{name}={}", value.replace(',', ",,"))
 }
@@ -72,6 +101,23 @@ mod tests {
 
     use super::*;
     use crate::catalog;
+
+    #[test]
+    fn only_a_value_that_never_starts_is_an_error() {
+        let with = |values: &[&str]| Trial {
+            load: values
+                .iter()
+                .map(|it| (FLAG.to_owned(), (*it).to_owned()))
+                .collect(),
+            ..Trial::default()
+        };
+        let mut starts = Starts::default();
+        starts.learn(&with(&["size=1"]), true);
+        starts.learn(&with(&["size=1", "batch=0"]), false);
+        assert_eq!(starts.error(), None);
+        starts.learn(&with(&["size=1", "batch=0"]), false);
+        assert!(starts.error().unwrap().contains("with batch=0;"));
+    }
 
     #[test]
     fn every_value_and_the_default_are_drawn_unless_the_user_has_set_the_option() {

@@ -24,6 +24,7 @@ use super::progress::Progress;
 use super::record::{Found, Record, Seen};
 use super::simulator::{Caught, Simulator};
 use super::stalls::Stalls;
+use super::swarm::Starts;
 use super::trial::Trial;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
@@ -92,6 +93,7 @@ pub(super) struct Search<'a> {
     generator: Generator,
     crash_points: CrashPoints,
     stalls: Stalls,
+    starts: Starts,
     /// The number of runs that were started.
     started: u64,
     pool: Pool,
@@ -126,6 +128,7 @@ impl<'a> Search<'a> {
             generator: Generator::new(seed, &field),
             crash_points: CrashPoints::new(&field, seed),
             stalls: Stalls::default(),
+            starts: Starts::default(),
             started: 0,
             top_speed: 1,
             pool: Pool::new(options.jobs, field.system.is_bundled()),
@@ -235,6 +238,9 @@ impl<'a> Search<'a> {
             let failed: u32 = self.record.failed.iter().map(|failed| failed.times).sum();
             if (self.record.runs, self.record.ops) == (0, 0) && failed >= REFUSED_MAX {
                 return Ok(Stop::NoStart);
+            }
+            if let Some(error) = self.starts.error().filter(|_| self.record.runs > 0) {
+                return Err(Failure::Usage(error));
             }
             if let Some(caught) = self.caught_in_simulation().await {
                 self.record.found = Some(Found {

@@ -81,6 +81,9 @@ impl Search<'_> {
             return Ok(false);
         };
         self.refused = 0;
+        if results.ops.ok > 0 || results.error_of_system().is_some() {
+            self.starts.learn(&ended.trial, results.load_seconds > 0.0);
+        }
         // A run in which no claim was decided has tested nothing.
         let is_decided = |claim: &Claim| claim.verdict != ClaimVerdict::Unknown;
         let is_checked = results.verdict != RunVerdict::HarnessError && results.claims.iter().any(is_decided);
