@@ -1,16 +1,23 @@
 //! Whether a run can have the membership changes of its schedule.
 
 use splitbrain_nemesis::network::NODES_MAX;
-use splitbrain_nemesis::schedule::{FaultKind, Schedule};
+use splitbrain_nemesis::schedule::{FaultKind, FaultVariant, MembershipVariant, Schedule, ScheduledFault};
 use splitbrain_systems::{MembershipChanges, System};
 
 use crate::failure::{Result, contradiction};
+use crate::output;
 
 pub(super) fn check(system: &dyn System, schedule: &Schedule, voters: u16, observers: u16) -> Result<()> {
     let (spares, nodes, name) = (schedule.spares(), usize::from(voters + observers), system.name());
     let is_file = system.properties().file.is_some();
     let events = schedule.events.iter();
     let changes = events.filter(|event| event.variant.kind() == FaultKind::Membership);
+    let is_join = |event: &ScheduledFault| event.variant == FaultVariant::Membership(MembershipVariant::Join);
+    if is_file && spares > 0 && changes.clone().all(is_join) {
+        output::note_once(
+            "note: clients never use the spare node, so its data is not read; membership:leave tests a node that rejoins",
+        );
+    }
     let voter = changes
         .flat_map(|event| &event.nodes)
         .find(|node| node.0 <= voters);
@@ -19,6 +26,9 @@ pub(super) fn check(system: &dyn System, schedule: &Schedule, voters: u16, obser
         _ if nodes + spares > usize::from(NODES_MAX) => format!(
             "the fault membership adds a spare node to a cluster of {nodes}; at most {NODES_MAX} are supported in total"
         ),
+        (MembershipChanges::Nobody(reason), _) if is_file => {
+            format!("the fault membership is impossible with {name}: {reason}; add one, or omit the fault")
+        }
         (MembershipChanges::Nobody(reason), _) => {
             format!("the fault membership is impossible with {name}: {reason}; omit the fault")
         }

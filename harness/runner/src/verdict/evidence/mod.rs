@@ -43,8 +43,15 @@ pub(crate) fn conditions(run: &Observed<'_>) -> Vec<Condition> {
         .into_iter()
         .flatten();
     let last = [run.recovered(), run.final_reads(), run.read_back()];
+    // The load ends with a change that never completes, so advice about the operations after it would mislead.
+    let is_stuck = |fault: &Fault| fault.kind == FaultKind::Membership.name() && !fault.proven;
+    let has_stuck_change = run.faults.iter().any(is_stuck);
     others
-        .chain(service::conditions(run))
+        .chain(
+            service::conditions(run)
+                .into_iter()
+                .filter(|it| it.met || !has_stuck_change),
+        )
         .chain(moves::clients_moved(run))
         .chain(last.into_iter().flatten())
         .collect()
