@@ -478,7 +478,7 @@ fn names_complete_also_in_lists() {
         ),
         ("splitbrain run --read-mode follower-l", "follower-local"),
         ("splitbrain run --mutant zab/trunc-i", "zab/trunc-ignored"),
-        ("splitbrain run --workload reg", "register"),
+        ("splitbrain run --workload uni", "unique-ids"),
         ("splitbrain check --consistency strict", "strict-serializable"),
     ] {
         assert_eq!(completed(line), whole, "{line}");

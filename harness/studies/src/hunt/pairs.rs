@@ -203,7 +203,7 @@ pub(super) mod tests {
     /// Learns from a run in which n2 was down from 1 s to 3 s.
     pub(crate) fn learn(pairs: &mut Pairs, field: &Field, lines: &[(u64, &str, &str)]) {
         let trial = Trial {
-            nodes: 3,
+            nodes: field.sizes[0],
             schedule: Schedule {
                 events: vec![ScheduledFault::new(
                     FaultVariant::Kill(NodeSet::One),
