@@ -233,8 +233,8 @@ mod exclusive {
             workspace.expect(&format!("init {system}"), 0);
             let definition = splitbrain_systems::Definition::parse(&workspace.read("system.toml")).unwrap();
             let client = toml::to_string(&definition.file.client).unwrap();
-            let existing =
-                format!("name = '{driver}'\naddresses = ['n1']\nop-timeout = '5s'\n[client]\n{client}");
+            let keys = "addresses = ['n1']\nop-timeout = '5s'\noptions.value-bytes-max = 0";
+            let existing = format!("name = '{driver}'\n{keys}\n[client]\n{client}");
             workspace.write("existing.toml", &existing);
             let options = format!("--workload {workload} --time-limit 3s --seed 1");
             let run = format!(
