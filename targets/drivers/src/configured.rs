@@ -250,6 +250,10 @@ impl Driver for Configured {
         self.plain.opt_in_workloads()
     }
 
+    fn omits(&self, request_type: &str) -> bool {
+        self.clients().omits(request_type)
+    }
+
     fn read_modes(&self) -> &'static [ReadMode] {
         self.protocol().read_modes()
     }

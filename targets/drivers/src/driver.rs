@@ -155,6 +155,11 @@ pub trait Driver: Send + Sync {
         &[]
     }
 
+    /// Whether its settings disable the workload requests of this `type`. Clients then generate another operation.
+    fn omits(&self, _request_type: &str) -> bool {
+        false
+    }
+
     /// The read modes that it supports, with the default first. A system file that names another mode is rejected,
     /// because a misspelled name would test the wrong mode. Empty if any name is accepted.
     fn read_modes(&self) -> &'static [ReadMode] {

@@ -177,6 +177,9 @@ impl Client {
                         .iter()
                         .any(|node| self.load.is_avoided(*node));
                 let op = self.load.generator().next(self.thread, is_reader);
+                if self.session.omits(&op) {
+                    continue;
+                }
                 let invoked = self.invoke(&op, due_ns.take()).await?;
                 if !invoked.continues {
                     break invoked.refused;

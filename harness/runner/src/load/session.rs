@@ -134,6 +134,12 @@ impl NodeSession {
         }
     }
 
+    /// Whether the driver's settings disable this operation.
+    pub(crate) fn omits(&self, op: &Op) -> bool {
+        let request_type = op.request.as_ref().and_then(|it| it.get("type")?.as_str());
+        request_type.is_some_and(|it| self.setup.driver.omits(it))
+    }
+
     /// Multiplies the timeout of all further calls.
     pub(super) fn scale_timeout(&mut self, factor: u32) {
         self.setup.timeout = self.setup.timeout.saturating_mul(factor);

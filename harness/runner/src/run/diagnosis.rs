@@ -11,7 +11,6 @@ use splitbrain_checker::history::VersionScope;
 use splitbrain_drivers::secrets::redact;
 use splitbrain_drivers::transcript;
 use splitbrain_nemesis::sandbox::Entered;
-use splitbrain_service::wire::ErrorCode;
 use tokio::runtime;
 use tokio::task::JoinSet;
 
@@ -29,7 +28,7 @@ use crate::failure::{Failure, Result, host};
 use crate::load::response::interpret;
 use crate::load::{NodeSession, SessionSetup};
 use crate::store::{RunFolder, secrets};
-use crate::workload::{OPT_IN_WORKLOADS, Thread};
+use crate::workload::Thread;
 use crate::{fetch, output};
 
 /// How many operations of a workload are generated to find one of each kind.
@@ -339,15 +338,11 @@ impl<'a> Stage<'a> {
                     break;
                 } else if op.is_local() {
                     let _ = generator.act(thread, &op);
-                } else if tried.insert(op.f) {
+                } else if !session.omits(&op) && tried.insert(op.f) {
                     let (exchanged, transcript) = transcript::record(session.call(&op)).await;
                     let result = describe(&exchanged.completion);
                     // A comparison that fails is a response like any other.
-                    // So is the abort of a request that the driver's settings disable.
-                    let is_disabled = exchanged.completion.error == Some(ErrorCode::ABORT)
-                        && OPT_IN_WORKLOADS.iter().any(|it| it.name == workload.name);
                     let is_served = exchanged.completion.error.is_none()
-                        || is_disabled
                         || op.as_register().is_some() && !exchanged.refused;
                     let (_, malformed) = interpret(
                         &mut *generator,

@@ -120,6 +120,14 @@ impl Driver for Access {
         WORKLOADS
     }
 
+    fn omits(&self, request_type: &str) -> bool {
+        match request_type {
+            "delete" => self.omits_deletes,
+            "compact" => self.omits_compaction,
+            _ => false,
+        }
+    }
+
     async fn connect(&self, to: Endpoint, _client: &str) -> io::Result<Box<dyn Connection>> {
         Ok(Box::new(EtcdConn::connect(self, to).await?))
     }

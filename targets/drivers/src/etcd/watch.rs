@@ -83,12 +83,6 @@ impl EtcdConn {
     }
 
     pub(super) async fn delete_watched(&mut self, body: &Map<String, Value>) -> Result<ReplyBody, Lost> {
-        if self.access.omits_deletes {
-            return Err((
-                ErrorCode::ABORT,
-                "deletes are disabled by `deletes = false`".to_owned(),
-            ));
-        }
         let delete = Post {
             path: "/v3/kv/deleterange",
             body: json!({ "key": text(watched_key(body)?) }),
@@ -99,6 +93,7 @@ impl EtcdConn {
     }
 
     pub(super) async fn compact(&mut self, body: &Map<String, Value>) -> Result<ReplyBody, Lost> {
+        // This also protects an existing cluster from a caller that ignores `omits`.
         if self.access.omits_compaction {
             let text = "compaction is disabled by `compaction = false`, and on an existing cluster";
             return Err((ErrorCode::ABORT, text.to_owned()));
