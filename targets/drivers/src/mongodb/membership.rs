@@ -26,16 +26,16 @@ impl Config {
     ) -> Result<(), Lost> {
         let (primary, addr) = self.locate(&mut self.open(at.addr).await?, at).await?;
         let mut link = self.open(addr).await?;
-        if primary == member.id {
+        let current = configuration(&mut link).await?;
+        let mut members = current["members"].as_array().cloned().unwrap_or_default();
+        edit(&mut members);
+        if primary == member.id && members.iter().all(|it| it["host"] != member.address) {
             let command = json!({"replSetStepDown": 10, "secondaryCatchUpPeriodSecs": 2, "$db": "admin"});
             link.succeed("replSetStepDown", &command).await?;
             return Err(unavailable(
                 "the primary cannot remove itself, and has stepped down",
             ));
         }
-        let current = configuration(&mut link).await?;
-        let mut members = current["members"].as_array().cloned().unwrap_or_default();
-        edit(&mut members);
         let config = json!({
             "_id": current["_id"],
             "version": current["version"].as_i64().map(|version| version + 1),
@@ -66,8 +66,12 @@ impl Membership for Config {
     }
 
     async fn add(&self, at: Endpoint, member: &Member) -> Result<(), StatusError> {
-        let add =
-            |members: &mut Vec<Value>| members.push(json!({"_id": member.id.0, "host": member.address}));
+        // An earlier attempt may have succeeded.
+        let add = |members: &mut Vec<Value>| {
+            if members.iter().all(|it| it["host"] != member.address) {
+                members.push(json!({"_id": member.id.0, "host": member.address}));
+            }
+        };
         within(at.timeout, self.reconfigure(at, member, add)).await
     }
 
