@@ -192,6 +192,11 @@ impl Variables {
             self.0.contains_key(&name.into()) || ENVIRONMENT.globals().any(|(global, _)| global == name)
         };
         let unknown = used.into_iter().filter(|name| !is_known(name)).min()?;
+        if ["joining", "generation"].contains(&unknown.as_str()) {
+            return Some(format!(
+                "unknown variable `{unknown}`; it exists only in a file with [membership], so add that table"
+            ));
+        }
         // The names of internal variables contain a space.
         let known = self.0.keys().filter_map(Value::as_str);
         let known: Vec<&str> = known.filter(|name| !name.contains(' ')).collect();
@@ -293,6 +298,7 @@ mod tests {
                 2,
                 "unknown variable `idx`; use one of index, nodes",
             ),
+            ("{{ joining }}", 1, "[membership]"),
             ("{{ nodes[0].port }}", 1, "check the names of fields"),
             ("a\nb\n{% if %}", 3, "syntax error"),
             ("{{ nodes | each('ip') }}", 1, "must contain {name}"),
