@@ -5,7 +5,7 @@ use std::path::{Component, Path};
 use serde::{Deserialize, Serialize};
 use splitbrain_drivers::settings::{Host, SettingError};
 
-use super::plan::Renderer;
+use super::renderer::Renderer;
 use super::{NodePlan, Strings, SystemFile, is_default};
 
 /// How a node runs an image. An empty string stands for the image's own setting.

@@ -15,6 +15,7 @@ mod maelstrom;
 mod membership;
 mod placeholders;
 mod plan;
+mod renderer;
 mod server;
 mod suite;
 mod swarm;
