@@ -46,12 +46,12 @@ pub(crate) fn conditions(run: &Observed<'_>) -> Vec<Condition> {
     // The load ends with a change that never completes, so advice about the operations after it would mislead.
     let is_stuck = |fault: &Fault| fault.kind == FaultKind::Membership.name() && !fault.proven;
     let has_stuck_change = run.faults.iter().any(is_stuck);
+    let service = service::conditions(run).into_iter().map(|it| Condition {
+        advice: it.advice.filter(|_| !has_stuck_change),
+        ..it
+    });
     others
-        .chain(
-            service::conditions(run)
-                .into_iter()
-                .filter(|it| it.met || !has_stuck_change),
-        )
+        .chain(service)
         .chain(moves::clients_moved(run))
         .chain(last.into_iter().flatten())
         .collect()
