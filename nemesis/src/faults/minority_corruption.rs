@@ -19,6 +19,8 @@ use crate::process::{NodeState, ProcessError};
 use crate::rng;
 use crate::schedule::corruption::{self, Method};
 
+/// The end of the evidence of a rollback whose files did not change.
+pub const NOTHING_TO_ROLL_BACK: &str = "none of the copied files changed, so there was nothing to roll back";
 /// How many files a message lists.
 const LISTED_MAX: usize = 5;
 
@@ -230,7 +232,7 @@ impl Backup {
             }
         }
         Ok(match restored.is_empty() {
-            true => Err("none of the copied files changed, so there was nothing to roll back".to_owned()),
+            true => Err(NOTHING_TO_ROLL_BACK.to_owned()),
             false => Ok(format!("rolled back {}", list(&restored))),
         })
     }

@@ -54,6 +54,7 @@ use std::io;
 pub use aim::Aim;
 pub(crate) use commanded::Commanded;
 pub(crate) use hold::watch_messages;
+pub use minority_corruption::NOTHING_TO_ROLL_BACK;
 pub(crate) use right_clock::check_clocks_are_right;
 pub(crate) use traitor::check_nobody_lies;
 pub(crate) use whole::check_network_is_whole;

@@ -7,7 +7,10 @@ mod moves;
 mod observed;
 mod service;
 
+use std::collections::BTreeSet;
+
 use splitbrain_checker::history::{Action, Op, Outcome};
+use splitbrain_nemesis::faults::NOTHING_TO_ROLL_BACK;
 use splitbrain_nemesis::node::names;
 use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_reports::results::{Condition, Fault};
@@ -57,6 +60,11 @@ pub(crate) fn conditions(run: &Observed<'_>) -> Vec<Condition> {
         .collect()
 }
 
+/// Whether a rollback copied its files, and found them unchanged afterwards.
+fn has_nothing_to_roll_back(fault: &Fault) -> bool {
+    corrupts_minority(fault) && fault.evidence.iter().any(|it| it.ends_with(NOTHING_TO_ROLL_BACK))
+}
+
 impl Observed<'_> {
     fn triggers_fired(&self) -> Option<Condition> {
         self.test.schedule.triggers().next()?;
@@ -88,7 +96,12 @@ impl Observed<'_> {
                 "only {injected} of {scheduled} scheduled faults were injected"
             ));
         }
+        let mut reported = BTreeSet::new();
         for fault in self.faults.iter().filter(|fault| !fault.proven) {
+            // A wrong file pattern fails in the same way every time.
+            if corrupts_minority(fault) && !reported.insert((&fault.variant, fault.evidence.first())) {
+                continue;
+            }
             let name = format!("fault {} ({} {})", fault.id, fault.kind, fault.variant);
             // Objections come first in a fault's evidence.
             problems.push(match (fault.stop_ns, fault.evidence.first()) {
@@ -133,8 +146,10 @@ impl Observed<'_> {
             {
                 "correct the action's `command`, `undo` or `on`; the run's actions.log has their output"
                     .to_owned()
+            } else if unverified.clone().any(has_nothing_to_roll_back) {
+                "give a --fault-time in which the matching files change, or a pattern of files that change more often".to_owned()
             } else if unverified.clone().any(corrupts_minority) {
-                "give a pattern of files that the server writes in its data directory, as in corrupt-file:minority-bit-flip:*.log; a rollback also needs a --fault-time in which they change".to_owned()
+                "give a pattern of files that the server writes in its data directory, as in corrupt-file:minority-bit-flip:*.log".to_owned()
             } else if unverified
                 .clone()
                 .any(|fault| fault.kind == FaultKind::CorruptFile.name())
