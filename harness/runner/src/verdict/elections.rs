@@ -35,10 +35,13 @@ pub(crate) fn irregularities(test: &Test, nemesis: &[NemesisEvent]) -> Vec<Irreg
     // file may replace a member.
     let may_replace = has(FaultKind::Membership) || has(FaultKind::Action) && !system.is_bundled();
     let is_durable = test.layout().voters > 1 && !may_replace;
-    let mut found = find(nemesis, properties.era, is_claimed, is_durable);
-    // A node that returns with an empty disk is expected to report an earlier term.
-    found.retain(|it| it.is_violation || system.is_bundled() || !has(FaultKind::Membership));
-    found
+    find(
+        nemesis,
+        properties.era,
+        is_claimed,
+        is_durable,
+        !system.is_bundled(),
+    )
 }
 
 /// A claim of election safety is tested only if a leader has reported its term.
@@ -58,7 +61,18 @@ pub(crate) fn condition(test: &Test, nemesis: &[NemesisEvent]) -> Option<Conditi
     ))
 }
 
-fn find(nemesis: &[NemesisEvent], era: &str, is_claimed: bool, is_durable: bool) -> Vec<Irregularity> {
+fn find(
+    nemesis: &[NemesisEvent],
+    era: &str,
+    is_claimed: bool,
+    is_durable: bool,
+    erases_members: bool,
+) -> Vec<Irregularity> {
+    // A node that returns with an empty disk is expected to report an earlier term.
+    let is_erased = |node: &String| {
+        let is_changed = |event: &NemesisEvent| matches!(event, NemesisEvent::Start { kind, nodes, .. } if kind == FaultKind::Membership.name() && nodes.contains(node));
+        erases_members && nemesis.iter().any(is_changed)
+    };
     let mut leaders = BTreeMap::<u64, &String>::new();
     // The highest term of each node as a leader, and in any settled role.
     let mut highest = BTreeMap::<&String, (u64, u64)>::new();
@@ -83,7 +97,9 @@ fn find(nemesis: &[NemesisEvent], era: &str, is_claimed: bool, is_durable: bool)
             continue;
         }
         let (led, settled) = highest.entry(node).or_default();
-        if term < led {
+        if term < settled && is_erased(node) {
+            (*led, *settled) = (0, 0);
+        } else if term < led {
             let sentence =
                 format!("{node} reported {era} {term} after it had been the leader of {era} {led}");
             forgotten.get_or_insert(irregularity(sentence, is_claimed && is_durable));
@@ -129,6 +145,7 @@ mod tests {
             "term",
             true,
             true,
+            false,
         );
         all.into_iter()
             .map(|it| (it.sentence.replace(", at 0.000 s", ""), it.is_violation))
@@ -161,5 +178,26 @@ mod tests {
             found(&[("n1", "leader", 3), ("n1", "follower", 2)]),
             sentence("n1 reported term 2 after it had been the leader of term 3", true)
         );
+    }
+
+    #[test]
+    fn only_an_erased_node_may_forget_its_term() {
+        let mut events = vec![NemesisEvent::Start {
+            time: 0,
+            fault: 0,
+            kind: "membership".to_owned(),
+            variant: "leave".to_owned(),
+            nodes: vec!["n1".to_owned()],
+        }];
+        events.extend(
+            [("n1", 3), ("n2", 3), ("n1", 2), ("n2", 2)].map(|(node, term)| NemesisEvent::Node {
+                time: 0,
+                node: node.to_owned(),
+                role: "follower".to_owned(),
+                term,
+            }),
+        );
+        let found = find(&events, "term", true, false, true);
+        assert!(matches!(&found[..], [only] if only.sentence.starts_with("n2 reported term 2")));
     }
 }
