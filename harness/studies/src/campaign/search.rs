@@ -72,8 +72,8 @@ pub(super) fn units(file: &CampaignFile, night: &str, first_seed: Option<u64>) -
 fn unit(searches: &Searches, subject: &str, seed: u64) -> Result<Unit> {
     let (system, mutant) = catalog::subject(subject)?;
     let budget = searches.budget.unwrap_or(BUDGET);
+    hunt::check(system, &searches.nemesis, budget)?;
     let faults = catalog::faults(&searches.nemesis)?;
-    hunt::check(system, &faults, budget)?;
     for workload in &searches.workloads {
         catalog::workload_of(system, Some(workload))?;
     }

@@ -57,8 +57,7 @@ mod tests {
     #[test]
     fn a_hunt_accepts_only_these_variants() {
         let is_accepted = |name: &str| {
-            let requested = catalog::faults(&[name.to_owned()]).unwrap();
-            crate::hunt::check(catalog::system("galera").unwrap(), &requested, Span::seconds(1)).is_ok()
+            crate::hunt::check(catalog::system("galera").unwrap(), &[name.to_owned()], Span::seconds(1)).is_ok()
         };
         assert!(is_accepted("corrupt-file:minority-bit-flip:*.ibd"));
         assert!(!is_accepted("corrupt-file") && !is_accepted("kill:one"));

@@ -50,7 +50,7 @@ use self::governor::Governor;
 use self::pacing::Pacing;
 use self::search::{Plan, Search, Stop};
 use crate::calibrate::SLOW_FAILOVER;
-use crate::catalog::{self, ChosenFaults};
+use crate::catalog;
 use crate::config::{self, Speed, draw_seed};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
@@ -155,8 +155,7 @@ pub fn hunt(options: &HuntOptions) -> Result<Exit> {
     let (system, named) = catalog::subject(catalog::asked_for(asked_for, planted))?;
     let planted = planted.map(|text| catalog::mutant(system, text)).transpose()?;
     let mutant = planted.or(named);
-    config::reject_bare_actions(&options.nemesis, system)?;
-    check(system, &catalog::faults(&options.nemesis)?, options.budget)?;
+    check(system, &options.nemesis, options.budget)?;
     let pieces = options.option.iter().flat_map(|text| text.split(','));
     let settings = RunOptions {
         option: pieces.map(str::to_owned).collect(),
@@ -253,11 +252,13 @@ pub fn hunt(options: &HuntOptions) -> Result<Exit> {
     finish(options, &search, subject, stop)
 }
 
-/// Refuses what no search takes.
+/// Rejects faults and budgets that no hunt can have.
 ///
 /// # Errors
 /// [`Failure::Usage`], with what to write instead.
-pub(crate) fn check(system: &dyn System, faults: &ChosenFaults, budget: Span) -> Result<()> {
+pub(crate) fn check(system: &dyn System, faults: &[String], budget: Span) -> Result<()> {
+    config::reject_bare_actions(faults, system)?;
+    let faults = catalog::faults(faults)?;
     let corruptions = corruption::Corruptions::new(&faults.variants);
     let unsuited = faults
         .kinds
