@@ -64,6 +64,7 @@ impl Layout {
     pub fn uncovered(&self, placements: &[Placement]) -> usize {
         let covered: BTreeSet<_> = placements
             .iter()
+            .filter(|place| place.node < self.voters + self.observers)
             .map(|place| (place.node, place.read_mode))
             .collect();
         self.pairs() - covered.len()

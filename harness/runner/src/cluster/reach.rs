@@ -54,7 +54,12 @@ pub(super) fn nodes_with_clients(test: &Test, follow_leader: bool) -> Vec<Node> 
     if test.is_driverless() || follow_leader {
         return nodes;
     }
-    for place in test.placements() {
+    // The spare node may never join.
+    for place in test
+        .placements()
+        .into_iter()
+        .filter(|place| place.node < test.nodes.len())
+    {
         let indexes = match test.move_every {
             Some(_) => layout.nodes_asked(place.read_mode),
             None => place.node..place.node + 1,

@@ -1,9 +1,10 @@
 //! Whether a run can have the membership changes of its schedule.
 
 use splitbrain_nemesis::network::NODES_MAX;
-use splitbrain_nemesis::schedule::{FaultKind, FaultVariant, MembershipVariant, Schedule, ScheduledFault};
+use splitbrain_nemesis::schedule::{FaultKind, Schedule};
 use splitbrain_systems::{MembershipChanges, System};
 
+use super::test_file::Test;
 use crate::failure::{Result, contradiction};
 use crate::output;
 
@@ -12,12 +13,6 @@ pub(super) fn check(system: &dyn System, schedule: &Schedule, voters: u16, obser
     let is_file = system.properties().file.is_some();
     let events = schedule.events.iter();
     let changes = events.filter(|event| event.variant.kind() == FaultKind::Membership);
-    let is_join = |event: &ScheduledFault| event.variant == FaultVariant::Membership(MembershipVariant::Join);
-    if is_file && spares > 0 && changes.clone().all(is_join) {
-        output::note_once(
-            "note: clients never use the spare node, so its data is not read; membership:leave tests a node that rejoins",
-        );
-    }
     let voter = changes
         .flat_map(|event| &event.nodes)
         .find(|node| node.0 <= voters);
@@ -49,4 +44,18 @@ pub(super) fn check(system: &dyn System, schedule: &Schedule, voters: u16, obser
         _ => return Ok(()),
     };
     Err(contradiction(problem))
+}
+
+/// Records which clients use the spare node, and says so if none does.
+pub(super) fn place_clients(test: &mut Test) {
+    if test.own_system.is_none() || test.schedule.spares() == 0 || test.is_driverless() {
+        return;
+    }
+    let places = test.placements();
+    if places.iter().all(|place| place.node < test.nodes.len()) {
+        output::note_once(
+            "note: no client reads from the spare node; that needs the workload register, and a --concurrency of two clients per node and read mode",
+        );
+    }
+    test.threads = Test::name_threads(&places, &test.all_nodes(), &test.read_modes);
 }

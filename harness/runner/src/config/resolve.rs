@@ -250,6 +250,7 @@ pub fn resolve_with(options: RunOptions, extra: &ExtraRunOptions) -> Result<Test
     super::upgrade::upgraded(&test)?;
     super::minority::corruptible_nodes(&test)?;
     super::membership::check(system, &test.schedule, voters, observers)?;
+    super::membership::place_clients(&mut test);
     let possible = all_read_modes(system, observers).count();
     test.command = rerun::command(&test, test.read_modes.len() == possible);
     Ok(test)

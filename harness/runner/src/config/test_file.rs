@@ -474,7 +474,15 @@ impl Test {
                 place.reader |= layout.on_observers[place.read_mode];
             }
         }
+        if self.has_clients_at_spare() {
+            move_to_spare(&mut places, self.nodes.len());
+        }
         places
+    }
+
+    /// Whether some clients wait for the spare node to join. Other workloads need every client for their final operations.
+    fn has_clients_at_spare(&self) -> bool {
+        self.own_system.is_some() && self.schedule.spares() > 0 && self.ops().is_none()
     }
 
     /// Names for the placements of the threads.
@@ -618,6 +626,20 @@ impl Test {
             .chain(rows)
             .filter(|(name, _)| !self.is_driverless() || !of_clients.contains(name));
         rows.map(|(name, value)| (name.to_owned(), value)).collect()
+    }
+}
+
+/// Moves one client of each read mode to the spare node, if another client of that mode stays at its node.
+fn move_to_spare(places: &mut [Placement], spare: usize) {
+    let mut moved = BTreeSet::new();
+    for index in (0..places.len()).rev() {
+        let Placement { node, read_mode, .. } = places[index];
+        let is_shared = places[..index]
+            .iter()
+            .any(|it| (it.node, it.read_mode) == (node, read_mode));
+        if is_shared && moved.insert(read_mode) {
+            places[index].node = spare;
+        }
     }
 }
 

@@ -71,7 +71,8 @@ impl Failovers {
         let nodes = Node::range(u16::try_from(test.nodes.len()).unwrap_or(u16::MAX));
         let writers = test.placements().into_iter().filter(|place| !place.reader);
         Arc::new(Self {
-            written: writers.map(|place| nodes[place.node]).collect(),
+            // The spare node is outside the cluster most of the time.
+            written: writers.filter_map(|place| nodes.get(place.node).copied()).collect(),
             weights: test.weights(),
             tracker: Mutex::new(Tracker {
                 leader: view.responding_leaders().pop(),

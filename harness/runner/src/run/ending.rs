@@ -59,6 +59,8 @@ impl Stage<'_> {
             if recovery == Recovery::default() {
                 time::sleep(AFTERWARDS.saturating_sub(view.unchanged_for())).await;
                 let deadline = Instant::now() + limits.timeout;
+                let spares = (members..cluster.addrs().len()).filter(|node| view.is_outside(*node));
+                spares.for_each(|node| load.served.forget(node));
                 // The status of a server often does not show whether it has rejoined its cluster.
                 let rejoined_by = cluster.set_up().map(|_| Instant::now() + REJOIN_WAIT);
                 let awaits_node = || {

@@ -325,7 +325,8 @@ impl Stage<'_> {
         if !self.test.is_driverless() {
             self.progress.phase("waiting for the last responses");
         }
-        let (clients, drained) = clients.drain().await;
+        let (mut clients, drained) = clients.drain().await;
+        clients.retain(|client| !view.is_outside(client.node()));
         let timeout_ns = self.test.op_timeout.0.as_nanos() as u64;
         after.unsent = load
             .pace

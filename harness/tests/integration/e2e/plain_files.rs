@@ -101,6 +101,30 @@ fn a_node_is_replaced_and_returns_with_an_empty_disk() {
 }
 
 #[test]
+fn clients_read_from_a_node_that_has_joined() {
+    // The spare runs a cluster of its own, and the commands claim that it has joined.
+    let membership = "membership = { add = ['touch', '{{ dir }}/joined'], remove = ['rm', '-f', '{{ dir }}/joined'], \
+        list = ['sh', '-c', 'echo n1 n2 n3; [ ! -e {{ dir }}/joined ] || echo n4'] }";
+    let workspace = workspace(|text| {
+        text.replace("membership = {}", membership)
+            .replace("election-safety = true", "")
+            .replace(
+                "versions = \"all-keys\"\nexact-versions = true",
+                "versions = \"none\"",
+            )
+            .replace(
+                "(peers if joining else nodes) | each('{id}') | join(',')",
+                "id if joining else '1,2,3'",
+            )
+    });
+    workspace.write("faults.toml", &schedule(&["membership join 1s 4s n4"]));
+    let run =
+        "system.toml --nodes 3 --schedule faults.toml --rate 100 --keys 2 --time-limit 5s --read-mode log";
+    let (results, _) = workspace.run(run, 1);
+    assert!(results.counterexample.is_some(), "{}", results.reason);
+}
+
+#[test]
 fn a_new_member_that_serves_wrong_data_is_a_violation() {
     let status =
         r#"command = ["echo", '{"at": 7, "sum": "{{ node == "n4" }}"}'], version = "/at", digest = "/sum""#;
