@@ -458,7 +458,7 @@ impl Stage<'_> {
                         info: tally.info,
                         leaders: view.has_leader.then(|| view.leaders()),
                         era,
-                        faults: self.log.active(),
+                        faults: active_faults(&self.log, changes),
                     });
                     (ok_before, tick_before) = (tally.ok, now);
                     if self.log.faults().is_empty() {
@@ -483,6 +483,20 @@ impl Stage<'_> {
             }
         }
     }
+}
+
+/// The faults for the status line. The log has a membership fault only once its change is complete.
+fn active_faults(log: &NemesisLog, changes: Option<&Reconfiguration>) -> Vec<String> {
+    let mut faults = log.active();
+    let is_changing = changes.is_some_and(|it| !it.has_what_is_wanted());
+    if is_changing
+        && !faults
+            .iter()
+            .any(|it| it.starts_with(FaultKind::Membership.name()))
+    {
+        faults.push("membership change".to_owned());
+    }
+    faults
 }
 
 /// How long load goes on: for its time, until the faults have ended if they come late, and no longer than they may. By how much
