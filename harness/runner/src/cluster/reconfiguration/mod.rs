@@ -16,6 +16,7 @@ use splitbrain_consensus::NodeId;
 use splitbrain_nemesis::membership::{MembersInForce, Membership};
 use splitbrain_nemesis::node::{Node, names};
 use splitbrain_systems::{Definition, state_dir};
+use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -26,7 +27,7 @@ use crate::history::Clock;
 use orders::{Order, Phase};
 use requests::{Request, Requests};
 
-/// How often the requested membership is compared with the current one.
+/// How often a joining node is checked for readiness.
 const POLL: Duration = Duration::from_millis(5);
 /// The pause before a request is repeated.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
@@ -37,6 +38,8 @@ pub(crate) struct Reconfiguration {
     view: Arc<View>,
     op_timeout: Duration,
     state: Mutex<State>,
+    /// Signals that the wanted members have changed.
+    requested: Notify,
 }
 
 struct State {
@@ -101,6 +104,7 @@ impl Reconfiguration {
             view,
             op_timeout,
             state: Mutex::new(state),
+            requested: Notify::new(),
         }
     }
 
@@ -132,7 +136,7 @@ impl Reconfiguration {
     pub(crate) async fn run(self: Arc<Self>) {
         loop {
             let Some((node, mut members)) = self.begin() else {
-                sleep(real(POLL)).await;
+                self.requested.notified().await;
                 continue;
             };
             let changed = if members.contains(&node) {
@@ -303,6 +307,7 @@ impl Membership for Reconfiguration {
 
     fn want(&self, members: &[Node]) {
         self.state().wanted = members.to_vec();
+        self.requested.notify_one();
     }
 
     fn has_what_is_wanted(&self) -> bool {

@@ -83,7 +83,9 @@ pub(in crate::cluster) fn follow(state: &Path) -> io::Result<Exited> {
         if order.phase == Phase::Idle || has_left == Some(order.generation) {
             restarts::publish(state, None)?;
             supervisor::reset(state, "")?;
-            thread::sleep(real(POLL));
+            while !supervisor::is_terminating() && Order::read(state)? == order {
+                thread::sleep(real(POLL));
+            }
             continue;
         }
         if generation(state) != order.generation {
