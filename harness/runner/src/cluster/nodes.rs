@@ -169,7 +169,8 @@ impl Cluster {
             container::prepare(&mut nodes, count.into(), true)?;
             for (id, node) in (1..).map(NodeId).zip(&nodes) {
                 check_programs(node)?;
-                supervisor::prepare_upgrade(id, node).map_err(|error| host("preparing a node", &error))?;
+                supervisor::prepare_later(id, node, 0, true)
+                    .map_err(|error| host("preparing a node", &error))?;
             }
         }
         let mut addrs: Vec<NodeAddrs> = (network.nodes().iter())
@@ -346,7 +347,7 @@ impl Cluster {
         for ((definition, hosts), is_upgraded) in self.versions.iter().zip([false, true]) {
             let plan = definition.join_plan(hosts, id, &members, generation);
             let plan = plan.map_err(|error| std::io::Error::other(definition.file.explain(&error)))?;
-            supervisor::prepare_join(id, &plan, generation, is_upgraded)?;
+            supervisor::prepare_later(id, &plan, generation, is_upgraded)?;
         }
         Ok(())
     }

@@ -56,13 +56,8 @@ pub(super) fn prepare(node: NodeId, plan: &NodePlan) -> io::Result<()> {
     fs::write(dir.join(PLAN), serde_json::to_vec(plan)?)
 }
 
-/// The same for the plan that applies after an upgrade.
-pub(super) fn prepare_upgrade(node: NodeId, plan: &NodePlan) -> io::Result<()> {
-    fs::write(state_dir(node).join(UPGRADED_PLAN), serde_json::to_vec(plan)?)
-}
-
-/// The same for a node that joins for the `generation`th time.
-pub(super) fn prepare_join(
+/// The same for a node that has joined `generation` times, before or after an upgrade.
+pub(super) fn prepare_later(
     node: NodeId,
     plan: &NodePlan,
     generation: u32,
