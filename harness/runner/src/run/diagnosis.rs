@@ -287,6 +287,11 @@ impl<'a> Stage<'a> {
                 finding(&format!("fault {name}"), checked)
             }));
         }
+        // Drivers may need settings that a node has only in a run with a spare.
+        if let Some(definition) = self.system.definition().filter(|it| it.has_member_commands()) {
+            let changes = self.reconfiguration(definition, &view);
+            cluster.push(finding("membership", changes.check_list().await));
+        }
         let mut sections = vec![("Cluster".to_owned(), cluster)];
         for (index, test) in tests.iter().enumerate().filter(|(_, test)| !test.is_driverless()) {
             self.test = Cow::Borrowed(test);

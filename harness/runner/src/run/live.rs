@@ -9,7 +9,7 @@ use splitbrain_nemesis::membership::Membership;
 use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::schedule::{FaultKind, Trigger};
 use splitbrain_reports::results::SystemError;
-use splitbrain_systems::System;
+use splitbrain_systems::{Definition, System};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{self, Instant, MissedTickBehavior};
@@ -217,12 +217,19 @@ impl Stage<'_> {
             .system
             .definition()
             .filter(|_| self.test.schedule.spares() > 0)?;
-        let (cluster, view) = (Arc::clone(&self.cluster), Arc::clone(view));
-        let timeouts = (self.test.op_timeout.0, self.scale.start_timeout());
-        let changes = Reconfiguration::new(cluster, definition, view, timeouts, self.pen.clock());
-        let changes = Arc::new(changes);
+        let changes = Arc::new(self.reconfiguration(definition, view));
         watchers.spawn(Arc::clone(&changes).run());
         Some(changes)
+    }
+
+    pub(super) fn reconfiguration(
+        &self,
+        definition: &'static Definition,
+        view: &Arc<View>,
+    ) -> Reconfiguration {
+        let (cluster, view) = (Arc::clone(&self.cluster), Arc::clone(view));
+        let timeouts = (self.test.op_timeout.0, self.scale.start_timeout());
+        Reconfiguration::new(cluster, definition, view, timeouts, self.pen.clock())
     }
 
     async fn load(

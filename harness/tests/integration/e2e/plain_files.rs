@@ -151,6 +151,14 @@ fn a_membership_command_that_fails_is_recorded_and_prevents_a_pass() {
 }
 
 #[test]
+fn doctor_tries_the_command_that_lists_the_members() {
+    let table = "membership = { remove = ['true'], list = ['echo', 'n1 n2'] }";
+    let workspace = workspace(|text| text.replace("membership = {}", table));
+    let output = workspace.expect("doctor system.toml --json", 5);
+    assert_contains(&output, &["n1 lists only n1"]);
+}
+
+#[test]
 fn an_incomplete_membership_table_is_rejected() {
     for (table, expected) in [
         ("{ list = ['true'] }", "give both `remove` and `list`"),

@@ -67,6 +67,15 @@ impl Definition {
         self.extensions.membership.as_ref().is_some_and(|it| it.add_first)
     }
 
+    /// Whether commands change the members, instead of the driver.
+    #[must_use]
+    pub fn has_member_commands(&self) -> bool {
+        self.extensions
+            .membership
+            .as_ref()
+            .is_some_and(|it| !it.list.is_empty())
+    }
+
     /// The status other than 0 with which a server may exit while it joins or leaves.
     #[must_use]
     pub fn member_exit_status(&self) -> u8 {

@@ -122,6 +122,20 @@ impl Reconfiguration {
         .write(&state_dir(NodeId(node.0)))
     }
 
+    /// Checks that the first member lists all initial members.
+    pub(crate) async fn check_list(&self) -> Result<String, String> {
+        let members = self.at_first();
+        let listed = self.requests.list(members[0]).await?;
+        match members.iter().all(|member| listed.contains(member)) {
+            true => Ok(format!("{} lists {}", members[0], names(&listed))),
+            false => Err(format!(
+                "{} lists only {}; `list` must print the name or IP address of every member",
+                members[0],
+                names(&listed)
+            )),
+        }
+    }
+
     /// The error of the host that has ended the changes, if any.
     pub(crate) fn error(&self) -> Option<String> {
         self.state().error.clone()
