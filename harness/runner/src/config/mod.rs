@@ -5,6 +5,7 @@ pub mod availability;
 mod byzantine;
 pub mod catalog;
 pub mod claims;
+mod clients;
 pub mod completion;
 pub mod compose;
 pub mod control;
@@ -20,6 +21,7 @@ pub(crate) mod minority;
 mod node_names;
 pub mod options;
 mod own_workload;
+mod read_modes;
 pub mod registry;
 pub mod rerun;
 mod resolve;
@@ -33,12 +35,12 @@ pub(crate) mod upgrade;
 
 pub use actions::reject_bare_actions;
 pub use byzantine::{unpromised, unpromised_by, without_trust_in_nodes};
+pub use clients::{usual_op_timeout, usual_rate};
 pub use extra_options::ExtraRunOptions;
 pub use faults::{Generated, drawn, generate, has_long_fault};
 pub use levels::one_level;
-pub use resolve::{
-    draw_seed, plain_name, resolve, resolve_with, usual_op_timeout, usual_rate, voids_trust_in_clocks,
-};
+pub use read_modes::voids_trust_in_clocks;
+pub use resolve::{draw_seed, plain_name, resolve, resolve_with};
 pub use speed::{Speed, uses_virtual_clocks};
 pub use suite::SUITE;
 pub use unused::hidden;

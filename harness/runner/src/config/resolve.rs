@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path;
 
 use splitbrain_nemesis::network::NODES_MAX;
-use splitbrain_nemesis::schedule::{DRIFT_PPM, FaultKind};
-use splitbrain_systems::{Asked, PROGRAM, ReadModeInfo, System, SystemFile};
+use splitbrain_nemesis::schedule::FaultKind;
+use splitbrain_systems::{PROGRAM, System, SystemFile};
 
 use super::byzantine::nodes_can_lie;
 use super::disks::disks_can_fail;
@@ -16,29 +16,21 @@ use super::faults::faults;
 use super::byzantine::without_trust_in_nodes;
 use super::catalog::{self, ChosenFaults};
 use super::claims;
-use super::defaults::{
-    CHECK_TIME_LIMIT_DEFAULT, MAELSTROM_OP_TIMEOUT, OP_TIMEOUT_DEFAULT, STORE_DEFAULT, TIME_LIMIT_DEFAULT,
-    default_name,
-};
+use super::clients::{concurrency, every_mode_is_read, mix, pace, rate_max, usual_op_timeout, usual_rate};
+use super::defaults::{CHECK_TIME_LIMIT_DEFAULT, STORE_DEFAULT, TIME_LIMIT_DEFAULT, default_name};
 use super::levels::one_level;
 use super::options::RunOptions;
+use super::read_modes::{all_read_modes, read_modes, voids_trust_in_clocks, without_trust_in_clocks};
 use super::rerun;
 use super::suite::SUITE;
-use super::test_file::{JudgedMode, Resolved, ShownLogs, Test, node_names};
+use super::test_file::{Resolved, ShownLogs, Test, node_names};
 use super::unused::hidden;
 use crate::failure::{Failure, Result, contradiction};
 use crate::host::HostFacts;
 use crate::output;
-use crate::units::{CONCURRENCY_MAX, Concurrency, Span};
+use crate::units::Span;
 use crate::utc::Utc;
-use crate::workload::{Layout, Mix, Placement, Spacing, Weights, Workload};
-
-/// So many keys fit into one request of a workload that reads all of them.
-const KEYS_MAX: usize = 1000;
-/// The least rate of an open loop: a request in a quarter of an hour, more than any run waits for.
-const RATE_MIN: f64 = 0.001;
-/// The greatest rate of an open loop: more than the recorder can take.
-const RATE_MAX: f64 = 1e7;
+use crate::workload::Layout;
 
 /// The test that the options describe.
 ///
@@ -256,80 +248,6 @@ pub fn resolve_with(options: RunOptions, extra: &ExtraRunOptions) -> Result<Test
     Ok(test)
 }
 
-/// The read modes that there are with so many observers.
-fn all_read_modes(system: &dyn System, observers: u16) -> impl Iterator<Item = &'static ReadModeInfo> {
-    let exists = move |mode: &&ReadModeInfo| observers > 0 || mode.asked == Asked::Voters;
-    system.read_modes().iter().filter(exists)
-}
-
-/// The read modes of these names; all that there are where none is named.
-fn read_modes(system: &dyn System, wanted: &[String], observers: u16) -> Result<Vec<&'static ReadModeInfo>> {
-    if wanted.is_empty() {
-        return Ok(all_read_modes(system, observers).collect());
-    }
-    let modes = catalog::read_modes(system, wanted)?;
-    match modes
-        .iter()
-        .find(|mode| observers == 0 && mode.asked == Asked::Observers)
-    {
-        Some(mode) => Err(contradiction(format!(
-            "the read mode {} reads from observers, but there are none; add --observers",
-            mode.name
-        ))),
-        None => Ok(modes),
-    }
-}
-
-/// Whether these faults bend clocks further than read modes that trust them must bear: then their claims are void.
-pub fn voids_trust_in_clocks(system: &dyn System, nemesis: &[FaultKind], options: &[String]) -> bool {
-    let bound = options.iter().rev().find_map(|option| {
-        option
-            .strip_prefix(system.properties().clock_drift_option?)?
-            .strip_prefix('=')
-    });
-    let default = || {
-        system
-            .properties()
-            .file?
-            .options
-            .0
-            .get(system.properties().clock_drift_option?)
-            .map(String::as_str)
-    };
-    let bound = bound
-        .or_else(default)
-        .and_then(|ppm| ppm.parse::<u64>().ok())
-        .unwrap_or(DRIFT_PPM);
-    nemesis
-        .iter()
-        .any(|kind| kind.strikes_clocks() && (*kind != FaultKind::Drift || bound < DRIFT_PPM))
-}
-
-/// The read modes whose claims stand whatever clocks do.
-fn without_trust_in_clocks(
-    modes: Vec<&'static ReadModeInfo>,
-    were_asked_for: bool,
-) -> Result<Vec<&'static ReadModeInfo>> {
-    let (trusting, others): (Vec<_>, Vec<_>) = modes.into_iter().partition(|mode| mode.trusts_clocks);
-    let Some(mode) = trusting.first() else {
-        return Ok(others);
-    };
-    if were_asked_for {
-        return Err(contradiction(format!(
-            "the read mode {} is {}, but these faults exceed that bound; omit the read mode, or check it \
-             anyway with --consistency MODEL",
-            mode.name, mode.promise
-        )));
-    }
-    for mode in &trusting {
-        output::note(&format!(
-            "note: skipping the read mode {}: it is {}, but these faults exceed that bound",
-            mode.name, mode.promise
-        ));
-    }
-    Ok(others)
-}
-
 /// The settings of the system, each once; a later one replaces an earlier.
 pub(super) fn system_options(system: &dyn System, wanted: &[String]) -> Result<BTreeMap<String, String>> {
     let mut options = BTreeMap::new();
@@ -370,144 +288,11 @@ fn node_count(system: &dyn System, voters: u16, observers: u16) -> Result<u16> {
     }
 }
 
-/// The operation timeout in the system's file, or the default one.
-pub fn usual_op_timeout(system: &dyn System) -> Result<Span> {
-    let file = system.properties().file;
-    let default = match file.and_then(SystemFile::as_maelstrom) {
-        Some(_) => MAELSTROM_OP_TIMEOUT,
-        None => OP_TIMEOUT_DEFAULT,
-    };
-    let stated = file.and_then(|file| Some((file, file.op_timeout.as_ref()?)));
-    stated.map_or(Ok(default), |(file, text)| {
-        text.parse()
-            .map_err(|error| catalog::invalid(file, &["op-timeout"], &error))
-    })
-}
-
 fn positive(what: &str, span: Span) -> Result<Span> {
     if span.0.is_zero() {
         Err(contradiction(format!("the {what} is 0")))
     } else {
         Ok(span)
-    }
-}
-
-fn mix(options: &RunOptions, system: &dyn System, workload: &Workload) -> Result<Mix> {
-    let mut default = (workload.mix)();
-    if !system.properties().has_cas {
-        default.weights.cas = 0;
-        if options.mix.is_some_and(|weights| weights.cas > 0) {
-            return Err(contradiction(format!(
-                "the system {} has no cas; omit it from --mix",
-                system.name()
-            )));
-        }
-    }
-    if let (Some(weights), Some(ops)) = (options.mix, workload.ops) {
-        let name = workload.name;
-        if !ops.has_mix {
-            return Err(contradiction(format!(
-                "the workload {name} has a fixed mix of operations; omit --mix"
-            )));
-        }
-        if weights.cas > 0 {
-            return Err(contradiction(format!(
-                "the workload {name} has no cas; omit it from --mix"
-            )));
-        }
-    }
-    if let Some(keys) = options
-        .keys
-        .filter(|keys| workload.ops.is_some() && *keys > KEYS_MAX)
-    {
-        return Err(contradiction(format!(
-            "{keys} keys at once; the workload {} reads all of them in one final request, so the limit is \
-             {KEYS_MAX}",
-            workload.name
-        )));
-    }
-    if options.writers.is_some() && options.readers.is_some() {
-        return Err(contradiction(
-            "--writers and --readers both set which clients write; give one of them",
-        ));
-    }
-    let mix = Mix {
-        weights: options.mix.unwrap_or(default.weights),
-        keys: options.keys.unwrap_or(default.keys),
-        ops_per_key: options.ops_per_key.unwrap_or(default.ops_per_key),
-        key_distribution: options.key_distribution.unwrap_or(default.key_distribution),
-        readers_percent: options.readers.unwrap_or(default.readers_percent),
-        writers: options.writers,
-        reader_interval: options.reader_interval.unwrap_or(default.reader_interval),
-    };
-    mix.validate().map_err(contradiction)?;
-    Ok(mix)
-}
-
-fn rate_max(workload: &Workload, time_limit: Span) -> Option<f64> {
-    workload.ops?.rate_max(time_limit.0)
-}
-
-/// The default rate in operations per second; `None` for a closed loop.
-pub fn usual_rate(system: &dyn System, workload: &Workload, time_limit: Option<Span>) -> Option<f64> {
-    let properties = system.properties();
-    let max = time_limit
-        .and_then(|limit| rate_max(workload, limit))
-        .unwrap_or(f64::MAX);
-    let of_workload = workload.ops.map(|ops| ops.rate.min(properties.rate_max).min(max));
-    let file = properties
-        .file
-        .filter(|_| !catalog::extensions(system).closed_loop);
-    of_workload.or(file.and_then(SystemFile::default_rate))
-}
-
-/// The number of client threads. Where nobody asks for one there are some for each node and read mode, since a mode that is stale on one
-/// node only is caught there only.
-fn concurrency(wanted: Option<Concurrency>, nodes: u16, usual: usize) -> Result<usize> {
-    let threads = wanted.map(|wanted| wanted.threads(usize::from(nodes)));
-    match threads.unwrap_or(usual) {
-        0 => Err(contradiction("a concurrency of 0: there would be no clients")),
-        n if n > CONCURRENCY_MAX => Err(contradiction(format!(
-            "a concurrency of {n}; at most {CONCURRENCY_MAX} threads are possible"
-        ))),
-        n => Ok(n),
-    }
-}
-
-/// A mode that nobody reads by would keep any claim.
-fn every_mode_is_read(placements: &[Placement], weights: Weights, modes: &[JudgedMode]) -> Result<()> {
-    for (index, mode) in modes.iter().enumerate() {
-        let mut clients = placements
-            .iter()
-            .filter(|place| place.read_mode == index)
-            .peekable();
-        if clients.peek().is_none() {
-            return Err(contradiction(format!(
-                "{} client threads leave the read mode {} without a client; at least {} are needed",
-                placements.len(),
-                mode.name,
-                modes.len()
-            )));
-        }
-        if weights.read == 0 && !clients.any(|place| place.reader) {
-            return Err(contradiction(format!(
-                "the mix has no reads, and no read-only client uses the read mode {}",
-                mode.name
-            )));
-        }
-    }
-    Ok(())
-}
-
-fn pace(rate: Option<f64>, arrivals: Option<Spacing>) -> Result<(Option<f64>, Spacing)> {
-    match (rate, arrivals) {
-        (None, Some(_)) => Err(contradiction(
-            "--arrivals applies only to an open loop; add --rate",
-        )),
-        (Some(rate), _) if !(RATE_MIN..=RATE_MAX).contains(&rate) => Err(contradiction(format!(
-            "a rate of {rate} ops/s; it must be between {RATE_MIN} and {RATE_MAX}"
-        ))),
-        (rate, arrivals) => Ok((rate, arrivals.unwrap_or(Spacing::Poisson))),
     }
 }
 

@@ -1,0 +1,89 @@
+//! Selecting the read modes of a run.
+
+use splitbrain_nemesis::schedule::{DRIFT_PPM, FaultKind};
+use splitbrain_systems::{Asked, ReadModeInfo, System};
+
+use super::catalog;
+use crate::failure::{Result, contradiction};
+use crate::output;
+
+/// The read modes that a cluster with so many observers has.
+pub(super) fn all_read_modes(
+    system: &dyn System,
+    observers: u16,
+) -> impl Iterator<Item = &'static ReadModeInfo> {
+    let exists = move |mode: &&ReadModeInfo| observers > 0 || mode.asked == Asked::Voters;
+    system.read_modes().iter().filter(exists)
+}
+
+/// The read modes with these names, or all if none is named.
+pub(super) fn read_modes(
+    system: &dyn System,
+    wanted: &[String],
+    observers: u16,
+) -> Result<Vec<&'static ReadModeInfo>> {
+    if wanted.is_empty() {
+        return Ok(all_read_modes(system, observers).collect());
+    }
+    let modes = catalog::read_modes(system, wanted)?;
+    match modes
+        .iter()
+        .find(|mode| observers == 0 && mode.asked == Asked::Observers)
+    {
+        Some(mode) => Err(contradiction(format!(
+            "the read mode {} reads from observers, but there are none; add --observers",
+            mode.name
+        ))),
+        None => Ok(modes),
+    }
+}
+
+/// Whether these faults skew clocks more than a lease must tolerate, so that its claim does not apply.
+pub fn voids_trust_in_clocks(system: &dyn System, nemesis: &[FaultKind], options: &[String]) -> bool {
+    let bound = options.iter().rev().find_map(|option| {
+        option
+            .strip_prefix(system.properties().clock_drift_option?)?
+            .strip_prefix('=')
+    });
+    let default = || {
+        system
+            .properties()
+            .file?
+            .options
+            .0
+            .get(system.properties().clock_drift_option?)
+            .map(String::as_str)
+    };
+    let bound = bound
+        .or_else(default)
+        .and_then(|ppm| ppm.parse::<u64>().ok())
+        .unwrap_or(DRIFT_PPM);
+    nemesis
+        .iter()
+        .any(|kind| kind.strikes_clocks() && (*kind != FaultKind::Drift || bound < DRIFT_PPM))
+}
+
+/// The read modes whose claims do not depend on clocks.
+pub(super) fn without_trust_in_clocks(
+    modes: Vec<&'static ReadModeInfo>,
+    were_asked_for: bool,
+) -> Result<Vec<&'static ReadModeInfo>> {
+    let (trusting, others): (Vec<_>, Vec<_>) = modes.into_iter().partition(|mode| mode.trusts_clocks);
+    let Some(mode) = trusting.first() else {
+        return Ok(others);
+    };
+    if were_asked_for {
+        return Err(contradiction(format!(
+            "the read mode {} is {}, but these faults exceed that bound; omit the read mode, or check it \
+             anyway with --consistency MODEL",
+            mode.name, mode.promise
+        )));
+    }
+    for mode in &trusting {
+        output::note(&format!(
+            "note: skipping the read mode {}: it is {}, but these faults exceed that bound",
+            mode.name, mode.promise
+        ));
+    }
+    Ok(others)
+}
