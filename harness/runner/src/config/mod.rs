@@ -10,6 +10,7 @@ pub mod completion;
 pub mod compose;
 pub mod control;
 pub mod defaults;
+mod description;
 mod disks;
 pub mod external;
 mod extra_options;

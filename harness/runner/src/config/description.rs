@@ -1,0 +1,127 @@
+//! A test in words, for commands and reports.
+
+use splitbrain_nemesis::schedule::FaultKind;
+
+use super::test_file::Test;
+use crate::units::Timing;
+
+impl Test {
+    /// The faults as `--nemesis` names them.
+    #[must_use]
+    pub fn fault_names(&self) -> Vec<String> {
+        let of = |kind: &FaultKind| {
+            let chosen = self
+                .fault_variants
+                .iter()
+                .filter(|variant| variant.kind() == *kind);
+            let names: Vec<String> = chosen
+                .map(|variant| format!("{kind}:{}", variant.name()))
+                .collect();
+            match names.is_empty() {
+                true => vec![kind.name().to_owned()],
+                false => names,
+            }
+        };
+        self.nemesis.iter().flat_map(of).collect()
+    }
+
+    /// The types of fault, and the options that generated them.
+    fn nemesis_in_words(&self) -> String {
+        if self.nemesis.is_empty() {
+            return "none".to_owned();
+        }
+        let mut words = self.fault_names().join(", ");
+        if let Some(weights) = &self.fault_weights {
+            words += &format!("; weights {weights}");
+        }
+        if let Some(overlap) = self.fault_overlap {
+            words += &format!("; at most {overlap} at once");
+        }
+        if self.timing == Timing::Targeted {
+            words += "; targeted";
+        }
+        if let Some(time) = self.measured_failover_time.or(self.failover_time) {
+            words += &format!("; scaled to a failover time of {time}");
+        }
+        words
+    }
+
+    /// The rows of the report's configuration table, as names and values.
+    #[must_use]
+    pub fn configuration(&self) -> Vec<(String, String)> {
+        let pace = match self.rate {
+            Some(rate) => format!("open loop, {rate} ops/s, {} arrivals", self.arrivals),
+            None => "closed loop".to_owned(),
+        };
+        let options = match self.options.is_empty() {
+            true => "defaults".to_owned(),
+            false => self
+                .options
+                .iter()
+                .map(|(name, value)| format!("{name}={value}"))
+                .collect::<Vec<_>>()
+                .join(", "),
+        };
+        let nodes = match (self.layout().voters, self.observers) {
+            (voters, 0) => voters.to_string(),
+            (voters, observers) => format!("{voters}, plus {observers} observers"),
+        };
+        let movement = match self.move_every {
+            Some(every) => format!("switch nodes every {every}, and when a node rejects them"),
+            None => "stay on one node".to_owned(),
+        };
+        let time_limit = match self.stop_on_violation {
+            true => format!("{}, or until a violation is detected", self.time_limit),
+            false => self.time_limit.to_string(),
+        };
+        let mix = &self.mix;
+        let rows = [
+            ("system", self.system.clone()),
+            ("mutant", self.mutant.clone().unwrap_or_else(|| "none".to_owned())),
+            ("options", options),
+            ("nodes", nodes),
+            ("workload", self.workload.clone()),
+            ("mix", mix.weights.to_string()),
+            (
+                "keys",
+                format!(
+                    "{} live, {} ops each, {}",
+                    mix.keys, mix.ops_per_key, mix.key_distribution
+                ),
+            ),
+            (
+                "client threads",
+                format!("{}; {}", self.concurrency, mix.who_writes()),
+            ),
+            ("clients", movement),
+            ("pace", pace),
+            ("op timeout", self.op_timeout.to_string()),
+            ("time limit", time_limit),
+            ("nemesis", self.nemesis_in_words()),
+            ("seed", self.seed.to_string()),
+            (
+                "host",
+                format!("{}, {} CPUs", self.host.kernel, self.host.processors),
+            ),
+            ("command", self.command.clone()),
+        ];
+        let shrunk_from = self.shrunk_from.iter();
+        let shrunk_from = shrunk_from.map(|run| ("shrunk from", run.display().to_string()));
+        let of_clients = [
+            "workload",
+            "mix",
+            "keys",
+            "client threads",
+            "clients",
+            "pace",
+            "op timeout",
+        ];
+        let speed =
+            (!self.speed.is_real()).then(|| ("speed", format!("{}; all times are the system's", self.speed)));
+        let rows = shrunk_from
+            .chain(speed)
+            .chain(rows)
+            .filter(|(name, _)| !self.is_driverless() || !of_clients.contains(name));
+        rows.map(|(name, value)| (name.to_owned(), value)).collect()
+    }
+}
