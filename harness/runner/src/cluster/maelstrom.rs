@@ -43,7 +43,7 @@ pub(crate) async fn prepare(
     };
     let (shared, settings) = (
         Path::new(SHARED_DIR),
-        settings(test, table, cluster.folder(), clock),
+        settings(test, table, cluster.directory(), clock),
     );
     fs::create_dir_all(shared)
         .and_then(|()| fs::write(shared.join(SETTINGS_FILE), serde_json::to_vec(&settings)?))

@@ -120,7 +120,7 @@ pub(crate) async fn recover(
     if !is_certain() || cluster.external().is_some() {
         return undecided(None);
     }
-    let mut strain = match Strain::begin(cluster.processes(), cluster.folder()) {
+    let mut strain = match Strain::begin(cluster.processes(), cluster.directory()) {
         Ok(strain) => strain,
         Err(error) => return undecided(Some(unwatched(&error))),
     };

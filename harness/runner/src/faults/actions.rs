@@ -56,7 +56,7 @@ impl Administrator {
     fn execute(&self, task: Task) -> Receiver<Response> {
         let cluster = Arc::clone(&self.cluster);
         self.spawn(async move {
-            let dir = cluster.folder();
+            let dir = cluster.directory();
             let logged = Logged {
                 cluster: &cluster,
                 dir,

@@ -89,7 +89,7 @@ impl SetUp<'_> {
         if let Some(tasks) = self.cluster.set_up() {
             self.wait_until_ready().await?;
             for task in tasks {
-                self.execute("set-up", task, self.cluster.folder()).await?;
+                self.execute("set-up", task, self.cluster.directory()).await?;
             }
         }
         self.prepare().await
@@ -147,7 +147,7 @@ impl SetUp<'_> {
 
     /// Runs a command until it succeeds, or only once.
     async fn execute(&self, kind: &str, task: &Task, dir: &Path) -> Result<()> {
-        let log = &self.cluster.folder().join(LOG);
+        let log = &self.cluster.directory().join(LOG);
         let logged = Logged {
             cluster: self.cluster,
             dir,

@@ -74,7 +74,7 @@ impl<'a> Executor<'a> {
         let execution = Execution::start(
             &self.context.cluster,
             &command.task,
-            self.context.cluster.folder(),
+            self.context.cluster.directory(),
             None,
         )?;
         let running = execution.map(|execution| Running {
@@ -203,7 +203,10 @@ impl<'a> Executor<'a> {
     fn write_log(&mut self, running: &Running, how: &str) -> io::Result<()> {
         let (file, length) = match &mut self.log {
             Some(log) => log,
-            none => none.insert((File::create(self.context.cluster.folder().join(COMMANDS_LOG))?, 0)),
+            none => none.insert((
+                File::create(self.context.cluster.directory().join(COMMANDS_LOG))?,
+                0,
+            )),
         };
         if *length >= LOG_BYTES_MAX {
             return Ok(());

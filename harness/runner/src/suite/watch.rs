@@ -60,7 +60,7 @@ impl<'a> Watcher<'a> {
             let dir = node.map(|node| {
                 context
                     .cluster
-                    .folder()
+                    .directory()
                     .join("nodes")
                     .join(Node(node).to_string())
             });

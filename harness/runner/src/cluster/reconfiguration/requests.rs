@@ -84,7 +84,7 @@ impl Requests {
             Ok(output) => format!("{seconds:.3} s: {title} succeeded: {}\n", output.trim_end()),
             Err(error) => format!("{seconds:.3} s: {error}\n"),
         };
-        let path = self.cluster.folder().join(LOG);
+        let path = self.cluster.directory().join(LOG);
         let log = OpenOptions::new().create(true).append(true).open(&path);
         if let Err(error) = log.and_then(|mut log| log.write_all(line.as_bytes())) {
             tracing::warn!("cannot write {}: {error}", path.display());
@@ -132,7 +132,7 @@ impl Requests {
         let output = tempfile::NamedTempFile::new_in(directory).map_err(|error| error.to_string())?;
         let logged = Logged {
             cluster: &self.cluster,
-            dir: self.cluster.folder(),
+            dir: self.cluster.directory(),
             log: output.path(),
             limit: self.command_timeout,
         };

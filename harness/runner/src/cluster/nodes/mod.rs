@@ -1,0 +1,323 @@
+//! The cluster of a run: its network and its processes.
+
+mod build;
+
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError, mpsc};
+use std::thread;
+use std::time::Duration;
+
+use splitbrain_clock::real;
+use splitbrain_consensus::NodeId;
+use splitbrain_drivers::Driver;
+use splitbrain_drivers::settings::Hosts;
+use splitbrain_nemesis::disk::Mount;
+use splitbrain_nemesis::network::Network;
+use splitbrain_nemesis::node::Node;
+use splitbrain_nemesis::process::{Death, NodeProcesses, NodeState, Nodes as _};
+use splitbrain_systems::{Definition, NodeAddrs, NodePlan, Phase, System, Task};
+
+use super::external::External;
+use super::{container, restarts, supervisor};
+use crate::failure::{Result, host};
+pub(super) use build::render;
+
+/// Where fault-injecting disks are mounted. It is in the sandbox's own `/run`, so the host does not see them.
+pub(super) const DISKS: &str = "/run/disks";
+/// The interval of [`Cluster::watch_closely`].
+const CLOSELY: Duration = Duration::from_millis(10);
+
+/// All nodes of a run, each in a network namespace of its own.
+#[derive(Debug)]
+pub(crate) struct Cluster {
+    network: Network,
+    processes: NodeProcesses,
+    /// The nodes that are exempt from faults. They are in none of the other fields.
+    exempt: NodeProcesses,
+    driver: &'static dyn Driver,
+    /// The commands to run when all nodes are ready, if supervisors start them.
+    set_up: Option<Vec<Task>>,
+    /// How long the timing of health checks may delay the start.
+    pub(crate) health_wait: Duration,
+    /// The variables of the templates of a system file.
+    hosts: Option<Hosts>,
+    /// The definition and those variables, and the same for the new version of an upgrade.
+    versions: Vec<(&'static Definition, Hosts)>,
+    /// The plans of the supervised nodes, and the test commands.
+    plans: Vec<NodePlan>,
+    tests: Vec<(Phase, Task)>,
+    /// How many nodes the driver talks to. The others belong to groups of a system file.
+    with_clients: usize,
+    /// The FUSE disks, each with the directory to which its contents are copied at the end.
+    disks: Mutex<Vec<(Mount, PathBuf)>>,
+    /// The data directory of each node that is subject to faults.
+    data: Vec<PathBuf>,
+    addrs: Vec<NodeAddrs>,
+    /// The initial voters and observers.
+    voters: Vec<NodeId>,
+    observers: Vec<NodeId>,
+    /// The run's directory.
+    directory: PathBuf,
+    /// Set if the nodes run outside the sandbox.
+    external: Option<External>,
+}
+
+impl Cluster {
+    pub(crate) fn external(&self) -> Option<&External> {
+        self.external.as_ref()
+    }
+
+    /// Makes what an external system wrote at its first start durable, as it would be on a machine that was set up long ago.
+    /// ZooKeeper does not sync its first snapshot, and does not start without one.
+    ///
+    /// # Errors
+    /// [`Failure::Host`](crate::failure::Failure::Host) if a disk cannot be synced.
+    pub(crate) fn settle(&self, system: &dyn System, start_time: Duration) -> Result<()> {
+        let disks = self.disks.lock().unwrap_or_else(PoisonError::into_inner);
+        for (plan, at) in self.plans.iter().zip(&self.addrs).take(disks.len()) {
+            if plan.container.is_some() {
+                container::layer::watch(at.id, start_time)
+                    .map_err(|error| host("watching a container", &error))?;
+            }
+        }
+        let mut disks = disks.iter().filter(|_| !system.is_bundled());
+        disks
+            .try_for_each(|(mount, _)| mount.disk().settle())
+            .map_err(|error| host("syncing a disk", &error))
+    }
+
+    /// Stores how `node` starts when it joins these members for the `generation`th time.
+    pub(super) fn prepare_join(&self, node: Node, members: &[Node], generation: u32) -> std::io::Result<()> {
+        let (id, members) = (
+            NodeId(node.0),
+            Vec::from_iter(members.iter().map(|it| NodeId(it.0))),
+        );
+        for ((definition, hosts), is_upgraded) in self.versions.iter().zip([false, true]) {
+            let plan = definition.join_plan(hosts, id, &members, generation);
+            let plan = plan.map_err(|error| std::io::Error::other(definition.file.explain(&error)))?;
+            supervisor::prepare_later(id, &plan, generation, is_upgraded)?;
+        }
+        Ok(())
+    }
+
+    /// Starts every node.
+    ///
+    /// # Errors
+    /// [`Failure::Host`](crate::failure::Failure::Host) if one cannot be started.
+    pub(crate) fn start(&self) -> Result<()> {
+        if let Some(external) = &self.external {
+            return external.prepare();
+        }
+        (self.exempt.start_all())
+            .and_then(|()| self.processes.start_all())
+            .map_err(|error| host("starting the nodes", &error))
+    }
+
+    /// Kills all running nodes. Returns the nodes that had crashed, and an error if one cannot be killed.
+    /// An existing cluster is healed instead.
+    pub(crate) fn kill(&self) -> (Vec<Death>, Result<()>) {
+        if let Some(external) = &self.external {
+            return (Vec::new(), external.heal_all());
+        }
+        let ((deaths, killed), (of_exempt, also_killed)) =
+            (self.processes.kill_all(), self.exempt.kill_all());
+        (
+            [deaths, of_exempt].concat(),
+            killed
+                .and(also_killed)
+                .map_err(|error| host("killing the nodes", &error)),
+        )
+    }
+
+    /// Kills the nodes that are subject to faults.
+    ///
+    /// # Errors
+    /// [`Failure::Host`](crate::failure::Failure::Host) if one cannot be killed.
+    pub(crate) fn kill_members(&self) -> Result<()> {
+        let killed = self.processes.kill_all().1;
+        killed.map_err(|error| host("killing the nodes", &error))
+    }
+
+    pub(crate) fn data_directories(&self) -> &[PathBuf] {
+        &self.data
+    }
+
+    /// Copies the contents of the FUSE disks to the run's directory, and unmounts them. The nodes must have been killed.
+    ///
+    /// # Errors
+    /// [`Failure::Host`](crate::failure::Failure::Host) if something cannot be copied.
+    pub(crate) fn keep_data(&self) -> Result<()> {
+        let mut disks = self.disks.lock().unwrap_or_else(PoisonError::into_inner);
+        let kept = disks.drain(..).map(|(mount, to)| mount.end(&to));
+        // Try all, and report the first failure.
+        let kept: Vec<_> = kept.collect();
+        kept.into_iter()
+            .collect::<std::result::Result<(), _>>()
+            .map_err(|error| host("saving the data of the nodes", &error))?;
+        container::save(&self.directory).map_err(|error| host("saving the volumes", &error))
+    }
+
+    /// The nodes that have crashed.
+    ///
+    /// # Errors
+    /// [`Failure::Host`](crate::failure::Failure::Host) if their state cannot be read.
+    pub(crate) fn deaths(&self) -> Result<Vec<Death>> {
+        (self.processes.deaths())
+            .and_then(|deaths| Ok([deaths, self.exempt.deaths()?].concat()))
+            .map_err(|error| host("watching the nodes", &error))
+    }
+
+    /// Checks the nodes' processes frequently until the returned value is dropped. A server behind a wrapper script may fail within
+    /// milliseconds of its start, and its exit status is lost unless it was seen before the script collects it.
+    ///
+    /// # Errors
+    /// [`Failure::Host`](crate::failure::Failure::Host) if no thread can be started.
+    pub(crate) fn watch_closely(self: &Arc<Self>) -> Result<mpsc::Sender<()>> {
+        let ((stop, stopped), cluster) = (mpsc::channel(), Arc::clone(self));
+        let watcher = thread::Builder::new()
+            .name("processes".to_owned())
+            .spawn(move || {
+                while stopped.recv_timeout(real(CLOSELY)) == Err(mpsc::RecvTimeoutError::Timeout) {
+                    // The run asks again, and reports an error then.
+                    let _ = cluster.deaths();
+                }
+            });
+        watcher
+            .map(|_| stop)
+            .map_err(|error| host("watching the nodes", &error))
+    }
+
+    /// The driver, with the settings of the system's file.
+    pub(crate) fn driver(&self) -> &'static dyn Driver {
+        self.driver
+    }
+
+    /// The commands to run when all nodes are ready, if supervisors start them.
+    pub(crate) fn set_up(&self) -> Option<&[Task]> {
+        self.set_up.as_deref()
+    }
+
+    /// The variables of the templates of a system file.
+    pub(crate) fn hosts(&self) -> Option<&Hosts> {
+        self.hosts.as_ref()
+    }
+
+    /// The supervised nodes that are not ready, and what each waits for.
+    pub(crate) fn pending(&self) -> Vec<(Node, String)> {
+        (self.all_nodes().into_iter())
+            .filter(|node| self.external.is_none() && !self.is_corrupted(*node))
+            .filter_map(|node| Some((node, supervisor::pending(NodeId(node.0))?)))
+            .collect()
+    }
+
+    /// Why nodes that are subject to faults have not recovered from a restart, a sentence each.
+    pub(crate) fn restarting(&self) -> Vec<String> {
+        let problem = |at: &NodeAddrs| {
+            Some(format!(
+                "on {}, {}",
+                self.label(node_of(at)),
+                restarts::problem(at.id).filter(|_| !self.is_corrupted(node_of(at)))?
+            ))
+        };
+        self.set_up
+            .iter()
+            .flat_map(|_| self.addrs.iter().filter_map(problem))
+            .collect()
+    }
+
+    /// All nodes, including those that are exempt from faults.
+    pub(crate) fn all_nodes(&self) -> Vec<Node> {
+        [self.processes.nodes(), self.exempt.nodes()].concat()
+    }
+
+    pub(crate) fn has_faults(&self, node: Node) -> bool {
+        node.index() < self.addrs.len()
+    }
+
+    /// The first process of a node, if it is running or paused.
+    pub(crate) fn pid(&self, node: Node) -> Option<u32> {
+        match if self.has_faults(node) {
+            &self.processes
+        } else {
+            &self.exempt
+        }
+        .state(node)
+        {
+            Ok(NodeState::Running { pid } | NodeState::Paused { pid }) => Some(pid),
+            _ => None,
+        }
+    }
+
+    /// The name of a node, with its host name if that differs.
+    pub(crate) fn label(&self, node: Node) -> String {
+        match self
+            .plans
+            .get(node.index())
+            .filter(|plan| plan.hostname() != plan.name)
+        {
+            Some(plan) => format!("{node} ({})", plan.hostname()),
+            None => node.to_string(),
+        }
+    }
+
+    /// What the supervisor of each node executes.
+    pub(crate) fn plans(&self) -> &[NodePlan] {
+        &self.plans
+    }
+
+    /// The test commands of the system's file.
+    pub(crate) fn tests(&self) -> &[(Phase, Task)] {
+        &self.tests
+    }
+
+    /// The nodes that the driver talks to.
+    pub(crate) fn with_clients(&self) -> &[NodeAddrs] {
+        &self.addrs[..self.with_clients]
+    }
+
+    /// The same without spare nodes.
+    pub(crate) fn initial_members(&self) -> &[NodeAddrs] {
+        &self.addrs[..self.with_clients.min(self.voters.len() + self.observers.len())]
+    }
+
+    /// The run's directory.
+    #[must_use]
+    pub(crate) fn directory(&self) -> &Path {
+        &self.directory
+    }
+
+    /// The network.
+    #[must_use]
+    pub(crate) fn network(&self) -> &Network {
+        &self.network
+    }
+
+    /// The processes.
+    #[must_use]
+    pub(crate) fn processes(&self) -> &NodeProcesses {
+        &self.processes
+    }
+
+    /// The initial voters.
+    #[must_use]
+    pub(crate) fn voters(&self) -> &[NodeId] {
+        &self.voters
+    }
+
+    /// The initial observers.
+    #[must_use]
+    pub(crate) fn observers(&self) -> &[NodeId] {
+        &self.observers
+    }
+
+    /// Where the nodes listen, in their order.
+    #[must_use]
+    pub(crate) fn addrs(&self) -> &[NodeAddrs] {
+        &self.addrs
+    }
+}
+
+/// The node that has these addresses.
+pub(crate) fn node_of(addrs: &NodeAddrs) -> Node {
+    Node(addrs.id.0)
+}
