@@ -63,9 +63,9 @@ use crate::time_scale::TimeScale;
 use crate::units::Span;
 use crate::utc::Utc;
 
-/// What was found, or seen, in the folder of a search.
+/// The results, in the hunt's directory.
 const RECORD: &str = "hunt.json";
-/// The memory of searches, in the store.
+/// The directory of the corpora, in the store.
 pub(crate) const MEMORY: &str = "corpus";
 
 /// Where to look, and for how long.
@@ -222,7 +222,7 @@ pub fn hunt(options: &HuntOptions) -> Result<Exit> {
     memory.iter().try_for_each(|path| corpus.write(path))?;
     let seed = options.seed.unwrap_or_else(draw_seed);
     let name = format!("{plain}-hunt");
-    let folder = new_entry(&options.store, &name, &Utc::now().compact(), seed)?;
+    let directory = new_entry(&options.store, &name, &Utc::now().compact(), seed)?;
     let mut arguments = vec![format!("--system={named_system}"), format!("--name={name}")];
     arguments.extend(mutant.map(|mutant| format!("--mutant={}/{}", system.name(), mutant.name)));
     arguments.extend(options.option.iter().map(|option| format!("--option={option}")));
@@ -247,7 +247,7 @@ pub fn hunt(options: &HuntOptions) -> Result<Exit> {
         field,
         memory,
     };
-    let mut search = Search::new(&folder, options, plan, corpus);
+    let mut search = Search::new(&directory, options, plan, corpus);
     let stop = search.run().inspect_err(|_| search.tidy())?;
     finish(options, &search, subject, stop)
 }
@@ -286,10 +286,10 @@ fn plain_name(subject: &str) -> String {
     subject.replace(['/', '@'], "-")
 }
 
-/// The usual file for what searches of a system or planted bug learn, in this folder.
-pub(crate) fn memory(folder: &Path, subject: &str) -> PathBuf {
+/// The default corpus file of a system or mutant.
+pub(crate) fn memory(store: &Path, subject: &str) -> PathBuf {
     let file = format!("{}.json", plain_name(subject));
-    folder.join(MEMORY).join(file)
+    store.join(MEMORY).join(file)
 }
 
 /// `hunt.json`. Programs construct [`Record`], so later fields are here.
@@ -302,20 +302,25 @@ struct Saved<'a> {
     omitted: Vec<omitted::Omitted>,
 }
 
-/// Says what was found, and makes it smaller.
+/// Reports the results, and shrinks the finding.
 fn finish(options: &HuntOptions, search: &Search<'_>, subject: String, stop: Stop) -> Result<Exit> {
     let record = search.record(subject);
-    let folder = search.directory();
     let saved = Saved {
         record: &record,
         top_speed: search.top_speed,
         omitted: search.omitted(),
     };
     let text = serde_json::to_string_pretty(&saved).expect("a record is plain data") + "\n";
-    if let Err(failure) = RunFolder::write(&folder.join(RECORD), text.as_bytes()) {
+    if let Err(failure) = RunFolder::write(&search.directory().join(RECORD), text.as_bytes()) {
         output::note(&format!("error: {failure}"));
     }
     search.tidy();
+    if let Some(error) = search.invalid_options() {
+        if record.found.is_none() {
+            return Err(Failure::Usage(error));
+        }
+        output::note(&format!("error: {error}"));
+    }
     output::print(&match options.json {
         true => serde_json::to_string(&saved).expect("a record is plain data") + "\n",
         false => record.text(output::width()),
@@ -340,10 +345,10 @@ fn finish(options: &HuntOptions, search: &Search<'_>, subject: String, stop: Sto
     }
     match stop {
         Stop::Signal(_) => output::note("interrupted before the budget was used up"),
-        Stop::NoStart => {
+        Stop::NoStart if record.runs == 0 => {
             output::note("stopped, because no cluster served a client; make `splitbrain run` work first");
         }
-        Stop::Found | Stop::Budget => {}
+        Stop::NoStart | Stop::Found | Stop::Budget => {}
     }
     let Some(found) = &record.found else {
         return Ok(match stop {

@@ -239,8 +239,8 @@ impl<'a> Search<'a> {
             if (self.record.runs, self.record.ops) == (0, 0) && failed >= REFUSED_MAX {
                 return Ok(Stop::NoStart);
             }
-            if let Some(error) = self.starts.error().filter(|_| self.record.runs > 0) {
-                return Err(Failure::Usage(error));
+            if self.invalid_options().is_some() {
+                return Ok(Stop::NoStart);
             }
             if let Some(caught) = self.caught_in_simulation().await {
                 self.record.found = Some(Found {
@@ -375,6 +375,11 @@ impl<'a> Search<'a> {
             estimated: seen.estimated(),
             chance_of_new: seen.chance_of_new(),
         }
+    }
+
+    /// The error for the values of `[swarm]` that prevent every start, although the system starts with others.
+    pub(super) fn invalid_options(&self) -> Option<String> {
+        self.starts.error().filter(|_| self.record.runs > 0)
     }
 
     pub(super) fn omitted(&self) -> Vec<Omitted> {
