@@ -325,6 +325,13 @@ fn finish(options: &HuntOptions, search: &Search<'_>, subject: String, stop: Sto
         true => serde_json::to_string(&saved).expect("a record is plain data") + "\n",
         false => record.text(output::width()),
     });
+    if let Some(run) = search
+        .incomplete
+        .as_ref()
+        .filter(|_| !options.json && record.found.is_none())
+    {
+        output::print(&format!("report  {}\n", run.join("report.html").display()));
+    }
     for omitted in saved
         .omitted
         .iter()

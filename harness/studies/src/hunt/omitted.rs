@@ -20,8 +20,7 @@ pub(super) fn omitted(field: &Field, times: Times) -> Vec<Omitted> {
         return Vec::new();
     };
     let has_any = |kinds: &[FaultKind]| kinds.iter().any(|kind| field.has_kind(*kind));
-    let has_fixed_leader = properties.has_leader && !times.fails_over;
-    let has_episodes = field.sizes[0] > 1 && !has_fixed_leader;
+    let has_episodes = times.has_episodes(field, field.sizes[0]);
     let has_leader = has_episodes && properties.has_leader;
     let can_drift = field.has_kind(FaultKind::Drift) && !field.breaks_leases(&[FaultKind::Drift]);
     let is_own_protocol =

@@ -51,6 +51,11 @@ pub(super) struct Times {
 }
 
 impl Times {
+    /// Whether a cluster of this size serves clients while any one node is out. Most episodes wait for that.
+    pub(super) fn has_episodes(self, field: &Field, nodes: u16) -> bool {
+        nodes > 1 && (self.fails_over || !field.system.properties().has_leader)
+    }
+
     /// How long an election or a recovery takes at most.
     pub(super) fn phase_ms(self) -> u64 {
         1_000 + 2 * self.start_ms.max(self.failover_ms)

@@ -144,9 +144,8 @@ impl<'a> Episodes<'a> {
         }
     }
 
-    /// Whether the remaining nodes serve clients while any one is out. Most episodes wait for that.
     fn fails_over(&self) -> bool {
-        self.nodes > 1 && (!self.field.system.properties().has_leader || self.script.times.fails_over)
+        self.script.times.has_episodes(self.field, self.nodes)
     }
 
     /// Lets the node that is `out` rejoin. A restart afterwards shows whether it has persisted what it learned.

@@ -107,6 +107,10 @@ pub(super) struct Search<'a> {
     /// The seed of the first run, once it has started.
     first: Option<u64>,
     refused: u32,
+    /// The first run that ended without the evidence for a pass. It is kept as long as no run had that evidence.
+    pub(super) incomplete: Option<PathBuf>,
+    /// Whether the user has been told that runs exceed the budget.
+    is_late: bool,
     record: Record,
 }
 
@@ -144,6 +148,8 @@ impl<'a> Search<'a> {
             begun: Instant::now(),
             first: None,
             refused: 0,
+            incomplete: None,
+            is_late: false,
             record: Record {
                 splitbrain: env!("CARGO_PKG_VERSION").to_owned(),
                 seed,
@@ -255,6 +261,11 @@ impl<'a> Search<'a> {
                 return Ok(Stop::Found);
             }
             let left = self.budget.saturating_sub(self.begun.elapsed());
+            if self.begun.elapsed() > self.budget + BEYOND_LOAD && !std::mem::replace(&mut self.is_late, true)
+            {
+                self.progress
+                    .say("note: the budget is spent; waiting for the last runs, which may yet fail");
+            }
             self.progress
                 .show(&self.record, self.corpus.seen.count(), self.pool.len(), left);
         }

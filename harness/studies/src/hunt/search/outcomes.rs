@@ -95,12 +95,18 @@ impl Search<'_> {
             *failovers += results.failovers.unwrap_or(0);
         }
         let is_complete = self.record.weigh_evidence(&results);
+        self.incomplete
+            .take_if(|_| is_complete)
+            .inspect(|run| remove(run));
         self.stalls.learn(&ended.fitted, &results);
         let (coverage, file_events) = RunFolder::open(&run)
             .map(|run| sights_of(&run))
             .unwrap_or_default();
         let faults = if is_checked { &results.faults[..] } else { &[] };
-        if let Ok(run) = RunFolder::open(&run) {
+        if let Ok(run) = RunFolder::open(&run)
+            && self.pacing.times().has_episodes(&self.field, self.field.sizes[0])
+            && !self.record.only_crash_points
+        {
             let roles = read_nemesis(&run.nemesis()).unwrap_or_default();
             let lines = logs::events(&run, None, &[], std::iter::empty());
             self.generator
@@ -151,6 +157,11 @@ impl Search<'_> {
                 } else if !is_kept {
                     remove(&run);
                 }
+            }
+            RunVerdict::Unknown
+                if !is_complete && self.record.complete_runs == 0 && self.incomplete.is_none() =>
+            {
+                self.incomplete = Some(run);
             }
             // It may lack evidence, but only a violation matters here.
             _ => remove(&run),
@@ -249,7 +260,7 @@ impl Search<'_> {
         let _ = fs::remove_file(tried.join("latest"));
         let found = self.record.found.iter().filter_map(|found| found.run.as_deref());
         let failed = self.record.failed.iter().map(|failed| failed.run.as_path());
-        let kept: Vec<&Path> = failed.chain(found).collect();
+        let kept: Vec<&Path> = failed.chain(found).chain(self.incomplete.as_deref()).collect();
         for family in fs::read_dir(&tried).into_iter().flatten().flatten() {
             for run in fs::read_dir(family.path()).into_iter().flatten().flatten() {
                 if !kept.contains(&run.path().as_path()) {
