@@ -149,8 +149,7 @@ impl Field {
 
     /// Whether a run of an earlier search is one that this search may make.
     pub(super) fn has(&self, trial: &Trial) -> bool {
-        let mut asked = trial.load.iter().filter(|(flag, _)| flag == "workload");
-        let is_served = |name: &String| self.workloads.iter().any(|workload| workload.name == name);
+        let is_served = |name: &str| self.workloads.iter().any(|workload| workload.name == name);
         self.sizes.contains(&trial.nodes)
             && self.varied.has(trial)
             && trial.schedule.kinds().into_iter().all(|kind| self.has_kind(kind))
@@ -161,7 +160,7 @@ impl Field {
                 .events
                 .iter()
                 .all(|fault| self.has_variant(fault.variant))
-            && asked.all(|(_, workload)| is_served(workload))
+            && trial.workload().is_none_or(is_served)
     }
 
     /// A few types of fault for one run, drawn by their weights.

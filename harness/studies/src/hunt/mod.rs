@@ -16,6 +16,7 @@ mod crash_points;
 mod crashes;
 mod episodes;
 mod field;
+mod findings;
 mod generator;
 mod governor;
 mod loads;
@@ -125,6 +126,9 @@ pub struct HuntOptions {
     /// Also inject rolling upgrades to this version, system file or option (see `run --upgrade-to`)
     #[arg(long, value_name = "TARGET")]
     upgrade_to: Option<String>,
+    /// Use the whole budget, and keep one run for each distinct finding. Implies --no-shrink and --no-simulator
+    #[arg(long)]
+    keep_going: bool,
     /// Do not shrink the failing run
     #[arg(long = "no-shrink", visible_alias = "whole")]
     whole: bool,
@@ -237,7 +241,8 @@ pub fn hunt(options: &HuntOptions) -> Result<Exit> {
         && options.workload.is_empty()
         && options.option.is_empty()
         && !options.crash_points;
-    let simulated = (is_whole && system.is_bundled() && !options.no_simulator).then(|| subject.clone());
+    let simulated = (is_whole && system.is_bundled() && !options.no_simulator && !options.keep_going)
+        .then(|| subject.clone());
     let plan = Plan {
         arguments,
         simulated,
@@ -300,6 +305,8 @@ struct Saved<'a> {
     top_speed: u32,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     omitted: Vec<omitted::Omitted>,
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    findings: &'a [findings::Finding],
 }
 
 /// Reports the results, and shrinks the finding.
@@ -309,6 +316,7 @@ fn finish(options: &HuntOptions, search: &Search<'_>, subject: String, stop: Sto
         record: &record,
         top_speed: search.top_speed,
         omitted: search.omitted(),
+        findings: &search.findings,
     };
     let text = serde_json::to_string_pretty(&saved).expect("a record is plain data") + "\n";
     if let Err(failure) = RunFolder::write(&search.directory().join(RECORD), text.as_bytes()) {
@@ -323,7 +331,8 @@ fn finish(options: &HuntOptions, search: &Search<'_>, subject: String, stop: Sto
     }
     output::print(&match options.json {
         true => serde_json::to_string(&saved).expect("a record is plain data") + "\n",
-        false => record.text(output::width()),
+        false if search.findings.is_empty() => record.text(output::width()),
+        false => findings::text(&record, &search.findings, output::width()),
     });
     if let Some(run) = search
         .incomplete
@@ -364,7 +373,11 @@ fn finish(options: &HuntOptions, search: &Search<'_>, subject: String, stop: Sto
             _ => Exit::Pass,
         });
     };
-    if !options.whole && !options.json && matches!(found.system_error, None | Some(SystemError::Crash)) {
+    if !options.whole
+        && !options.json
+        && !options.keep_going
+        && matches!(found.system_error, None | Some(SystemError::Crash))
+    {
         let half = Span::millis(options.budget.as_millis() / 2);
         let left = Span::millis(
             options

@@ -33,6 +33,11 @@ pub(super) struct Trial {
 }
 
 impl Trial {
+    pub(super) fn workload(&self) -> Option<&str> {
+        let (_, name) = self.load.iter().find(|(flag, _)| flag == "workload")?;
+        Some(name)
+    }
+
     pub(super) fn has_triggers(&self) -> bool {
         self.schedule.triggers().next().is_some()
     }

@@ -47,6 +47,15 @@ fn a_planted_bug_is_found_and_its_run_left_like_any_other() {
 }
 
 #[test]
+fn a_hunt_that_keeps_going_lists_its_findings() {
+    let workspace = support::Workspace::new();
+    let hunt = "hunt raft --mutant=offset-after-message --workload=log --nemesis=pause --jobs=1 --keep-going";
+    let output = workspace.expect(&format!("{hunt} --budget=1s --seed=3"), 1);
+    support::assert_contains(&output, &["1 finding in 1 run", "in the workload log", "splitbrain repro"]);
+    assert!(workspace.path("store/latest/report.html").is_file());
+}
+
+#[test]
 fn a_clean_system_keeps_its_promises_and_the_next_search_goes_on_from_this_one() {
     let store = tempfile::tempdir().unwrap();
     let args = [

@@ -1,5 +1,6 @@
 //! The loop of a hunt: it starts runs until one violates a claim, or the budget is spent.
 
+mod keep;
 mod outcomes;
 
 use std::fs;
@@ -15,6 +16,7 @@ use super::HuntOptions;
 use super::corpus::Corpus;
 use super::crash_points::{self, CrashPoints};
 use super::field::Field;
+use super::findings::Finding;
 use super::generator::Generator;
 use super::governor::Governor;
 use super::omitted::{Omitted, omitted};
@@ -107,6 +109,9 @@ pub(super) struct Search<'a> {
     /// The seed of the first run, once it has started.
     first: Option<u64>,
     refused: u32,
+    /// Whether the hunt continues after a finding, and all that it then has.
+    keeps_going: bool,
+    pub(super) findings: Vec<Finding>,
     /// The first run that ended without the evidence for a pass. It is kept as long as no run had that evidence.
     pub(super) incomplete: Option<PathBuf>,
     /// Whether the user has been told that runs exceed the budget.
@@ -148,6 +153,8 @@ impl<'a> Search<'a> {
             begun: Instant::now(),
             first: None,
             refused: 0,
+            keeps_going: options.keep_going,
+            findings: Vec::new(),
             incomplete: None,
             is_late: false,
             record: Record {

@@ -1,27 +1,21 @@
-//! What a hunt learns from each finished run, and which runs it keeps.
+//! What a hunt learns from each finished run.
 
 use std::fs;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use splitbrain_nemesis::schedule::Schedule;
-use splitbrain_reports::results::{Claim, ClaimVerdict, Results, RunVerdict, SystemError};
+use splitbrain_reports::results::{Claim, ClaimVerdict, RunVerdict, SystemError};
 
 use super::{REFUSED_MAX, Search, TRIED};
-use crate::adopt::{settle, take_over};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::hunt::pool::Ended;
-use crate::hunt::record::{Failed, Found, beginning};
+use crate::hunt::record::{Failed, beginning};
 use crate::hunt::seen::sights_of;
 use crate::hunt::swarm::with_options;
 use crate::output;
 use crate::program::{Stored, last_words, parse_json};
-use crate::report::redraw::redraw;
-use crate::report::scenario::scenario;
-use crate::report::write::write_results;
-use crate::shrink::target::Target;
-use crate::store::{RunFolder, point_latest};
+use crate::store::RunFolder;
 use crate::verdict::acceleration::{Acceleration, FasterRun};
 use splitbrain_runner::{history::read_nemesis, logs};
 
@@ -134,6 +128,10 @@ impl Search<'_> {
             && results
                 .error_of_system()
                 .is_some_and(|it| it != SystemError::NoStart);
+        if self.keeps_going && (results.verdict == RunVerdict::Violation || is_finding) {
+            self.keep_if_new(results, &run, &ended.trial);
+            return Ok(false);
+        }
         if results.verdict == RunVerdict::Violation || is_finding && !self.field.system.is_bundled() {
             self.keep(results, &run, ended.trial.strategy);
             return Ok(true);
@@ -176,12 +174,6 @@ impl Search<'_> {
         }
     }
 
-    pub(super) fn keep(&mut self, results: Results, run: &Path, strategy: String) {
-        if let Err(failure) = self.adopt(results, run, strategy) {
-            self.progress.say(&format!("error: {failure}"));
-        }
-    }
-
     /// Continues after a run that could not be started, unless several in a row could not.
     fn refuse(&mut self, message: &str, is_refused: bool) -> Result<()> {
         self.refused += 1;
@@ -196,40 +188,6 @@ impl Search<'_> {
             }
             _ => Ok(()),
         }
-    }
-
-    /// Moves the failing run into the hunt's directory.
-    fn adopt(&mut self, mut results: Results, run: &Path, strategy: String) -> Result<()> {
-        let broken = Target::all(&results).into_iter().next();
-        let system_error = results.error_of_system();
-        // This comes first, so that a write error cannot hide the violation.
-        let found = self.record.found.insert(Found {
-            what: broken.map_or_else(
-                || system_error.map_or("a violation", SystemError::label).to_owned(),
-                |target| target.to_string(),
-            ),
-            system_error,
-            reason: results.reason.clone(),
-            events: scenario(&results, &Schedule::default()),
-            strategy: Some(strategy),
-            again: crate::rerun::repro(&run.display().to_string()),
-            run: Some(run.to_owned()),
-        });
-        take_over(run, self.directory)?;
-        found.run = Some(self.directory.to_owned());
-        found.again = crate::rerun::repro(&self.directory.display().to_string());
-        if let Some(store) = self.directory.parent().and_then(Path::parent) {
-            point_latest(store, self.directory)?;
-        }
-        let all_read_modes = !results.command.contains(" --read-mode ");
-        let (run, test) = settle(self.directory, None, all_read_modes)?;
-        results.command.clone_from(&test.command);
-        write_results(&run, &results)?;
-        if let Err(failure) = redraw(&run) {
-            // The report can be regenerated from the stored results.
-            output::note(&format!("error: {failure}"));
-        }
-        Ok(())
     }
 
     /// Records a run that ended with an error. Returns whether it is the first with that error, and is therefore kept.
@@ -260,6 +218,7 @@ impl Search<'_> {
         let _ = fs::remove_file(tried.join("latest"));
         let found = self.record.found.iter().filter_map(|found| found.run.as_deref());
         let failed = self.record.failed.iter().map(|failed| failed.run.as_path());
+        let found = found.chain(self.findings.iter().filter_map(|it| it.found.run.as_deref()));
         let kept: Vec<&Path> = failed.chain(found).chain(self.incomplete.as_deref()).collect();
         for family in fs::read_dir(&tried).into_iter().flatten().flatten() {
             for run in fs::read_dir(family.path()).into_iter().flatten().flatten() {
@@ -303,7 +262,7 @@ fn alike(a: &str, b: &str) -> bool {
 }
 
 /// Removes the directory of a run. The nodes of a run that was just killed may still write to it. A failure does not end the hunt.
-fn remove(run: &Path) {
+pub(super) fn remove(run: &Path) {
     let begun = Instant::now();
     while fs::remove_dir_all(run).is_err() && run.exists() && begun.elapsed() < LAST_WRITES {
         std::thread::sleep(LAST_WRITES / 20);

@@ -1,0 +1,110 @@
+//! Moving the failing runs of a hunt to the user's store.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use splitbrain_nemesis::schedule::Schedule;
+use splitbrain_reports::results::{Results, SystemError};
+use splitbrain_runner::report::scenario::last_fault_before_failure;
+
+use super::Search;
+use super::outcomes::remove;
+use crate::adopt::{settle, take_over};
+use crate::failure::Result;
+use crate::hunt::findings::Finding;
+use crate::hunt::record::Found;
+use crate::hunt::trial::Trial;
+use crate::output;
+use crate::report::redraw::redraw;
+use crate::report::scenario::scenario;
+use crate::report::write::write_results;
+use crate::rerun::repro;
+use crate::shrink::target::Target;
+use crate::store::{new_entry, point_latest};
+use crate::utc::Utc;
+
+/// The most runs that `--keep-going` keeps.
+const FINDINGS_MAX: usize = 50;
+
+impl Search<'_> {
+    /// Makes a run the result of the hunt. A write error cannot hide it.
+    pub(super) fn keep(&mut self, results: Results, run: &Path, strategy: String) {
+        let mut found = describe(&results, run, strategy);
+        if let Err(failure) = adopt(&mut found, results, run, self.directory) {
+            self.progress.say(&format!("error: {failure}"));
+        }
+        self.record.found = Some(found);
+    }
+
+    /// Keeps a failing run, unless an earlier one has failed in the same way.
+    pub(super) fn keep_if_new(&mut self, results: Results, run: &Path, trial: &Trial) {
+        let last_ns = last_fault_before_failure(&results).map(|fault| fault.start_ns);
+        let is_earlier = |start_ns| results.counterexample.is_none() || Some(start_ns) <= last_ns;
+        let earlier = results.faults.iter().filter(|fault| is_earlier(fault.start_ns));
+        let mut finding = Finding {
+            found: describe(&results, run, trial.strategy.clone()),
+            workload: trial.workload().unwrap_or_default().to_owned(),
+            faults: Vec::from_iter(earlier.map(|fault| fault.kind.clone()).collect::<BTreeSet<_>>()),
+            after_seconds: self.begun.elapsed().as_secs_f64(),
+            runs: 1,
+        };
+        let is_full = self.findings.len() == FINDINGS_MAX;
+        let known = self.findings.iter_mut().find(|known| known.covers(&finding));
+        if known.map(|known| known.runs += 1).is_some() || is_full {
+            return remove(run);
+        }
+        let directory = self.directory_of(trial);
+        if let Err(failure) = directory.and_then(|to| adopt(&mut finding.found, results, run, &to)) {
+            self.progress.say(&format!("error: {failure}"));
+        }
+        self.progress.say(&format!("found: {}", finding.found.what));
+        self.record.found.get_or_insert_with(|| finding.found.clone());
+        self.findings.push(finding);
+    }
+
+    /// The first finding goes to the hunt's directory, and each other to a new one beside it.
+    fn directory_of(&self, trial: &Trial) -> Result<PathBuf> {
+        let family = self.directory.parent().filter(|_| self.record.found.is_some());
+        match family.and_then(|it| it.parent().zip(it.file_name())) {
+            Some((store, name)) => {
+                new_entry(store, &name.to_string_lossy(), &Utc::now().compact(), trial.seed)
+            }
+            None => Ok(self.directory.to_owned()),
+        }
+    }
+}
+
+fn describe(results: &Results, run: &Path, strategy: String) -> Found {
+    let system_error = results.error_of_system();
+    Found {
+        what: Target::all(results).first().map_or_else(
+            || system_error.map_or("a violation", SystemError::label).to_owned(),
+            Target::to_string,
+        ),
+        system_error,
+        reason: results.reason.clone(),
+        events: scenario(results, &Schedule::default()),
+        strategy: Some(strategy),
+        again: repro(&run.display().to_string()),
+        run: Some(run.to_owned()),
+    }
+}
+
+/// Moves a run to `directory`, and updates its files and `found` accordingly.
+fn adopt(found: &mut Found, mut results: Results, run: &Path, directory: &Path) -> Result<()> {
+    take_over(run, directory)?;
+    found.run = Some(directory.to_owned());
+    found.again = repro(&directory.display().to_string());
+    if let Some(store) = directory.parent().and_then(Path::parent) {
+        point_latest(store, directory)?;
+    }
+    let all_read_modes = !results.command.contains(" --read-mode ");
+    let (run, test) = settle(directory, None, all_read_modes)?;
+    results.command.clone_from(&test.command);
+    write_results(&run, &results)?;
+    if let Err(failure) = redraw(&run) {
+        // The report can be regenerated from the stored results.
+        output::note(&format!("error: {failure}"));
+    }
+    Ok(())
+}
