@@ -36,7 +36,7 @@ pub(super) struct Field {
     pub(super) kinds: Vec<(FaultKind, u32)>,
     pub(super) corruptions: Corruptions,
     pub(super) workloads: Vec<&'static Workload>,
-    /// How many nodes have a vote, one choice as likely as another, the smallest first.
+    /// How many nodes have a vote, each equally likely. The first is the smallest that can fail over, if any can.
     pub(super) sizes: Vec<u16>,
     /// Whether triggers can wait for messages, and for file operations.
     pub(super) sees_messages: bool,
@@ -232,7 +232,7 @@ fn usual_sizes(system: &dyn System) -> Vec<u16> {
     let mut listed = system
         .definition()
         .map_or(Vec::new(), |it| it.swarm_sizes().to_vec());
-    listed.sort_unstable();
+    listed.sort_unstable_by_key(|size| (*size == 1, *size));
     match system.properties().default_size.voters {
         _ if !listed.is_empty() => listed,
         5 if !system.properties().file.is_some_and(|file| file.fixed_size) => vec![3, 3, 3, 5],
