@@ -9,6 +9,7 @@ use super::field::Field;
 use super::loads::Load;
 use super::pacing::Times;
 use super::pairs::Pairs;
+use super::strategy::{Strategy, TURNS};
 use super::trial::Trial;
 use crate::workload::{Random, Workload};
 
@@ -24,101 +25,25 @@ const FAILOVERS: u64 = 8;
 /// A start of this duration fits into the usual gap between two bursts.
 const QUICK_START_MS: u64 = 400;
 
-/// A way to generate a run.
-#[derive(Clone, Copy)]
-enum Strategy {
-    Episodes(Shape),
-    /// Timed faults. Each workload gets one such run first.
-    Bursts,
-    /// A variation of a run that reached new coverage.
-    Mutation,
-    Crashes,
-    /// Faults at the messages that earlier runs have logged.
-    Pairs,
-}
-
-/// The order in which strategies take turns. A slow system completes few runs, so every prefix is diverse.
-const TURNS: [Strategy; 35] = {
-    use Shape::*;
-    use Strategy::{Bursts, Crashes, Episodes, Mutation, Pairs};
-    [
-        Bursts,
-        Episodes(Rotation),
-        Episodes(DeposedLeader),
-        Episodes(ShortTerms),
-        Episodes(LaggingNode),
-        Episodes(Rotation),
-        Episodes(ContestedElection),
-        Episodes(InterruptedChange),
-        Episodes(LeaseRace),
-        Bursts,
-        Pairs,
-        Episodes(ShortTerms),
-        Episodes(LateMessage),
-        Episodes(ReelectedLeader),
-        Episodes(DeposedLeader),
-        Episodes(Rotation),
-        Bursts,
-        Episodes(Chain),
-        Pairs,
-        Episodes(LeaseRace),
-        Episodes(ShortTerms),
-        Episodes(LaggingNode),
-        Episodes(ContestedElection),
-        Bursts,
-        Episodes(Rotation),
-        Episodes(LateMessage),
-        Episodes(InterruptedChange),
-        Episodes(ForgottenLease),
-        Pairs,
-        Episodes(LeaseRace),
-        Episodes(ReelectedLeader),
-        Crashes,
-        Episodes(LateMessage),
-        Mutation,
-        Pairs,
-    ]
-};
-
-impl Strategy {
-    fn name(self) -> &'static str {
-        match self {
-            Self::Episodes(Shape::Rotation) => "rotation",
-            Self::Episodes(Shape::ShortTerms) => "short-terms",
-            Self::Episodes(Shape::ContestedElection) => "contested-election",
-            Self::Episodes(Shape::DeposedLeader) => "deposed-leader",
-            Self::Episodes(Shape::LeaseRace) => "lease-race",
-            Self::Episodes(Shape::ForgottenLease) => "forgotten-lease",
-            Self::Episodes(Shape::ReelectedLeader) => "reelected-leader",
-            Self::Episodes(Shape::LateMessage) => "late-message",
-            Self::Episodes(Shape::LaggingNode) => "lagging-node",
-            Self::Episodes(Shape::InterruptedChange) => "interrupted-change",
-            Self::Episodes(Shape::Chain) => "chain",
-            Self::Bursts => "bursts",
-            Self::Mutation => "mutation",
-            Self::Crashes => "crashes",
-            Self::Pairs => "pairs",
-        }
-    }
-}
-
 /// Generates one run after the other.
 pub(super) struct Generator {
     random: Random,
     /// The workloads that are still to have their first run.
     first: Vec<&'static Workload>,
+    turns: Vec<Strategy>,
     /// How many runs were generated.
     turn: usize,
     pub(super) pairs: Pairs,
 }
 
 impl Generator {
-    pub(super) fn new(seed: u64, field: &Field) -> Self {
+    pub(super) fn new(seed: u64, field: &Field, turns: Vec<Strategy>) -> Self {
         let mut first = field.workloads.clone();
         first.reverse();
         Self {
             random: Random::new(seed, "hunt"),
             first,
+            turns,
             turn: 0,
             pairs: Pairs::default(),
         }
@@ -126,7 +51,7 @@ impl Generator {
 
     /// How long the load of the next run lasts at least.
     pub(super) fn next_ms(&self, times: Times) -> u64 {
-        match TURNS[self.turn % TURNS.len()] {
+        match self.turns[self.turn % self.turns.len()] {
             Strategy::Bursts if !self.first.is_empty() => FIRST_MS,
             _ => (times.start_ms * LOAD_TO_START).clamp(LOAD_MS, LOAD_MAX_MS),
         }
@@ -134,7 +59,7 @@ impl Generator {
 
     /// The next run, if there is time for `left_ms` of load. Bursts replace a strategy that is impossible with this system.
     pub(super) fn next(&mut self, field: &Field, corpus: &mut Corpus, times: Times, left_ms: u64) -> Trial {
-        let (mut strategy, load_ms) = (TURNS[self.turn % TURNS.len()], self.next_ms(times));
+        let (mut strategy, load_ms) = (self.turns[self.turn % self.turns.len()], self.next_ms(times));
         self.turn += 1;
         if let Strategy::Episodes(shape @ (Shape::LeaseRace | Shape::ForgottenLease)) = &mut strategy {
             if !field.has_leases() {
@@ -337,7 +262,7 @@ mod tests {
     /// Checks that `run` accepts each generated run, and returns their strategies.
     fn strategies(field: &Field, turns: u64) -> BTreeSet<String> {
         let directory = tempfile::tempdir().unwrap();
-        let (mut generator, mut corpus) = (Generator::new(1, field), Corpus::new("test"));
+        let (mut generator, mut corpus) = (Generator::new(1, field, TURNS.to_vec()), Corpus::new("test"));
         let times = Times {
             latency_ms: None,
             start_ms: 300,

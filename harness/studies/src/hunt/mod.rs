@@ -32,6 +32,7 @@ mod search;
 mod seen;
 mod simulator;
 mod stalls;
+mod strategy;
 mod swarm;
 mod trial;
 
@@ -96,6 +97,14 @@ pub struct HuntOptions {
     /// Restrict the workloads [default: all that the system supports]
     #[arg(long, value_name = "WORKLOAD,…", value_delimiter = ',', add = crate::config::completion::workload())]
     workload: Vec<String>,
+    /// Restrict the strategies, such as lease-race. One run still records the file operations
+    #[arg(
+        long,
+        value_name = "NAME,…",
+        value_delimiter = ',',
+        conflicts_with = "crash_points"
+    )]
+    strategy: Vec<String>,
     /// Number of voting nodes [default: usually 3]
     #[arg(long, value_name = "N")]
     nodes: Option<u16>,
@@ -160,6 +169,7 @@ pub fn hunt(options: &HuntOptions) -> Result<Exit> {
     let planted = planted.map(|text| catalog::mutant(system, text)).transpose()?;
     let mutant = planted.or(named);
     check(system, &options.nemesis, options.budget)?;
+    let turns = strategy::turns(&options.strategy)?;
     let pieces = options.option.iter().flat_map(|text| text.split(','));
     let settings = RunOptions {
         option: pieces.map(str::to_owned).collect(),
@@ -240,12 +250,14 @@ pub fn hunt(options: &HuntOptions) -> Result<Exit> {
     let is_whole = options.nemesis.is_empty()
         && options.workload.is_empty()
         && options.option.is_empty()
+        && options.strategy.is_empty()
         && !options.crash_points;
     let simulated = (is_whole && system.is_bundled() && !options.no_simulator && !options.keep_going)
         .then(|| subject.clone());
     let plan = Plan {
         arguments,
         simulated,
+        turns,
         seed,
         pacing: Pacing::new(scale, &field),
         governor,

@@ -26,6 +26,7 @@ use super::progress::Progress;
 use super::record::{Found, Record, Seen};
 use super::simulator::{Caught, Simulator};
 use super::stalls::Stalls;
+use super::strategy::Strategy;
 use super::swarm::Starts;
 use super::trial::Trial;
 use crate::exit::Exit;
@@ -67,6 +68,7 @@ pub(super) struct Plan {
     pub(super) arguments: Vec<String>,
     /// What is simulated at the same time, if anything.
     pub(super) simulated: Option<String>,
+    pub(super) turns: Vec<Strategy>,
     pub(super) seed: u64,
     pub(super) field: Field,
     pub(super) pacing: Pacing,
@@ -94,6 +96,8 @@ pub(super) struct Search<'a> {
     is_guided: bool,
     generator: Generator,
     crash_points: CrashPoints,
+    /// Whether the crash points are only recorded, because the user has selected other strategies.
+    only_surveys: bool,
     stalls: Stalls,
     starts: Starts,
     /// The number of runs that were started.
@@ -124,6 +128,7 @@ impl<'a> Search<'a> {
         let Plan {
             arguments,
             simulated,
+            turns,
             seed,
             field,
             pacing,
@@ -134,8 +139,9 @@ impl<'a> Search<'a> {
             directory,
             arguments,
             budget: options.budget.0,
-            generator: Generator::new(seed, &field),
+            generator: Generator::new(seed, &field, turns),
             crash_points: CrashPoints::new(&field, seed),
+            only_surveys: !options.strategy.is_empty(),
             stalls: Stalls::default(),
             starts: Starts::default(),
             started: 0,
@@ -360,6 +366,9 @@ impl<'a> Search<'a> {
 
     /// A run for crash points, if it is their turn. They need the system's time scale, and are not stretched afterwards.
     fn crash_point_trial(&mut self, left: Duration) -> Option<Trial> {
+        if self.only_surveys && !self.crash_points.points().is_empty() {
+            return None;
+        }
         let every = match self.field.system.is_bundled() {
             true => CRASH_POINTS_EVERY_BUNDLED,
             false => CRASH_POINTS_EVERY,
@@ -412,7 +421,10 @@ impl<'a> Search<'a> {
         Record {
             subject,
             seen: self.seen(),
-            crash_points: self.crash_points.points(),
+            crash_points: match self.only_surveys {
+                true => Vec::new(),
+                false => self.crash_points.points(),
+            },
             ..self.record.clone()
         }
     }

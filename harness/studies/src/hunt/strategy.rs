@@ -1,0 +1,98 @@
+//! The strategies of a hunt, and the order in which they take turns.
+
+use super::episodes::Shape;
+use crate::failure::Result;
+use crate::names;
+
+/// A way to generate a run.
+#[derive(Clone, Copy)]
+pub(super) enum Strategy {
+    Episodes(Shape),
+    /// Timed faults. Each workload gets one such run first.
+    Bursts,
+    /// A variation of a run that reached new coverage.
+    Mutation,
+    Crashes,
+    /// Faults at the messages that earlier runs have logged.
+    Pairs,
+}
+
+/// The order in which strategies take turns. A slow system completes few runs, so every prefix is diverse.
+pub(super) const TURNS: [Strategy; 35] = {
+    use Shape::*;
+    use Strategy::{Bursts, Crashes, Episodes, Mutation, Pairs};
+    [
+        Bursts,
+        Episodes(Rotation),
+        Episodes(DeposedLeader),
+        Episodes(ShortTerms),
+        Episodes(LaggingNode),
+        Episodes(Rotation),
+        Episodes(ContestedElection),
+        Episodes(InterruptedChange),
+        Episodes(LeaseRace),
+        Bursts,
+        Pairs,
+        Episodes(ShortTerms),
+        Episodes(LateMessage),
+        Episodes(ReelectedLeader),
+        Episodes(DeposedLeader),
+        Episodes(Rotation),
+        Bursts,
+        Episodes(Chain),
+        Pairs,
+        Episodes(LeaseRace),
+        Episodes(ShortTerms),
+        Episodes(LaggingNode),
+        Episodes(ContestedElection),
+        Bursts,
+        Episodes(Rotation),
+        Episodes(LateMessage),
+        Episodes(InterruptedChange),
+        Episodes(ForgottenLease),
+        Pairs,
+        Episodes(LeaseRace),
+        Episodes(ReelectedLeader),
+        Crashes,
+        Episodes(LateMessage),
+        Mutation,
+        Pairs,
+    ]
+};
+
+impl Strategy {
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Self::Episodes(Shape::Rotation) => "rotation",
+            Self::Episodes(Shape::ShortTerms) => "short-terms",
+            Self::Episodes(Shape::ContestedElection) => "contested-election",
+            Self::Episodes(Shape::DeposedLeader) => "deposed-leader",
+            Self::Episodes(Shape::LeaseRace) => "lease-race",
+            Self::Episodes(Shape::ForgottenLease) => "forgotten-lease",
+            Self::Episodes(Shape::ReelectedLeader) => "reelected-leader",
+            Self::Episodes(Shape::LateMessage) => "late-message",
+            Self::Episodes(Shape::LaggingNode) => "lagging-node",
+            Self::Episodes(Shape::InterruptedChange) => "interrupted-change",
+            Self::Episodes(Shape::Chain) => "chain",
+            Self::Bursts => "bursts",
+            Self::Mutation => "mutation",
+            Self::Crashes => "crashes",
+            Self::Pairs => "pairs",
+        }
+    }
+}
+
+/// The turns of the strategies with these names, or of all if there are none.
+///
+/// # Errors
+/// [`Failure::Usage`](crate::failure::Failure::Usage) if a name is unknown.
+pub(super) fn turns(wanted: &[String]) -> Result<Vec<Strategy>> {
+    let mut all = TURNS.to_vec();
+    all.sort_by_key(|it| it.name());
+    all.dedup_by_key(|it| it.name());
+    let find = |name: &String| names::find("strategy", name, &all, |it| it.name()).copied();
+    match wanted.is_empty() {
+        true => Ok(TURNS.to_vec()),
+        false => wanted.iter().map(find).collect(),
+    }
+}
