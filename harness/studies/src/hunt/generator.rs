@@ -72,10 +72,17 @@ impl Generator {
             Strategy::Episodes(shape) => self.episodes(shape, field, times, (load_ms, left_ms)),
             Strategy::Mutation => self.mutation(field, corpus),
             Strategy::Crashes => self.crashes(field, times, load_ms),
+            Strategy::Contention => self.contention(field, load_ms),
             Strategy::Pairs => self.pairs(field, times, (load_ms, left_ms)),
             Strategy::Bursts => None,
         };
         let is_first = self.turn == 1;
+        // A system that cannot fail over has few other turns, and its bugs are mostly races between clients.
+        let is_contended = !times.has_episodes(field, field.sizes[0]) && self.turn.is_multiple_of(2);
+        let trial = trial.or_else(|| {
+            strategy = Strategy::Contention;
+            is_contended.then(|| self.contention(field, load_ms))?
+        });
         let mut trial = trial.unwrap_or_else(|| {
             strategy = Strategy::Bursts;
             self.bursts(field, times, load_ms)
@@ -208,6 +215,24 @@ impl Generator {
             load: origin.load.clone(),
             load_ms,
             schedule,
+            ..Trial::default()
+        })
+    }
+
+    /// `None` if no workload has keys to contend for.
+    fn contention(&mut self, field: &Field, load_ms: u64) -> Option<Trial> {
+        let mut workloads = field.workloads.clone();
+        workloads
+            .retain(|it| !field.is_driverless() && it.ops.is_none_or(|ops| ops.model.has_transactions()));
+        let workload = (!workloads.is_empty()).then(|| self.random.choose(&workloads))?;
+        let load = match workload.ops {
+            Some(_) => Load::Conflicts,
+            None => Load::HotKeys,
+        };
+        Some(Trial {
+            nodes: field.sizes[0],
+            load: load.flags(field, workload, &[], 0, &mut self.random),
+            load_ms,
             ..Trial::default()
         })
     }

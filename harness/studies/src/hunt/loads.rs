@@ -42,6 +42,8 @@ pub(super) enum Load {
     Durability,
     /// The same, faster than the system can sustain.
     Flood,
+    /// As many transactions, on few keys that are replaced soon. A first write inserts a row, which databases lock differently.
+    Conflicts,
 }
 
 impl Load {
@@ -74,6 +76,17 @@ impl Load {
         if self == Self::Sessions {
             set("move-every", &"100ms");
         }
+        // A file's rate is what its servers can sustain on a small machine.
+        let stated = properties.file.and_then(|file| file.default_rate());
+        let flood = stated.map_or(FLOOD_RATE, |rate| FLOOD_RATE.min(4.0 * rate));
+        if self == Self::Conflicts {
+            set("rate", &flood);
+            set("keys", &random.choose(&[3, 6]));
+            set("ops-per-key", &random.choose(&[4, 4, 32]));
+            set("readers", &0);
+            set("concurrency", &20);
+            return flags;
+        }
         if workload.ops.is_some() {
             let most = match self {
                 Self::Light => LIGHT_RATE,
@@ -90,21 +103,19 @@ impl Load {
             Self::Light => random.choose(&[8, 30, 100]),
             Self::HotKeys | Self::Sessions => random.choose(&[1, 1, 1, 3]),
             Self::Leases | Self::IdleLeases => 1,
-            Self::Durability | Self::Flood => MANY_KEYS,
+            Self::Durability | Self::Flood | Self::Conflicts => MANY_KEYS,
         };
         set("keys", &keys);
         set("key-distribution", &"uniform");
-        // A file's rate is what its servers can sustain on a small machine.
-        let stated = properties.file.and_then(|file| file.default_rate());
         let rate = match self {
-            Self::Flood => stated.map_or(FLOOD_RATE, |rate| FLOOD_RATE.min(4.0 * rate)),
+            Self::Flood => flood,
             Self::Light => LIGHT_RATE.min(properties.rate_max),
             Self::Leases | Self::Durability => (3.0 * RATE).min(properties.rate_max),
             _ => RATE.min(properties.rate_max),
         };
         set("rate", &rate);
         let (read, readers, clients) = match self {
-            Self::Varied => return flags,
+            Self::Varied | Self::Conflicts => return flags,
             Self::Light | Self::Sessions => (50, 0, "8n"),
             Self::IdleLeases => (97, 50, "20n"),
             // So few that, while most are blocked, the readers at the old leader send the remaining requests.
@@ -132,7 +143,7 @@ impl Load {
         let of_failover_ms = match self {
             Self::Leases => times.failover_ms / 5,
             Self::Light | Self::HotKeys | Self::IdleLeases | Self::Sessions => times.failover_ms * 3 / 8,
-            Self::Varied | Self::Durability | Self::Flood => return None,
+            Self::Varied | Self::Durability | Self::Flood | Self::Conflicts => return None,
         };
         let latency_ms = match field.system.is_bundled() {
             true => 0,
@@ -169,6 +180,10 @@ impl Load {
             prefer(|mode| mode.claim == Consistency::OrderedSequential.name());
         } else if self == Self::HotKeys && random.below(5) > 0 {
             prefer(|mode| mode.claim == Consistency::Linearizable.name());
+        }
+        // The default level, which is listed first, is usually the strongest.
+        if self == Self::Conflicts && random.below(2) == 0 {
+            modes.truncate(1);
         }
         let is_alone = field.system.properties().driver.has_isolation_levels()
             || matches!(

@@ -13,14 +13,16 @@ pub(super) enum Strategy {
     /// A variation of a run that reached new coverage.
     Mutation,
     Crashes,
+    /// Many clients on few keys, without faults.
+    Contention,
     /// Faults at the messages that earlier runs have logged.
     Pairs,
 }
 
 /// The order in which strategies take turns. A slow system completes few runs, so every prefix is diverse.
-pub(super) const TURNS: [Strategy; 35] = {
+pub(super) const TURNS: [Strategy; 36] = {
     use Shape::*;
-    use Strategy::{Bursts, Crashes, Episodes, Mutation, Pairs};
+    use Strategy::{Bursts, Contention, Crashes, Episodes, Mutation, Pairs};
     [
         Bursts,
         Episodes(Rotation),
@@ -39,6 +41,7 @@ pub(super) const TURNS: [Strategy; 35] = {
         Episodes(DeposedLeader),
         Episodes(Rotation),
         Bursts,
+        Contention,
         Episodes(Chain),
         Pairs,
         Episodes(LeaseRace),
@@ -77,6 +80,7 @@ impl Strategy {
             Self::Bursts => "bursts",
             Self::Mutation => "mutation",
             Self::Crashes => "crashes",
+            Self::Contention => "contention",
             Self::Pairs => "pairs",
         }
     }
