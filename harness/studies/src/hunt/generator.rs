@@ -33,6 +33,8 @@ pub(super) struct Generator {
     turns: Vec<Strategy>,
     /// How many runs were generated.
     turn: usize,
+    /// How many of them had the strategy `crashes`.
+    crash_runs: usize,
     pub(super) pairs: Pairs,
 }
 
@@ -45,6 +47,7 @@ impl Generator {
             first,
             turns,
             turn: 0,
+            crash_runs: 0,
             pairs: Pairs::default(),
         }
     }
@@ -241,8 +244,12 @@ impl Generator {
     fn crashes(&mut self, field: &Field, times: Times, load_ms: u64) -> Option<Trial> {
         let mut ways = crashes::WAYS.to_vec();
         ways.retain(|way| field.has_kind(way.kind()));
-        let way = ways[(self.turn / TURNS.len()).checked_rem(ways.len())?];
-        let (nodes, random) = (field.sizes[0], &mut self.random);
+        // A sole node has no replica that would hide what it loses. Power failures come first, because they lose more.
+        ways.reverse();
+        let way = ways[(self.crash_runs / 2).checked_rem(ways.len())?];
+        let is_alone = field.sizes.contains(&1) && self.crash_runs.is_multiple_of(2);
+        let (nodes, random) = (if is_alone { 1 } else { field.sizes[0] }, &mut self.random);
+        self.crash_runs += 1;
         Some(Trial {
             nodes,
             load: Load::Flood.flags(field, field.registers_or_any(random), &[way.kind()], 0, random),

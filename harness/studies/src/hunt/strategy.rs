@@ -20,7 +20,7 @@ pub(super) enum Strategy {
 }
 
 /// The order in which strategies take turns. A slow system completes few runs, so every prefix is diverse.
-pub(super) const TURNS: [Strategy; 36] = {
+pub(super) const TURNS: [Strategy; 37] = {
     use Shape::*;
     use Strategy::{Bursts, Contention, Crashes, Episodes, Mutation, Pairs};
     [
@@ -36,6 +36,7 @@ pub(super) const TURNS: [Strategy; 36] = {
         Bursts,
         Pairs,
         Episodes(ShortTerms),
+        Crashes,
         Episodes(LateMessage),
         Episodes(ReelectedLeader),
         Episodes(DeposedLeader),
