@@ -1,7 +1,7 @@
 //! What the clients request in the runs of a hunt.
 
 use splitbrain_checker::consistency::Consistency;
-use splitbrain_nemesis::schedule::FaultKind;
+use splitbrain_nemesis::schedule::{EventKind, FaultKind, Trigger};
 use splitbrain_systems::{Asked, ReadModeInfo};
 
 use super::field::Field;
@@ -18,6 +18,11 @@ const RATE: f64 = 400.0;
 const FLOOD_RATE: f64 = 2_000.0;
 /// With this many keys, a lost write is seldom overwritten before the final reads.
 const MANY_KEYS: u64 = 2_000;
+
+/// A node that has missed this many writes usually needs a snapshot: logs keep a few thousand entries for slow followers.
+pub(super) const MISSED_WRITES: u64 = 6_000;
+/// A system that takes longer for those writes gets a shorter outage.
+const OUTAGE_MS_MAX: u64 = 20_000;
 
 /// A shortened timeout still allows this multiple of the median latency, and this much time for the host's scheduler.
 const LATENCIES_PER_TIMEOUT: u64 = 10;
@@ -76,11 +81,8 @@ impl Load {
         if self == Self::Sessions {
             set("move-every", &"100ms");
         }
-        // A file's rate is what its servers can sustain on a small machine.
-        let stated = properties.file.and_then(|file| file.default_rate());
-        let flood = stated.map_or(FLOOD_RATE, |rate| FLOOD_RATE.min(4.0 * rate));
         if self == Self::Conflicts {
-            set("rate", &flood);
+            set("rate", &flood_rate(field));
             set("keys", &random.choose(&[3, 6]));
             set("ops-per-key", &random.choose(&[4, 4, 32]));
             set("readers", &0);
@@ -108,7 +110,7 @@ impl Load {
         set("keys", &keys);
         set("key-distribution", &"uniform");
         let rate = match self {
-            Self::Flood => flood,
+            Self::Flood => flood_rate(field),
             Self::Light => LIGHT_RATE.min(properties.rate_max),
             Self::Leases | Self::Durability => (3.0 * RATE).min(properties.rate_max),
             _ => RATE.min(properties.rate_max),
@@ -193,6 +195,26 @@ impl Load {
             || self == Self::Varied && random.below(2) == 0;
         (is_alone && !modes.is_empty()).then(|| random.choose(&modes).name)
     }
+}
+
+/// A file's rate is what its servers can sustain on a small machine.
+fn flood_rate(field: &Field) -> f64 {
+    let stated = field
+        .system
+        .properties()
+        .file
+        .and_then(|file| file.default_rate());
+    stated.map_or(FLOOD_RATE, |rate| FLOOD_RATE.min(4.0 * rate))
+}
+
+/// Fires when the healthy nodes have acknowledged so many writes of a flood. `None` if the clients are not visible.
+pub(super) fn until_writes(field: &Field, writes: u64, times: Times) -> Option<Trigger> {
+    let expected_ms = (writes as f64 * 1e3 / flood_rate(field)) as u64;
+    (!field.is_driverless()).then(|| Trigger {
+        count: Some(writes),
+        within_ms: Some(times.failover_ms + (2 * expected_ms).min(OUTAGE_MS_MAX)),
+        ..Trigger::new(EventKind::Ack, "healthy")
+    })
 }
 
 /// The read modes whose claims must hold under these types of fault.

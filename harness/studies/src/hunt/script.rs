@@ -46,8 +46,11 @@ impl Script {
 
     fn awaited(&mut self, mut trigger: Trigger) -> Box<Trigger> {
         if trigger.event != EventKind::Now {
+            // A trigger with a limit of its own takes about half of it.
+            self.waits_ms += trigger
+                .within_ms
+                .map_or(self.times.failover_ms * 3 / 4, |ms| ms / 2);
             trigger.within_ms.get_or_insert(self.times.phase_ms());
-            self.waits_ms += self.times.failover_ms * 3 / 4;
         }
         Box::new(trigger)
     }

@@ -9,6 +9,7 @@ use super::{
     AFTER_SYNC, BEFORE_SYNC, Episodes, HOLD_CONNECTION, HOLD_INCOMING, HOLD_LINK, HOLD_OUTGOING, ISOLATE,
     KILL, PARTITION, PAUSE, RESPONSE_MS, SETTLE_MS, SLOW_DISK, aimed, now, nth,
 };
+use crate::hunt::loads::{MISSED_WRITES, until_writes};
 
 /// How the node that is out of the cluster changes in a rotation.
 #[derive(Clone, Copy)]
@@ -264,11 +265,16 @@ impl Episodes<'_> {
         let (at_leader, outage) = (self.one_in(3), self.random.choose(&[KILL, KILL, PARTITION]));
         let at = self.served_by(at_leader);
         let out = self.remove(outage, at)?;
-        // The others write only once they have a leader.
-        let failover_ms = self.script.times.failover_ms;
-        self.script.wait(if at_leader { failover_ms } else { 0 });
-        self.wait_one_of(&[1_500, 2_000, 2_500]);
-        self.script.heal(Some(out));
+        let writes = self
+            .random
+            .choose(&[MISSED_WRITES / 3, MISSED_WRITES / 2, MISSED_WRITES]);
+        match until_writes(self.field, writes, self.script.times) {
+            Some(until) => self.script.heal_at(Some(out), until),
+            None => {
+                self.script.wait(2_000 + self.script.times.failover_ms);
+                self.script.heal(Some(out));
+            }
+        }
         let (rename, unlink) = (
             EventKind::After(FileOp::Rename),
             EventKind::Before(FileOp::Unlink),
