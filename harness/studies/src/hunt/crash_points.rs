@@ -22,6 +22,7 @@ use crate::output::rejection;
 use crate::workload::Random;
 
 const STEADY: &str = "steady";
+const ELECTION: &str = "election";
 const SNAPSHOT: &str = "snapshot";
 /// How many repetitions of an operation in a phase count as points of their own.
 const ORDINALS_MAX: u64 = 3;
@@ -93,7 +94,7 @@ impl Phase {
             phases.push(phase("catch-up", isolation, Some("follower"), Some(CATCH_UP_MS)));
             phases.push(phase(SNAPSHOT, power, Some("follower"), Some(SNAPSHOT_MS)));
             phases.extend(field.system.properties().has_leader.then_some(phase(
-                "election",
+                ELECTION,
                 isolation,
                 Some("leader"),
                 None,
@@ -185,6 +186,26 @@ impl CrashPoints {
             .enumerate()
             .filter(|(index, _)| !self.coincidences.contains(index));
         real.map(|(_, point)| point.clone()).collect()
+    }
+
+    /// The file operations that only an election causes, such as persisting a vote. A rename completes the step of the
+    /// syncs before it.
+    pub(super) fn election_steps(&self) -> Vec<Trigger> {
+        let is_step = |op, it: &CrashPoint| {
+            (it.phase.as_str(), it.trigger.event, it.trigger.count)
+                == (ELECTION, EventKind::After(op), Some(1))
+                && !self.is_background(it)
+        };
+        let steps = |op| {
+            self.points
+                .iter()
+                .filter(|it| is_step(op, it))
+                .map(|it| it.trigger.clone())
+                .collect::<Vec<_>>()
+        };
+        Some(steps(FileOp::Rename))
+            .filter(|renames| !renames.is_empty())
+            .unwrap_or_else(|| steps(FileOp::Fsync))
     }
 
     /// Whether the load alone causes the operation of a point of another phase.

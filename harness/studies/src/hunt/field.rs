@@ -6,7 +6,7 @@ use splitbrain_nemesis::facility::Facility;
 use splitbrain_nemesis::process::find_faketime;
 use splitbrain_nemesis::sandbox::{self, Probe};
 use splitbrain_nemesis::schedule::FileOp;
-use splitbrain_nemesis::schedule::{ANY_ACTION, FaultKind, FaultVariant};
+use splitbrain_nemesis::schedule::{ANY_ACTION, FaultKind, FaultVariant, Trigger};
 use splitbrain_reports::results::Fault;
 use splitbrain_systems::{Clocks, MembershipChanges, System};
 
@@ -43,6 +43,8 @@ pub(super) struct Field {
     pub(super) sees_files: bool,
     /// Whether its nodes sync their files under load, once a power failure has shown it.
     pub(super) syncs: Option<bool>,
+    /// The file operations that only an election causes, once a run has recorded them.
+    pub(super) election_steps: Vec<Trigger>,
 }
 
 /// What the user has narrowed down.
@@ -121,6 +123,7 @@ impl Field {
             workloads,
             sees_messages: is_possible(FaultKind::Hold, system, &probe),
             syncs: None,
+            election_steps: Vec::new(),
             sees_files: is_possible(FaultKind::Power, system, &probe),
             sizes: wanted
                 .nodes
@@ -329,6 +332,7 @@ impl Field {
             sizes,
             sees_messages: true,
             syncs: None,
+            election_steps: Vec::new(),
             sees_files: true,
         }
     }

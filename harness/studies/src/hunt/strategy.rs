@@ -20,7 +20,7 @@ pub(super) enum Strategy {
 }
 
 /// The order in which strategies take turns. A slow system completes few runs, so every prefix is diverse.
-pub(super) const TURNS: [Strategy; 37] = {
+pub(super) const TURNS: [Strategy; 38] = {
     use Shape::*;
     use Strategy::{Bursts, Contention, Crashes, Episodes, Mutation, Pairs};
     [
@@ -40,7 +40,7 @@ pub(super) const TURNS: [Strategy; 37] = {
         Episodes(LateMessage),
         Episodes(ReelectedLeader),
         Episodes(DeposedLeader),
-        Episodes(Rotation),
+        Episodes(InterruptedSync),
         Bursts,
         Contention,
         Episodes(Chain),
@@ -54,6 +54,7 @@ pub(super) const TURNS: [Strategy; 37] = {
         Episodes(LateMessage),
         Episodes(InterruptedChange),
         Episodes(ForgottenLease),
+        Episodes(InterruptedSync),
         Pairs,
         Episodes(LeaseRace),
         Episodes(ReelectedLeader),
@@ -69,6 +70,7 @@ impl Strategy {
         match self {
             Self::Episodes(Shape::Rotation) => "rotation",
             Self::Episodes(Shape::ShortTerms) => "short-terms",
+            Self::Episodes(Shape::InterruptedSync) => "interrupted-sync",
             Self::Episodes(Shape::ContestedElection) => "contested-election",
             Self::Episodes(Shape::DeposedLeader) => "deposed-leader",
             Self::Episodes(Shape::LeaseRace) => "lease-race",

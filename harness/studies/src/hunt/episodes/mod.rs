@@ -43,6 +43,7 @@ const SETTLE_MS: u64 = 70;
 pub(super) enum Shape {
     Rotation,
     ShortTerms,
+    InterruptedSync,
     ContestedElection,
     DeposedLeader,
     LeaseRace,
@@ -127,6 +128,7 @@ impl<'a> Episodes<'a> {
             match shape {
                 Shape::Rotation => self.rotation(),
                 Shape::ShortTerms => self.short_terms(),
+                Shape::InterruptedSync => self.interrupted_sync(),
                 Shape::ContestedElection => self.contested_election(),
                 Shape::DeposedLeader => self.deposed_leader(),
                 Shape::LeaseRace => self.lease_race(),

@@ -7,7 +7,7 @@ use splitbrain_nemesis::schedule::{
 
 use super::{
     AFTER_SYNC, BEFORE_SYNC, Episodes, HOLD_CONNECTION, HOLD_INCOMING, HOLD_LINK, HOLD_OUTGOING, ISOLATE,
-    KILL, PARTITION, PAUSE, RESPONSE_MS, SETTLE_MS, SLOW_DISK, aimed, now, nth,
+    KILL, PARTITION, PAUSE, POWER, RESPONSE_MS, SETTLE_MS, SLOW_DISK, aimed, now, nth,
 };
 use crate::hunt::loads::{MISSED_WRITES, until_writes};
 
@@ -93,6 +93,38 @@ impl Episodes<'_> {
             self.script
                 .heal(next.map(|next| std::mem::replace(&mut out, next)));
         }
+        self.conclude(out)
+    }
+
+    /// A node that has missed writes must elect and follow a new leader. It crashes at a step of that, and must then form a
+    /// quorum with the old leader. It may have persisted the new term without the history that belongs to it.
+    pub(super) fn interrupted_sync(&mut self) -> Option<()> {
+        let at = self.served_by(false);
+        let lagging = self.remove(KILL, at)?;
+        let writes = nth(20, self.served().event, "healthy");
+        let old_leader = self.inject(&[PARTITION, ISOLATE, PAUSE], aimed(writes, self.leader()))?;
+        self.script.heal(Some(lagging));
+        let (steps, count) = (&self.field.election_steps, 1 + self.random.below(2));
+        let at = match steps.get(self.random.below(steps.len().max(1) as u64) as usize) {
+            Some(step) => Trigger {
+                path: step.path.clone(),
+                ..nth(count, step.event, "healthy")
+            },
+            None => {
+                let event = self.event_or_message(AFTER_SYNC);
+                self.any(event, "healthy")
+            }
+        };
+        // A power failure would undo a rename.
+        let crashes = if at.event == AFTER_SYNC {
+            [POWER, KILL]
+        } else {
+            [KILL, POWER]
+        };
+        let crash = self.inject(&crashes, at);
+        let out = self.remove(ISOLATE, now("healthy"))?;
+        self.script.heal(crash);
+        self.script.heal(Some(old_leader));
         self.conclude(out)
     }
 

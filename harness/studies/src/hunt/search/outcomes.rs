@@ -115,6 +115,9 @@ impl Search<'_> {
         let is_systematic = self
             .crash_points
             .learn(ended.trial.seed, faults, &file_events, is_complete);
+        if is_systematic {
+            self.field.election_steps = self.crash_points.election_steps();
+        }
         if self.is_guided && !is_systematic {
             self.corpus.learn(&ended.trial, &coverage);
             self.save_corpus();
