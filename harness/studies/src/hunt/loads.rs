@@ -65,14 +65,15 @@ impl Load {
         let mut set = |flag: &str, value: &dyn ToString| flags.push((flag.to_owned(), value.to_string()));
         set("workload", &workload.name);
         if let Some(mode) = self.read_mode(field, workload, kinds, observers, random) {
-            // Quorum reads renew a lease until the very moment at which the leader is cut off.
-            let mut modes = usable_modes(field, workload, kinds, observers).into_iter();
-            let renews = modes.find(|it| {
+            // Quorum reads may renew a lease until the very moment at which the leader is cut off. Not every type does.
+            let mut others = usable_modes(field, workload, kinds, observers);
+            others.retain(|it| {
                 self == Self::Leases
                     && it.claim == Consistency::Linearizable.name()
                     && !it.trusts_clocks
                     && it.name != mode
             });
+            let renews = (!others.is_empty()).then(|| random.choose(&others));
             set(
                 "read-mode",
                 &renews.map_or(mode.to_owned(), |other| format!("{mode},{}", other.name)),
