@@ -46,4 +46,19 @@ pub trait Membership: Send + Sync {
     /// # Errors
     /// If the system rejects the request, or does not respond in time.
     async fn remove(&self, at: Endpoint, member: &Member) -> Result<(), StatusError>;
+
+    /// Whether [`replace`](Self::replace) is supported.
+    fn can_replace(&self) -> bool {
+        false
+    }
+
+    /// Requests that `new` become a voter and `old` leave, in one change.
+    ///
+    /// # Errors
+    /// If the system rejects the request, or does not respond in time.
+    async fn replace(&self, _at: Endpoint, _old: &Member, _new: &Member) -> Result<(), StatusError> {
+        Err(StatusError::Rejected(
+            "the driver changes one member at a time".to_owned(),
+        ))
+    }
 }

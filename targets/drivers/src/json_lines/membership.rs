@@ -23,10 +23,15 @@ impl Over {
         Err(StatusError::NoAnswer(problem))
     }
 
-    async fn change(&self, at: Endpoint, node: NodeId, joins: bool) -> Result<(), StatusError> {
+    async fn change(
+        &self,
+        at: Endpoint,
+        leaving: Option<NodeId>,
+        joining: Option<NodeId>,
+    ) -> Result<(), StatusError> {
         let mut members = self.voters(at).await?;
-        members.retain(|member| *member != node);
-        members.extend(joins.then_some(node));
+        members.retain(|member| ![leaving, joining].contains(&Some(*member)));
+        members.extend(joining);
         members.sort_unstable();
         self.send(at, RequestBody::ChangeMembers { members })
             .await
@@ -41,10 +46,18 @@ impl Membership for Over {
     }
 
     async fn add(&self, at: Endpoint, member: &Member) -> Result<(), StatusError> {
-        self.change(at, member.id, true).await
+        self.change(at, None, Some(member.id)).await
     }
 
     async fn remove(&self, at: Endpoint, member: &Member) -> Result<(), StatusError> {
-        self.change(at, member.id, false).await
+        self.change(at, Some(member.id), None).await
+    }
+
+    fn can_replace(&self) -> bool {
+        true
+    }
+
+    async fn replace(&self, at: Endpoint, old: &Member, new: &Member) -> Result<(), StatusError> {
+        self.change(at, Some(old.id), Some(new.id)).await
     }
 }

@@ -25,17 +25,26 @@ async fn configuration(access: &Access, at: Endpoint) -> Result<(ZooKeeperConn, 
     Ok((conn, String::from_utf8_lossy(&data).into_owned()))
 }
 
-async fn reconfigure(access: &Access, at: Endpoint, joins: bool, server: &str) -> Result<(), Lost> {
+async fn reconfigure(
+    access: &Access,
+    at: Endpoint,
+    leaving: Option<&Member>,
+    joining: Option<&Member>,
+) -> Result<(), Lost> {
     let (mut conn, text) = configuration(access, at).await?;
     // The version makes a delayed request fail.
     let version = text.lines().find_map(|line| line.strip_prefix("version="));
     let version = version.and_then(|hex| i64::from_str_radix(hex, 16).ok());
     let version = version.ok_or_else(|| broke("the configuration has no version"))?;
+    let joining = joining.map(|member| format!("server.{}={}", member.id.0, member.address));
+    let leaving = leaving.map(|member| member.id.0.to_string());
     let response = conn.ask(RECONFIG, |frame| {
-        let frame = match joins {
-            true => frame.text(server).int(NULL),
-            false => frame.int(NULL).text(server),
-        };
+        let frame = [&joining, &leaving]
+            .into_iter()
+            .fold(frame, |frame, list| match list {
+                Some(list) => frame.text(list),
+                None => frame.int(NULL),
+            });
         frame.int(NULL).long(version)
     });
     let response = response.await?;
@@ -58,11 +67,18 @@ impl Membership for Access {
     }
 
     async fn add(&self, at: Endpoint, member: &Member) -> Result<(), StatusError> {
-        let server = format!("server.{}={}", member.id.0, member.address);
-        within(at.timeout, reconfigure(self, at, true, &server)).await
+        within(at.timeout, reconfigure(self, at, None, Some(member))).await
     }
 
     async fn remove(&self, at: Endpoint, member: &Member) -> Result<(), StatusError> {
-        within(at.timeout, reconfigure(self, at, false, &member.id.0.to_string())).await
+        within(at.timeout, reconfigure(self, at, Some(member), None)).await
+    }
+
+    fn can_replace(&self) -> bool {
+        true
+    }
+
+    async fn replace(&self, at: Endpoint, old: &Member, new: &Member) -> Result<(), StatusError> {
+        within(at.timeout, reconfigure(self, at, Some(old), Some(new))).await
     }
 }

@@ -1,7 +1,7 @@
 //! Membership changes of a system file's cluster, as an operator would make them.
 //!
-//! One node joins or leaves at a time, and the cluster grows before it shrinks. The result of a request proves nothing,
-//! so it is repeated until a majority lists the change. A node's data is erased only after every member has reported
+//! The cluster grows before it shrinks, unless the driver can do both in one request. The result of a request proves
+//! nothing, so it is repeated until a majority lists the change. A node's data is erased only after every member has reported
 //! its removal: while any configuration that counts the node can still win, erasing it could destroy a quorum.
 
 pub(super) mod orders;
@@ -157,10 +157,16 @@ impl Reconfiguration {
                 members.retain(|member| *member != node);
                 self.remove(node, &members).await
             } else {
-                let added = self.add(node, &members).await;
+                let replaced = self.replaced(&members);
+                let added = self.add(node, &members, replaced).await;
+                members.retain(|member| Some(*member) != replaced);
                 members.push(node);
                 members.sort_unstable();
-                added
+                // Its removal may have been requested, so it must be completed whatever is wanted by now.
+                match (added, replaced) {
+                    (Ok(()), Some(old)) => self.remove(old, &members).await,
+                    (added, _) => added,
+                }
             };
             let mut state = self.state();
             if let Err(error) = changed {
@@ -184,6 +190,14 @@ impl Reconfiguration {
         Some((node, members))
     }
 
+    /// The member to remove in the request that adds a node. The others must be a majority, to confirm that request.
+    fn replaced(&self, members: &[Node]) -> Option<Node> {
+        let leaving = members.iter().find(|node| !self.state().wanted.contains(node));
+        leaving
+            .copied()
+            .filter(|_| members.len() > 2 && self.requests.can_replace())
+    }
+
     async fn remove(&self, node: Node, others: &[Node]) -> io::Result<()> {
         let generation = self.state().generations[node.index()];
         self.order(node, generation, Phase::Leaving)?;
@@ -192,7 +206,7 @@ impl Reconfiguration {
         self.order(node, generation, Phase::Idle)
     }
 
-    async fn add(&self, node: Node, members: &[Node]) -> io::Result<()> {
+    async fn add(&self, node: Node, members: &[Node], replaced: Option<Node>) -> io::Result<()> {
         let previous = self.state().generations[node.index()];
         if previous > 0 || self.at_first().contains(&node) {
             // A new server that has yet to join must not get the request of a client.
@@ -226,7 +240,13 @@ impl Reconfiguration {
             sleep(real(POLL)).await;
         }
         self.state().obstacle = None;
-        if !self.requests.definition.adds_member_first() {
+        if let Some(old) = replaced {
+            let generation = self.state().generations[old.index()];
+            self.order(old, generation, Phase::Leaving)?;
+            // If this fails, the requests that follow make the same change in two steps.
+            self.request(Request::Replace(old, generation), node, members)
+                .await;
+        } else if !self.requests.definition.adds_member_first() {
             self.request(Request::Add, node, members).await;
         }
         loop {

@@ -25,6 +25,8 @@ pub(super) enum Request {
     List,
     Add,
     Remove,
+    /// Adds the member, and removes this node of this generation in the same change.
+    Replace(Node, u32),
 }
 
 pub(super) struct Requests {
@@ -47,6 +49,17 @@ impl Requests {
         self.cluster
             .hosts()
             .expect("only files with templates change members")
+    }
+
+    /// Whether one request can add a running node and remove another.
+    pub(super) fn can_replace(&self) -> bool {
+        !self.definition.has_member_commands()
+            && !self.definition.adds_member_first()
+            && self
+                .cluster
+                .driver()
+                .membership()
+                .is_some_and(|it| it.can_replace())
     }
 
     /// The nodes that the member `at` lists.
@@ -76,6 +89,7 @@ impl Requests {
             Request::List => format!("listing the members at {at}"),
             Request::Add => format!("adding {member} through {at}"),
             Request::Remove => format!("removing {member} through {at}"),
+            Request::Replace(old, _) => format!("replacing {old} by {member} through {at}"),
         };
         let result = self.attempt(request, at, NodeId(member.0), generation).await;
         let result = result.map_err(|error| format!("{title} failed: {error}"));
@@ -107,21 +121,31 @@ impl Requests {
         {
             return match (request, commands.add) {
                 (Request::List, _) => self.execute(&commands.list, at).await,
-                (Request::Add, Some(add)) => self.execute(&add, at).await,
-                (Request::Add, None) => Ok(String::new()),
+                (Request::Add | Request::Replace(..), Some(add)) => self.execute(&add, at).await,
+                (Request::Add | Request::Replace(..), None) => Ok(String::new()),
                 (Request::Remove, _) => self.execute(&commands.remove, at).await,
             };
         }
         let member = definition.member(hosts, member, generation).map_err(explain)?;
+        let old = match request {
+            Request::Replace(old, generation) => Some(
+                definition
+                    .member(hosts, NodeId(old.0), generation)
+                    .map_err(explain)?,
+            ),
+            _ => None,
+        };
         let driver = self.cluster.driver().membership();
         let driver = driver.ok_or("the driver cannot change members")?;
         let at = self.cluster.addrs()[at.index()].endpoint(REQUEST_TIMEOUT);
         let response = timeout(2 * REQUEST_TIMEOUT, async {
-            match request {
-                Request::List => driver.list(at).await.map(|members| members.join(" ")),
-                Request::Add => driver.add(at, &member).await.map(|()| String::new()),
-                Request::Remove => driver.remove(at, &member).await.map(|()| String::new()),
-            }
+            let changed = match (request, &old) {
+                (Request::List, _) => return driver.list(at).await.map(|members| members.join(" ")),
+                (Request::Remove, _) => driver.remove(at, &member).await,
+                (_, Some(old)) => driver.replace(at, old, &member).await,
+                (_, None) => driver.add(at, &member).await,
+            };
+            changed.map(|()| String::new())
         });
         let response = response.await.map_err(|_| "the request timed out")?;
         response.map_err(|error| error.to_string())
