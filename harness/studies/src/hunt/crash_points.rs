@@ -15,7 +15,7 @@ use splitbrain_nemesis::schedule::{
 use splitbrain_reports::results::Fault;
 
 use super::field::Field;
-use super::loads::Load;
+use super::loads::{Load, MISSED_WRITES, until_writes};
 use super::pacing::Times;
 use super::trial::Trial;
 use crate::output::rejection;
@@ -92,7 +92,13 @@ impl Phase {
         let mut phases = vec![phase("start-up", power, Some("follower"), Some(DOWN_MS))];
         if field.sizes[0] > 1 {
             phases.push(phase("catch-up", isolation, Some("follower"), Some(CATCH_UP_MS)));
-            phases.push(phase(SNAPSHOT, power, Some("follower"), Some(SNAPSHOT_MS)));
+            // If the clients are visible, the outage continues until enough writes were missed.
+            let outage_ms = if field.is_driverless() {
+                SNAPSHOT_MS
+            } else {
+                DOWN_MS
+            };
+            phases.push(phase(SNAPSHOT, power, Some("follower"), Some(outage_ms)));
             phases.extend(field.system.properties().has_leader.then_some(phase(
                 ELECTION,
                 isolation,
@@ -119,13 +125,23 @@ impl Phase {
         }
     }
 
-    fn provoke(self, start_ms: u64, length_ms: u64, times: Times, random: &mut Random) -> ScheduledFault {
+    fn provoke(
+        self,
+        (start_ms, length_ms): (u64, u64),
+        field: &Field,
+        times: Times,
+        random: &mut Random,
+    ) -> ScheduledFault {
         let mut trigger = Trigger::new(EventKind::Ack, "any");
         (trigger.count, trigger.within_ms) = (Some(ACKS), Some(3 * times.phase_ms()));
         trigger.target = self.target.map(str::to_owned);
         let stop_ms = start_ms + self.outage_ms.unwrap_or(length_ms);
         ScheduledFault {
             at: Some(Box::new(trigger)),
+            until: (self.name == SNAPSHOT)
+                .then(|| until_writes(field, MISSED_WRITES, times))
+                .flatten()
+                .map(Box::new),
             ..ScheduledFault::new(self.variant, start_ms, stop_ms, random.below(u64::MAX))
         }
     }
@@ -231,7 +247,7 @@ impl CrashPoints {
             }
             (self.surveys, self.surveying) = (self.surveys + 1, Some(seed));
             for phase in &self.phases {
-                let fault = phase.provoke(now_ms, times.phase_ms(), times, &mut self.random);
+                let fault = phase.provoke((now_ms, times.phase_ms()), field, times, &mut self.random);
                 now_ms = fault.stop_ms
                     + if phase.target.is_some() {
                         times.phase_ms()
@@ -261,14 +277,18 @@ impl CrashPoints {
                     || [STEADY, SNAPSHOT].contains(&self.points[crash.point].phase.as_str()))
         };
         let is_heavy = self.points.is_empty() || self.running.iter().any(needs_writes);
-        let load = if is_heavy { Load::Durability } else { Load::Light };
+        let load = match is_heavy {
+            _ if faults.iter().any(|fault| fault.until.is_some()) => Load::Flood,
+            true => Load::Durability,
+            false => Load::Light,
+        };
         let load = load.flags(field, workload, &[FaultKind::Power], 0, &mut self.random);
         let schedule = Schedule {
             events: faults,
             waits_for_load: true,
             ..Schedule::default()
         };
-        let trial = Trial {
+        let mut trial = Trial {
             nodes: field.sizes[0],
             observers: 0,
             load,
@@ -278,6 +298,8 @@ impl CrashPoints {
             strategy: "crash-points".to_owned(),
             is_urgent: false,
         };
+        // All runs need the same options, or the recorded operations would not recur.
+        field.varied.choose_first(&mut trial);
         (!trial.schedule.events.is_empty()).then_some(trial)
     }
 
@@ -285,8 +307,9 @@ impl CrashPoints {
     fn crash(&mut self, crash: Crash, field: &Field, now_ms: u64, times: Times) -> Vec<ScheduledFault> {
         let CrashPoint { phase, trigger, .. } = &self.points[crash.point];
         let phase = self.phases.iter().find(|known| known.name == phase);
-        let mut faults =
-            Vec::from_iter(phase.map(|phase| phase.provoke(now_ms, DOWN_MS, times, &mut self.random)));
+        let mut faults = Vec::from_iter(
+            phase.map(|phase| phase.provoke((now_ms, DOWN_MS), field, times, &mut self.random)),
+        );
         let start_ms = now_ms + phase.and_then(|phase| phase.outage_ms).unwrap_or(0);
         // A power failure would discard any other operation, and so repeat the point of the last sync.
         let variant = match (crash.of_all, trigger.event) {
@@ -406,6 +429,8 @@ fn points(phases: &[Phase], faults: &[Fault], events: &[FileEvent]) -> Vec<Crash
                 .sum();
             let ordinals = match (*phase, event.op) {
                 _ if is_in(&group[..index]) => 0,
+                // A node may install a snapshot with the files that it uses for its own.
+                (SNAPSHOT, FileOp::Create | FileOp::Rename) if is_in(&groups[0].2) => 1,
                 // A long outage is a start-up and a catch-up too.
                 (SNAPSHOT, _) if !is_new => 0,
                 (STEADY, _) => 1,

@@ -36,6 +36,15 @@ impl Swarm {
         }
     }
 
+    /// Gives each option its first value.
+    pub(super) fn choose_first(&self, trial: &mut Trial) {
+        let first = self
+            .0
+            .iter()
+            .filter_map(|(name, values)| Some(setting(name, values.first()?)));
+        trial.load.extend(first.map(|text| (FLAG.to_owned(), text)));
+    }
+
     /// Whether the file still lists the options of a trial from the corpus.
     pub(super) fn has(&self, trial: &Trial) -> bool {
         let is_listed = |text: &str| {
