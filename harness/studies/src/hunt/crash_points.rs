@@ -385,8 +385,8 @@ impl CrashPoints {
     }
 }
 
-/// The points in the file operations of a run that provoked these phases in turn. Syncs come first, and rare operations before
-/// frequent ones.
+/// The points in the file operations of a run that provoked these phases in turn. What is specific to a phase comes first, then
+/// what the load causes too, and repetitions last. Within these, syncs and rare operations come first.
 fn points(phases: &[Phase], faults: &[Fault], events: &[FileEvent]) -> Vec<CrashPoint> {
     let is_like = |a: &FileEvent, b: &FileEvent| (a.op, &a.path) == (b.op, &b.path);
     // The other nodes only serve the load while a follower is out.
@@ -442,6 +442,7 @@ fn points(phases: &[Phase], faults: &[Fault], events: &[FileEvent]) -> Vec<Crash
                 .filter(|other| is_like(other, event))
                 .map(|other| other.count)
                 .sum();
+            let is_routine = ![STEADY, SNAPSHOT].contains(phase) && is_in(&groups[0].2);
             for ordinal in 1..=ordinals {
                 let trigger = Trigger {
                     count: Some(ordinal),
@@ -449,7 +450,7 @@ fn points(phases: &[Phase], faults: &[Fault], events: &[FileEvent]) -> Vec<Crash
                     ..Trigger::new(EventKind::After(event.op), on)
                 };
                 points.push((
-                    total,
+                    (ordinal > 1, is_routine, total),
                     CrashPoint {
                         phase: (*phase).to_owned(),
                         trigger,
@@ -460,12 +461,9 @@ fn points(phases: &[Phase], faults: &[Fault], events: &[FileEvent]) -> Vec<Crash
             }
         }
     }
-    points.sort_by_key(|(total, point)| {
-        (
-            point.trigger.event != EventKind::After(FileOp::Fsync),
-            point.trigger.count,
-            *total,
-        )
+    points.sort_by_key(|((is_repeat, is_routine, total), point)| {
+        let is_sync = point.trigger.event == EventKind::After(FileOp::Fsync);
+        (*is_repeat, *is_routine, !is_sync, point.trigger.count, *total)
     });
     points.into_iter().map(|(_, point)| point).collect()
 }
