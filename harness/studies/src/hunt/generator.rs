@@ -161,6 +161,7 @@ impl Generator {
         // In the smallest cluster, the Nth event is most often the same step of the protocol.
         let (nodes, observers) = match shape {
             Shape::InterruptedChange => (field.sizes[0], field.cluster(&kinds, random).1),
+            Shape::RelayedCatchUp => (*field.sizes.iter().max()?, 0),
             Shape::Rotation | Shape::Chain if random.below(2) == 0 => field.cluster(&kinds, random),
             _ => (field.sizes[0], 0),
         };

@@ -20,7 +20,7 @@ pub(super) enum Strategy {
 }
 
 /// The order in which strategies take turns. A slow system completes few runs, so every prefix is diverse.
-pub(super) const TURNS: [Strategy; 38] = {
+pub(super) const TURNS: [Strategy; 39] = {
     use Shape::*;
     use Strategy::{Bursts, Contention, Crashes, Episodes, Mutation, Pairs};
     [
@@ -50,6 +50,7 @@ pub(super) const TURNS: [Strategy; 38] = {
         Episodes(LaggingNode),
         Episodes(ContestedElection),
         Bursts,
+        Episodes(RelayedCatchUp),
         Episodes(Rotation),
         Episodes(LateMessage),
         Episodes(InterruptedChange),
@@ -78,6 +79,7 @@ impl Strategy {
             Self::Episodes(Shape::ReelectedLeader) => "reelected-leader",
             Self::Episodes(Shape::LateMessage) => "late-message",
             Self::Episodes(Shape::LaggingNode) => "lagging-node",
+            Self::Episodes(Shape::RelayedCatchUp) => "relayed-catch-up",
             Self::Episodes(Shape::InterruptedChange) => "interrupted-change",
             Self::Episodes(Shape::Chain) => "chain",
             Self::Bursts => "bursts",

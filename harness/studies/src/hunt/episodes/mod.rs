@@ -51,6 +51,7 @@ pub(super) enum Shape {
     LateMessage,
     ReelectedLeader,
     LaggingNode,
+    RelayedCatchUp,
     InterruptedChange,
     Chain,
 }
@@ -136,6 +137,7 @@ impl<'a> Episodes<'a> {
                 Shape::ReelectedLeader => self.reelected_leader(),
                 Shape::LateMessage => self.late_message(),
                 Shape::LaggingNode => self.lagging_node(),
+                Shape::RelayedCatchUp => self.relayed_catch_up(),
                 Shape::InterruptedChange => self.interrupted_change(),
                 Shape::Chain => self.chain(),
             }?;

@@ -338,6 +338,25 @@ impl Episodes<'_> {
         Some(())
     }
 
+    /// Two nodes fall behind. One catches up and may become the leader, from which the other must then catch up. It passes on
+    /// what it has received by synchronization, instead of by ordinary replication.
+    pub(super) fn relayed_catch_up(&mut self) -> Option<()> {
+        (self.nodes >= 5).then_some(())?;
+        let (at, served) = (self.served_by(false), self.served().event);
+        let last = self.inject(&[PARTITION, KILL], at)?;
+        let first = self.inject(
+            &[KILL, PARTITION],
+            aimed(nth(10, served, "healthy"), "healthy follower"),
+        )?;
+        self.script.heal_at(Some(first), nth(30, served, "healthy"));
+        self.script.wait(self.script.times.start_ms);
+        let leader = self.inject(&[KILL, PAUSE], aimed(nth(10, served, "previous"), self.leader()))?;
+        self.heal_when_served(last);
+        self.script.wait(self.script.times.failover_ms);
+        self.script.heal(Some(leader));
+        Some(())
+    }
+
     /// Splits the cluster or crashes a node in the middle of a membership change, an administrative action or an upgrade.
     pub(super) fn interrupted_change(&mut self) -> Option<()> {
         let served = self.served();
