@@ -46,7 +46,7 @@ pub(super) fn check(system: &dyn System, schedule: &Schedule, voters: u16, obser
     Err(contradiction(problem))
 }
 
-/// Records which clients use the spare node, and says so if none does.
+/// Records which clients use the spare node, and prints a note if none does.
 pub(super) fn place_clients(test: &mut Test) {
     if test.own_system.is_none() || test.schedule.spares() == 0 || test.is_driverless() {
         return;

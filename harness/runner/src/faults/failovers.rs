@@ -72,7 +72,9 @@ impl Failovers {
         let writers = test.placements().into_iter().filter(|place| !place.reader);
         Arc::new(Self {
             // The spare node is outside the cluster most of the time.
-            written: writers.filter_map(|place| nodes.get(place.node).copied()).collect(),
+            written: writers
+                .filter_map(|place| nodes.get(place.node).copied())
+                .collect(),
             weights: test.weights(),
             tracker: Mutex::new(Tracker {
                 leader: view.responding_leaders().pop(),

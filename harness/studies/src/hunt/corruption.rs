@@ -57,7 +57,12 @@ mod tests {
     #[test]
     fn a_hunt_accepts_only_these_variants() {
         let is_accepted = |name: &str| {
-            crate::hunt::check(catalog::system("galera").unwrap(), &[name.to_owned()], Span::seconds(1)).is_ok()
+            crate::hunt::check(
+                catalog::system("galera").unwrap(),
+                &[name.to_owned()],
+                Span::seconds(1),
+            )
+            .is_ok()
         };
         assert!(is_accepted("corrupt-file:minority-bit-flip:*.ibd"));
         assert!(!is_accepted("corrupt-file") && !is_accepted("kill:one"));

@@ -47,7 +47,7 @@ pub(super) enum Load {
     Durability,
     /// The same, faster than the system can sustain.
     Flood,
-    /// As many transactions, on few keys that are replaced soon. A first write inserts a row, which databases lock differently.
+    /// Transactions at the flood rate, on few keys that are replaced soon. A first write inserts a row, which databases lock differently.
     Conflicts,
 }
 
@@ -65,7 +65,7 @@ impl Load {
         let mut set = |flag: &str, value: &dyn ToString| flags.push((flag.to_owned(), value.to_string()));
         set("workload", &workload.name);
         if let Some(mode) = self.read_mode(field, workload, kinds, observers, random) {
-            // Quorum reads may renew a lease until the very moment at which the leader is cut off. Not every type does.
+            // Quorum reads may renew a lease until the very moment at which the leader is cut off. Not every read mode does.
             let mut others = usable_modes(field, workload, kinds, observers);
             others.retain(|it| {
                 self == Self::Leases

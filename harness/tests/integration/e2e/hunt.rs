@@ -51,7 +51,10 @@ fn a_hunt_that_keeps_going_lists_its_findings() {
     let workspace = support::Workspace::new();
     let hunt = "hunt raft --mutant=offset-after-message --workload=log --nemesis=pause --jobs=1 --keep-going";
     let output = workspace.expect(&format!("{hunt} --budget=1s --seed=3"), 1);
-    support::assert_contains(&output, &["1 finding in 1 run", "in the workload log", "splitbrain repro"]);
+    support::assert_contains(
+        &output,
+        &["1 finding in 1 run", "in the workload log", "splitbrain repro"],
+    );
     assert!(workspace.path("store/latest/report.html").is_file());
 }
 

@@ -162,7 +162,7 @@ impl Reconfiguration {
                 members.retain(|member| Some(*member) != replaced);
                 members.push(node);
                 members.sort_unstable();
-                // Its removal may have been requested, so it must be completed whatever is wanted by now.
+                // Its removal may have been requested, so it must complete even if the requested members have changed.
                 match (added, replaced) {
                     (Ok(()), Some(old)) => self.remove(old, &members).await,
                     (added, _) => added,

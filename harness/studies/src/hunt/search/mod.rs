@@ -113,8 +113,9 @@ pub(super) struct Search<'a> {
     /// The seed of the first run, once it has started.
     first: Option<u64>,
     refused: u32,
-    /// Whether the hunt continues after a finding, and all that it then has.
+    /// Whether the hunt continues after a finding.
     keeps_going: bool,
+    /// The distinct findings, if it does.
     pub(super) findings: Vec<Finding>,
     /// The first run that ended without the evidence for a pass. It is kept as long as no run had that evidence.
     pub(super) incomplete: Option<PathBuf>,
@@ -276,8 +277,9 @@ impl<'a> Search<'a> {
             let left = self.budget.saturating_sub(self.begun.elapsed());
             if self.begun.elapsed() > self.budget + BEYOND_LOAD && !std::mem::replace(&mut self.is_late, true)
             {
-                self.progress
-                    .say("note: the budget is spent; waiting for the last runs, which may yet fail");
+                self.progress.say(
+                    "note: the budget is spent; waiting for the last runs, which can still find a violation",
+                );
             }
             self.progress
                 .show(&self.record, self.corpus.seen.count(), self.pool.len(), left);
