@@ -54,7 +54,7 @@ pub(super) fn place_clients(test: &mut Test) {
     let places = test.placements();
     if places.iter().all(|place| place.node < test.nodes.len()) {
         output::note_once(
-            "note: no client reads from the spare node; that needs the workload register, and a --concurrency of two clients per node and read mode",
+            "note: no client reads from the spare node; that needs the workload register, and a --concurrency of three clients per node and read mode",
         );
     }
     test.threads = Test::name_threads(&places, &test.all_nodes(), &test.read_modes);

@@ -143,7 +143,10 @@ pub fn resolve_with(options: RunOptions, extra: &ExtraRunOptions) -> Result<Test
         observers: observers.into(),
         on_observers: read_modes.iter().map(|mode| mode.on_observers).collect(),
     };
-    let usual = system.properties().default_size.clients * layout.pairs();
+    // A third round of clients lets some move to the spare node, and leaves each node its writer and its reader.
+    let has_spare = file.is_some() && schedule.spares() > 0 && workload.ops.is_none();
+    let rounds = system.properties().default_size.clients;
+    let usual = if has_spare { rounds.max(3) } else { rounds } * layout.pairs();
     let concurrency = concurrency(options.concurrency, voters + observers, usual)?;
     let move_every = options
         .move_every

@@ -510,15 +510,11 @@ impl Test {
     }
 }
 
-/// Moves one client of each read mode to the spare node, if another client of that mode stays at its node.
+/// Moves one client of each read mode to the spare node, if an equal client stays at its node.
 fn move_to_spare(places: &mut [Placement], spare: usize) {
     let mut moved = BTreeSet::new();
     for index in (0..places.len()).rev() {
-        let Placement { node, read_mode, .. } = places[index];
-        let is_shared = places[..index]
-            .iter()
-            .any(|it| (it.node, it.read_mode) == (node, read_mode));
-        if is_shared && moved.insert(read_mode) {
+        if places[..index].contains(&places[index]) && moved.insert(places[index].read_mode) {
             places[index].node = spare;
         }
     }

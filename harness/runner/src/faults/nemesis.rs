@@ -86,9 +86,6 @@ impl Context {
         };
         let events = arena.network.events();
         self.load.events.get_or_init(|| events.clone());
-        if self.test.schedule.spares() > 0 {
-            self.load.view.get_or_init(|| Arc::clone(&self.view));
-        }
         if self.test.writes_avoid_faults {
             self.load.avoided.get_or_init(|| Arc::clone(&self.log));
         }

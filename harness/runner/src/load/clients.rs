@@ -11,6 +11,7 @@ use tokio::time;
 
 use super::{Client, Load, Movement, NodeSession, Pace, SessionSetup};
 use crate::cluster::nodes::Cluster;
+use crate::cluster::view::View;
 use crate::config::catalog;
 use crate::config::test_file::Test;
 use crate::failure::{Failure, Result};
@@ -55,7 +56,7 @@ impl Clients {
     ///
     /// # Errors
     /// [`Failure::Usage`] if there is no such workload.
-    pub(crate) fn start(test: &Test, cluster: &Cluster, pen: Pen) -> Result<Self> {
+    pub(crate) fn start(test: &Test, cluster: &Cluster, view: &Arc<View>, pen: Pen) -> Result<Self> {
         let pace = match test.rate {
             Some(rate) => Pace::open(Arrivals::new(rate, test.arrivals, test.seed), pen.clock()),
             None => Pace::Closed {
@@ -72,6 +73,9 @@ impl Clients {
             read_modes,
             test.concurrency,
         ));
+        if test.schedule.spares() > 0 {
+            load.view.get_or_init(|| Arc::clone(view));
+        }
         let (stop, stopped) = watch::channel(false);
         let mut tasks = JoinSet::new();
         let system = test.system()?;
@@ -85,6 +89,8 @@ impl Clients {
                 && !place.reader
                 && !test.writes_avoid_faults;
             let every = (test.move_every.map(|every| every.0)).or(moves.then_some(MOVE_INTERVAL));
+            // A client that left the spare node would never return to it.
+            let every = every.filter(|_| place.node < test.nodes.len());
             let session = NodeSession::new(SessionSetup {
                 client: name(thread),
                 nodes: cluster.addrs().iter().map(|at| (at.id, at.client)).collect(),

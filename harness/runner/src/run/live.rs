@@ -255,7 +255,7 @@ impl Stage<'_> {
         let (start_ns, cpu_wait) = (clock.now_ns(), CpuWait::begin());
         let meter = (splitbrain_clock::speed() > 1).then(Meter::start).transpose();
         let meter = meter.map_err(|error| crate::failure::host("starting to measure the load", &error))?;
-        let mut clients = Clients::start(&self.test, &self.cluster, self.pen.clone())?;
+        let mut clients = Clients::start(&self.test, &self.cluster, view, self.pen.clone())?;
         after.load_start_ns = Some(start_ns);
         let load = Arc::clone(clients.load());
         load.errors.log.get_or_init(|| self.client_errors.clone());
