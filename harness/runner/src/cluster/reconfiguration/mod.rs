@@ -190,7 +190,7 @@ impl Reconfiguration {
         Some((node, members))
     }
 
-    /// The member to remove in the request that adds a node. The others must be a majority, to confirm that request.
+    /// The member to remove in the request that adds a node. A smaller cluster would have too few left to confirm it.
     fn replaced(&self, members: &[Node]) -> Option<Node> {
         let leaving = members.iter().find(|node| !self.state().wanted.contains(node));
         leaving
@@ -201,7 +201,7 @@ impl Reconfiguration {
     async fn remove(&self, node: Node, others: &[Node]) -> io::Result<()> {
         let generation = self.state().generations[node.index()];
         self.order(node, generation, Phase::Leaving)?;
-        self.change(Request::Remove, node, others).await;
+        self.change(Request::Remove, node, others, majority(others)).await;
         self.view.set_outside(node, true);
         self.order(node, generation, Phase::Idle)
     }
@@ -249,12 +249,15 @@ impl Reconfiguration {
         } else if !self.requests.definition.adds_member_first() {
             self.request(Request::Add, node, members).await;
         }
+        // A replaced member no longer lists anything, so the new one counts in its place.
+        let witnesses = [members, replaced.map(|_| node).as_slice()].concat();
         loop {
             if !self
-                .is_confirmed(Request::Add, node, members, majority(members))
+                .is_confirmed(Request::Add, node, &witnesses, majority(members))
                 .await
             {
-                self.change(Request::Add, node, members).await;
+                self.change(Request::Add, node, &witnesses, majority(members))
+                    .await;
             }
             // A server that has formed a cluster of its own lists only itself.
             match self.requests.list(node).await {
@@ -269,12 +272,12 @@ impl Reconfiguration {
         Ok(())
     }
 
-    /// Repeats a request until a majority of `others` confirms it.
-    async fn change(&self, request: Request, node: Node, others: &[Node]) {
+    /// Repeats a request until `needed` of `others` confirm it.
+    async fn change(&self, request: Request, node: Node, others: &[Node], needed: usize) {
         loop {
             self.request(request, node, others).await;
             for _ in 0..2 {
-                if self.is_confirmed(request, node, others, majority(others)).await {
+                if self.is_confirmed(request, node, others, needed).await {
                     return;
                 }
                 sleep(RETRY_DELAY / 2).await;
