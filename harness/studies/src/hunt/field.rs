@@ -114,6 +114,11 @@ impl Field {
             workloads = catalog::served(system);
             workloads.retain(|workload| !workload.is_unsafe && claims::can_judge(system, workload));
         }
+        let mut sizes = usual_sizes(system);
+        // Only three nodes have a minority. If there is no such size, `run` explains that.
+        if corruptions.enables(FaultKind::CorruptFile) && sizes.iter().any(|size| *size >= 3) {
+            sizes.retain(|size| *size >= 3);
+        }
         Ok(Self {
             system,
             options: wanted.options.to_vec(),
@@ -125,9 +130,7 @@ impl Field {
             syncs: None,
             election_steps: Vec::new(),
             sees_files: is_possible(FaultKind::Power, system, &probe),
-            sizes: wanted
-                .nodes
-                .map_or_else(|| usual_sizes(system), |nodes| vec![nodes]),
+            sizes: wanted.nodes.map_or(sizes, |nodes| vec![nodes]),
         })
     }
 

@@ -98,7 +98,7 @@ impl Search<'_> {
             .unwrap_or_default();
         let faults = if is_checked { &results.faults[..] } else { &[] };
         if let Ok(run) = RunFolder::open(&run)
-            && self.pacing.times().has_episodes(&self.field, self.field.sizes[0])
+            && self.pacing.times().has_episodes(&self.field, ended.trial.nodes)
             && !self.record.only_crash_points
         {
             let roles = read_nemesis(&run.nemesis()).unwrap_or_default();
