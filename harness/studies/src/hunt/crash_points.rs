@@ -29,6 +29,8 @@ const ORDINALS_MAX: u64 = 3;
 /// How often a crash is attempted. An operation need not recur in every run.
 const ATTEMPTS_MAX: u32 = 2;
 const CRASHES_PER_RUN: usize = 6;
+/// Each of these waits for thousands of writes.
+const SNAPSHOTS_PER_RUN: usize = 2;
 /// How long a crashed node stays down, and the outages that make a follower catch up by its log and by a snapshot.
 const DOWN_MS: u64 = 100;
 const CATCH_UP_MS: u64 = 1_000;
@@ -266,6 +268,9 @@ impl CrashPoints {
                 faults.extend(self.crash(crash, field, now_ms, times));
                 self.running.push((seed, first..faults.len(), crash));
                 now_ms = faults.last()?.stop_ms + times.start_ms + 3 * DOWN_MS;
+                if faults.iter().filter(|fault| fault.until.is_some()).count() == SNAPSHOTS_PER_RUN {
+                    break;
+                }
             }
         }
         (0..).zip(&mut faults).for_each(|(id, fault)| fault.id = id);
