@@ -81,7 +81,9 @@ impl Generator {
         };
         let is_first = self.turn == 1;
         // A system that cannot fail over has few other turns, and its bugs are mostly races between clients.
-        let is_contended = !times.has_episodes(field, field.sizes[0]) && self.turn.is_multiple_of(2);
+        let is_contended = !matches!(strategy, Strategy::Bursts)
+            && !times.has_episodes(field, field.sizes[0])
+            && self.turn.is_multiple_of(2);
         let trial = trial.or_else(|| {
             strategy = Strategy::Contention;
             is_contended.then(|| self.contention(field, load_ms))?

@@ -98,6 +98,8 @@ pub(super) struct Search<'a> {
     crash_points: CrashPoints,
     /// Whether the crash points are only recorded, because the user has selected other strategies.
     only_surveys: bool,
+    /// The selected strategies that have generated no run yet.
+    pub(super) untried: Vec<&'static str>,
     stalls: Stalls,
     starts: Starts,
     /// The number of runs that were started.
@@ -136,6 +138,8 @@ impl<'a> Search<'a> {
             governor,
             memory,
         } = plan;
+        let selected = turns.iter().filter(|_| !options.strategy.is_empty());
+        let untried = selected.map(|strategy| strategy.name()).collect();
         Self {
             directory,
             arguments,
@@ -143,6 +147,7 @@ impl<'a> Search<'a> {
             generator: Generator::new(seed, &field, turns),
             crash_points: CrashPoints::new(&field, seed),
             only_surveys: !options.strategy.is_empty(),
+            untried,
             stalls: Stalls::default(),
             starts: Starts::default(),
             started: 0,
@@ -321,6 +326,7 @@ impl<'a> Search<'a> {
                 let mut trial =
                     self.generator
                         .next(&self.field, &mut self.corpus, times, left.as_millis() as u64);
+                self.untried.retain(|name| *name != trial.strategy);
                 self.field.corruptions.apply(&mut trial.schedule);
                 let fitted = self.pacing.fit(&trial, left);
                 (trial, fitted)
