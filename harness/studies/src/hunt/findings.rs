@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use super::record::{Found, Record};
+use super::record::{Found, Record, alike};
 use crate::output::{paragraph, plural, wrap};
 
 /// The first run that failed in one way.
@@ -21,9 +21,10 @@ pub(super) struct Finding {
 
 impl Finding {
     /// Whether another run probably shows the same bug: the same anomaly in the same workload, after at least the same
-    /// types of fault.
+    /// types of fault. Crashes differ by their messages.
     pub(super) fn covers(&self, other: &Self) -> bool {
         (&self.found.what, &self.workload) == (&other.found.what, &other.workload)
+            && (self.found.system_error.is_none() || alike(&self.found.reason, &other.found.reason))
             && self.faults.iter().all(|kind| other.faults.contains(kind))
     }
 }
@@ -55,7 +56,10 @@ pub(super) fn text(record: &Record, findings: &[Finding], width: usize) -> Strin
             paragraph(reason, 2, width)
         );
     }
-    text
+    let errors = record
+        .errors()
+        .map(|error| format!("\n{}\n", wrap(&error, width)));
+    text + &errors.collect::<String>()
 }
 
 #[cfg(test)]

@@ -265,7 +265,13 @@ pub fn hunt(options: &HuntOptions) -> Result<Exit> {
         memory,
     };
     let mut search = Search::new(&directory, options, plan, corpus);
-    let stop = search.run().inspect_err(|_| search.tidy())?;
+    let stop = match search.run() {
+        Err(failure) if !search.findings.is_empty() => {
+            output::note(&format!("error: {failure}"));
+            Stop::Found
+        }
+        ended => ended.inspect_err(|_| search.tidy())?,
+    };
     finish(options, &search, subject, stop)
 }
 

@@ -197,6 +197,18 @@ impl Record {
         ))
     }
 
+    /// A sentence for each type of run that ended with an error.
+    pub(super) fn errors(&self) -> impl Iterator<Item = String> {
+        self.failed.iter().map(|failed| {
+            let runs = output::plural(failed.times.into(), "run");
+            format!(
+                "error in {runs}: {}: {}",
+                beginning(&failed.reason),
+                failed.run.display()
+            )
+        })
+    }
+
     /// What is said of it at the end.
     #[must_use]
     pub fn text(&self, width: usize) -> String {
@@ -248,14 +260,7 @@ impl Record {
         if !self.crash_points.is_empty() {
             paragraphs.push(crash_points::summary(&self.crash_points));
         }
-        for failed in &self.failed {
-            paragraphs.push(format!(
-                "error in {}: {}: {}",
-                output::plural(failed.times.into(), "run"),
-                beginning(&failed.reason),
-                failed.run.display()
-            ));
-        }
+        paragraphs.extend(self.errors());
         let wrapped = paragraphs.iter().map(|text| wrap(text, width) + "\n");
         let mut text: String = wrapped.collect();
         if let Some(found) = &self.found {
@@ -266,6 +271,18 @@ impl Record {
         }
         text
     }
+}
+
+/// Whether two runs failed in the same way: reasons differ in numbers, such as those of processes, and in how many more nodes did the same.
+pub(super) fn alike(a: &str, b: &str) -> bool {
+    let words = |text: &str| -> String {
+        let parts = text.split("; ").filter(|part| !part.starts_with("so did "));
+        parts
+            .flat_map(str::chars)
+            .filter(|c| !c.is_ascii_digit())
+            .collect()
+    };
+    words(a) == words(b)
 }
 
 /// The beginning of why a run failed: the last words of a node may fill a screen.

@@ -12,7 +12,7 @@ use super::outcomes::remove;
 use crate::adopt::{settle, take_over};
 use crate::failure::Result;
 use crate::hunt::findings::Finding;
-use crate::hunt::record::Found;
+use crate::hunt::record::{Found, beginning};
 use crate::hunt::trial::Trial;
 use crate::output;
 use crate::report::redraw::redraw;
@@ -48,16 +48,20 @@ impl Search<'_> {
             after_seconds: self.begun.elapsed().as_secs_f64(),
             runs: 1,
         };
-        let is_full = self.findings.len() == FINDINGS_MAX;
-        let known = self.findings.iter_mut().find(|known| known.covers(&finding));
-        if known.map(|known| known.runs += 1).is_some() || is_full {
+        if let Some(known) = self.findings.iter_mut().find(|known| known.covers(&finding)) {
+            known.runs += 1;
+            return remove(run);
+        }
+        if self.findings.len() == FINDINGS_MAX {
+            output::note_once(&format!("note: only the first {FINDINGS_MAX} findings are kept"));
             return remove(run);
         }
         let directory = self.directory_of(trial);
         if let Err(failure) = directory.and_then(|to| adopt(&mut finding.found, results, run, &to)) {
             self.progress.say(&format!("error: {failure}"));
         }
-        self.progress.say(&format!("found: {}", finding.found.what));
+        self.progress
+            .say(&format!("found: {}", beginning(&finding.found.reason)));
         self.record.found.get_or_insert_with(|| finding.found.clone());
         self.findings.push(finding);
     }

@@ -10,7 +10,7 @@ use super::{REFUSED_MAX, Search, TRIED};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::hunt::pool::Ended;
-use crate::hunt::record::{Failed, beginning};
+use crate::hunt::record::{Failed, alike, beginning};
 use crate::hunt::seen::sights_of;
 use crate::hunt::swarm::with_options;
 use crate::output;
@@ -250,18 +250,6 @@ fn error_of(stderr: &[u8]) -> String {
     let error = message.strip_prefix("error: ");
     let error = error.or_else(|| Some(message.split_once("\nerror: ")?.1));
     error.unwrap_or(&message).to_owned()
-}
-
-/// Whether two runs failed in the same way: reasons differ in numbers, such as those of processes, and in how many more nodes did the same.
-fn alike(a: &str, b: &str) -> bool {
-    let words = |text: &str| -> String {
-        let parts = text.split("; ").filter(|part| !part.starts_with("so did "));
-        parts
-            .flat_map(str::chars)
-            .filter(|c| !c.is_ascii_digit())
-            .collect()
-    };
-    words(a) == words(b)
 }
 
 /// Removes the directory of a run. The nodes of a run that was just killed may still write to it. A failure does not end the hunt.
