@@ -20,7 +20,7 @@ pub(super) enum Strategy {
 }
 
 /// The order in which strategies take turns. A slow system completes few runs, so every prefix is diverse.
-pub(super) const TURNS: [Strategy; 39] = {
+pub(super) const TURNS: [Strategy; 40] = {
     use Shape::*;
     use Strategy::{Bursts, Contention, Crashes, Episodes, Mutation, Pairs};
     [
@@ -41,6 +41,7 @@ pub(super) const TURNS: [Strategy; 39] = {
         Episodes(ReelectedLeader),
         Episodes(DeposedLeader),
         Episodes(InterruptedSync),
+        Episodes(RelayedCatchUp),
         Bursts,
         Contention,
         Episodes(Chain),
@@ -50,8 +51,8 @@ pub(super) const TURNS: [Strategy; 39] = {
         Episodes(LaggingNode),
         Episodes(ContestedElection),
         Bursts,
-        Episodes(RelayedCatchUp),
         Episodes(Rotation),
+        Episodes(RelayedCatchUp),
         Episodes(LateMessage),
         Episodes(InterruptedChange),
         Episodes(ForgottenLease),
