@@ -376,6 +376,27 @@ pub const KNOWN_BUGS: &[KnownBug] = &[
         remedy: &["--nemesis=kill:primaries"],
     },
     KnownBug {
+        id: "etcd-21966",
+        system: "etcd",
+        affected: "3.4.23",
+        unaffected: "3.4.23",
+        promise: "a removed member shuts down cleanly",
+        breaks: "a member that gets a status request after it has applied its own removal panics with `failed to find local \
+                 ID in cluster members`",
+        report: "https://github.com/etcd-io/etcd/issues/21966",
+        options: &[
+            "--nodes=3",
+            "--rate=30",
+            "--time-limit=33s",
+            "--stop-on-violation",
+        ],
+        faults: Some(include_str!("schedules/etcd-21966.toml")),
+        ends_servers: true,
+        affected_by: &[],
+        // No release has a fix, so the control replaces leaders without removing them.
+        remedy: &["--nemesis=delay,terminate:primaries"],
+    },
+    KnownBug {
         id: "zookeeper-4925",
         system: "zookeeper",
         affected: "3.9.3",
