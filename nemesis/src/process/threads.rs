@@ -56,9 +56,10 @@ fn read_stat(directory: &Path) -> io::Result<Stat> {
     Stat::from_read(&fs::read(directory.join("stat"))?[..]).map_err(io::Error::other)
 }
 
-/// Whether the process has exited, but was not yet reaped.
+/// Whether the process has exited, but was not yet reaped. The state is that of its first thread, and the others keep its
+/// files and sockets open until they have exited too.
 pub(super) fn is_zombie(stat: &Stat) -> bool {
-    matches!(stat.state, 'Z' | 'X')
+    matches!(stat.state, 'Z' | 'X') && stat.num_threads <= 1
 }
 
 /// Whether the first thread of `pid` is in an interruptible sleep.
@@ -96,6 +97,15 @@ mod tests {
         let stat = format!("7 (a) b) S 1 7 7 0 -1 4 1 2 3 4 50 6{}", " 0".repeat(37));
         assert_eq!(cpu_ticks(&stat), Some(56));
         assert_eq!(cpu_ticks("7 (a) S 1"), None);
+    }
+
+    #[test]
+    fn a_process_lives_until_its_last_thread_has_exited() {
+        let mut stat = stat(std::process::id()).unwrap();
+        (stat.state, stat.num_threads) = ('Z', 2);
+        assert!(!is_zombie(&stat));
+        stat.num_threads = 1;
+        assert!(is_zombie(&stat));
     }
 
     #[test]
