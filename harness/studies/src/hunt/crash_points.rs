@@ -455,7 +455,11 @@ fn points(phases: &[Phase], faults: &[Fault], events: &[FileEvent]) -> Vec<Crash
                     ..Trigger::new(EventKind::After(event.op), on)
                 };
                 points.push((
-                    (ordinal > 1, is_routine, total),
+                    (
+                        ordinal > 1,
+                        is_routine,
+                        if *phase == SNAPSHOT { count } else { total },
+                    ),
                     CrashPoint {
                         phase: (*phase).to_owned(),
                         trigger,
