@@ -33,6 +33,8 @@ pub(super) struct Image {
     next: Ino,
     pub(super) used: u64,
     capacity: u64,
+    /// Whether a request has failed at the capacity or at the limit on files.
+    pub(super) has_overflowed: bool,
     pub(super) journal: Journal,
     /// The number of power failures. Handles from an earlier epoch are invalid.
     pub(super) epoch: u64,
@@ -54,6 +56,7 @@ impl Image {
             next: ROOT + 1,
             used: 0,
             capacity,
+            has_overflowed: false,
             journal: Journal::default(),
             epoch: 0,
             syncs: 0,
@@ -203,6 +206,7 @@ impl Image {
         mut owner: Owner,
     ) -> Result<Ino, Errno> {
         if self.inodes.len() >= INODES_MAX {
+            self.has_overflowed = true;
             return Err(Errno::ENOSPC);
         }
         let above = self.get(parent)?.about;
@@ -390,6 +394,7 @@ impl Image {
         let more = end.saturating_sub(self.file(ino)?.now.len() as u64);
         let used = self.used.saturating_add(more);
         if used > self.capacity {
+            self.has_overflowed = true;
             return Err(Errno::ENOSPC);
         }
         self.used = used;

@@ -349,6 +349,12 @@ impl Disk {
         untouched
     }
 
+    /// Whether the node got `ENOSPC` because it reached the limits of this disk, and not from a fault.
+    #[must_use]
+    pub fn has_overflowed(&self) -> bool {
+        self.state().image.has_overflowed
+    }
+
     /// The requests that the disk currently rejects.
     #[must_use]
     pub fn refusal(&self) -> Option<Refusal> {

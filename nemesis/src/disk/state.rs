@@ -162,6 +162,7 @@ impl State {
             0 | ZEROS if end > size => self.resize(by, ino, end),
             // Space beyond the end of the file is not reserved, but it must be available.
             KEEP_SIZE if end.saturating_sub(size) > self.image.capacity() - self.image.used() => {
+                self.image.has_overflowed = true;
                 Err(Errno::ENOSPC)
             }
             _ => Ok(()),

@@ -229,7 +229,9 @@ fn a_disk_that_is_full_takes_no_more_and_stays_whole() {
     let mut disk = Image::new(10);
     let ino = file(&mut disk, ROOT, "x");
     assert_eq!(disk.write(ino, 0, b"0123456789"), Ok(()));
+    assert!(!disk.has_overflowed);
     assert_eq!(disk.write(ino, 10, b"a"), Err(Errno::ENOSPC));
+    assert!(disk.has_overflowed);
     assert_eq!(disk.write(ino, 9, b"9"), Ok(()));
     assert_eq!(disk.resize(ino, 4), Ok(()));
     assert_eq!(disk.write(ino, 4, b"456789"), Ok(()));

@@ -191,8 +191,9 @@ pub(super) fn conclude(
         None => (verdict, reason),
     };
     let bypassed = clocks::bypassed();
-    let system_error = system_error.filter(|_| bypassed.is_none());
-    let ended = if bypassed.is_none() { ended } else { Vec::new() };
+    let is_accountable = bypassed.is_none() && !after.is_out_of_space;
+    let system_error = system_error.filter(|_| is_accountable);
+    let ended = if is_accountable { ended } else { Vec::new() };
     let (verdict, reason) = under_virtual_clocks(
         (verdict, reason),
         acceleration.as_mut(),

@@ -106,6 +106,8 @@ pub(super) struct Aftermath {
     pub(super) troubles: Vec<String>,
     /// Set if the first of the troubles is the tested system's.
     pub(super) system_error: Option<SystemError>,
+    /// Whether a node reached the limits of its FUSE disk.
+    pub(super) is_out_of_space: bool,
     /// What may explain why nodes did not serve.
     pub(super) symptoms: Vec<Symptoms>,
     /// The test as it was adapted to the system's failover time, and notes about that.
@@ -153,6 +155,7 @@ impl Stage<'_> {
             in_doubt: None,
             troubles: Vec::new(),
             system_error: None,
+            is_out_of_space: false,
             symptoms: Vec::new(),
             adapted: None,
             notes: Vec::new(),

@@ -121,6 +121,17 @@ pub(super) async fn record(test: &Test, folder: &RunFolder) -> Result<Recorded> 
             "the event log is incomplete: {error}; the output of the nodes is in nodes/"
         ));
     }
+    if let Some(node) = cluster.out_of_space() {
+        // No fault did this, so a crash or a failed recovery is not the system's error.
+        after.is_out_of_space = true;
+        after
+            .recovery
+            .iter_mut()
+            .for_each(|recovery| recovery.failure = None);
+        after.troubles.push(format!(
+            "{node} filled its fault-injecting disk of 4 GiB or a million files; write less, or make the server preallocate less"
+        ));
+    }
     let unhealed = match killed.and_then(|()| cluster.keep_data()) {
         Err(failure) if test.is_external() => {
             output::note(&format!("error: {failure}"));

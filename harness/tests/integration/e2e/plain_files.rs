@@ -159,6 +159,17 @@ fn doctor_tries_the_command_that_lists_the_members() {
 }
 
 #[test]
+#[ignore = "needs /dev/fuse; run make test-systems"]
+fn a_server_that_fills_the_fault_injecting_disk_has_not_crashed() {
+    let fills = "[[process]]\ncommand = ['sh', '-c', 'sleep 2; truncate -s 5G big']\n";
+    let workspace = workspace(|text| text + fills);
+    workspace.write("faults.toml", &schedule(&["power one 1s 1100ms n1"]));
+    let (results, _) = workspace.run(SMALL_RUN, 4);
+    assert_contains(&results.reason, &["filled its fault-injecting disk"]);
+    assert_eq!(results.error_of_system(), None);
+}
+
+#[test]
 fn an_incomplete_membership_table_is_rejected() {
     for (table, expected) in [
         ("{ list = ['true'] }", "give both `remove` and `list`"),

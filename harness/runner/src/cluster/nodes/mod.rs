@@ -138,6 +138,16 @@ impl Cluster {
         killed.map_err(|error| host("killing the nodes", &error))
     }
 
+    /// A node that has reached the limits of its FUSE disk.
+    pub(crate) fn out_of_space(&self) -> Option<Node> {
+        let has_overflowed = |node: &Node| {
+            self.processes
+                .disk(*node)
+                .is_some_and(|disk| disk.has_overflowed())
+        };
+        self.processes.nodes().into_iter().find(has_overflowed)
+    }
+
     pub(crate) fn data_directories(&self) -> &[PathBuf] {
         &self.data
     }
