@@ -32,6 +32,10 @@ impl Script {
         }
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.faults.is_empty()
+    }
+
     /// How long it will probably take.
     pub(super) fn expected_ms(&self) -> u64 {
         self.now_ms + self.waits_ms

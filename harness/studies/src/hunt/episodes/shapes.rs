@@ -362,8 +362,9 @@ impl Episodes<'_> {
         let served = self.served();
         if self.kinds.contains(&FaultKind::Membership)
             && self.kinds.contains(&FaultKind::Hold)
-            && self.one_in(2)
+            && (self.script.is_empty() || self.one_in(2))
         {
+            // Only an unused spare joins within an election timeout, so this comes first.
             // The leader reaches only the node that joins, and the old members never learn of the change.
             let leader = self.inject(&[ISOLATE], aimed(served, self.leader()));
             let members = self.inject(&[ISOLATE], now("others"));
