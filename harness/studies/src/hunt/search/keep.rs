@@ -39,8 +39,10 @@ impl Search<'_> {
     /// Keeps a failing run, unless an earlier one has failed in the same way.
     pub(super) fn keep_if_new(&mut self, results: Results, run: &Path, trial: &Trial) {
         let last_ns = last_fault_before_failure(&results).map(|fault| fault.start_ns);
-        let is_earlier = |start_ns| results.counterexample.is_none() || Some(start_ns) <= last_ns;
-        let earlier = results.faults.iter().filter(|fault| is_earlier(fault.start_ns));
+        let earlier = results
+            .faults
+            .iter()
+            .filter(|fault| Some(fault.start_ns) <= last_ns);
         let mut finding = Finding {
             found: describe(&results, run, trial.strategy.clone()),
             workload: trial.workload().unwrap_or_default().to_owned(),
