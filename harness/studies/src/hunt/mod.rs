@@ -6,7 +6,7 @@
 //! generator: each strategy in turn ─▶ pool: runs in parallel ───────────▶ a violation? ─ yes ─▶ shrink
 //! ```
 //!
-//! Most runs are episodes of faults at events (`episodes/`). The others have bursts of timed faults, or test `crash_points.rs`.
+//! Most runs are episodes of faults at events (`episodes/`). The others have bursts of timed faults, or test `crash_points/`.
 //! Coverage is the traffic between nodes around a fault, as `run --coverage` records it (Mallory: Meng et al., CCS 2023).
 //! The bundled protocols are simulated at the same time, with the CPU time that is left (`simulator.rs`).
 
