@@ -79,7 +79,8 @@ fn test(workload: &str, defect: &str, breaks: bool) {
 fn defects_of_deletes_watches_and_leases_are_violations() {
     for (workload, defect, anomaly) in [
         ("register-delete", "keeps-deleted-keys", "delete "),
-        ("mvcc-watch", "hides-deletes", "missed-change"),
+        // A later change or a progress notification exposes the gap, whichever comes first.
+        ("mvcc-watch", "hides-deletes", ", which deleted "),
         ("mvcc-watch", "premature-progress", "premature-progress"),
         ("mvcc-watch", "hides-compaction", "premature-progress"),
         ("lease-expiry", "fast-clock", "early-expiry"),
