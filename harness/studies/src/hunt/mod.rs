@@ -349,7 +349,7 @@ fn finish(options: &HuntOptions, search: &Search<'_>, subject: String, stop: Sto
     }
     if record.found.is_none() && !search.untried.is_empty() && stop == Stop::Budget {
         return Err(Failure::Usage(format!(
-            "no run had the strategy {}; raise --budget, or check that --nodes, --nemesis and the system allow it",
+            "no run tested the strategy {}; raise --budget, or check that --nodes, --nemesis and the system allow it",
             search.untried.join(" or ")
         )));
     }

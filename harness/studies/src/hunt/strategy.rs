@@ -1,7 +1,7 @@
 //! The strategies of a hunt, and the order in which they take turns.
 
 use super::episodes::Shape;
-use crate::failure::Result;
+use crate::failure::{Failure, Result};
 use crate::names;
 
 /// A way to generate a run.
@@ -95,8 +95,12 @@ impl Strategy {
 /// The turns of the strategies with these names, or of all if there are none.
 ///
 /// # Errors
-/// [`Failure::Usage`](crate::failure::Failure::Usage) if a name is unknown.
+/// [`Failure::Usage`] if a name is unknown.
 pub(super) fn turns(wanted: &[String]) -> Result<Vec<Strategy>> {
+    if wanted.iter().any(|name| name == "crash-points") {
+        let message = "--strategy cannot select crash-points; use --crash-points instead";
+        return Err(Failure::Usage(message.to_owned()));
+    }
     let mut all = TURNS.to_vec();
     all.sort_by_key(|it| it.name());
     all.dedup_by_key(|it| it.name());

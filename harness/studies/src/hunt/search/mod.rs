@@ -98,7 +98,7 @@ pub(super) struct Search<'a> {
     crash_points: CrashPoints,
     /// Whether the crash points are only recorded, because the user has selected other strategies.
     only_surveys: bool,
-    /// The selected strategies that have generated no run yet.
+    /// The selected strategies of which no run has injected a fault yet.
     pub(super) untried: Vec<&'static str>,
     stalls: Stalls,
     starts: Starts,
@@ -326,7 +326,6 @@ impl<'a> Search<'a> {
                 let mut trial =
                     self.generator
                         .next(&self.field, &mut self.corpus, times, left.as_millis() as u64);
-                self.untried.retain(|name| *name != trial.strategy);
                 self.field.corruptions.apply(&mut trial.schedule);
                 let fitted = self.pacing.fit(&trial, left);
                 (trial, fitted)

@@ -97,6 +97,9 @@ impl Search<'_> {
             .map(|run| sights_of(&run))
             .unwrap_or_default();
         let faults = if is_checked { &results.faults[..] } else { &[] };
+        if !faults.is_empty() || is_checked && ended.trial.schedule.events.is_empty() {
+            self.untried.retain(|name| *name != ended.trial.strategy);
+        }
         if let Ok(run) = RunFolder::open(&run)
             && self.pacing.times().has_episodes(&self.field, ended.trial.nodes)
             && !self.record.only_crash_points
