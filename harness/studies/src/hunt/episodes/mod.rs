@@ -43,7 +43,6 @@ const SETTLE_MS: u64 = 70;
 pub(super) enum Shape {
     Rotation,
     ShortTerms,
-    InterruptedSync,
     ContestedElection,
     DeposedLeader,
     LeaseRace,
@@ -129,7 +128,6 @@ impl<'a> Episodes<'a> {
             match shape {
                 Shape::Rotation => self.rotation(),
                 Shape::ShortTerms => self.short_terms(),
-                Shape::InterruptedSync => self.interrupted_sync(),
                 Shape::ContestedElection => self.contested_election(),
                 Shape::DeposedLeader => self.deposed_leader(),
                 Shape::LeaseRace => self.lease_race(),
@@ -205,8 +203,13 @@ impl<'a> Episodes<'a> {
 
     /// Crashes a node in a stalled file operation, and removes the node that may already rely on that operation.
     fn crash_and_remove_peer(&mut self, at: Trigger) -> Handle {
+        // A power failure would undo a rename.
+        let crashes = match at.event {
+            EventKind::After(FileOp::Rename) => [KILL, POWER],
+            _ => [POWER, KILL],
+        };
         let crash = self.inject(
-            &[POWER, KILL],
+            &crashes,
             Trigger {
                 target: None,
                 hold_ms: Some(2 * RESPONSE_MS),
@@ -297,8 +300,17 @@ impl<'a> Episodes<'a> {
         nth(count(event, self.random), event, on)
     }
 
-    /// The position of a sync in an election is similar in most protocols, unlike that of a message.
+    /// The position of a sync in an election is similar in most protocols, unlike that of a message. If the system has files
+    /// that only an election changes, every other trigger waits for one of those operations instead.
     fn mostly_nth_sync(&mut self, count: u64, event: EventKind, on: &str) -> Trigger {
+        let steps = &self.field.election_steps;
+        if event.is_file() && !steps.is_empty() && self.one_in(2) {
+            let step = &steps[self.random.below(steps.len() as u64) as usize];
+            return Trigger {
+                path: step.path.clone(),
+                ..nth(1 + self.random.below(2), step.event, on)
+            };
+        }
         match event.is_file() && !self.one_in(5) {
             true => nth(count, event, on),
             false => self.any(event, on),

@@ -96,38 +96,6 @@ impl Episodes<'_> {
         self.conclude(out)
     }
 
-    /// A node that has missed writes must elect and follow a new leader. It crashes at a step of that, and must then form a
-    /// quorum with the old leader. It may have persisted the new term without the history that belongs to it.
-    pub(super) fn interrupted_sync(&mut self) -> Option<()> {
-        let at = self.served_by(false);
-        let lagging = self.remove(KILL, at)?;
-        let writes = nth(20, self.served().event, "healthy");
-        let old_leader = self.inject(&[PARTITION, ISOLATE, PAUSE], aimed(writes, self.leader()))?;
-        self.script.heal(Some(lagging));
-        let (steps, count) = (&self.field.election_steps, 1 + self.random.below(2));
-        let at = match steps.get(self.random.below(steps.len().max(1) as u64) as usize) {
-            Some(step) => Trigger {
-                path: step.path.clone(),
-                ..nth(count, step.event, "healthy")
-            },
-            None => {
-                let event = self.event_or_message(AFTER_SYNC);
-                self.any(event, "healthy")
-            }
-        };
-        // A power failure would undo a rename.
-        let crashes = if at.event == AFTER_SYNC {
-            [POWER, KILL]
-        } else {
-            [KILL, POWER]
-        };
-        let crash = self.inject(&crashes, at);
-        let out = self.remove(ISOLATE, now("healthy"))?;
-        self.script.heal(crash);
-        self.script.heal(Some(old_leader));
-        self.conclude(out)
-    }
-
     fn step(&mut self) -> Step {
         let event = if self.one_in(4) {
             EventKind::Ack
@@ -162,6 +130,7 @@ impl Episodes<'_> {
             false => self.remove(PAUSE, candidacy)?,
         };
         let second = match before.is_file() && self.one_in(4) {
+            true if vote.path.is_some() => self.crash_and_remove_peer(vote),
             true => self.crash_and_remove_peer(Trigger {
                 event: before,
                 ..vote
