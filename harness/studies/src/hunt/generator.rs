@@ -201,8 +201,8 @@ impl Generator {
             load: flags,
             load_ms,
             schedule,
-            // An election and a write must fit into the rest of a lease.
-            is_urgent: matches!(load, Load::Leases | Load::IdleLeases),
+            // An election and a write must fit into the rest of a lease, and a voter's restart into one slow sync.
+            is_urgent: matches!(load, Load::Leases | Load::IdleLeases) || shape == Shape::ContestedElection,
             ..Trial::default()
         })
     }

@@ -119,7 +119,7 @@ impl Episodes<'_> {
         // A candidate persists its own vote first, and then a voter does.
         let candidacy = self.mostly_nth_sync(1, before, "healthy");
         let vote = self.mostly_nth_sync(2, after, "healthy");
-        if self.one_in(3) {
+        if self.one_in(6) {
             let out = self.remove(HOLD_OUTGOING, candidacy)?;
             return self.conclude(out);
         }

@@ -363,8 +363,9 @@ impl<'a> Search<'a> {
                     .map(|time| format!("--failover-time={time}")),
             )
             .arg(format!("--store={}", store.display()));
-        let has_urgent_runs =
-            self.field.has_leases() && !self.record.only_crash_points && !self.stalls.is_exclusive();
+        let has_urgent_runs = (self.field.has_leases() || times.has_episodes(&self.field, trial.nodes))
+            && !self.record.only_crash_points
+            && !self.stalls.is_exclusive();
         let yields = has_urgent_runs && !trial.is_urgent;
         self.pool
             .begin([trial, fitted], Command::from(command), yields, interrupts)?;
