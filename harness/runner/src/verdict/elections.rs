@@ -68,16 +68,19 @@ fn find(
     is_durable: bool,
     erases_members: bool,
 ) -> Vec<Irregularity> {
-    // A node that returns with an empty disk is expected to report an earlier term.
-    let is_erased = |node: &String| {
-        let is_changed = |event: &NemesisEvent| matches!(event, NemesisEvent::Start { kind, nodes, .. } if kind == FaultKind::Membership.name() && nodes.contains(node));
-        erases_members && nemesis.iter().any(is_changed)
-    };
+    // Each membership fault may erase each of its nodes once, which then reports an earlier term.
+    let mut erased: Vec<&String> = Vec::new();
     let mut leaders = BTreeMap::<u64, &String>::new();
     // The highest term of each node as a leader, and in any settled role.
     let mut highest = BTreeMap::<&String, (u64, u64)>::new();
     let (mut shared, mut forgotten, mut decreased) = (None, None, None);
     for event in nemesis {
+        if let NemesisEvent::Start { kind, nodes, .. } = event
+            && erases_members
+            && kind == FaultKind::Membership.name()
+        {
+            erased.extend(nodes);
+        }
         let NemesisEvent::Node {
             time,
             node,
@@ -97,7 +100,10 @@ fn find(
             continue;
         }
         let (led, settled) = highest.entry(node).or_default();
-        if term < settled && is_erased(node) {
+        if term < settled
+            && let Some(at) = erased.iter().position(|it| *it == node)
+        {
+            erased.swap_remove(at);
             (*led, *settled) = (0, 0);
         } else if term < led {
             let sentence =
@@ -199,5 +205,8 @@ mod tests {
         );
         let found = find(&events, "term", true, false, true);
         assert!(matches!(&found[..], [only] if only.sentence.starts_with("n2 reported term 2")));
+        events.rotate_left(1);
+        let early = find(&events, "term", true, false, true);
+        assert!(early[0].sentence.starts_with("n1 reported term 2"));
     }
 }
