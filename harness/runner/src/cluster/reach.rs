@@ -58,7 +58,7 @@ pub(super) fn nodes_with_clients(test: &Test, follow_leader: bool) -> Vec<Node> 
     for place in test
         .placements()
         .into_iter()
-        .filter(|place| place.node < test.nodes.len())
+        .filter(|place| !test.is_spare(place.node))
     {
         let indexes = match test.move_every {
             Some(_) => layout.nodes_asked(place.read_mode),

@@ -52,7 +52,7 @@ pub(super) fn place_clients(test: &mut Test) {
         return;
     }
     let places = test.placements();
-    if places.iter().all(|place| place.node < test.nodes.len()) {
+    if places.iter().all(|place| !test.is_spare(place.node)) {
         output::note_once(
             "note: no client reads from the spare node; that needs the workload register, and a --concurrency of three clients per node and read mode",
         );

@@ -480,6 +480,11 @@ impl Test {
         places
     }
 
+    /// Whether the node with this index is a spare, which is a member only after a membership change.
+    pub(crate) fn is_spare(&self, index: usize) -> bool {
+        index >= self.nodes.len()
+    }
+
     /// Whether some clients wait for the spare node to join. Other workloads need every client for their final operations.
     fn has_clients_at_spare(&self) -> bool {
         self.own_system.is_some() && self.schedule.spares() > 0 && self.ops().is_none()

@@ -90,7 +90,7 @@ impl Clients {
                 && !test.writes_avoid_faults;
             let every = (test.move_every.map(|every| every.0)).or(moves.then_some(MOVE_INTERVAL));
             // A client that left the spare node would never return to it.
-            let every = every.filter(|_| place.node < test.nodes.len());
+            let every = every.filter(|_| !test.is_spare(place.node));
             let session = NodeSession::new(SessionSetup {
                 client: name(thread),
                 nodes: cluster.addrs().iter().map(|at| (at.id, at.client)).collect(),

@@ -92,12 +92,8 @@ impl Definition {
         at: NodeId,
         member: NodeId,
     ) -> Result<Option<MemberCommands>, SettingError> {
-        let Some(table) = self
-            .extensions
-            .membership
-            .as_ref()
-            .filter(|it| !it.list.is_empty())
-        else {
+        let table = self.extensions.membership.as_ref();
+        let Some(table) = table.filter(|_| self.has_member_commands()) else {
             return Ok(None);
         };
         let mut host = hosts.get(at).clone();

@@ -112,7 +112,7 @@ impl Cluster {
                 .into_iter()
                 .filter(|_| test.schedule.spares() > 0)
             {
-                reconfiguration::prepare(node, node.index() >= test.nodes.len(), exit_status)
+                reconfiguration::prepare(node, test.is_spare(node.index()), exit_status)
                     .map_err(|error| host("preparing a node", &error))?;
             }
         }
