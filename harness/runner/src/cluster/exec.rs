@@ -20,6 +20,7 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use nix::sys::signal::{Signal, killpg};
+use nix::sys::wait::{WaitPidFlag, waitpid};
 use nix::unistd::Pid;
 use splitbrain_consensus::NodeId;
 use splitbrain_nemesis::node::Node;
@@ -196,6 +197,8 @@ pub(super) struct Server {
     running: Vec<(PathBuf, Child)>,
     /// Each pipe with its log. It outlasts its command if that left a process behind.
     outputs: Vec<(File, File)>,
+    /// The process groups of killed commands. A supervisor that changes members inherits their orphans.
+    killed: Vec<Pid>,
 }
 
 impl Server {
@@ -233,11 +236,15 @@ impl Server {
                 }
             }
         }
+        self.killed
+            .retain(|group| waitpid(*group, Some(WaitPidFlag::WNOHANG)).is_ok());
         self.outputs.retain(|(pipe, log)| fifo::drain(pipe, log));
         for (base, mut child) in std::mem::take(&mut self.running) {
             match child.try_wait()? {
                 Some(_) if is_stopping() => {}
                 Some(status) => {
+                    let group = Pid::from_raw(-child.id().cast_signed());
+                    self.killed.extend(status.signal().map(|_| group));
                     flush(&base);
                     report(&base, status.into_raw().to_string())?;
                 }
