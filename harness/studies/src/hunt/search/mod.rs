@@ -43,6 +43,9 @@ const POLL: Duration = Duration::from_millis(50);
 /// The hunt ends after this many consecutive runs that cannot start.
 const REFUSED_MAX: u32 = 5;
 
+/// A system that fails over more slowly has no election that a delay of the scheduler would decide.
+const QUICK_FAILOVER_MS: u64 = 500;
+
 /// Every so many runs test crash points, while any remain. A hunt of an external system completes far fewer runs.
 const CRASH_POINTS_EVERY_BUNDLED: u64 = 12;
 const CRASH_POINTS_EVERY: u64 = 4;
@@ -363,7 +366,8 @@ impl<'a> Search<'a> {
                     .map(|time| format!("--failover-time={time}")),
             )
             .arg(format!("--store={}", store.display()));
-        let has_urgent_runs = (self.field.has_leases() || times.has_episodes(&self.field, trial.nodes))
+        let has_urgent_runs = (self.field.has_leases()
+            || times.fails_over && times.failover_ms <= QUICK_FAILOVER_MS)
             && !self.record.only_crash_points
             && !self.stalls.is_exclusive();
         let yields = has_urgent_runs && !trial.is_urgent;
