@@ -12,7 +12,7 @@ const LIMIT: u32 = 512 << 10;
 const ALPHABET: &[u8; 32] = b"abcdefghijklmnopqrstuvwxyz234567";
 
 /// The encoding of the integers that a driver stores.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Padding {
     bytes_max: u32,
 }
@@ -20,6 +20,9 @@ pub(crate) struct Padding {
 impl Padding {
     /// Plain decimal numbers.
     pub(crate) const NONE: Self = Self { bytes_max: 0 };
+
+    #[cfg(test)]
+    pub(crate) const LARGE: Self = Self { bytes_max: LIMIT };
 
     pub(crate) fn read(settings: &Settings<'_>) -> Result<Self, SettingError> {
         let text = settings.table.text_or(VALUE_BYTES_MAX, "0")?;

@@ -16,6 +16,7 @@ use crate::client::{Calls, Client, Context, integer, unavailable, unsupported, w
 use crate::connector::Connector;
 use crate::driver::{Connection, Driver, Endpoint, ReadMode, not_configured};
 use crate::optimistic::{Lost, without_effect};
+use crate::padding::{Padding, VALUE_BYTES_MAX};
 use crate::settings::{SettingError, Settings};
 use crate::status::{NodeStatus, StatusError};
 use crate::transcript;
@@ -57,6 +58,7 @@ struct Config {
     password: String,
     vhost: String,
     queue: String,
+    padding: Padding,
     /// The arguments with which the queue is declared.
     arguments: Map<String, Value>,
 }
@@ -175,13 +177,22 @@ impl Driver for Amqp {
 
     fn configure(&self, settings: &Settings<'_>) -> Result<Option<Box<dyn Driver>>, SettingError> {
         let table = &settings.table;
-        table.only(&["user", "password", "vhost", "queue", "arguments", "tls"])?;
+        table.only(&[
+            "user",
+            "password",
+            "vhost",
+            "queue",
+            "arguments",
+            "tls",
+            VALUE_BYTES_MAX,
+        ])?;
         Ok(Some(Box::new(Self(Some(Arc::new(Config {
             connector: Connector::new(settings)?,
             user: table.text_or("user", "guest")?,
             password: table.text_or("password", "guest")?,
             vhost: table.text_or("vhost", "/")?,
             queue: settings.hosts.key_prefix() + &table.text_or("queue", "splitbrain")?,
+            padding: Padding::read(settings)?,
             arguments: table.values("arguments")?,
         }))))))
     }
@@ -223,7 +234,7 @@ impl AmqpClient {
                 .short(queue)
                 .bytes(&[MANDATORY]),
         );
-        self.link.push_content(&value.to_string());
+        self.link.push_content(&self.config.padding.encode(value));
         match self.link.expect(&[ACK, NACK, RETURN]).await?.0 {
             ACK => {
                 transcript::received(|| "basic.ack".to_owned());
@@ -251,8 +262,9 @@ impl AmqpClient {
         }
         tag.truncate(8);
         let body = self.link.content().await?;
+        let body = self.config.padding.strip_text(&body);
         transcript::received(|| format!("basic.get-ok {body}"));
-        Ok(Some((tag, integer(&body)?)))
+        Ok(Some((tag, integer(body)?)))
     }
 
     async fn dequeue(&mut self) -> Result<Content, Lost> {
@@ -312,6 +324,7 @@ mod tests {
             password: String::new(),
             vhost: String::new(),
             queue: "q".to_owned(),
+            padding: Padding::NONE,
             arguments: Map::new(),
         });
         let body = RequestBody::Other {

@@ -12,8 +12,12 @@ use crate::optimistic::Lost;
 use crate::stream::Stream;
 use crate::transcript;
 
-/// The frame size that the client asks for. Its messages are a few bytes.
+/// The frame size that the client asks for.
 pub(super) const FRAME_BYTES_MAX: u32 = 128 * 1024;
+/// The largest payload that every broker must accept.
+const PAYLOAD_BYTES: usize = 4_088;
+/// Larger than any message that a client sends.
+const MESSAGE_BYTES_MAX: u64 = 1 << 20;
 const FRAME_END: u8 = 0xCE;
 const METHOD: u8 = 1;
 const HEADER: u8 = 2;
@@ -119,7 +123,9 @@ impl Link {
                 .bytes(&(body.len() as u64).to_be_bytes())
                 .bytes(&PERSISTENT),
         );
-        self.push_frame(BODY, 1, &Arguments::default().bytes(body.as_bytes()));
+        for part in body.as_bytes().chunks(PAYLOAD_BYTES) {
+            self.push_frame(BODY, 1, &Arguments::default().bytes(part));
+        }
     }
 
     pub(super) async fn flush(&mut self) -> Result<(), Lost> {
@@ -182,13 +188,17 @@ impl Link {
         }
     }
 
-    /// Receives the body of a message, which fits into one frame.
+    /// Receives the body of a message.
     pub(super) async fn content(&mut self) -> Result<String, Lost> {
         let header = self.frame(HEADER).await?;
-        let body = match header.get(4..12).ok_or_else(|| self.invalid())? {
-            [0, 0, 0, 0, 0, 0, 0, 0] => Vec::new(),
-            _ => self.frame(BODY).await?,
-        };
+        let size = header.get(4..12).and_then(|bytes| bytes.try_into().ok());
+        let size = size
+            .map(u64::from_be_bytes)
+            .filter(|size| *size <= MESSAGE_BYTES_MAX);
+        let (size, mut body) = (size.ok_or_else(|| self.invalid())?, Vec::new());
+        while (body.len() as u64) < size {
+            body.extend(self.frame(BODY).await?);
+        }
         Ok(String::from_utf8_lossy(&body).into_owned())
     }
 }

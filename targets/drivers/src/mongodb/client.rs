@@ -14,10 +14,12 @@ use super::document::UUID;
 use super::wire::Link;
 use super::{Config, SECONDARY};
 use crate::client::{
-    Client, Context, ROUTE_INTERVAL, before_write, malformed, register_name, unavailable, unsupported,
+    Client, Context, ROUTE_INTERVAL, before_write, integer, malformed, register_name, unavailable,
+    unsupported,
 };
 use crate::driver::Endpoint;
 use crate::optimistic::{Lost, name, without_effect};
+use crate::padding::Padding;
 use crate::transcript;
 
 /// How many messages a poll returns of each log.
@@ -44,6 +46,14 @@ impl MongoClient {
             local: None,
             primary: None,
             server: None,
+        }
+    }
+
+    /// What a register holds for this value: the number, or text if values are padded.
+    fn stored(&self, value: i64) -> Value {
+        match self.config.padding {
+            Padding::NONE => value.into(),
+            padding => padding.encode(value).into(),
         }
     }
 
@@ -242,9 +252,13 @@ fn unexpected(response: &Value) -> Lost {
 impl Client for MongoClient {
     async fn read(&mut self, key: u64, context: Context<'_>) -> Result<Option<i64>, Lost> {
         let response = self.run(find(&register_name(key), &json!({})), context).await?;
-        match found(&response) {
-            Some(Value::Null) => Ok(None),
-            Some(document) if document["v"].is_i64() => Ok(document["v"].as_i64()),
+        let padding = self.config.padding;
+        match found(&response).map(|document| (document, &document["v"])) {
+            Some((Value::Null, _)) => Ok(None),
+            Some((_, number)) if number.is_i64() => Ok(number.as_i64()),
+            Some((_, Value::String(text))) if padding != Padding::NONE => {
+                integer(padding.strip_text(text)).map(Some)
+            }
             _ => Err(unexpected(&response)),
         }
     }
@@ -252,7 +266,7 @@ impl Client for MongoClient {
     async fn write(&mut self, key: u64, value: i64, context: Context<'_>) -> Result<(), Lost> {
         let request = update(
             &json!({"_id": register_name(key)}),
-            &json!({"$set": {"v": value}}),
+            &json!({"$set": {"v": self.stored(value)}}),
             true,
         );
         self.run(request, context).await.map(drop)
@@ -260,8 +274,8 @@ impl Client for MongoClient {
 
     async fn cas(&mut self, key: u64, from: i64, to: i64, context: Context<'_>) -> Result<bool, Lost> {
         let request = update(
-            &json!({"_id": register_name(key), "v": from}),
-            &json!({"$set": {"v": to}}),
+            &json!({"_id": register_name(key), "v": self.stored(from)}),
+            &json!({"$set": {"v": self.stored(to)}}),
             false,
         );
         let response = self.run(request, context).await?;

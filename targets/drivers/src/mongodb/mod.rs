@@ -22,6 +22,7 @@ use crate::connector::Connector;
 use crate::driver::{Action, Connection, Driver, Endpoint, ReadMode, not_configured};
 use crate::membership::Membership;
 use crate::optimistic::{Lost, without_effect};
+use crate::padding::{Padding, VALUE_BYTES_MAX};
 use crate::settings::{Hosts, SettingError, Settings, scalar};
 use crate::status::{NodeStatus, StatusError};
 use crate::transcript;
@@ -62,6 +63,7 @@ struct Config {
     database: String,
     collection: String,
     write_concern: Value,
+    padding: Padding,
     /// The `settings` of a new replica set.
     replica_set: Map<String, Value>,
     /// The last transaction number. One counter serves all sessions, which outlive their connections.
@@ -199,6 +201,7 @@ impl Driver for MongoDb {
             "password",
             "auth-database",
             "tls",
+            VALUE_BYTES_MAX,
         ])?;
         let w = scalar(table.text_or("write-concern", "majority")?);
         if w == 0 {
@@ -215,6 +218,7 @@ impl Driver for MongoDb {
             collection: settings.hosts.key_prefix() + COLLECTION,
             database: table.text_or("database", "splitbrain")?,
             write_concern: json!({"w": w}),
+            padding: Padding::read(settings)?,
             replica_set: table.values("replica-set")?,
             transactions: AtomicI64::new(0),
         }))))))

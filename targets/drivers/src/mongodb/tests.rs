@@ -51,6 +51,7 @@ async fn call(body: RequestBody<'_>, replica_set: Option<&str>) -> (Outcome, Vec
         database: "test".to_owned(),
         collection: "objects".to_owned(),
         write_concern: json!({"w": 1}),
+        padding: Padding::NONE,
         replica_set: Map::new(),
         transactions: AtomicI64::new(0),
     })));

@@ -8,6 +8,7 @@ use std::borrow::Cow;
 
 use crate::connector::Connector;
 use crate::driver::ReadMode;
+use crate::padding::{Padding, VALUE_BYTES_MAX};
 use crate::settings::{SettingError, Settings};
 
 /// The workloads whose transactions span several rows.
@@ -56,6 +57,7 @@ struct Account {
     database: Cow<'static, str>,
     /// The name of the table.
     table: Cow<'static, str>,
+    padding: Padding,
 }
 
 impl Account {
@@ -66,18 +68,20 @@ impl Account {
             password: None,
             database: Cow::Borrowed(database),
             table: Cow::Borrowed(TABLE),
+            padding: Padding::NONE,
         }
     }
 
     fn read(settings: &Settings<'_>, user: &str, database: &str) -> Result<Self, SettingError> {
         let table = &settings.table;
-        table.only(&["user", "password", "database", "tls"])?;
+        table.only(&["user", "password", "database", "tls", VALUE_BYTES_MAX])?;
         Ok(Self {
             connector: Connector::new(settings)?,
             user: table.text_or("user", user)?.into(),
             password: table.text("password")?,
             database: table.text_or("database", database)?.into(),
             table: (settings.hosts.key_prefix() + TABLE).into(),
+            padding: Padding::read(settings)?,
         })
     }
 }

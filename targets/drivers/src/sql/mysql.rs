@@ -18,6 +18,7 @@ use crate::call::{Call, Completion};
 use crate::client::RESPONSE_BYTES_MAX;
 use crate::connector::{io_errors, rejected};
 use crate::driver::{Connection, Driver, Endpoint, ReadMode};
+use crate::padding::Padding;
 use crate::settings::{SettingError, Settings};
 use crate::status::{NodeStatus, StatusError};
 use crate::tls::{self, Tls};
@@ -187,6 +188,7 @@ pub(super) struct MariaDbConn {
     is_synced: bool,
     /// Whether each statement is prepared for one use, within its transaction.
     prepares_each: bool,
+    padding: Padding,
     dest: NodeId,
     usable: bool,
 }
@@ -262,6 +264,7 @@ impl MariaDbConn {
             level: None,
             is_synced: false,
             prepares_each: false,
+            padding: account.padding,
             dest: to.node,
             usable: true,
         })
@@ -333,6 +336,10 @@ impl Connection for MariaDbConn {
 }
 
 impl Session for MariaDbConn {
+    fn padding(&self) -> Padding {
+        self.padding
+    }
+
     async fn begin(&mut self, read_mode: &str) -> Result<(), Trouble> {
         let level = level(read_mode);
         if self.level != Some(level) {

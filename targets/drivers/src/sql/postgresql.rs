@@ -17,6 +17,7 @@ use super::{ALL_WORKLOADS, Account, CHECK_ACCOUNT, SINGLE_ROW, in_table, isolati
 use crate::call::{Call, Completion};
 use crate::connector::{dial, rejected, rejection};
 use crate::driver::{Connection, Driver, Endpoint, ReadMode};
+use crate::padding::Padding;
 use crate::settings::{SettingError, Settings};
 use crate::status::{NodeStatus, StatusError};
 use crate::{tls, transcript};
@@ -133,6 +134,7 @@ pub(super) struct PostgreSqlConn {
     read: Statement,
     write: Statement,
     append: Statement,
+    padding: Padding,
     dest: NodeId,
     usable: bool,
     /// What carries the bytes. It ends with the connection.
@@ -230,7 +232,8 @@ impl PostgreSqlConn {
                 )
                 .await?,
                 client,
-                dest: to.node,
+                padding: account.padding,
+ dest: to.node,
                 usable: true,
                 _carrier: carrier,
             })
@@ -267,6 +270,10 @@ impl Connection for PostgreSqlConn {
 }
 
 impl Session for PostgreSqlConn {
+    fn padding(&self) -> Padding {
+        self.padding
+    }
+
     async fn begin(&mut self, read_mode: &str) -> Result<(), Trouble> {
         self.order(&format!("BEGIN ISOLATION LEVEL {}", level(read_mode)))
             .await

@@ -15,6 +15,7 @@ use super::SINGLE_ROW;
 use crate::call::{Call, Completion};
 use crate::client::register_name;
 use crate::optimistic::{decode, encode, name};
+use crate::padding::Padding;
 
 /// Why a statement brought nothing.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,6 +30,9 @@ pub(super) enum Trouble {
 
 /// A session with a database, which has one transaction at a time.
 pub(super) trait Session {
+    /// How the values of registers are padded.
+    fn padding(&self) -> Padding;
+
     /// Begins a transaction of the level that this read mode names.
     async fn begin(&mut self, read_mode: &str) -> Result<(), Trouble>;
 
@@ -249,7 +253,7 @@ async fn take(session: &mut impl Session, step: &Step) -> Result<Content, Unserv
     match step {
         Step::Read(object) => held(session, &name(object)).await,
         Step::Write(object, value) => {
-            let text = encode(&Content::Number(*value));
+            let text = session.padding().encode(*value);
             session.write(&name(object), &text).await.map_err(failed)?;
             Ok(Content::Nothing)
         }
@@ -280,7 +284,13 @@ async fn take(session: &mut impl Session, step: &Step) -> Result<Content, Unserv
 /// What a row holds. What is nothing that was written is told as it came.
 async fn held(session: &mut impl Session, name: &str) -> Result<Content, Unserved> {
     let text = session.read(name).await.map_err(Unserved::before_commit)?;
-    decode(text.unwrap_or_default().as_bytes()).map_err(|(code, text)| Unserved {
+    let text = text.unwrap_or_default();
+    // Lists, and the sums that increments write, have no padding.
+    let text = match text.contains(':') {
+        true => session.padding().strip_text(&text),
+        false => &text,
+    };
+    decode(text.as_bytes()).map_err(|(code, text)| Unserved {
         is_unreadable: true,
         ..Unserved::new(code, text)
     })

@@ -18,6 +18,7 @@ struct Rows {
     /// Whether it no longer answers a read.
     is_silent: bool,
     levels: Vec<String>,
+    padding: Padding,
 }
 
 impl Rows {
@@ -28,6 +29,10 @@ impl Rows {
 }
 
 impl Session for Rows {
+    fn padding(&self) -> Padding {
+        self.padding
+    }
+
     async fn begin(&mut self, read_mode: &str) -> Result<(), Trouble> {
         self.levels.push(read_mode.to_owned());
         self.open = self.held.clone();
@@ -147,4 +152,25 @@ async fn what_nobody_wrote_is_told_as_it_came() {
         unserved.is_unreadable && unserved.text.contains("7,x,"),
         "{unserved:?}"
     );
+}
+
+#[tokio::test]
+async fn a_padded_value_is_read_only_if_it_is_intact() {
+    let mut rows = Rows {
+        padding: Padding::LARGE,
+        ..Rows::default()
+    };
+    let object = Object {
+        kind: Kind::Key,
+        key: "k".to_owned(),
+    };
+    let value = (1..)
+        .find(|value| rows.padding.encode(*value).len() > 100)
+        .unwrap();
+    take(&mut rows, &Step::Write(object.clone(), value))
+        .await
+        .unwrap();
+    assert_eq!(held(&mut rows, &name(&object)).await, Ok(Content::Number(value)));
+    rows.open.get_mut(&name(&object)).unwrap().pop();
+    assert_eq!(held(&mut rows, &name(&object)).await, Ok(Content::Number(-1)));
 }
