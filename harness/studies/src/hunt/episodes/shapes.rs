@@ -7,7 +7,7 @@ use splitbrain_nemesis::schedule::{
 
 use super::{
     AFTER_SYNC, BEFORE_SYNC, Episodes, HOLD_CONNECTION, HOLD_INCOMING, HOLD_LINK, HOLD_OUTGOING, ISOLATE,
-    KILL, PARTITION, PAUSE, POWER, RESPONSE_MS, SETTLE_MS, SLOW_DISK, aimed, now, nth,
+    KILL, PARTITION, PAUSE, RESPONSE_MS, SETTLE_MS, SLOW_DISK, aimed, now, nth,
 };
 use crate::hunt::loads::{MISSED_WRITES, until_writes};
 
