@@ -248,7 +248,10 @@ impl PostgreSqlConn {
     }
 
     async fn change(&self, statement: &Statement, name: &str, text: &str) -> Result<(), Trouble> {
-        transcript::sent(|| format!("INSERT '{text}' into the row {name} … ON CONFLICT DO UPDATE"));
+        transcript::sent(|| {
+            let text = transcript::excerpt(text.as_bytes());
+            format!("INSERT '{text}' into the row {name} … ON CONFLICT DO UPDATE")
+        });
         let done = self.client.execute(statement, &[&name, &text]).await;
         done.map(drop).map_err(|error| trouble(&error))
     }
