@@ -289,6 +289,8 @@ impl Generator {
 mod tests {
     use std::collections::BTreeSet;
 
+    use splitbrain_nemesis::schedule::{EventKind, FileOp, Trigger};
+
     use super::*;
     use crate::config::resolve;
     use crate::hunt::seen::tests::sight;
@@ -330,7 +332,14 @@ mod tests {
     fn every_strategy_generates_valid_runs() {
         let all: BTreeSet<_> = TURNS.iter().map(|it| it.name().to_owned()).collect();
         for system in ["raft", "zab", "etcd"] {
-            let (field, mut all) = (Field::unrestricted(system), all.clone());
+            let (mut field, mut all) = (Field::unrestricted(system), all.clone());
+            let step = |op| Trigger {
+                path: Some("epoch".to_owned()),
+                ..Trigger::new(EventKind::After(op), "others")
+            };
+            if system == "zab" {
+                field.election_steps = vec![step(FileOp::Fsync), step(FileOp::Rename)];
+            }
             all.retain(|name| !name.contains("lease") || field.has_leases());
             assert_eq!(strategies(&field, 104), all, "{system}");
         }

@@ -306,9 +306,15 @@ impl<'a> Episodes<'a> {
         let steps = &self.field.election_steps;
         if event.is_file() && !steps.is_empty() && self.one_in(2) {
             let step = &steps[self.random.below(steps.len() as u64) as usize];
+            // The caller decides on which side of a sync the fault falls.
+            let event = if step.event == AFTER_SYNC {
+                event
+            } else {
+                step.event
+            };
             return Trigger {
                 path: step.path.clone(),
-                ..nth(1 + self.random.below(2), step.event, on)
+                ..nth(1 + self.random.below(2), event, on)
             };
         }
         match event.is_file() && !self.one_in(5) {

@@ -130,9 +130,8 @@ impl Episodes<'_> {
             false => self.remove(PAUSE, candidacy)?,
         };
         let second = match before.is_file() && self.one_in(4) {
-            true if vote.path.is_some() => self.crash_and_remove_peer(vote),
             true => self.crash_and_remove_peer(Trigger {
-                event: before,
+                event: if vote.event == after { before } else { vote.event },
                 ..vote
             }),
             false => self.remove_and_restart_other(HOLD_OUTGOING, aimed(vote, "peer")),
@@ -219,6 +218,10 @@ impl Episodes<'_> {
             self.script.wait(2 * SETTLE_MS);
             let event = self.event_or_message(AFTER_SYNC);
             let at = self.mostly_nth_sync(1, event, "healthy");
+            let again = Trigger {
+                on: Some("receiver".to_owned()),
+                ..at.clone()
+            };
             // Its requests wait until the next trigger is armed, because a response takes less time than that.
             let requests = self.inject(&[HOLD_OUTGOING], at);
             let responses = self.inject(&[HOLD_INCOMING], now("previous"));
@@ -230,7 +233,7 @@ impl Episodes<'_> {
             self.script
                 .heal_at(responses, nth(1, EventKind::Send, "receiver"));
             self.script.heal(rivals);
-            (message, None, self.mostly_nth_sync(1, event, "receiver"))
+            (message, None, again)
         } else {
             let event = self
                 .random
