@@ -347,12 +347,6 @@ fn finish(options: &HuntOptions, search: &Search<'_>, subject: String, stop: Sto
         }
         output::note(&format!("error: {error}"));
     }
-    if record.found.is_none() && !search.untried.is_empty() && stop == Stop::Budget {
-        return Err(Failure::Usage(format!(
-            "no run tested the strategy {}; raise --budget, or check that --nodes, --nemesis and the system allow it",
-            search.untried.join(" or ")
-        )));
-    }
     output::print(&match options.json {
         true => serde_json::to_string(&saved).expect("a record is plain data") + "\n",
         false if search.findings.is_empty() => record.text(output::width()),
@@ -389,6 +383,12 @@ fn finish(options: &HuntOptions, search: &Search<'_>, subject: String, stop: Sto
             output::note("stopped, because no cluster served a client; make `splitbrain run` work first");
         }
         Stop::NoStart | Stop::Found | Stop::Budget => {}
+    }
+    if record.found.is_none() && !search.untried.is_empty() && stop == Stop::Budget {
+        return Err(Failure::Usage(format!(
+            "no run tested the strategy {}; fix any error above, raise --budget, or check that --nodes, --nemesis and the system allow it",
+            search.untried.join(" or ")
+        )));
     }
     let Some(found) = &record.found else {
         return Ok(match stop {
