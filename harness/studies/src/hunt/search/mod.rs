@@ -44,7 +44,7 @@ const POLL: Duration = Duration::from_millis(50);
 const REFUSED_MAX: u32 = 5;
 
 /// A system that fails over more slowly has no election that a delay of the scheduler would decide.
-const QUICK_FAILOVER_MS: u64 = 500;
+const QUICK_FAILOVER: Duration = Duration::from_millis(500);
 
 /// Every so many runs test crash points, while any remain. A hunt of an external system completes far fewer runs.
 const CRASH_POINTS_EVERY_BUNDLED: u64 = 12;
@@ -366,8 +366,11 @@ impl<'a> Search<'a> {
                     .map(|time| format!("--failover-time={time}")),
             )
             .arg(format!("--store={}", store.display()));
-        let has_urgent_runs = (self.field.has_leases()
-            || times.fails_over && times.failover_ms <= QUICK_FAILOVER_MS)
+        let is_quick = self
+            .pacing
+            .failover_time()
+            .is_some_and(|time| time.0 <= QUICK_FAILOVER);
+        let has_urgent_runs = (self.field.has_leases() || is_quick && !self.only_surveys)
             && !self.record.only_crash_points
             && !self.stalls.is_exclusive();
         let yields = has_urgent_runs && !trial.is_urgent;
