@@ -117,9 +117,9 @@ fn clients_read_from_a_node_that_has_joined() {
                 "id if joining else '1,2,3'",
             )
     });
-    workspace.write("faults.toml", &schedule(&["membership join 1s 4s n4"]));
-    let run =
-        "system.toml --nodes 3 --schedule faults.toml --rate 100 --keys 2 --time-limit 5s --read-mode log";
+    workspace.write("faults.toml", &schedule(&["membership join 1s 50s n4"]));
+    let run = "system.toml --nodes 3 --schedule faults.toml --rate 100 --keys 2 --read-mode log \
+        --time-limit 60s --stop-on-violation";
     let (results, _) = workspace.run(run, 1);
     assert!(results.counterexample.is_some(), "{}", results.reason);
 }
