@@ -233,7 +233,7 @@ impl PostgreSqlConn {
                 .await?,
                 client,
                 padding: account.padding,
- dest: to.node,
+                dest: to.node,
                 usable: true,
                 _carrier: carrier,
             })
