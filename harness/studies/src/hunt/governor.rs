@@ -68,6 +68,14 @@ impl Governor {
         }
     }
 
+    /// Halves the speed after a run whose cluster served too few requests for any fault to start. Servers that wait for the
+    /// disk or for each other can be overloaded while no thread waits for a CPU.
+    pub(super) fn back_off(&mut self, run: &Acceleration) {
+        if self.limit.is_some() {
+            self.speed = self.speed.min(run.speed / 2).max(1);
+        }
+    }
+
     /// Takes an accelerated run into account, which ran beside `others` more clusters.
     pub(super) fn learn(&mut self, run: &Acceleration, others: usize) {
         let Some(limit) = &mut self.limit else { return };
@@ -112,6 +120,17 @@ mod tests {
             governor.observe(Some(Duration::from_secs(failover_seconds)));
         }
         governor.speed()
+    }
+
+    #[test]
+    fn only_auto_backs_off_after_an_overloaded_run() {
+        let run = serde_json::json!({"speed": 8, "cpus": 0.5, "delay_ms": 0});
+        let run: Acceleration = serde_json::from_value(run).unwrap();
+        for (limit, expected) in [(Some(SPEED_MAX), 4), (None, 8)] {
+            let mut governor = Governor { speed: 8, limit };
+            governor.back_off(&run);
+            assert_eq!(governor.speed(), expected);
+        }
     }
 
     #[test]

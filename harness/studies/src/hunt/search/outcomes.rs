@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use splitbrain_reports::results::{Claim, ClaimVerdict, RunVerdict, SystemError};
+use splitbrain_reports::results::{Claim, ClaimVerdict, Results, RunVerdict, SystemError};
 
 use super::{REFUSED_MAX, Search, TRIED};
 use crate::exit::Exit;
@@ -42,6 +42,9 @@ impl Search<'_> {
         let speed = self.governor.speed();
         if let Some(run) = &acceleration {
             self.governor.learn(run, self.pool.len());
+            if stored.as_ref().is_some_and(|it| is_overloaded(&it.results)) {
+                self.governor.back_off(run);
+            }
         }
         // The times of a starved run are too long.
         match acceleration.is_some_and(|run| run.suggested_speed.is_some()) && self.governor.speed() < speed {
@@ -245,6 +248,11 @@ impl Search<'_> {
 struct Speeds {
     acceleration: Option<Acceleration>,
     faster_run: Option<FasterRun>,
+}
+
+/// Whether most requests timed out, although no fault was ever injected.
+fn is_overloaded(results: &Results) -> bool {
+    results.faults.is_empty() && results.ops.info > results.ops.ok
 }
 
 /// Why a run ended without results: its error, or else its last lines of output.
