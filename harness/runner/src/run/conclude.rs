@@ -347,6 +347,7 @@ fn conditions(
         faults,
         missed: &missed,
         has_stopped_early: after.broken.is_some(),
+        unsent: after.unsent,
         kept_down: &after.kept_down,
         failovers: after
             .failovers

@@ -34,16 +34,16 @@ const UNSENT_ONE_IN: u64 = 20;
 const CPU_WAIT_MAX: f64 = 0.5;
 
 /// A warning if an open loop could not keep its rate. A closed loop has no rate to keep, and is meant to saturate the host.
-fn overload(unsent: u64, due: u64, cpu_wait: Option<f64>) -> Option<String> {
+fn overload(unsent: u64, due: u64, cpu_wait: Option<f64>, lower: &str) -> Option<String> {
     let requests =
         (unsent * UNSENT_ONE_IN > due).then(|| format!("{unsent} of {due} requests were never sent"));
     match (requests, cpu_wait.is_some_and(|share| share > CPU_WAIT_MAX)) {
         (requests, true) => Some(format!(
-            "warning: the host was overloaded{}, so latencies and availability are unreliable; lower --rate, or stop other programs",
+            "warning: the host was overloaded{}, so latencies and availability are unreliable; lower {lower}, or stop other programs",
             requests.map_or_else(String::new, |requests| format!(" and {requests}"))
         )),
         (requests, false) => Some(format!(
-            "warning: {}, because no client was free; raise --concurrency, or lower --rate",
+            "warning: {}, because no client was free; raise --concurrency, or lower {lower}",
             requests?
         )),
     }
@@ -132,10 +132,15 @@ pub(super) fn notes(
              (p50), {:.1} ms (p99), {:.0} ms (max) for a free client, and {} were never sent",
             waits.p50, waits.p99, waits.max, after.unsent
         ));
+        let lower = match splitbrain_clock::speed() {
+            1 => "--rate",
+            _ => "--speed or --rate",
+        };
         notes.extend(overload(
             after.unsent,
             examined.served.due() as u64,
             after.cpu_wait,
+            lower,
         ));
     }
     if after.weights != test.weights() {
@@ -164,14 +169,14 @@ mod tests {
 
     #[test]
     fn an_open_loop_that_falls_behind_is_reported_with_its_cause() {
-        assert_eq!(overload(5, 100, Some(0.1)), None);
+        assert_eq!(overload(5, 100, Some(0.1), "--rate"), None);
         assert!(
-            overload(6, 100, None)
+            overload(6, 100, None, "--rate")
                 .unwrap()
                 .contains("6 of 100 requests were never sent, because no client")
         );
         assert!(
-            overload(0, 100, Some(0.9))
+            overload(0, 100, Some(0.9), "--rate")
                 .unwrap()
                 .contains("the host was overloaded, so")
         );

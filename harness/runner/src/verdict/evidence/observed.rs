@@ -24,6 +24,8 @@ pub(crate) struct Observed<'a> {
     pub(crate) missed: &'a [(u32, String)],
     /// Whether a violation ended the load, so that the remaining faults were cancelled.
     pub(crate) has_stopped_early: bool,
+    /// How many requests were due, but never sent because no client was free.
+    pub(crate) unsent: u64,
     /// Nodes that a fault had to keep down.
     pub(crate) kept_down: &'a [Node],
     /// The number of failovers that a fault at the leader caused.

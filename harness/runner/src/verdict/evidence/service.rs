@@ -82,6 +82,11 @@ fn served(run: &Observed<'_>, name: &str, when: &str, period: &Range<u64>) -> Co
             format!(
                 "{failed} of {all} operations {when} failed: {SEE_LOGS}. If they timed out, raise --op-timeout (now {timeout})"
             )
+        } else if run.unsent > all {
+            format!(
+                "{} requests were never sent, because no client was free: lower --rate or --speed",
+                run.unsent
+            )
         } else if test.has_own_workload() {
             "too few of these operations were sent: make `generate` produce both updates and READS, or remove from READS what only `final` produces".to_owned()
         } else {

@@ -84,6 +84,7 @@ impl Run {
             faults: &self.faults,
             missed: &[],
             has_stopped_early: false,
+            unsent: 0,
             kept_down: &[],
             failovers: self.failovers,
             recovery: Some(&[]),
