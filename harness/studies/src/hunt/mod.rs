@@ -191,6 +191,13 @@ pub fn hunt(options: &HuntOptions) -> Result<Exit> {
             has_upgrade: options.upgrade_to.is_some(),
         },
     )?;
+    if let Some(name) = options.strategy.iter().find(|name| name.contains("lease"))
+        && !field.has_leases()
+    {
+        return Err(Failure::Usage(format!(
+            "the strategy {name} needs reads by lease; set `lease = true` in a [[read-mode]]"
+        )));
+    }
     if options.crash_points && !field.has_kind(FaultKind::Power) {
         return Err(Failure::Usage(format!(
             "--crash-points needs the fault power; add it to --nemesis, or see why it is impossible with `splitbrain run {} --nemesis power`",
@@ -372,7 +379,7 @@ fn finish(options: &HuntOptions, search: &Search<'_>, subject: String, stop: Sto
     }
     if saved.top_speed > 1 {
         let note = format!(
-            "note: runs were accelerated up to {} times; their load lasted {:.0} s of the system's time",
+            "note: runs had speeds of up to {}; their load lasted {:.0} s of the system's time",
             saved.top_speed, record.load_seconds
         );
         output::note(&output::wrap(&note, output::width()));

@@ -191,10 +191,7 @@ impl Record {
             output::plural(self.incomplete_runs, "run"),
             self.last_unmet.as_ref()?,
         );
-        Some(format!(
-            "{runs} ended as unknown; in the last, {}. `splitbrain run` shows the details.",
-            beginning(last)
-        ))
+        Some(format!("{runs} ended as unknown; in the last, {last}."))
     }
 
     /// A sentence for each type of run that ended with an error.
