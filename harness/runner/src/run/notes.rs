@@ -132,7 +132,7 @@ pub(super) fn notes(
              (p50), {:.1} ms (p99), {:.0} ms (max) for a free client, and {} were never sent",
             waits.p50, waits.p99, waits.max, after.unsent
         ));
-        let lower = match splitbrain_clock::speed() {
+        let lower = match test.speed.factor() {
             1 => "--rate",
             _ => "--speed or --rate",
         };
