@@ -198,5 +198,6 @@ fn only_the_declared_exit_of_a_joining_server_is_no_crash() {
         workspace.write("faults.toml", &schedule(&["membership join 1s 2s n4"]));
         let output = workspace.expect(&format!("run {SMALL_RUN} --stop-on-violation"), code);
         assert_contains(&output, &["n4", " 7"]);
+        assert_eq!(output.contains("hint: `sh` was joining"), code == 4, "{output}");
     }
 }

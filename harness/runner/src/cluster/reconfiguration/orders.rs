@@ -18,6 +18,7 @@ use splitbrain_clock::real;
 use crate::cluster::exec::write_atomically;
 use crate::cluster::supervisor::{self, Exited, POLL, REPEAT_DELAY};
 use crate::cluster::{isolation, restarts};
+use crate::encoded::NoteKind;
 
 const ORDER: &str = "order.json";
 /// The generation that the data directory belongs to. It is missing for the first.
@@ -107,9 +108,10 @@ pub(in crate::cluster) fn follow(state: &Path) -> io::Result<Exited> {
                 if !status.success() && status.code() != Some(order.exit_status.into()) =>
             {
                 if let Some(code) = status.code() {
-                    eprintln!(
-                        "splitbrain: `{name}` was joining or leaving; if that is its normal exit status then, set `exit-status = {code}` in [membership]"
+                    let hint = format!(
+                        "`{name}` was joining or leaving; if that is its normal exit status then, set `exit-status = {code}` in [membership]"
                     );
+                    supervisor::note(state, &NoteKind::Hint.note(&hint))?;
                 }
                 return Ok(exited);
             }
