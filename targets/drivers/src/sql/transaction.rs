@@ -236,7 +236,7 @@ async fn carry_out(
     let mut brought = Vec::with_capacity(steps.len());
     for step in steps {
         if let Some(expected) = expected
-            && held(session, &name(step.object())).await? != Content::Number(expected)
+            && held(session, step.object()).await? != Content::Number(expected)
         {
             return Err(Unserved::new(
                 ErrorCode::PRECONDITION_FAILED,
@@ -251,9 +251,9 @@ async fn carry_out(
 async fn take(session: &mut impl Session, step: &Step) -> Result<Content, Unserved> {
     let failed = Unserved::before_commit;
     match step {
-        Step::Read(object) => held(session, &name(object)).await,
+        Step::Read(object) => held(session, object).await,
         Step::Write(object, value) => {
-            let text = session.padding().encode(*value);
+            let text = padding_of(session, object).encode(*value);
             session.write(&name(object), &text).await.map_err(failed)?;
             Ok(Content::Nothing)
         }
@@ -263,14 +263,16 @@ async fn take(session: &mut impl Session, step: &Step) -> Result<Content, Unserv
             Ok(Content::Nothing)
         }
         Step::Add(object, _) | Step::Append(object, _) | Step::Take(object) | Step::ReadFrom(object, _) => {
-            let name = name(object);
-            let mut objects = Objects::from_iter([(object.clone(), held(session, &name).await?)]);
+            let mut objects = Objects::from_iter([(object.clone(), held(session, object).await?)]);
             let results = objects.execute(Version(0), &[step.clone(), Step::Read(object.clone())]);
             let Ok(Ok([result, after])) = results.map(<[Content; 2]>::try_from) else {
                 return Err(Unserved::new(ErrorCode::ABORT, "the row has the wrong type"));
             };
             if !step.is_read() {
-                session.write(&name, &encode(&after)).await.map_err(failed)?;
+                session
+                    .write(&name(object), &encode(&after))
+                    .await
+                    .map_err(failed)?;
             }
             Ok(result)
         }
@@ -281,14 +283,25 @@ async fn take(session: &mut impl Session, step: &Step) -> Result<Content, Unserv
     }
 }
 
-/// What a row holds. What is nothing that was written is told as it came.
-async fn held(session: &mut impl Session, name: &str) -> Result<Content, Unserved> {
-    let text = session.read(name).await.map_err(Unserved::before_commit)?;
+/// Only registers are padded.
+fn padding_of(session: &impl Session, object: &Object) -> Padding {
+    match object.kind {
+        Kind::Key => session.padding(),
+        _ => Padding::NONE,
+    }
+}
+
+/// The content of an object's row. A text that cannot be decoded is quoted in the error.
+async fn held(session: &mut impl Session, object: &Object) -> Result<Content, Unserved> {
+    let text = session
+        .read(&name(object))
+        .await
+        .map_err(Unserved::before_commit)?;
     let text = text.unwrap_or_default();
-    // Lists, and the sums that increments write, have no padding.
-    let text = match text.contains(':') {
-        true => session.padding().strip_text(&text),
-        false => &text,
+    // The key of a transaction may hold a list.
+    let text = match text.is_empty() || text.ends_with(',') {
+        true => &text,
+        false => padding_of(session, object).strip_text(&text),
     };
     decode(text.as_bytes()).map_err(|(code, text)| Unserved {
         is_unreadable: true,

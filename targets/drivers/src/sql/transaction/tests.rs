@@ -170,7 +170,11 @@ async fn a_padded_value_is_read_only_if_it_is_intact() {
     take(&mut rows, &Step::Write(object.clone(), value))
         .await
         .unwrap();
-    assert_eq!(held(&mut rows, &name(&object)).await, Ok(Content::Number(value)));
+    assert_eq!(held(&mut rows, &object).await, Ok(Content::Number(value)));
     rows.open.get_mut(&name(&object)).unwrap().pop();
-    assert_eq!(held(&mut rows, &name(&object)).await, Ok(Content::Number(-1)));
+    assert_eq!(held(&mut rows, &object).await, Ok(Content::Number(-1)));
+    rows.open.insert(name(&object), value.to_string());
+    assert_eq!(held(&mut rows, &object).await, Ok(Content::Number(-1)));
+    rows.open.insert(name(&object), "7,8,".to_owned());
+    assert_eq!(held(&mut rows, &object).await, Ok(Content::List(vec![7, 8])));
 }
