@@ -30,11 +30,10 @@ pub(super) fn candidates(stored: &Stored) -> Vec<(String, Setup)> {
     };
     let candidate = |(episodes, times): (Range<usize>, u32)| {
         let places = last_episodes(schedule, last.start_ms, episodes);
-        let description = format!(
-            "faults {} to {}, repeated {times} times",
-            places.first()?,
-            places.last()?
-        );
+        let description = match (places.first()?, places.last()?) {
+            (first, last) if first == last => format!("fault {first}, repeated {times} times"),
+            (first, last) => format!("faults {first} to {last}, repeated {times} times"),
+        };
         let timeline = whole.timeline().only(&places);
         let timeline = timeline.closed_up(Quiet {
             tail_ms: REST_MS,

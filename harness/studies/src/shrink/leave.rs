@@ -73,6 +73,7 @@ fn record(stored: &Stored, found: &Found, run: &RunFolder, test: &Test) -> Shrun
         events: crate::report::scenario::scenario(&trials.best.results, &test.schedule),
         before: Size::of(&stored.test, &stored.results, was),
         after: Size::of(test, &trials.best.results, run),
+        repetitions: test.schedule.repeat.filter(|times| times.get() > 1),
         whole: trials.whole,
         same_nodes: found.same_nodes,
         times: trials.times,

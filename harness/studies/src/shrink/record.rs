@@ -1,6 +1,7 @@
 //! `shrunk.json`: from what a run was made how small, and how that was found.
 
 use std::collections::BTreeSet;
+use std::num::NonZeroU32;
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
@@ -186,6 +187,9 @@ pub struct Shrunk {
     pub before: Size,
     /// The size of the smallest.
     pub after: Size,
+    /// How often the smallest run repeats the faults in `after`, if it does.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub repetitions: Option<NonZeroU32>,
     /// How often the run failed again before any reduction: as it was, or as the repeated episode that `steps` names.
     pub whole: Tally,
     /// Whether faults strike the very nodes that the run's struck.
@@ -233,8 +237,11 @@ impl Shrunk {
             true => String::new(),
             false => format!(" Counted as the same bug: {}.", self.counted),
         };
+        let repeated = self.repetitions.map_or_else(String::new, |times| {
+            format!("Each run repeats these faults {times} times. ")
+        });
         let grounds = format!(
-            "{left}{counted} {} in {}. {}.",
+            "{repeated}{left}{counted} {} in {}. {}.",
             output::plural(self.runs.into(), "run"),
             roughly(std::time::Duration::from_secs_f64(self.seconds)),
             first_upper(self.end.text()),
