@@ -37,8 +37,8 @@ impl Estimate {
 pub fn roughly(time: Duration) -> String {
     let seconds = time.as_secs();
     match seconds {
-        0..90 => format!("{seconds} s"),
-        90..5400 => format!("{} min", (seconds + 30) / 60),
+        0..180 => format!("{seconds} s"),
+        180..5400 => format!("{} min", (seconds + 30) / 60),
         _ => format!("{} h {:02} min", seconds / 3600, seconds % 3600 / 60),
     }
 }
@@ -64,7 +64,7 @@ mod tests {
 
     #[test]
     fn times_are_told_as_people_do() {
-        let cases = [(48, "48 s"), (700, "12 min"), (11_100, "3 h 05 min")];
+        let cases = [(91, "91 s"), (700, "12 min"), (11_100, "3 h 05 min")];
         for (seconds, text) in cases {
             assert_eq!(roughly(Duration::from_secs(seconds)), text);
         }
