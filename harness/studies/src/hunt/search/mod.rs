@@ -425,7 +425,7 @@ impl<'a> Search<'a> {
     }
 
     pub(super) fn omitted(&self) -> Vec<Omitted> {
-        match self.record.only_crash_points {
+        match self.record.only_crash_points || self.only_surveys {
             true => Vec::new(),
             false => omitted(&self.field, self.pacing.times()),
         }
