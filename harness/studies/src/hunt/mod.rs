@@ -332,6 +332,23 @@ struct Saved<'a> {
     omitted: Vec<omitted::Omitted>,
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     findings: &'a [findings::Finding],
+    #[serde(skip_serializing_if = "swarm::Starts::is_empty")]
+    swarm: &'a swarm::Starts,
+}
+
+/// Prints what a hunt without a finding has not tested.
+fn print_gaps(options: &HuntOptions, search: &Search<'_>, omitted: &[omitted::Omitted]) {
+    if let Some(run) = &search.incomplete {
+        output::print(&format!("report  {}\n", run.join("report.html").display()));
+    }
+    let strategies = omitted
+        .iter()
+        .map(|it| format!("Not tried: {}; this needs {}.", it.strategies, it.enabled_by));
+    // Crash points use only the first value of each option.
+    let values = search.starts.untested().filter(|_| !options.crash_points);
+    for text in strategies.chain(values) {
+        output::print(&(output::wrap(&text, output::width()) + "\n"));
+    }
 }
 
 /// Reports the results, and shrinks the finding.
@@ -342,6 +359,7 @@ fn finish(options: &HuntOptions, search: &Search<'_>, subject: String, stop: Sto
         top_speed: search.top_speed,
         omitted: search.omitted(),
         findings: &search.findings,
+        swarm: &search.starts,
     };
     let text = serde_json::to_string_pretty(&saved).expect("a record is plain data") + "\n";
     if let Err(failure) = RunFolder::write(&search.directory().join(RECORD), text.as_bytes()) {
@@ -359,23 +377,8 @@ fn finish(options: &HuntOptions, search: &Search<'_>, subject: String, stop: Sto
         false if search.findings.is_empty() => record.text(output::width()),
         false => findings::text(&record, &search.findings, output::width()),
     });
-    if let Some(run) = search
-        .incomplete
-        .as_ref()
-        .filter(|_| !options.json && record.found.is_none())
-    {
-        output::print(&format!("report  {}\n", run.join("report.html").display()));
-    }
-    for omitted in saved
-        .omitted
-        .iter()
-        .filter(|_| !options.json && record.found.is_none())
-    {
-        let text = format!(
-            "Not tried: {}; this needs {}.",
-            omitted.strategies, omitted.enabled_by
-        );
-        output::print(&(output::wrap(&text, output::width()) + "\n"));
+    if !options.json && record.found.is_none() {
+        print_gaps(options, search, &saved.omitted);
     }
     if saved.top_speed > 1 {
         let note = format!(

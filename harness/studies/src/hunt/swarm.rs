@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use serde::Serialize;
 use splitbrain_systems::{Definition, System};
 
 use super::trial::Trial;
@@ -47,40 +48,65 @@ impl Swarm {
 
     /// Whether the file still lists the options of a trial from the corpus.
     pub(super) fn has(&self, trial: &Trial) -> bool {
-        let is_listed = |text: &str| {
-            self.0
-                .iter()
-                .any(|(name, values)| values.iter().any(|value| setting(name, value) == text))
-        };
-        settings(trial).all(is_listed)
+        settings(trial).all(|text| self.settings().any(|listed| listed == text))
+    }
+
+    /// Every value, as `NAME=VALUE`.
+    fn settings(&self) -> impl Iterator<Item = String> {
+        let lists = self.0.iter();
+        lists.flat_map(|(name, values)| values.iter().map(|value| setting(name, value)))
     }
 }
 
-/// For each varied value, how many runs failed to start with it; `None` once one has started.
-#[derive(Debug, Default)]
-pub(super) struct Starts(BTreeMap<String, Option<u32>>);
+/// The runs with one value of an option.
+#[derive(Clone, Copy, Debug, Default, Serialize)]
+struct Attempts {
+    started: u32,
+    failed_to_start: u32,
+}
+
+/// The runs with each varied value, by `NAME=VALUE`.
+#[derive(Debug, Default, Serialize)]
+pub(super) struct Starts(BTreeMap<String, Attempts>);
 
 impl Starts {
+    pub(super) fn new(swarm: &Swarm) -> Self {
+        Self(swarm.settings().map(|text| (text, Attempts::default())).collect())
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     pub(super) fn learn(&mut self, trial: &Trial, has_started: bool) {
         for setting in settings(trial) {
-            let failures = self.0.entry(setting.to_owned()).or_insert(Some(0));
-            *failures = failures.filter(|_| !has_started).map(|count| count + 1);
+            let attempts = self.0.entry(setting.to_owned()).or_default();
+            attempts.started += u32::from(has_started);
+            attempts.failed_to_start += u32::from(!has_started);
         }
     }
 
     /// The error for the values with which the system has failed to start repeatedly, and has never started.
     pub(super) fn error(&self) -> Option<String> {
-        let invalid = self
-            .0
-            .iter()
-            .filter(|(_, failures)| **failures >= Some(FAILED_STARTS_MAX));
-        let invalid: Vec<&str> = invalid.map(|(setting, _)| setting.as_str()).collect();
-        (!invalid.is_empty()).then(|| {
-            format!(
-                "the system never started with {}; remove the value from [swarm], or see why with `run --option`",
-                invalid.join(" or ")
-            )
-        })
+        let invalid = self.never_started(FAILED_STARTS_MAX)?;
+        Some(format!(
+            "the system never started with {invalid}; remove the value from [swarm], or see why with `run --option`"
+        ))
+    }
+
+    /// The sentence of the summary about the values that no run has tested.
+    pub(super) fn untested(&self) -> Option<String> {
+        let untested = self.never_started(0)?;
+        Some(format!(
+            "No run tested {untested}; raise --budget, or use --option."
+        ))
+    }
+
+    fn never_started(&self, failures_min: u32) -> Option<String> {
+        let values = self.0.iter();
+        let values = values.filter(|(_, it)| it.started == 0 && it.failed_to_start >= failures_min);
+        let values: Vec<&str> = values.map(|(setting, _)| setting.as_str()).collect();
+        (!values.is_empty()).then(|| values.join(" or "))
     }
 }
 
@@ -120,10 +146,13 @@ mod tests {
                 .collect(),
             ..Trial::default()
         };
-        let mut starts = Starts::default();
+        let lists = [("size", vec!["1".to_owned()]), ("batch", vec!["0".to_owned()])];
+        let mut starts = Starts::new(&Swarm(lists.into()));
+        assert!(starts.untested().unwrap().contains("tested batch=0 or size=1;"));
         starts.learn(&with(&["size=1"]), true);
         starts.learn(&with(&["size=1", "batch=0"]), false);
         assert_eq!(starts.error(), None);
+        assert!(starts.untested().unwrap().contains("tested batch=0;"));
         starts.learn(&with(&["size=1", "batch=0"]), false);
         assert!(starts.error().unwrap().contains("with batch=0;"));
     }

@@ -104,7 +104,7 @@ pub(super) struct Search<'a> {
     /// The selected strategies of which no run has injected a fault yet.
     pub(super) untried: Vec<&'static str>,
     stalls: Stalls,
-    starts: Starts,
+    pub(super) starts: Starts,
     /// The number of runs that were started.
     started: u64,
     pool: Pool,
@@ -152,7 +152,7 @@ impl<'a> Search<'a> {
             only_surveys: !options.strategy.is_empty(),
             untried,
             stalls: Stalls::default(),
-            starts: Starts::default(),
+            starts: Starts::new(&field.varied),
             started: 0,
             top_speed: 1,
             pool: Pool::new(options.jobs, field.system.is_bundled()),
