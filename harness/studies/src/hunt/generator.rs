@@ -64,11 +64,11 @@ impl Generator {
     pub(super) fn next(&mut self, field: &Field, corpus: &mut Corpus, times: Times, left_ms: u64) -> Trial {
         let (mut strategy, load_ms) = (self.turns[self.turn % self.turns.len()], self.next_ms(times));
         self.turn += 1;
-        if let Strategy::Episodes(shape @ (Shape::LeaseRace | Shape::ForgottenLease)) = &mut strategy {
+        if strategy.needs_leases() {
             if !field.has_leases() {
-                *shape = Shape::DeposedLeader;
+                strategy = Strategy::Episodes(Shape::DeposedLeader);
             } else if !field.has_kind(FaultKind::Drift) || field.breaks_leases(&[FaultKind::Drift]) {
-                *shape = Shape::ForgottenLease;
+                strategy = Strategy::Episodes(Shape::ForgottenLease);
             }
         }
         let trial = match strategy {

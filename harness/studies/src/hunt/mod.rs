@@ -191,7 +191,8 @@ pub fn hunt(options: &HuntOptions) -> Result<Exit> {
             has_upgrade: options.upgrade_to.is_some(),
         },
     )?;
-    if let Some(name) = options.strategy.iter().find(|name| name.contains("lease"))
+    if let Some(name) = turns.iter().find(|it| it.needs_leases()).map(|it| it.name())
+        && !options.strategy.is_empty()
         && !field.has_leases()
     {
         return Err(Failure::Usage(format!(

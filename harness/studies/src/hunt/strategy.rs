@@ -68,6 +68,10 @@ pub(super) const TURNS: [Strategy; 40] = {
 };
 
 impl Strategy {
+    pub(super) fn needs_leases(self) -> bool {
+        matches!(self, Self::Episodes(Shape::LeaseRace | Shape::ForgottenLease))
+    }
+
     pub(super) fn name(self) -> &'static str {
         match self {
             Self::Episodes(Shape::Rotation) => "rotation",
