@@ -84,14 +84,13 @@ impl Generator {
         let is_contended = !matches!(strategy, Strategy::Bursts)
             && !times.has_episodes(field, field.sizes[0])
             && self.turn.is_multiple_of(2);
-        let trial = trial.or_else(|| {
-            strategy = Strategy::Contention;
-            is_contended.then(|| self.contention(field, load_ms))?
-        });
-        let mut trial = trial.unwrap_or_else(|| {
-            strategy = Strategy::Bursts;
-            self.bursts(field, times, load_ms)
-        });
+        let (strategy, mut trial) = match trial {
+            Some(trial) => (strategy, trial),
+            None => match is_contended.then(|| self.contention(field, load_ms)).flatten() {
+                Some(trial) => (Strategy::Contention, trial),
+                None => (Strategy::Bursts, self.bursts(field, times, load_ms)),
+            },
+        };
         // The first run shows whether the system works at all, and these keep the options of the run that they vary.
         if !is_first && !matches!(strategy, Strategy::Mutation | Strategy::Pairs) {
             field.varied.vary(&mut trial, &mut self.random);
