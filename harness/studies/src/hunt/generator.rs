@@ -299,12 +299,7 @@ mod tests {
     fn strategies(field: &Field, turns: u64) -> BTreeSet<String> {
         let directory = tempfile::tempdir().unwrap();
         let (mut generator, mut corpus) = (Generator::new(1, field, TURNS.to_vec()), Corpus::new("test"));
-        let times = Times {
-            latency_ms: None,
-            start_ms: 300,
-            failover_ms: 400,
-            fails_over: true,
-        };
+        let times = Times::FAST;
         let lines = [
             (2, "n1", "lost contact with n2"),
             (4, "n2", "installing a snapshot"),

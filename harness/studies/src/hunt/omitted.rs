@@ -82,12 +82,7 @@ mod tests {
 
     #[test]
     fn a_strategy_is_listed_with_the_setting_that_enables_it() {
-        let times = Times {
-            start_ms: 0,
-            failover_ms: 400,
-            latency_ms: None,
-            fails_over: true,
-        };
+        let times = Times::FAST;
         let of = |system: &str| -> Vec<&str> {
             omitted(&Field::unrestricted(system), times)
                 .iter()

@@ -51,6 +51,15 @@ pub(super) struct Times {
 }
 
 impl Times {
+    /// Those of a system that starts and fails over quickly.
+    #[cfg(test)]
+    pub(super) const FAST: Self = Self {
+        start_ms: 300,
+        failover_ms: 400,
+        latency_ms: None,
+        fails_over: true,
+    };
+
     /// Whether a cluster of this size serves clients while any one node is out. Most episodes wait for that.
     pub(super) fn has_episodes(self, field: &Field, nodes: u16) -> bool {
         nodes > 1 && (self.fails_over || !field.system.properties().has_leader)

@@ -363,12 +363,7 @@ mod tests {
     #[test]
     fn a_crash_is_covered_only_by_a_complete_run() {
         let field = Field::unrestricted("raft");
-        let times = Times {
-            latency_ms: None,
-            start_ms: 300,
-            failover_ms: 400,
-            fails_over: true,
-        };
+        let times = Times::FAST;
         let mut crashes = CrashPoints::new(&field, 1);
         let survey = crashes.next(&field, times).unwrap();
         crashes.learn(survey.seed, &[], &[event(None, 2, FileOp::Write, "wal", 1)], true);
@@ -382,12 +377,7 @@ mod tests {
     #[test]
     fn background_work_is_a_steady_point_and_not_one_of_the_phase_that_it_overlapped() {
         let field = Field::unrestricted("raft");
-        let times = Times {
-            latency_ms: None,
-            start_ms: 300,
-            failover_ms: 400,
-            fails_over: true,
-        };
+        let times = Times::FAST;
         let mut crashes = CrashPoints::new(&field, 1);
         let survey = crashes.next(&field, times).unwrap();
         let switch = |node, healed| FileEvent {
