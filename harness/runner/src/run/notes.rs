@@ -28,15 +28,13 @@ pub(super) fn missing_ids(test: &Test) -> Option<String> {
     })
 }
 
-/// An open loop is too slow if more than one in this many requests was never sent.
-const UNSENT_ONE_IN: u64 = 20;
 /// The host is overloaded if the harness waited for a CPU for more than this share of the load.
 const CPU_WAIT_MAX: f64 = 0.5;
 
 /// A warning if an open loop could not keep its rate. A closed loop has no rate to keep, and is meant to saturate the host.
 fn overload(unsent: u64, due: u64, cpu_wait: Option<f64>, lower: &str) -> Option<String> {
     let requests =
-        (unsent * UNSENT_ONE_IN > due).then(|| format!("{unsent} of {due} requests were never sent"));
+        evidence::is_too_slow(unsent, due).then(|| format!("{unsent} of {due} requests were never sent"));
     match (requests, cpu_wait.is_some_and(|share| share > CPU_WAIT_MAX)) {
         (requests, true) => Some(format!(
             "warning: the host was overloaded{}, so latencies and availability are unreliable; lower {lower}, or stop other programs",

@@ -279,5 +279,10 @@ impl Observed<'_> {
     }
 }
 
+/// Whether an open loop fell behind its rate: more than a twentieth of its requests were never sent.
+pub(crate) fn is_too_slow(unsent: u64, requests: u64) -> bool {
+    20 * unsent > requests
+}
+
 #[cfg(test)]
 mod tests;

@@ -82,7 +82,7 @@ fn served(run: &Observed<'_>, name: &str, when: &str, period: &Range<u64>) -> Co
             format!(
                 "{failed} of {all} operations {when} failed: {SEE_LOGS}. If they timed out, raise --op-timeout (now {timeout})"
             )
-        } else if 20 * run.unsent > all {
+        } else if super::is_too_slow(run.unsent, all) {
             format!(
                 "{} requests were never sent, because no client was free: lower --rate or --speed",
                 run.unsent
