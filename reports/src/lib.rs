@@ -18,6 +18,7 @@ pub mod event_log;
 mod faults;
 mod format;
 pub mod messages;
+mod nemesis_event;
 mod page;
 mod plots;
 mod report;

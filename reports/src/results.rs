@@ -1,4 +1,4 @@
-//! `results.json` and `nemesis.jsonl`: what a run found, in the words that automation relies on.
+//! `results.json`: what a run found, in the format that automation relies on.
 
 use std::ops::Range;
 
@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::assertions::{Assertion, SATISFIED};
 use crate::messages::MessageStats;
+pub use crate::nemesis_event::NemesisEvent;
 
 /// The verdict of a whole run. In ascending order of precedence: a later one outranks the earlier.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -556,64 +557,4 @@ fn is_none(number: &usize) -> bool {
 /// What the first systems called it.
 fn term() -> String {
     "term".to_owned()
-}
-
-/// One line of `nemesis.jsonl`.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(tag = "type", rename_all = "kebab-case")]
-pub enum NemesisEvent {
-    /// A fault took effect.
-    Start {
-        /// Nanoseconds on the history's clock.
-        time: u64,
-        /// [`Fault::id`].
-        fault: u32,
-        /// [`Fault::kind`].
-        kind: String,
-        /// [`Fault::variant`].
-        variant: String,
-        /// The nodes struck.
-        nodes: Vec<String>,
-    },
-    /// A fault was healed.
-    Stop {
-        /// Nanoseconds on the history's clock.
-        time: u64,
-        /// [`Fault::id`].
-        fault: u32,
-        /// Whether its effect was proven.
-        proven: bool,
-        /// The evidence.
-        evidence: Vec<String>,
-    },
-    /// A node was seen in another role, term or life than before.
-    Node {
-        /// Nanoseconds on the history's clock.
-        time: u64,
-        /// The node.
-        node: String,
-        /// `leader`, `follower`, `candidate`, `observer`, `down`, `paused`; `blocked` by a transaction in doubt; `unknown` where it runs, and does not tell.
-        role: String,
-        /// Its term or epoch.
-        term: u64,
-    },
-    /// A node was seen once more as its last [`NemesisEvent::Node`] says: before it was seen to have changed, or at the end.
-    Seen {
-        /// Nanoseconds on the history's clock.
-        time: u64,
-        /// The node.
-        node: String,
-    },
-    /// The clock of a node's process was read, in a run whose faults bend clocks.
-    Clock {
-        /// Nanoseconds on the history's clock.
-        time: u64,
-        /// The node.
-        node: String,
-        /// The least by which it can be ahead of the history's clock since it was first read in this process, in
-        /// microseconds; negative where it is behind.
-        least_us: i64,
-        /// The most.
-        most_us: i64,
-    },
 }
