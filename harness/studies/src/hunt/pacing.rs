@@ -44,6 +44,8 @@ pub(super) struct Times {
     /// How long a cluster usually takes to serve its first client; 0 until a run has ended.
     pub(super) start_ms: u64,
     pub(super) failover_ms: u64,
+    /// How long a trigger usually waits for its event.
+    pub(super) wait_ms: u64,
     /// The lowest median latency of any run.
     pub(super) latency_ms: Option<u64>,
     /// Whether another node may replace the leader.
@@ -56,6 +58,7 @@ impl Times {
     pub(super) const FAST: Self = Self {
         start_ms: 300,
         failover_ms: 400,
+        wait_ms: 300,
         latency_ms: None,
         fails_over: true,
     };
@@ -82,6 +85,8 @@ pub(super) struct Pacing {
     runs: u64,
     /// How long each cluster took to serve its first client, sorted.
     starts_ms: Vec<u64>,
+    /// The mean wait of the triggers of each run, sorted.
+    waits_ms: Vec<u64>,
     latency_ms: Option<u64>,
 }
 
@@ -95,6 +100,7 @@ impl Pacing {
             probes: 0,
             runs: 0,
             starts_ms: Vec::new(),
+            waits_ms: Vec::new(),
             latency_ms: None,
         }
     }
@@ -124,10 +130,14 @@ impl Pacing {
         } else {
             FAILOVER_FAST
         };
+        let start_ms = usual(&self.starts_ms).unwrap_or(0);
+        let failover_ms = self.failover_time().unwrap_or(assumed).as_millis();
+        // Without a leader there is no failover to measure, so the time to start is the first estimate.
+        let guess_ms = if self.awaits_failover() { 0 } else { start_ms / 2 };
         Times {
-            // A busy machine only ever adds to it.
-            start_ms: self.starts_ms.get(self.starts_ms.len() / 4).copied().unwrap_or(0),
-            failover_ms: self.failover_time().unwrap_or(assumed).as_millis(),
+            start_ms,
+            failover_ms,
+            wait_ms: usual(&self.waits_ms).unwrap_or(guess_ms).max(failover_ms * 3 / 4),
             latency_ms: self.latency_ms,
             fails_over: self.scale.failover != Failover::Never,
         }
@@ -158,8 +168,10 @@ impl Pacing {
     /// Takes the failover time from the run that was to measure it. In other runs a leader may have handed over, which is faster.
     pub(super) fn learn(&mut self, trial: &Trial, results: Option<&Results>) {
         if let Some(ms) = results.and_then(|results| Some(results.first_ok_ms? as u64)) {
-            self.starts_ms
-                .insert(self.starts_ms.partition_point(|other| *other < ms), ms);
+            insert_sorted(&mut self.starts_ms, ms);
+        }
+        if let Some(ms) = results.and_then(|results| trial.mean_wait_ms(&results.faults)) {
+            insert_sorted(&mut self.waits_ms, ms);
         }
         let latency_ms = results
             .filter(|results| results.ops.ok > 0)
@@ -206,9 +218,19 @@ impl Pacing {
     }
 }
 
+fn insert_sorted(times_ms: &mut Vec<u64>, ms: u64) {
+    times_ms.insert(times_ms.partition_point(|other| *other < ms), ms);
+}
+
+/// The lower quartile of sorted times, because a busy machine only ever adds to them.
+fn usual(times_ms: &[u64]) -> Option<u64> {
+    times_ms.get(times_ms.len() / 4).copied()
+}
+
 #[cfg(test)]
 mod tests {
-    use splitbrain_nemesis::schedule::{FaultKind, Intervals, Schedule};
+    use splitbrain_nemesis::schedule::{EventKind, FaultKind, Intervals, Schedule, ScheduledFault, Trigger};
+    use splitbrain_reports::results::Fault;
 
     use super::*;
     use crate::config::resolve;
@@ -236,6 +258,30 @@ mod tests {
             (vec![FaultKind::Kill], Some(30_000))
         );
         assert!(etcd.requires_failover() && !raft.requires_failover());
+    }
+
+    #[test]
+    fn episodes_are_planned_with_the_measured_waits_of_their_triggers() {
+        let kill = |id: u32| ScheduledFault {
+            id,
+            at: Some(Box::new(Trigger::new(EventKind::Ack, "healthy"))),
+            ..ScheduledFault::new(FaultVariant::Kill(NodeSet::One), u64::from(id) * 100, 1_000, 0)
+        };
+        let mut trial = Trial::default();
+        trial.schedule.events = [0, 1, 2].map(kill).into();
+        let injected = |id: u32| Fault {
+            id,
+            start_ns: u64::from(id + 1) * 5_100_000_000,
+            ..Fault::default()
+        };
+        let results = Results {
+            faults: [0, 1, 2].map(injected).into(),
+            ..Results::default()
+        };
+        let (mut pacing, _) = pacing("galera");
+        assert_eq!(pacing.times().wait_ms, 300);
+        pacing.learn(&trial, Some(&results));
+        assert_eq!(pacing.times().wait_ms, 5_000);
     }
 
     #[test]

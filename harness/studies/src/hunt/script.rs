@@ -51,9 +51,7 @@ impl Script {
     fn awaited(&mut self, mut trigger: Trigger) -> Box<Trigger> {
         if trigger.event != EventKind::Now {
             // A trigger with a limit of its own takes about half of it.
-            self.waits_ms += trigger
-                .within_ms
-                .map_or(self.times.failover_ms * 3 / 4, |ms| ms / 2);
+            self.waits_ms += trigger.within_ms.map_or(self.times.wait_ms, |ms| ms / 2);
             trigger.within_ms.get_or_insert(self.times.phase_ms());
         }
         Box::new(trigger)

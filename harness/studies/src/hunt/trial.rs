@@ -3,7 +3,8 @@
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
-use splitbrain_nemesis::schedule::{Schedule, ScheduledFault, Trigger};
+use splitbrain_nemesis::schedule::{EventKind, Schedule, ScheduledFault, Trigger};
+use splitbrain_reports::results::Fault;
 
 use crate::failure::Result;
 use crate::schedule_file;
@@ -40,6 +41,19 @@ impl Trial {
 
     pub(super) fn has_triggers(&self) -> bool {
         self.schedule.triggers().next().is_some()
+    }
+
+    /// How long a trigger waited on average, in a run that `injected` these faults. `None` if no trigger waited.
+    pub(super) fn mean_wait_ms(&self, injected: &[Fault]) -> Option<u64> {
+        let (first, last) = (injected.first()?, injected.last()?);
+        let planned = self.schedule.events.get(first.id as usize..=last.id as usize)?;
+        let ((end, earlier), start) = (planned.split_last()?, planned.first()?);
+        let triggers = earlier.iter().flat_map(ScheduledFault::triggers);
+        let waits = triggers.filter(|it| it.event != EventKind::Now).count() as u64;
+        let elapsed_ms = last.start_ns.saturating_sub(first.start_ns) / 1_000_000;
+        elapsed_ms
+            .saturating_sub(end.start_ms.saturating_sub(start.start_ms))
+            .checked_div(waits)
     }
 
     /// Drops the faults that would end after `limit_ms` if each trigger took half of its time. A prefix keeps the ids of its faults.

@@ -351,10 +351,9 @@ mod tests {
     #[test]
     fn a_slow_bootstrap_does_not_use_up_a_short_budget() {
         let times = Times {
-            latency_ms: None,
             start_ms: 30_000,
             failover_ms: 8_000,
-            fails_over: true,
+            ..Times::FAST
         };
         assert!(run_ms(affordable(times, 240_000)) < 120_000);
         assert_eq!(run_ms(affordable(times, 3_600_000)), run_ms(times));
