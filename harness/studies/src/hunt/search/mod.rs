@@ -49,6 +49,8 @@ const QUICK_FAILOVER: Duration = Duration::from_millis(500);
 /// Every so many runs test crash points, while any remain. A hunt of an external system completes far fewer runs.
 const CRASH_POINTS_EVERY_BUNDLED: u64 = 12;
 const CRASH_POINTS_EVERY: u64 = 4;
+/// They lose their turn while they have had more than this share of all load. Their runs are long if nodes start slowly.
+const CRASH_POINTS_SHARE_MAX: f64 = 1.0 / 3.0;
 /// How long the search for a violation continues after a node of a bundled system has crashed.
 const AFTER_CRASH: Duration = Duration::from_secs(15);
 
@@ -99,6 +101,8 @@ pub(super) struct Search<'a> {
     is_guided: bool,
     generator: Generator,
     crash_points: CrashPoints,
+    /// How long the load of their runs has lasted.
+    crash_point_seconds: f64,
     /// Whether the crash points are only recorded, because the user has selected other strategies.
     only_surveys: bool,
     /// The selected strategies of which no run has injected a fault yet.
@@ -149,6 +153,7 @@ impl<'a> Search<'a> {
             budget: options.budget.0,
             generator: Generator::new(seed, &field, turns),
             crash_points: CrashPoints::new(&field, seed),
+            crash_point_seconds: 0.0,
             only_surveys: !options.strategy.is_empty(),
             untried,
             stalls: Stalls::default(),
@@ -388,7 +393,8 @@ impl<'a> Search<'a> {
             true => CRASH_POINTS_EVERY_BUNDLED,
             false => CRASH_POINTS_EVERY,
         };
-        let is_due = self.record.only_crash_points || self.started % every == every - 1;
+        let is_within_share = self.crash_point_seconds <= CRASH_POINTS_SHARE_MAX * self.record.load_seconds;
+        let is_due = self.record.only_crash_points || is_within_share && self.started % every == every - 1;
         let left_ms = left.as_millis() as u64;
         let times = crash_points::affordable(self.pacing.times(), left_ms);
         let needs_ms = crash_points::run_ms(times);

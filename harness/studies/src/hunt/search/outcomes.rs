@@ -122,6 +122,7 @@ impl Search<'_> {
             .crash_points
             .learn(ended.trial.seed, faults, &file_events, is_complete);
         if is_systematic {
+            self.crash_point_seconds += results.load_seconds;
             self.field.election_steps = self.crash_points.election_steps();
         }
         if self.is_guided && !is_systematic {
