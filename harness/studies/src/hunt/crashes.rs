@@ -1,23 +1,32 @@
-//! Crashes in a row, each about when the node of the last one is back.
+//! Crashes in a row, each about when the cluster has recovered from the last.
 //!
-//! What a node gets wrong about its own disk shows only if it dies while it writes. It writes most when it catches up under a flood of
-//! writes, and bursts of short faults seldom let it come so far.
+//! A node's storage bugs show only if it crashes while it writes. It writes most while it catches up under a flood of writes,
+//! and bursts of short faults seldom let it get that far.
 
 use splitbrain_nemesis::node::NodeSet;
-use splitbrain_nemesis::schedule::{FaultVariant, Schedule, ScheduledFault};
+use splitbrain_nemesis::schedule::{FaultKind, FaultVariant, Schedule, ScheduledFault};
 
+use super::field::Field;
 use crate::workload::Random;
 
-/// The ways to crash. One node at a time, so that the others go on writing; where it is the leader, each node in turn must lead with what it
-/// has recovered.
-pub(super) const WAYS: [FaultVariant; 2] = [
-    FaultVariant::Kill(NodeSet::One),
-    FaultVariant::Power(NodeSet::Primaries),
-];
-/// How long a node takes at least until it writes again, however soon it starts, in milliseconds.
+/// The minimum time until a restarted node writes again.
 const BACK_MIN_MS: u64 = 600;
 
-/// Crashes in one way for `load_ms`, in a cluster of so many nodes that takes `start_ms` to start.
+/// The types of crash that a hunt may inject, those that lose the most data first.
+///
+/// While one node is down, the others keep writing. If it was the leader, each node in turn must lead with what it has recovered.
+pub(super) fn variants(field: &Field) -> Vec<FaultVariant> {
+    // Crash points stop all nodes under load, but they need power failures.
+    let severe = match field.has_kind(FaultKind::Power) {
+        true => FaultVariant::Power(NodeSet::Primaries),
+        false => FaultVariant::Kill(NodeSet::All),
+    };
+    let mut variants = vec![severe, FaultVariant::Kill(NodeSet::One)];
+    variants.retain(|variant| field.has_kind(variant.kind()));
+    variants
+}
+
+/// Crashes of one type for `load_ms`, in a cluster that takes `start_ms` to start.
 pub(super) fn draw(
     variant: FaultVariant,
     nodes: usize,
@@ -46,11 +55,16 @@ mod tests {
 
     #[test]
     fn crashes_come_at_the_pace_at_which_nodes_start() {
-        for way in WAYS {
+        let all = ["raft", "galera"].map(|system| variants(&Field::unrestricted(system)));
+        assert_eq!(all[1][0], FaultVariant::Kill(NodeSet::All));
+        for variant in all.concat() {
             for nodes in [1, 3, 5] {
                 let [quick, slow] = [200, 3_000]
-                    .map(|start_ms| draw(way, nodes, start_ms, 20_000, &mut Random::new(1, "crashes")));
-                assert_eq!((quick.validate(nodes), quick.kinds()), (Ok(()), vec![way.kind()]));
+                    .map(|start_ms| draw(variant, nodes, start_ms, 20_000, &mut Random::new(1, "crashes")));
+                assert_eq!(
+                    (quick.validate(nodes), quick.kinds()),
+                    (Ok(()), vec![variant.kind()])
+                );
                 assert!(quick.events.len() > 15 && (3..10).contains(&slow.events.len()));
             }
         }

@@ -244,19 +244,23 @@ impl Generator {
 
     /// Crashes in a row under a flood of writes; `None` if nothing may crash.
     fn crashes(&mut self, field: &Field, times: Times, load_ms: u64) -> Option<Trial> {
-        let mut ways = crashes::WAYS.to_vec();
-        ways.retain(|way| field.has_kind(way.kind()));
-        // A sole node has no replica that would hide what it loses. Power failures come first, because they lose more.
-        ways.reverse();
-        let way = ways[(self.crash_runs / 2).checked_rem(ways.len())?];
+        let variants = crashes::variants(field);
+        let variant = variants[(self.crash_runs / 2).checked_rem(variants.len())?];
+        // A sole node has no replica that would hide what it loses.
         let is_alone = field.sizes.contains(&1) && self.crash_runs.is_multiple_of(2);
         let (nodes, random) = (if is_alone { 1 } else { field.sizes[0] }, &mut self.random);
         self.crash_runs += 1;
         Some(Trial {
             nodes,
-            load: Load::Flood.flags(field, field.registers_or_any(random), &[way.kind()], 0, random),
+            load: Load::Flood.flags(
+                field,
+                field.registers_or_any(random),
+                &[variant.kind()],
+                0,
+                random,
+            ),
             load_ms,
-            schedule: crashes::draw(way, nodes.into(), times.start_ms, load_ms, random),
+            schedule: crashes::draw(variant, nodes.into(), times.start_ms, load_ms, random),
             ..Trial::default()
         })
     }

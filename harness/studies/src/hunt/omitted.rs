@@ -62,7 +62,7 @@ pub(super) fn omitted(field: &Field, times: Times) -> Vec<Omitted> {
             },
         ),
         (
-            !has_any(&super::crashes::WAYS.map(|way| way.kind())),
+            super::crashes::variants(field).is_empty(),
             "crashes",
             "the fault kill or power",
         ),
