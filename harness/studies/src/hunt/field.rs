@@ -196,10 +196,14 @@ impl Field {
         }
     }
 
-    /// Registers, unless the hunt excludes them.
+    /// Registers if the hunt has them, and otherwise mostly the first workload.
     pub(super) fn registers_or_any(&self, random: &mut Random) -> &'static Workload {
         let registers = self.workloads.iter().find(|workload| workload.ops.is_none());
-        registers.copied().unwrap_or_else(|| self.workload(random))
+        match registers {
+            Some(registers) => registers,
+            None if random.below(10) < REGISTERS_OF_TEN => self.workloads[0],
+            None => self.workload(random),
+        }
     }
 
     /// Whether only a test suite sends requests.
