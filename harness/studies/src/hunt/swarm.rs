@@ -97,9 +97,12 @@ impl Starts {
     /// The sentence of the summary about the values that no run has tested.
     pub(super) fn untested(&self) -> Option<String> {
         let untested = self.never_started(0)?;
-        Some(format!(
-            "No run tested {untested}; raise --budget, or use --option."
-        ))
+        Some(match self.never_started(1) {
+            Some(failed) => format!(
+                "No run tested {untested}. The system failed to start with {failed}; see why with `run --option`."
+            ),
+            None => format!("No run tested {untested}; raise --budget, or use --option."),
+        })
     }
 
     fn never_started(&self, failures_min: u32) -> Option<String> {
@@ -152,7 +155,12 @@ mod tests {
         starts.learn(&with(&["size=1"]), true);
         starts.learn(&with(&["size=1", "batch=0"]), false);
         assert_eq!(starts.error(), None);
-        assert!(starts.untested().unwrap().contains("tested batch=0;"));
+        assert!(
+            starts
+                .untested()
+                .unwrap()
+                .contains("failed to start with batch=0;")
+        );
         starts.learn(&with(&["size=1", "batch=0"]), false);
         assert!(starts.error().unwrap().contains("with batch=0;"));
     }

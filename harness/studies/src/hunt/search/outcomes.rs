@@ -78,7 +78,7 @@ impl Search<'_> {
             return Ok(false);
         };
         self.refused = 0;
-        if results.ops.ok > 0 || results.error_of_system().is_some() {
+        if results.ops.ok > 0 || results.is_only_suite() || results.error_of_system().is_some() {
             self.starts.learn(&ended.trial, results.load_seconds > 0.0);
         }
         // A run in which no claim was decided has tested nothing.
