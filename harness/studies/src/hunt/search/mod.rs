@@ -431,7 +431,7 @@ impl<'a> Search<'a> {
     }
 
     pub(super) fn omitted(&self) -> Vec<Omitted> {
-        match self.record.only_crash_points || self.only_surveys {
+        match self.record.only_crash_points || self.only_surveys && self.untried.is_empty() {
             true => Vec::new(),
             false => omitted(&self.field, self.pacing.times()),
         }
