@@ -245,9 +245,10 @@ impl Generator {
     /// Crashes in a row under a flood of writes; `None` if nothing may crash.
     fn crashes(&mut self, field: &Field, times: Times, load_ms: u64) -> Option<Trial> {
         let variants = crashes::variants(field);
-        let variant = variants[(self.crash_runs / 2).checked_rem(variants.len())?];
-        // A sole node has no replica that would hide what it loses.
-        let is_alone = field.sizes.contains(&1) && self.crash_runs.is_multiple_of(2);
+        // A sole node has no replica that would hide what it loses, so each variant is tried on it first.
+        let sizes = 1 + usize::from(field.sizes.contains(&1));
+        let variant = variants[(self.crash_runs / sizes).checked_rem(variants.len())?];
+        let is_alone = sizes > 1 && self.crash_runs.is_multiple_of(sizes);
         let (nodes, random) = (if is_alone { 1 } else { field.sizes[0] }, &mut self.random);
         self.crash_runs += 1;
         Some(Trial {
