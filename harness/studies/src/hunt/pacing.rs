@@ -9,6 +9,7 @@ use splitbrain_nemesis::node::NodeSet;
 use splitbrain_nemesis::schedule::FaultVariant;
 use splitbrain_reports::results::Results;
 
+use super::crash_points;
 use super::field::Field;
 use super::loads::Load;
 use super::trial::Trial;
@@ -132,7 +133,7 @@ impl Pacing {
         };
         let start_ms = usual(&self.starts_ms).unwrap_or(0);
         let failover_ms = self.failover_time().unwrap_or(assumed).as_millis();
-        // Without a leader there is no failover to measure, so the time to start is the first estimate.
+        // If no failover is measured, as without a leader, the time to start gives the first estimate.
         let guess_ms = if self.awaits_failover() { 0 } else { start_ms / 2 };
         Times {
             start_ms,
@@ -170,7 +171,9 @@ impl Pacing {
         if let Some(ms) = results.and_then(|results| Some(results.first_ok_ms? as u64)) {
             insert_sorted(&mut self.starts_ms, ms);
         }
-        if let Some(ms) = results.and_then(|results| trial.mean_wait_ms(&results.faults)) {
+        // Crash points wait for rare operations, unlike episodes.
+        let episodes = results.filter(|_| trial.strategy != crash_points::STRATEGY);
+        if let Some(ms) = episodes.and_then(|results| trial.mean_wait_ms(&results.faults)) {
             insert_sorted(&mut self.waits_ms, ms);
         }
         let latency_ms = results

@@ -100,7 +100,7 @@ impl Strategy {
 /// # Errors
 /// [`Failure::Usage`] if a name is unknown.
 pub(super) fn turns(wanted: &[String]) -> Result<Vec<Strategy>> {
-    if wanted.iter().any(|name| name == "crash-points") {
+    if wanted.iter().any(|name| name == super::crash_points::STRATEGY) {
         let message = "--strategy cannot select crash-points; use --crash-points instead";
         return Err(Failure::Usage(message.to_owned()));
     }

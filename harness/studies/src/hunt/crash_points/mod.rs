@@ -22,6 +22,8 @@ use super::pacing::Times;
 use super::trial::Trial;
 use crate::workload::Random;
 
+/// The name of this strategy.
+pub(super) const STRATEGY: &str = "crash-points";
 const STEADY: &str = "steady";
 const ELECTION: &str = "election";
 const SNAPSHOT: &str = "snapshot";
@@ -205,7 +207,7 @@ impl CrashPoints {
             load_ms: now_ms,
             schedule,
             seed,
-            strategy: "crash-points".to_owned(),
+            strategy: STRATEGY.to_owned(),
             is_urgent: false,
         };
         // All runs need the same options, or the recorded operations would not recur.
