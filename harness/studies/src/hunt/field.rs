@@ -22,8 +22,8 @@ use crate::workload::{Random, Workload};
 /// How many kinds of fault a run has at most. Few at a time leave each other room, and which belong together nobody knows
 /// (Groce et al., ISSTA 2012: swarm testing).
 const KINDS_MAX: u64 = 4;
-/// How often registers are asked for, in ten runs: they show most of what goes wrong between nodes.
-const REGISTERS_OF_TEN: u64 = 7;
+/// How many of ten runs have registers, which show most replication errors, or else the first workload.
+const MAIN_WORKLOAD_OF_TEN: u64 = 7;
 
 /// What may be varied.
 pub(super) struct Field {
@@ -191,7 +191,7 @@ impl Field {
         match (registers.is_empty(), others.is_empty()) {
             (true, _) => random.choose(&others),
             (false, true) => random.choose(&registers),
-            _ if random.below(10) < REGISTERS_OF_TEN => random.choose(&registers),
+            _ if random.below(10) < MAIN_WORKLOAD_OF_TEN => random.choose(&registers),
             _ => random.choose(&others),
         }
     }
@@ -201,7 +201,7 @@ impl Field {
         let registers = self.workloads.iter().find(|workload| workload.ops.is_none());
         match registers {
             Some(registers) => registers,
-            None if random.below(10) < REGISTERS_OF_TEN => self.workloads[0],
+            None if random.below(10) < MAIN_WORKLOAD_OF_TEN => self.workloads[0],
             None => self.workload(random),
         }
     }
