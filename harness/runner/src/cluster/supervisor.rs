@@ -139,7 +139,7 @@ pub(crate) fn notes(node: NodeId) -> Vec<String> {
     let mut lines: Vec<&str> = text.lines().collect();
     lines.sort_unstable();
     let note = |same: &[&str]| match same.len() {
-        _ if NoteKind::of(same[0]).is_some() => same[0].to_owned(),
+        _ if NoteKind::of(same[0]).is_some() => format!("{} ({node})", same[0]),
         1 => format!("{node}: {}", same[0]),
         times => format!("{node}: {} ({times} times)", same[0]),
     };

@@ -111,7 +111,8 @@ pub(in crate::cluster) fn follow(state: &Path) -> io::Result<Exited> {
                     let hint = format!(
                         "`{name}` was joining or leaving; if that is its normal exit status then, set `exit-status = {code}` in [membership]"
                     );
-                    supervisor::note(state, &NoteKind::Hint.note(&hint))?;
+                    // A failure to write it must not replace the server's status.
+                    let _ = supervisor::note(state, &NoteKind::Hint.note(&hint));
                 }
                 return Ok(exited);
             }
