@@ -75,13 +75,14 @@ pub fn last_lines(path: &Path, skipped: u64, count: usize) -> Vec<String> {
     kept.into_iter().map(without_colors).collect()
 }
 
-/// What the runtimes of Rust, Go, Java and C, and common servers, write when a process aborts.
-const FATAL: [&str; 10] = [
+/// What the runtimes of Rust, Go, Java, Erlang and C, and common servers, write when a process aborts.
+const FATAL: [&str; 11] = [
     "panicked at",
     "panic: ",
     "fatal error: ",
     "Exception in thread",
     "Caused by: ",
+    "Kernel pid terminated",
     "terminate called",
     "Assertion ",
     "ASSERTION FAILED",
@@ -219,6 +220,10 @@ mod tests {
         assert_eq!(
             reason("Traceback (most recent call last):\n  File x\nKeyError: 3"),
             "KeyError: 3"
+        );
+        assert_eq!(
+            reason("Kernel pid terminated (init) (not_a_dets_file)\nCrash dump is being written"),
+            "Kernel pid terminated (init) (not_a_dets_file)"
         );
     }
 }
