@@ -49,6 +49,9 @@ const QUICK_FAILOVER: Duration = Duration::from_millis(500);
 /// Every so many runs test crash points, while any remain. A hunt of an external system completes far fewer runs.
 const CRASH_POINTS_EVERY_BUNDLED: u64 = 12;
 const CRASH_POINTS_EVERY: u64 = 4;
+/// A system that starts within this time gets its first such run as late as a bundled one. That run saturates the CPUs,
+/// which would delay the first turn of all other strategies.
+const QUICK_START_MS: u64 = 1_500;
 /// They lose their turn while they have had more than this share of all load. Their runs are long if nodes start slowly.
 const CRASH_POINTS_SHARE_MAX: f64 = 1.0 / 3.0;
 /// How long the search for a violation continues after a node of a bundled system has crashed.
@@ -389,7 +392,9 @@ impl<'a> Search<'a> {
         if self.only_surveys && !self.crash_points.points().is_empty() {
             return None;
         }
-        let every = match self.field.system.is_bundled() {
+        let is_early =
+            self.started < CRASH_POINTS_EVERY_BUNDLED && self.pacing.times().start_ms < QUICK_START_MS;
+        let every = match self.field.system.is_bundled() || is_early && !self.only_surveys {
             true => CRASH_POINTS_EVERY_BUNDLED,
             false => CRASH_POINTS_EVERY,
         };
