@@ -29,7 +29,8 @@ const PER_PROCESSOR_SLOW: usize = 4;
 const SLOW_START: Duration = Duration::from_secs(3);
 /// How long the processors are measured after a run has begun: by then its nodes have started.
 const LOOK: Duration = Duration::from_millis(700);
-const LOOK_BUNDLED: Duration = Duration::from_millis(250);
+/// The same for a cluster that serves its clients within `LOOK`.
+const LOOK_QUICK: Duration = Duration::from_millis(250);
 
 /// How much a run yields to those that need a low latency, as `nice` counts.
 const YIELD: i32 = 8;
@@ -78,8 +79,9 @@ impl Pool {
         }
         let processors = available_parallelism().map_or(1, usize::from);
         let (least, most, look) = match self.is_bundled {
-            true => (2 * processors, PER_PROCESSOR_MAX, LOOK_BUNDLED),
+            true => (2 * processors, PER_PROCESSOR_MAX, LOOK_QUICK),
             false if start.is_zero() || start > SLOW_START => (1, PER_PROCESSOR_SLOW, LOOK.max(start)),
+            false if start < LOOK && !is_accelerated => (1, PER_PROCESSOR_MAX, LOOK_QUICK),
             false => (1, PER_PROCESSOR_MAX, LOOK.max(start)),
         };
         if !self.running.is_empty() && memory_kb().is_some_and(|kb| kb < MEMORY_MIN_KB) {
