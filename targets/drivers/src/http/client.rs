@@ -10,7 +10,7 @@ use splitbrain_service::wire::ErrorCode;
 
 use super::Config;
 use super::mapping::{Received, as_integer};
-use crate::client::{Client, Context, before_write, malformed, unavailable, unsupported};
+use crate::client::{Client, Context, before_write, malformed, unsupported};
 use crate::driver::Endpoint;
 use crate::http_client::{HttpClient, Request, Response};
 use crate::optimistic::Lost;
@@ -37,16 +37,22 @@ impl DeclaredClient {
         }
     }
 
-    async fn send(&mut self, mut request: Request) -> Result<Response, Lost> {
+    /// Returns the response, and whether it followed a redirect. No error is definite after one: a server may redirect
+    /// because it has forwarded the request and received no response.
+    async fn send(&mut self, mut request: Request) -> Result<(Response, bool), Lost> {
         request.headers.extend(self.config.authorization.clone());
+        let indeterminate = |text: String| (ErrorCode::CRASH, format!("after a redirect: {text}"));
         let mut client = &mut self.own;
-        for _ in 0..=REDIRECTS_MAX {
-            let (response, mut addr) = (client.send(&request).await?, client.addr);
+        for redirects in 0..=REDIRECTS_MAX {
+            let (response, mut addr) = match client.send(&request).await {
+                Err((code, text)) if redirects > 0 && code.is_definite() => return Err(indeterminate(text)),
+                response => (response?, client.addr),
+            };
             let location = response
                 .header("location")
                 .filter(|_| REDIRECTS.contains(&response.status));
             let Some(location) = location.and_then(|location| location.parse::<Uri>().ok()) else {
-                return Ok(response);
+                return Ok((response, redirects > 0));
             };
             if let Some(host) = location.host() {
                 let default = if location.scheme_str() == Some("https") {
@@ -55,7 +61,12 @@ impl DeclaredClient {
                     80
                 };
                 let address = format!("{host}:{}", location.port_u16().unwrap_or(default));
-                addr = self.config.hosts.resolve(&address).map_err(unavailable)?.1;
+                addr = self
+                    .config
+                    .hosts
+                    .resolve(&address)
+                    .map_err(|error| indeterminate(error.to_string()))?
+                    .1;
             }
             request.target = location
                 .path_and_query()
@@ -66,7 +77,7 @@ impl DeclaredClient {
                 .other
                 .get_or_insert_with(|| HttpClient::new(&self.config.connector, addr));
         }
-        Err(unavailable("too many redirects"))
+        Err(indeterminate("too many redirects".to_owned()))
     }
 
     /// Performs a declared operation. Returns `None` for its `missing` or `mismatch` response.
@@ -88,13 +99,18 @@ impl DeclaredClient {
         for (name, value) in values {
             variables.set(name, value);
         }
-        let response = self.send(operation.request.render(&variables)?).await?;
+        let (response, was_redirected) = self.send(operation.request.render(&variables)?).await?;
         let received = Received::new(response, variables);
         if operation.negative.holds_for_result(&received) {
             return Ok(None);
         }
         if operation.definite.holds(&received) {
-            return Err((ErrorCode::ABORT, received.response.describe()));
+            let code = if was_redirected {
+                ErrorCode::CRASH
+            } else {
+                ErrorCode::ABORT
+            };
+            return Err((code, received.response.describe()));
         }
         match &operation.ok {
             None if received.response.is_success() && !received.looks_like_error() => Ok(Some(received)),
