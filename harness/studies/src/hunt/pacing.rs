@@ -12,6 +12,7 @@ use splitbrain_reports::results::Results;
 use super::crash_points;
 use super::field::Field;
 use super::loads::Load;
+use super::strategy::Strategy;
 use super::trial::Trial;
 use crate::calibrate;
 use crate::time_scale::{self, FAILOVER_WAIT, Failover, TimeScale, stretch_for, stretched_ms};
@@ -193,7 +194,8 @@ impl Pacing {
     /// The trial as it is to run, if `left` is the time that remains for its load and its recovery.
     pub(super) fn fit(&mut self, trial: &Trial, left: Duration) -> Trial {
         let mut trial = trial.clone();
-        if trial.has_triggers() {
+        // Crashes are already paced by the time that a cluster takes to start.
+        if trial.has_triggers() || trial.strategy == Strategy::Crashes.name() {
             trial.limit_waits(Span(left).as_millis());
             return trial;
         }
@@ -314,5 +316,10 @@ mod tests {
             10 * trial.schedule.events[0].duration()
         );
         assert!(cut.schedule.events.iter().all(|fault| fault.stop_ms < 50_000));
+        let crashes = Trial {
+            strategy: Strategy::Crashes.name().to_owned(),
+            ..trial
+        };
+        assert_eq!(pacing.fit(&crashes, Duration::from_secs(600)), crashes);
     }
 }
