@@ -145,7 +145,10 @@ pub(crate) async fn recover(
             return undecided(Some(doubt));
         }
         if !limits.is_final || !is_certain() {
-            return undecided(Some(format!("nor did it within {} s", limits.total.as_secs())));
+            return undecided(Some(format!(
+                "the run stopped waiting after {} s",
+                limits.total.as_secs()
+            )));
         }
         return match strain.excuse(cluster.processes()) {
             Some(excuse) => undecided(Some(format!("{OVERLOADED}: {excuse}"))),
