@@ -51,8 +51,8 @@ const CRASH_POINTS_EVERY_BUNDLED: u64 = 12;
 const CRASH_POINTS_EVERY: u64 = 4;
 /// A system that starts within this time gets its first such run as late as a bundled one. That run saturates the CPUs,
 /// which would delay the first turn of all other strategies.
-const QUICK_START_MS: u64 = 1_500;
-/// They lose their turn while they have had more than this share of all load. Their runs are long if nodes start slowly.
+const LATE_SURVEY_START_MS: u64 = 1_500;
+/// Crash points lose their turn while they have had more than this share of all load. Their runs are long if nodes start slowly.
 const CRASH_POINTS_SHARE_MAX: f64 = 1.0 / 3.0;
 /// How long the search for a violation continues after a node of a bundled system has crashed.
 const AFTER_CRASH: Duration = Duration::from_secs(15);
@@ -393,7 +393,7 @@ impl<'a> Search<'a> {
             return None;
         }
         let is_early =
-            self.started < CRASH_POINTS_EVERY_BUNDLED && self.pacing.times().start_ms < QUICK_START_MS;
+            self.started < CRASH_POINTS_EVERY_BUNDLED && self.pacing.times().start_ms < LATE_SURVEY_START_MS;
         let every = match self.field.system.is_bundled() || is_early && !self.only_surveys {
             true => CRASH_POINTS_EVERY_BUNDLED,
             false => CRASH_POINTS_EVERY,
