@@ -23,14 +23,15 @@ use crate::services::{Asker, Door, accept};
 
 /// What a client asks of the core or its host, of the shell's own types.
 #[derive(Debug)]
-pub(crate) enum ClientRequest<R> {
+pub(crate) enum ClientRequest {
     Connect {
         last_seen: Version,
     },
     /// A query in the service's own encoding.
     Read {
         query: Vec<u8>,
-        mode: R,
+        /// The name of one of the protocol's read modes, or `None` for its default.
+        mode: Option<String>,
     },
     /// A command in the service's own encoding.
     Write(Vec<u8>),
@@ -138,11 +139,28 @@ impl ReplyTo {
     }
 }
 
+/// The properties of a protocol that client connections depend on.
+#[derive(Clone, Copy)]
+pub(crate) struct Capabilities {
+    has_sessions: bool,
+    has_read_mode: fn(&str) -> bool,
+}
+
+impl Capabilities {
+    pub(crate) fn of<P: Hosted>() -> Self {
+        Self {
+            has_sessions: P::HAS_SESSIONS,
+            has_read_mode: |name| P::read_mode(name).is_some(),
+        }
+    }
+}
+
 /// Accepts clients for ever, and hands their requests to the core.
-pub(crate) async fn accept_clients<P: Hosted + 'static>(listener: TcpListener, door: Door<P>) {
+pub(crate) async fn accept_clients(listener: TcpListener, door: Door, capabilities: Capabilities) {
     accept(listener, |stream| {
         let connection = Connection {
             me: door.me,
+            capabilities,
             outbox: Arc::new(Outbox::new()),
             client: Arc::from(""),
             handed: 0,
@@ -155,6 +173,7 @@ pub(crate) async fn accept_clients<P: Hosted + 'static>(listener: TcpListener, d
 
 struct Connection {
     me: NodeId,
+    capabilities: Capabilities,
     outbox: Arc<Outbox>,
     /// The name under which the last request came.
     client: Arc<str>,
@@ -166,11 +185,7 @@ impl Connection {
     /// Reads requests and writes replies until the client leaves. While a reply cannot be written nothing is read,
     /// so a client that does not read its replies cannot fill the node's memory; nor is more read of a session than
     /// can be served.
-    async fn serve<P: Hosted>(
-        mut self,
-        mut stream: TcpStream,
-        inputs: &mpsc::Sender<Input<P>>,
-    ) -> io::Result<()> {
+    async fn serve(mut self, mut stream: TcpStream, inputs: &mpsc::Sender<Input>) -> io::Result<()> {
         stream.set_nodelay(true)?;
         let (mut reader, mut writer) = stream.split();
         let (mut lines, mut replies) = (LineBuffer::default(), Vec::new());
@@ -184,7 +199,7 @@ impl Connection {
                     // It may be the reply that the next request of a session waited for.
                     self.take_lines(&mut lines, inputs).await;
                 }
-                read = reader.read_buf(lines.spare()), if !self.is_serving::<P>() => match read {
+                read = reader.read_buf(lines.spare()), if !self.is_serving() => match read {
                     Ok(0) => break Ok(()),
                     Ok(_) => self.take_lines(&mut lines, inputs).await,
                     Err(error) => break Err(error),
@@ -197,15 +212,15 @@ impl Connection {
     }
 
     /// Whether a request of a session is in the core's hands: those behind it wait. Every request has one reply.
-    fn is_serving<P: Hosted>(&self) -> bool {
-        P::HAS_SESSIONS && self.outbox.served.load(Ordering::Relaxed) < self.handed
+    fn is_serving(&self) -> bool {
+        self.capabilities.has_sessions && self.outbox.served.load(Ordering::Relaxed) < self.handed
     }
 
-    async fn take_lines<P: Hosted>(&mut self, lines: &mut LineBuffer, inputs: &mpsc::Sender<Input<P>>) {
-        while !self.is_serving::<P>()
+    async fn take_lines(&mut self, lines: &mut LineBuffer, inputs: &mpsc::Sender<Input>) {
+        while !self.is_serving()
             && let Some(line) = lines.next_line()
         {
-            match self.take_line::<P>(line) {
+            match self.take_line(line) {
                 Ok((reply_to, request)) => {
                     self.handed += 1;
                     // A send that fails finds the node stopping: the client sees its connection close.
@@ -233,10 +248,7 @@ impl Connection {
         }
     }
 
-    fn take_line<P: Hosted>(
-        &mut self,
-        line: Result<&[u8], LineTooLong>,
-    ) -> Result<(ReplyTo, ClientRequest<P::ReadMode>), Rejected> {
+    fn take_line(&mut self, line: Result<&[u8], LineTooLong>) -> Result<(ReplyTo, ClientRequest), Rejected> {
         let line = line.map_err(|error| Rejected {
             msg_id: None,
             src: None,
@@ -262,7 +274,8 @@ impl Connection {
             let text = format!("this node is {}, not {dest:?}", self.me);
             return Err(rejected(ErrorCode::NODE_NOT_FOUND, text));
         }
-        let (request, form) = shell_request::<P>(body).map_err(|(code, text)| rejected(code, text))?;
+        let (request, form) =
+            shell_request(body, self.capabilities).map_err(|(code, text)| rejected(code, text))?;
         let reply_to = ReplyTo {
             outbox: Arc::clone(&self.outbox),
             client: Arc::clone(&self.client),
@@ -273,15 +286,16 @@ impl Connection {
     }
 }
 
-fn shell_request<P: Hosted>(
+fn shell_request(
     body: RequestBody<'_>,
-) -> Result<(ClientRequest<P::ReadMode>, Option<Form>), Unservable> {
+    capabilities: Capabilities,
+) -> Result<(ClientRequest, Option<Form>), Unservable> {
     let mode = |name: Option<&str>| match name {
-        None => Ok(P::DEFAULT_READ_MODE),
-        Some(name) => P::read_mode(name).ok_or_else(|| {
-            let text = format!("this node has no read mode {name:?}");
-            (ErrorCode::NOT_SUPPORTED, text)
-        }),
+        Some(name) if !(capabilities.has_read_mode)(name) => Err((
+            ErrorCode::NOT_SUPPORTED,
+            format!("this node has no read mode {name:?}"),
+        )),
+        _ => Ok(name.map(str::to_owned)),
     };
     let request = match body {
         RequestBody::Connect { last_seen } => ClientRequest::Connect { last_seen },

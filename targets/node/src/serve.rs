@@ -19,7 +19,7 @@ use crate::candor::Candor;
 use crate::clock::{ClockRate, ShellClock};
 use crate::clock_control::{self, accept_orders};
 use crate::data_dir::{DataDir, DataDirError};
-use crate::host::{Host, Input};
+use crate::host::Host;
 use crate::peers::{Outbound, accept_peers};
 use crate::protocols::{Hosted, run_named};
 use crate::services::{Door, Lines, Service};
@@ -176,7 +176,7 @@ async fn serve_with<P: Hosted + 'static, S: Service<P>>(
     host.begin()?;
     ready()?;
 
-    let (input, inputs) = mpsc::channel::<Input<P>>(MAX_INPUTS);
+    let (input, inputs) = mpsc::channel(MAX_INPUTS);
     let known = peers.into_keys().collect();
     let listeners = [
         tokio::spawn(accept_peers(sockets.peers, id, known, input.clone())),

@@ -29,7 +29,7 @@ use tokio_util::sync::CancellationToken;
 use crate::candor::Candor;
 use crate::clients::{ClientRequest, Outbox};
 use crate::clock::ShellClock;
-use crate::peers::Outbound;
+use crate::peers::{Frame, Outbound};
 use crate::pending::Pending;
 use crate::protocols::Hosted;
 use crate::serve::NodeError;
@@ -43,15 +43,9 @@ const MAX_BATCH: usize = 1024;
 const MAX_UNPERSISTED: u64 = 1024;
 
 /// What reaches the core from outside.
-pub(crate) enum Input<P: Protocol> {
-    Peer {
-        from: NodeId,
-        message: P::Message,
-    },
-    Client {
-        asker: Asker,
-        request: ClientRequest<P::ReadMode>,
-    },
+pub(crate) enum Input {
+    Peer { from: NodeId, frame: Frame },
+    Client { asker: Asker, request: ClientRequest },
     ClientGone(Arc<Outbox>),
 }
 
@@ -69,7 +63,7 @@ pub(crate) struct Host<P: Protocol, S> {
     candor: Candor,
     /// What it has said, if it lies.
     traitor: Traitor<P::Message>,
-    peers: Outbound<P::Message>,
+    peers: Outbound,
     wal: Writer<P::Record>,
     progress: watch::Receiver<Progress>,
     /// Messages that wait for their position to be persisted, in order.
@@ -90,7 +84,7 @@ impl<P: Hosted, S: Service<P>> Host<P, S> {
         incarnation: Incarnation,
         core: P,
         (clock, candor): (ShellClock, Candor),
-        peers: Outbound<P::Message>,
+        peers: Outbound,
         (wal, progress): (Writer<P::Record>, watch::Receiver<Progress>),
         state: S,
     ) -> Self {
@@ -135,7 +129,7 @@ impl<P: Hosted, S: Service<P>> Host<P, S> {
     /// If the log cannot be written, or a snapshot cannot be restored.
     pub(crate) async fn run(
         mut self,
-        mut inputs: mpsc::Receiver<Input<P>>,
+        mut inputs: mpsc::Receiver<Input>,
         stop: CancellationToken,
     ) -> Result<(), NodeError> {
         let mut batch = Vec::with_capacity(MAX_BATCH);
@@ -192,14 +186,17 @@ impl<P: Hosted, S: Service<P>> Host<P, S> {
     }
 
     /// One batch of inputs, all of them received before the clock is read here.
-    fn turn(&mut self, batch: &mut Vec<Input<P>>) -> Result<(), NodeError> {
+    fn turn(&mut self, batch: &mut Vec<Input>) -> Result<(), NodeError> {
         let now = Instant::now();
         self.core.tick(self.clock.now());
         self.persisted(now)?;
         let mut requests = Vec::new();
         for input in batch.drain(..) {
             match input {
-                Input::Peer { from, message } => self.core.receive(from, message),
+                Input::Peer { from, frame } => match frame.decode() {
+                    Ok(message) => self.core.receive(from, message),
+                    Err(error) => tracing::warn!(%from, "dropped a malformed message: {error}"),
+                },
                 Input::Client { asker, request } => requests.push((asker, request)),
                 Input::ClientGone(outbox) => {
                     requests.retain(|(asker, _): &(Asker, _)| !asker.is_at(&outbox));
@@ -238,7 +235,7 @@ impl<P: Hosted, S: Service<P>> Host<P, S> {
         Ok(())
     }
 
-    fn request(&mut self, asker: Asker, request: ClientRequest<P::ReadMode>, now: Instant) {
+    fn request(&mut self, asker: Asker, request: ClientRequest, now: Instant) {
         let command = match request {
             ClientRequest::Connect { last_seen } => {
                 let body = if self.core.admits(last_seen) {
@@ -250,6 +247,8 @@ impl<P: Hosted, S: Service<P>> Host<P, S> {
                 return asker.reply(self.me, self.served(), body);
             }
             ClientRequest::Read { query, mode } => {
+                let mode = mode.map_or(Some(P::DEFAULT_READ_MODE), |name| P::read_mode(&name));
+                let mode = mode.expect("services request only read modes of their protocol");
                 if let Some(id) = self.open(asker, now) {
                     self.core.read(id, mode, query);
                 }
@@ -352,7 +351,7 @@ impl<P: Hosted, S: Service<P>> Host<P, S> {
     fn send(&mut self, messages: Vec<Outgoing<P::Message>>, now: Instant) {
         let messages = self.candor.pass(&mut self.core, &mut self.traitor, messages);
         for (to, message) in messages {
-            self.peers.send(to, message, now);
+            self.peers.send(to, &message, now);
         }
     }
 

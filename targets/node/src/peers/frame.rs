@@ -11,6 +11,8 @@ use tokio_util::codec::{Decoder, LengthDelimitedCodec};
 
 /// The longest frame in bytes: far above any that a protocol sends, which cut their snapshots into pieces.
 pub(super) const MAX_FRAME_BYTES: usize = 64 * 1024 * 1024;
+/// The initial capacity of a frame. Most messages fit without a reallocation.
+const TYPICAL_FRAME_BYTES: usize = 128;
 
 /// Changes whenever the frames do.
 const VERSION: u32 = 3;
@@ -45,23 +47,30 @@ impl Hello {
     }
 }
 
-/// Appends a value as a frame.
+/// Encodes a value as a frame.
 ///
 /// # Errors
-/// If the frame would be too long; `out` is then as it was. The error is the length in bytes.
-pub(super) fn append_frame<T: Serialize>(out: &mut Vec<u8>, value: &T) -> Result<(), usize> {
-    let head = out.len();
-    out.extend_from_slice(&[0; 4]);
-    let taken = std::mem::take(out);
-    *out = postcard::to_extend(value, taken).expect("messages of a protocol always encode");
-    let len = out.len() - head - 4;
+/// If the frame would be too long. The error is its length in bytes.
+pub(super) fn encode_frame<T: Serialize>(value: &T) -> Result<Vec<u8>, usize> {
+    let mut frame = Vec::with_capacity(TYPICAL_FRAME_BYTES);
+    frame.extend_from_slice(&[0; 4]);
+    let mut frame = postcard::to_extend(value, frame).expect("messages of a protocol always encode");
+    let len = frame.len() - 4;
     if len > MAX_FRAME_BYTES {
-        out.truncate(head);
         return Err(len);
     }
     let len = u32::try_from(len).expect("within MAX_FRAME_BYTES");
-    out[head..head + 4].copy_from_slice(&len.to_be_bytes());
-    Ok(())
+    frame[..4].copy_from_slice(&len.to_be_bytes());
+    Ok(frame)
+}
+
+/// The payload of a received frame.
+pub(crate) struct Frame(BytesMut);
+
+impl Frame {
+    pub(crate) fn decode<T: DeserializeOwned>(&self) -> io::Result<T> {
+        postcard::from_bytes(&self.0).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
+    }
 }
 
 /// Reads frames from a stream.
@@ -83,13 +92,12 @@ impl<S: AsyncRead + Unpin> FrameReader<S> {
         }
     }
 
-    /// The next frame, decoded; `None` where the stream ends. Not to be called again after a future of it was
+    /// The next frame; `None` where the stream ends. Not to be called again after a future of it was
     /// dropped unfinished and bytes may matter: only a connection that is given up is.
-    pub(super) async fn next<T: DeserializeOwned>(&mut self) -> io::Result<Option<T>> {
+    pub(super) async fn next(&mut self) -> io::Result<Option<Frame>> {
         loop {
             if let Some(frame) = self.codec.decode(&mut self.received)? {
-                let invalid = |error| io::Error::new(io::ErrorKind::InvalidData, error);
-                return postcard::from_bytes(&frame).map(Some).map_err(invalid);
+                return Ok(Some(Frame(frame)));
             }
             if self.stream.read_buf(&mut self.received).await? == 0 {
                 return Ok(None);
@@ -106,34 +114,34 @@ mod tests {
     async fn frames_are_read_as_they_were_written() {
         let mut bytes = Vec::new();
         for text in ["one", "", "three"] {
-            append_frame(&mut bytes, &text).unwrap();
+            bytes.extend(encode_frame(&text).unwrap());
         }
         let mut reader = FrameReader::new(&bytes[..]);
         for text in ["one", "", "three"] {
-            assert_eq!(reader.next::<String>().await.unwrap().as_deref(), Some(text));
+            let frame = reader.next().await.unwrap().unwrap();
+            assert_eq!(frame.decode::<String>().unwrap(), text);
         }
-        assert_eq!(reader.next::<String>().await.unwrap(), None);
+        assert!(reader.next().await.unwrap().is_none());
     }
 
     #[tokio::test]
     async fn a_length_beyond_the_bound_is_an_error_before_its_bytes_are_awaited() {
         let mut reader = FrameReader::new(&[0xff; 8][..]);
-        assert!(reader.next::<String>().await.is_err());
+        assert!(reader.next().await.is_err());
     }
 
     #[tokio::test]
     async fn a_frame_that_is_no_message_is_an_error() {
-        let mut bytes = Vec::new();
-        append_frame(&mut bytes, &[200u8; 3]).unwrap();
-        let error = FrameReader::new(&bytes[..]).next::<String>().await.unwrap_err();
-        assert_eq!(error.kind(), io::ErrorKind::InvalidData);
+        let bytes = encode_frame(&[200u8; 3]).unwrap();
+        let frame = FrameReader::new(&bytes[..]).next().await.unwrap().unwrap();
+        assert_eq!(
+            frame.decode::<String>().unwrap_err().kind(),
+            io::ErrorKind::InvalidData
+        );
     }
 
     #[test]
-    fn a_message_too_long_to_send_leaves_no_trace() {
-        let mut bytes = b"before".to_vec();
-        let long = vec![0u8; MAX_FRAME_BYTES + 1];
-        assert!(append_frame(&mut bytes, &long).is_err());
-        assert_eq!(bytes, b"before");
+    fn a_message_that_is_too_long_is_rejected() {
+        assert!(encode_frame(&"x".repeat(MAX_FRAME_BYTES + 1)).is_err());
     }
 }

@@ -13,7 +13,6 @@ use tokio_util::sync::CancellationToken;
 
 use super::frame::{FrameReader, Hello};
 use crate::host::Input;
-use crate::protocols::Hosted;
 
 /// How long a connection may take to say who it is.
 const HELLO_TIMEOUT: Duration = Duration::from_secs(2);
@@ -42,11 +41,11 @@ impl Newest {
 }
 
 /// Accepts connections of `peers` for ever, and hands what arrives on them to `inputs`, with its sender.
-pub(crate) async fn accept_peers<P: Hosted + 'static>(
+pub(crate) async fn accept_peers(
     listener: TcpListener,
     me: NodeId,
     peers: BTreeSet<NodeId>,
-    inputs: mpsc::Sender<Input<P>>,
+    inputs: mpsc::Sender<Input>,
 ) {
     let (peers, newest) = (Arc::new(peers), Arc::new(Newest::default()));
     loop {
@@ -63,18 +62,19 @@ pub(crate) async fn accept_peers<P: Hosted + 'static>(
     }
 }
 
-async fn receive<P: Hosted>(
+async fn receive(
     stream: TcpStream,
     me: NodeId,
     peers: &BTreeSet<NodeId>,
     newest: &Newest,
-    inputs: &mpsc::Sender<Input<P>>,
+    inputs: &mpsc::Sender<Input>,
 ) -> io::Result<()> {
     let refused = |why: &str| Err(io::Error::new(io::ErrorKind::InvalidData, why));
     let mut frames = FrameReader::new(stream);
-    let Some(hello) = timeout(HELLO_TIMEOUT, frames.next::<Hello>()).await?? else {
+    let Some(hello) = timeout(HELLO_TIMEOUT, frames.next()).await?? else {
         return Ok(());
     };
+    let hello: Hello = hello.decode()?;
     if !hello.is_of_this_version() || hello.to != me || !peers.contains(&hello.from) {
         tracing::warn!(?hello, "refused a connection from outside this cluster");
         return refused("not a member of this cluster");
@@ -83,13 +83,13 @@ async fn receive<P: Hosted>(
         return refused("from an earlier incarnation of the peer");
     };
     loop {
-        let message = tokio::select! {
-            message = frames.next::<P::Message>() => message?,
+        let frame = tokio::select! {
+            frame = frames.next() => frame?,
             () = replaced.cancelled() => return Ok(()),
         };
-        let Some(message) = message else { return Ok(()) };
+        let Some(frame) = frame else { return Ok(()) };
         let from = hello.from;
-        if inputs.send(Input::Peer { from, message }).await.is_err() {
+        if inputs.send(Input::Peer { from, frame }).await.is_err() {
             return Ok(());
         }
     }

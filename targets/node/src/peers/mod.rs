@@ -3,10 +3,13 @@
 //!
 //! Messages may be lost, and are never delivered late in bulk: what waited too long for a connection is dropped,
 //! since the protocols repeat what still matters and a burst of outdated messages only delays recovery.
+//!
+//! The connections carry encoded frames, so they do not depend on the protocol.
 
 mod frame;
 mod inbound;
 mod outbound;
 
+pub(crate) use frame::Frame;
 pub(crate) use inbound::accept_peers;
 pub(crate) use outbound::Outbound;

@@ -15,7 +15,7 @@ use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 
-use super::frame::{Hello, append_frame};
+use super::frame::{Hello, encode_frame};
 
 /// How many messages may wait for one peer. The newest beyond are dropped.
 const QUEUE_MESSAGES: usize = 1024;
@@ -36,27 +36,27 @@ const UNACKNOWLEDGED_MAX: Duration = Duration::from_secs(1);
 const WRITE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// What this node sends to the others.
-pub(crate) struct Outbound<M> {
-    links: BTreeMap<NodeId, Lanes<M>>,
+pub(crate) struct Outbound {
+    links: BTreeMap<NodeId, Lanes>,
 }
 
 /// The connections to one peer, which take turns.
-struct Lanes<M> {
-    lanes: Vec<LinkHandle<M>>,
+struct Lanes {
+    lanes: Vec<LinkHandle>,
     turn: AtomicUsize,
 }
 
-struct LinkHandle<M> {
-    queue: mpsc::Sender<Queued<M>>,
+struct LinkHandle {
+    queue: mpsc::Sender<Queued>,
     dropped: Arc<AtomicU64>,
 }
 
-struct Queued<M> {
+struct Queued {
     since: Instant,
-    message: M,
+    frame: Vec<u8>,
 }
 
-impl<M: Serialize + Send + 'static> Outbound<M> {
+impl Outbound {
     /// Starts a task for each of so many connections to every peer but `me`.
     pub(crate) fn start(
         me: NodeId,
@@ -94,27 +94,34 @@ impl<M: Serialize + Send + 'static> Outbound<M> {
     }
 
     /// Sends a message, or drops it: where the peer is unknown, unreachable or slow. Never waits.
-    pub(crate) fn send(&self, to: NodeId, message: M, now: Instant) {
+    pub(crate) fn send(&self, to: NodeId, message: &impl Serialize, now: Instant) {
+        match encode_frame(message) {
+            Ok(frame) => self.enqueue(to, frame, now),
+            Err(len) => tracing::error!(peer = %to, len, "dropped a message that is too long for a frame"),
+        }
+    }
+
+    fn enqueue(&self, to: NodeId, frame: Vec<u8>, now: Instant) {
         let Some(Lanes { lanes, turn }) = self.links.get(&to) else {
             tracing::debug!(%to, "dropped a message to a node with an unknown address");
             return;
         };
         let link = &lanes[turn.fetch_add(1, Ordering::Relaxed) % lanes.len()];
-        if link.queue.try_send(Queued { since: now, message }).is_err() {
+        if link.queue.try_send(Queued { since: now, frame }).is_err() {
             link.dropped.fetch_add(1, Ordering::Relaxed);
         }
     }
 }
 
-struct Link<M> {
+struct Link {
     peer: NodeId,
     addr: SocketAddr,
     hello: Hello,
-    messages: mpsc::Receiver<Queued<M>>,
+    messages: mpsc::Receiver<Queued>,
     dropped: Arc<AtomicU64>,
 }
 
-impl<M: Serialize> Link<M> {
+impl Link {
     /// Connects, sends, and connects anew, until the node drops its end of the queue.
     async fn run(mut self) {
         let mut backoff = BACKOFF_MIN;
@@ -153,8 +160,8 @@ impl<M: Serialize> Link<M> {
         let millis = u32::try_from(UNACKNOWLEDGED_MAX.as_millis()).expect("about a second");
         setsockopt(&stream, sockopt::TcpUserTimeout, &millis)?;
         let (mut answers, mut out) = stream.split();
-        let (mut batch, mut bytes) = (Vec::with_capacity(QUEUE_MESSAGES), Vec::new());
-        append_frame(&mut bytes, &self.hello).expect("a short frame");
+        let mut batch = Vec::with_capacity(QUEUE_MESSAGES);
+        let mut bytes = encode_frame(&self.hello).expect("a short frame");
         let mut nothing = [0; 1];
         loop {
             match timeout(WRITE_TIMEOUT, out.write_all(&bytes)).await {
@@ -174,17 +181,17 @@ impl<M: Serialize> Link<M> {
                 }
             }
             bytes.clear();
-            self.encode(&mut batch, &mut bytes);
+            self.append_fresh(&mut batch, &mut bytes);
         }
     }
 
-    fn encode(&self, batch: &mut Vec<Queued<M>>, bytes: &mut Vec<u8>) {
+    fn append_fresh(&self, batch: &mut Vec<Queued>, bytes: &mut Vec<u8>) {
         let now = Instant::now();
-        for Queued { since, message } in batch.drain(..) {
+        for Queued { since, frame } in batch.drain(..) {
             if now.saturating_duration_since(since) > STALE_AFTER {
                 self.dropped.fetch_add(1, Ordering::Relaxed);
-            } else if let Err(len) = append_frame(bytes, &message) {
-                tracing::error!(peer = %self.peer, len, "dropped a message that is too long for a frame");
+            } else {
+                bytes.extend_from_slice(&frame);
             }
         }
     }

@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use splitbrain_consensus::{NodeId, Protocol, Version};
+use splitbrain_consensus::{NodeId, Version};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tokio::time::sleep;
@@ -19,31 +19,22 @@ const MAX_CONNECTIONS: usize = 4096;
 const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 
 /// The way to a node's core.
-pub(crate) struct Door<P: Protocol> {
+#[derive(Clone)]
+pub(crate) struct Door {
     /// The node.
     pub(crate) me: NodeId,
     /// What reaches the core.
-    pub(crate) inputs: mpsc::Sender<Input<P>>,
+    pub(crate) inputs: mpsc::Sender<Input>,
     applied: watch::Receiver<Version>,
 }
 
-impl<P: Protocol> Clone for Door<P> {
-    fn clone(&self) -> Self {
-        Self {
-            me: self.me,
-            inputs: self.inputs.clone(),
-            applied: self.applied.clone(),
-        }
-    }
-}
-
-impl<P: Protocol> Door<P> {
-    pub(crate) fn new(me: NodeId, inputs: mpsc::Sender<Input<P>>, applied: watch::Receiver<Version>) -> Self {
+impl Door {
+    pub(crate) fn new(me: NodeId, inputs: mpsc::Sender<Input>, applied: watch::Receiver<Version>) -> Self {
         Self { me, inputs, applied }
     }
 
     /// Asks, and awaits the answer. `None` where the node stops.
-    pub(crate) async fn ask(&self, request: ClientRequest<P::ReadMode>) -> Option<Answered> {
+    pub(crate) async fn ask(&self, request: ClientRequest) -> Option<Answered> {
         let (task, answered) = oneshot::channel();
         let asker = Asker::Task(task);
         self.inputs.send(Input::Client { asker, request }).await.ok()?;

@@ -16,7 +16,7 @@ use hyper_util::rt::TokioIo;
 use serde_json::{Value, json};
 use splitbrain_kv::gateway::{self, Header, Problem, Standing};
 use splitbrain_kv::{Answer, Command, Kv, Query, Told as Brought};
-use splitbrain_raft::{Raft, ReadMode};
+use splitbrain_raft::Raft;
 use splitbrain_service::wire::{Era, ErrorCode, ReplyBody, Served};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
@@ -36,7 +36,7 @@ const LINES_MAX: usize = 16;
 impl Service<Raft> for Kv {
     const HAS_TIMERS: bool = true;
 
-    fn listen(clients: TcpListener, door: Door<Raft>) -> impl Future<Output = ()> + Send + 'static {
+    fn listen(clients: TcpListener, door: Door) -> impl Future<Output = ()> + Send + 'static {
         accept(clients, move |stream| serve(stream, door.clone()))
     }
 
@@ -50,7 +50,7 @@ impl Service<Raft> for Kv {
     }
 }
 
-async fn serve(stream: TcpStream, door: Door<Raft>) -> io::Result<()> {
+async fn serve(stream: TcpStream, door: Door) -> io::Result<()> {
     stream.set_nodelay(true)?;
     let answer = service_fn(move |request| {
         let door = door.clone();
@@ -119,7 +119,7 @@ fn stopping() -> Response<Reply> {
     unserved(&ReplyBody::error(ErrorCode::CRASH, "the node is stopping"))
 }
 
-fn header(door: &Door<Raft>, served: Served) -> Header {
+fn header(door: &Door, served: Served) -> Header {
     let term = match served.era {
         Some(Era::Term(term)) => term,
         _ => 0,
@@ -130,7 +130,7 @@ fn header(door: &Door<Raft>, served: Served) -> Header {
     }
 }
 
-async fn answer(door: Door<Raft>, request: Request<Incoming>) -> Response<Reply> {
+async fn answer(door: Door, request: Request<Incoming>) -> Response<Reply> {
     let path = request.uri().path().to_owned();
     if request.method() != Method::POST {
         let text = format!(
@@ -154,13 +154,13 @@ async fn answer(door: Door<Raft>, request: Request<Incoming>) -> Response<Reply>
         }
         Ok(gateway::Request::Read { query, serializable }) => {
             let mode = match serializable {
-                true => ReadMode::FollowerLocal,
-                false => ReadMode::FollowerReadIndex,
+                true => "follower-local",
+                false => "follower-read-index",
             };
             let query = query.encode();
             let read = || ClientRequest::Read {
                 query: query.clone(),
-                mode,
+                mode: Some(mode.to_owned()),
             };
             carry_out(&door, read).await
         }
@@ -174,7 +174,7 @@ async fn answer(door: Door<Raft>, request: Request<Incoming>) -> Response<Reply>
 }
 
 /// Asks until there is a leader to serve it. Only what certainly had no effect is asked again.
-async fn carry_out(door: &Door<Raft>, request: impl Fn() -> ClientRequest<ReadMode>) -> Response<Reply> {
+async fn carry_out(door: &Door, request: impl Fn() -> ClientRequest) -> Response<Reply> {
     let deadline = Instant::now() + LEADER_WITHIN;
     loop {
         let Some(Answered { served, told }) = door.ask(request()).await else {
@@ -202,7 +202,7 @@ async fn carry_out(door: &Door<Raft>, request: impl Fn() -> ClientRequest<ReadMo
 }
 
 /// What this node has applied, as it is.
-async fn look(door: &Door<Raft>, query: &Query) -> Option<(Header, Answer)> {
+async fn look(door: &Door, query: &Query) -> Option<(Header, Answer)> {
     let answered = door.ask(ClientRequest::Look(query.encode())).await?;
     match answered.told {
         Told::Result(result) => Some((header(door, answered.served), Answer::decode(&result)?)),
@@ -212,7 +212,7 @@ async fn look(door: &Door<Raft>, query: &Query) -> Option<(Header, Answer)> {
 
 /// Tells changes, as they are applied here, until the client leaves.
 async fn watch(
-    door: Door<Raft>,
+    door: Door,
     (key, end): (Vec<u8>, Vec<u8>),
     from: u64,
     mut wants_progress: bool,
@@ -253,7 +253,7 @@ async fn watch(
     }
 }
 
-async fn status(door: &Door<Raft>) -> Response<Reply> {
+async fn status(door: &Door) -> Response<Reply> {
     let nothing = Query::Changes {
         key: Vec::new(),
         end: Vec::new(),

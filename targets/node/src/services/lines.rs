@@ -6,7 +6,7 @@ use splitbrain_service::{Command, Leases, Mutant, Registers};
 use tokio::net::TcpListener;
 
 use super::{Door, Service};
-use crate::clients::accept_clients;
+use crate::clients::{Capabilities, accept_clients};
 use crate::protocols::Hosted;
 
 /// Registers and objects, with what this node's clock says of their locks.
@@ -46,8 +46,8 @@ impl StateMachine for Lines {
 impl<P: Hosted + 'static> Service<P> for Lines {
     const HAS_TIMERS: bool = false;
 
-    fn listen(clients: TcpListener, door: Door<P>) -> impl Future<Output = ()> + Send + 'static {
-        accept_clients(clients, door)
+    fn listen(clients: TcpListener, door: Door) -> impl Future<Output = ()> + Send + 'static {
+        accept_clients(clients, door, Capabilities::of::<P>())
     }
 
     /// Whoever acquires a lock says whether the lease of its holder has ended.

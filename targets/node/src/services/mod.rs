@@ -30,7 +30,7 @@ pub(crate) trait Service<P: Hosted>: StateMachine + Send + 'static {
     const HAS_TIMERS: bool;
 
     /// Serves clients for ever.
-    fn listen(clients: TcpListener, door: Door<P>) -> impl Future<Output = ()> + Send + 'static;
+    fn listen(clients: TcpListener, door: Door) -> impl Future<Output = ()> + Send + 'static;
 
     /// Completes a command of a client of this node by what the replicated state cannot know, such as the time.
     fn complete(&mut self, command: Vec<u8>, now: Time) -> Vec<u8> {

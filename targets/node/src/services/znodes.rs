@@ -5,7 +5,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use splitbrain_consensus::{CatchUp, Role, Version};
 use splitbrain_service::wire::{Era, ReplyBody};
-use splitbrain_zab::{ReadMode, Zab};
+use splitbrain_zab::Zab;
 use splitbrain_znodes::wire::{self, Connect, Frames, Request, What};
 use splitbrain_znodes::{Answer, Command, Error, Query, Told as Brought, Watches, Znodes};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -26,7 +26,7 @@ const STATUS: &[u8] = b"srvr";
 impl Service<Zab> for Znodes {
     const HAS_TIMERS: bool = true;
 
-    fn listen(clients: TcpListener, door: Door<Zab>) -> impl Future<Output = ()> + Send + 'static {
+    fn listen(clients: TcpListener, door: Door) -> impl Future<Output = ()> + Send + 'static {
         accept(clients, move |stream| serve(stream, door.clone()))
     }
 
@@ -43,7 +43,7 @@ impl Service<Zab> for Znodes {
     }
 }
 
-async fn serve(mut stream: TcpStream, door: Door<Zab>) -> io::Result<()> {
+async fn serve(mut stream: TcpStream, door: Door) -> io::Result<()> {
     stream.set_nodelay(true)?;
     let mut frames = Frames::default();
     let first = loop {
@@ -80,7 +80,7 @@ async fn serve(mut stream: TcpStream, door: Door<Zab>) -> io::Result<()> {
 
 /// Begins a session, or goes on with one: nothing where that has ended. `None` closes the connection, as a server does that is behind what
 /// the client has seen, or serves nobody.
-async fn begin(door: &Door<Zab>, connect: Connect) -> Option<Option<u64>> {
+async fn begin(door: &Door, connect: Connect) -> Option<Option<u64>> {
     let last_seen = connect.last_seen;
     let admitted = door.ask(ClientRequest::Connect { last_seen }).await?;
     if !matches!(admitted.told, Told::Host(ReplyBody::ConnectOk)) {
@@ -99,7 +99,7 @@ async fn begin(door: &Door<Zab>, connect: Connect) -> Option<Option<u64>> {
 }
 
 /// Asks the state machine. `None` where there is no result, whatever the reason: the real server then closes the connection.
-async fn ask(door: &Door<Zab>, request: ClientRequest<ReadMode>) -> Option<Answer> {
+async fn ask(door: &Door, request: ClientRequest) -> Option<Answer> {
     match door.ask(request).await?.told {
         Told::Result(result) => Answer::decode(&result),
         Told::Host(_) => None,
@@ -109,7 +109,7 @@ async fn ask(door: &Door<Zab>, request: ClientRequest<ReadMode>) -> Option<Answe
 /// A connection with its session. Requests are served one after the other, in the order in which they came.
 struct Session {
     id: u64,
-    door: Door<Zab>,
+    door: Door,
     applied: watch::Receiver<Version>,
     renew_every: Duration,
     renewed: Instant,
@@ -168,9 +168,9 @@ impl Session {
 
     /// The bytes that answer a request, behind the events that it must not overtake. `None` where the connection is to be closed.
     async fn answer(&mut self, request: &Request) -> Option<Vec<u8>> {
-        let read = |query: &Query, mode| ClientRequest::Read {
+        let read = |query: &Query, mode: &str| ClientRequest::Read {
             query: query.encode(),
-            mode,
+            mode: Some(mode.to_owned()),
         };
         let answer = match &request.what {
             What::Write(steps) => {
@@ -183,8 +183,8 @@ impl Session {
                 ask(&self.door, ClientRequest::Write(command.encode())).await?
             }
             What::Close => ask(&self.door, ClientRequest::Write(Command::Close(self.id).encode())).await?,
-            What::Read { query, .. } => ask(&self.door, read(query, ReadMode::Local)).await?,
-            What::Sync(_) => ask(&self.door, read(&Query::Nothing, ReadMode::SyncLocal)).await?,
+            What::Read { query, .. } => ask(&self.door, read(query, "local")).await?,
+            What::Sync(_) => ask(&self.door, read(&Query::Nothing, "sync-local")).await?,
             What::Ping => self.look(&Query::Nothing).await?,
             What::Refused(error) => Answer {
                 told: Err(*error),
@@ -235,7 +235,7 @@ impl Session {
 }
 
 /// What is answered to who asks where the server stands, in the words of the real one.
-async fn status(door: &Door<Zab>) -> String {
+async fn status(door: &Door) -> String {
     const SILENT: &str = "This ZooKeeper instance is not currently serving requests\n";
     let Some(Answered { served, told }) = door.ask(ClientRequest::Status).await else {
         return SILENT.to_owned();
