@@ -96,18 +96,23 @@ impl<T> SortByInts<T> for [T] {
             }
             return;
         }
-        let mut order = order(self.len(), K::BITS, &|at| key(&self[at]).packed());
-        // Follow each cycle of the permutation, and mark the positions that are done.
-        for start in 0..order.len() {
-            let mut at = start;
-            loop {
-                let from = std::mem::replace(&mut order[at], at as u32) as usize;
-                if from == start || from == at {
-                    break;
-                }
-                self.swap(at, from);
-                at = from;
+        let order = order(self.len(), K::BITS, &|at| key(&self[at]).packed());
+        permute(self, order);
+    }
+}
+
+/// Moves the element at `order[i]` to position `i`.
+fn permute<T>(elements: &mut [T], mut order: Vec<u32>) {
+    // Follow each cycle of the permutation, and mark the positions that are done.
+    for start in 0..order.len() {
+        let mut at = start;
+        loop {
+            let from = std::mem::replace(&mut order[at], at as u32) as usize;
+            if from == start || from == at {
+                break;
             }
+            elements.swap(at, from);
+            at = from;
         }
     }
 }

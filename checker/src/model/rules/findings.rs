@@ -74,12 +74,18 @@ impl Findings {
 
     /// Counts several violations of one type.
     pub(in crate::model) fn found_many(&mut self, kind: &str, count: u64, example: impl FnOnce() -> Example) {
+        if let Some(slot) = self.add_violations(kind, count) {
+            *slot = Some(example());
+        }
+    }
+
+    /// Returns the slot for an example, if one is needed. Separate from `found_many`, which is compiled for each caller.
+    fn add_violations(&mut self, kind: &str, count: u64) -> Option<&mut Option<Example>> {
         let rank = self.kinds.iter().position(|(name, ..)| *name == kind);
         let rank = rank.expect("the rule named its kinds");
         self.kinds[rank].1 += count;
-        if self.kinds[..=rank].iter().all(|(.., example)| example.is_none()) {
-            self.kinds[rank].2 = Some(example());
-        }
+        let is_needed = self.kinds[..=rank].iter().all(|(.., example)| example.is_none());
+        is_needed.then_some(&mut self.kinds[rank].2)
     }
 
     /// Makes the verdict unknown unless there is a violation. The first reason is reported.
