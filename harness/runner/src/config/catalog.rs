@@ -51,6 +51,9 @@ pub fn system(name: &str) -> Result<&'static dyn System> {
     if let Some(released) = released(name, &fetch::cache()).map_err(Failure::Usage)? {
         return Ok(released);
     }
+    if let Some(system) = registry().registered(name) {
+        return Ok(system);
+    }
     names::find("system", name, registry().systems(), |system| system.name())
         .copied()
         .map_err(|failure| Failure::Usage(format!("{failure}\n  {OTHERS}")))

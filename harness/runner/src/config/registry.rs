@@ -35,6 +35,11 @@ pub fn registry() -> &'static Registry {
     INSTALLED.get_or_init(Registry::default)
 }
 
+/// Whether the catalog has a system of this name. This parses none of its files.
+fn is_in_catalog(name: &str) -> bool {
+    CATALOG.iter().any(|(known, _)| *known == name)
+}
+
 impl Default for Registry {
     fn default() -> Self {
         Self {
@@ -42,7 +47,7 @@ impl Default for Registry {
             systems: splitbrain_systems::systems()
                 .iter()
                 .copied()
-                .filter(|system| system.is_bundled())
+                .filter(|system| !is_in_catalog(system.name()))
                 .collect(),
             with_catalog: OnceLock::new(),
             drivers: DRIVERS.to_vec(),
@@ -209,7 +214,12 @@ impl Registry {
 
     /// Whether a registered system has this name, and so takes the place of one of the catalog.
     pub(crate) fn replaces(&self, name: &str) -> bool {
-        self.systems.iter().any(|system| system.name() == name)
+        self.registered(name).is_some()
+    }
+
+    /// The bundled or added system with this name. Unlike [`Self::systems`], this does not parse the catalog.
+    pub(super) fn registered(&self, name: &str) -> Option<&'static dyn System> {
+        self.systems.iter().copied().find(|system| system.name() == name)
     }
 
     /// All drivers.
