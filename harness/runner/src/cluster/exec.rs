@@ -220,7 +220,7 @@ impl Server {
         {
             if path.extension().is_some_and(|extension| *extension == *own) && !is_stopping() {
                 let (task, base) = (
-                    serde_json::from_slice::<Task>(&fs::read(&path)?)?,
+                    serde_json::from_str::<Task>(&fs::read_to_string(&path)?)?,
                     path.with_extension(""),
                 );
                 fs::remove_file(&path)?;

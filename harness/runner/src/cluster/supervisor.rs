@@ -78,7 +78,7 @@ fn plan_path(dir: &Path, generation: u32, is_upgraded: bool) -> PathBuf {
 
 pub(super) fn read_plan(dir: &Path, generation: u32) -> io::Result<NodePlan> {
     let path = plan_path(dir, generation, is_upgraded());
-    Ok(serde_json::from_slice(&fs::read(path)?)?)
+    Ok(serde_json::from_str(&fs::read_to_string(path)?)?)
 }
 
 /// Makes the next start of a node its first, and sets what it waits for until then.

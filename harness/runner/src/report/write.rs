@@ -97,9 +97,9 @@ pub fn write_report(
         .clone()
         .or_else(|| test.ops().is_none().then(|| stale_reads(&ordered.history)));
     // Only runs of Maelstrom programs have one, until they are compacted.
-    let diagram = std::fs::read(folder.messages())
+    let diagram = std::fs::read_to_string(folder.messages())
         .ok()
-        .and_then(|json| serde_json::from_slice(&json).ok());
+        .and_then(|json| serde_json::from_str(&json).ok());
     let staleness = staleness.unwrap_or_default();
     let (cause, log) = cause::explain(folder, test, results, nemesis, (&run.history, &staleness));
     if cause != Cause::default() {

@@ -43,7 +43,7 @@ pub(crate) fn store(test: &Test, run: &RunFolder) -> Result<()> {
 /// The files as they were at the start of a run. Earlier versions did not store them.
 #[must_use]
 pub fn stored(run: &RunFolder) -> Option<Vec<StoredFile>> {
-    serde_json::from_slice(&fs::read(run.path().join(STORED)).ok()?).ok()
+    serde_json::from_str(&fs::read_to_string(run.path().join(STORED)).ok()?).ok()
 }
 
 /// The files as they are now: those that the commands name relative to the system's directory, and the neighbors that

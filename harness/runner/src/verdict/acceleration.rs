@@ -93,7 +93,7 @@ impl Acceleration {
     /// That of a stored run, if it was accelerated.
     #[must_use]
     pub fn stored(folder: &RunFolder) -> Option<Self> {
-        serde_json::from_slice(&std::fs::read(folder.speed()).ok()?).ok()
+        serde_json::from_str(&std::fs::read_to_string(folder.speed()).ok()?).ok()
     }
 
     pub(crate) fn condition(&self) -> Condition {

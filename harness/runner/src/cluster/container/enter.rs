@@ -56,7 +56,7 @@ pub(in crate::cluster) fn enter(
     is_first: bool,
     is_upgraded: bool,
 ) -> io::Result<Entered> {
-    let runtime: Runtime = serde_json::from_slice(&fs::read(state.join(runtime_file(is_upgraded)))?)?;
+    let runtime: Runtime = serde_json::from_str(&fs::read_to_string(state.join(runtime_file(is_upgraded)))?)?;
     layer::note_start(state)?;
     umask(Mode::from_bits_truncate(0o022));
     let (root, fds) = (Root(&runtime.root), state.join("fd"));

@@ -36,7 +36,7 @@ impl Pending {
 
     pub(super) fn read(directory: &Path) -> Result<Option<Self>> {
         let path = directory.join(FILE);
-        match fs::read(&path).and_then(|text| Ok(serde_json::from_slice(&text)?)) {
+        match fs::read_to_string(&path).and_then(|text| Ok(serde_json::from_str(&text)?)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             read => read.map_err(|error| {
                 Failure::Input(format!(

@@ -51,7 +51,7 @@ impl Order {
     }
 
     fn read(state: &Path) -> io::Result<Self> {
-        Ok(serde_json::from_slice(&fs::read(state.join(ORDER))?)?)
+        Ok(serde_json::from_str(&fs::read_to_string(state.join(ORDER))?)?)
     }
 }
 

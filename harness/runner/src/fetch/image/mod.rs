@@ -55,7 +55,7 @@ impl Image {
     }
 
     pub(crate) fn owners(&self) -> io::Result<Vec<Owner>> {
-        Ok(serde_json::from_slice(&fs::read(self.dir.join(OWNERS))?)?)
+        Ok(serde_json::from_str(&fs::read_to_string(self.dir.join(OWNERS))?)?)
     }
 
     fn open(id: &str) -> Option<Self> {
@@ -63,7 +63,7 @@ impl Image {
         let lock = File::open(dir.join(CONFIG)).ok()?;
         lock.lock_shared().ok()?;
         // `gc` may have removed it before the lock was granted.
-        let mut config: Value = serde_json::from_slice(&fs::read(dir.join(CONFIG)).ok()?).ok()?;
+        let mut config: Value = serde_json::from_str(&fs::read_to_string(dir.join(CONFIG)).ok()?).ok()?;
         let _ = lock.set_modified(SystemTime::now());
         Some(Self {
             id: id.to_owned(),

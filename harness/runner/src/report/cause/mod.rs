@@ -35,8 +35,8 @@ pub fn anomaly_ns(results: &Results, nemesis: &[NemesisEvent]) -> Option<u64> {
 /// The stored explanation. It is empty if the run has none.
 #[must_use]
 pub fn stored(run: &RunFolder) -> Cause {
-    let json = std::fs::read(run.cause()).unwrap_or_default();
-    serde_json::from_slice(&json).unwrap_or_default()
+    let json = std::fs::read_to_string(run.cause()).unwrap_or_default();
+    serde_json::from_str(&json).unwrap_or_default()
 }
 
 fn first_anomaly(results: &Results, nemesis: &[NemesisEvent]) -> Option<Entry> {
