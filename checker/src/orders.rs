@@ -99,8 +99,8 @@ mod tests {
     use crate::history::{Action, History, Op, Outcome, Value};
     use crate::linearizable::{Options, check_linearizable};
     use crate::lower::split;
-    use crate::testing::cases;
     use crate::testing::generate::{Choices, Shape, linearizable, wild};
+    use crate::testing::{cases, coverage};
 
     /// The value that the op requires the register to hold, if any.
     fn seen(op: &Op) -> Option<Option<Value>> {
@@ -165,6 +165,9 @@ mod tests {
                 }
             }
         }
-        assert!(whole > 500 && stuck > 300, "{whole} whole, {stuck} stuck");
+        assert!(
+            whole > coverage(500) && stuck > coverage(300),
+            "{whole} whole, {stuck} stuck"
+        );
     }
 }

@@ -147,7 +147,7 @@ mod tests {
     use super::{RegisterOps, verify_steps};
     use crate::linearizable::{Options, Verdict};
     use crate::testing::generate::{Choices, Shape, linearizable};
-    use crate::testing::{cases, show};
+    use crate::testing::{cases, coverage, show};
 
     /// The rules are sound: every step that they accept holds in a linearization, if one exists. Steps are generated at
     /// random, each based on those accepted before.
@@ -232,7 +232,7 @@ mod tests {
             }
         }
         assert!(
-            admitted.iter().all(|n| *n > 500) && happened > 100,
+            admitted.iter().all(|n| *n > coverage(500)) && happened > coverage(100),
             "{admitted:?}, {happened}"
         );
     }

@@ -30,7 +30,8 @@ fn history(seed: u64, ops: usize, processes: u64, info: u64, spoils: u64) -> His
 fn a_beam_finds_only_linearizations_and_a_relaxation_misses_none() {
     let budget = Budget::new(None, 1 << 30);
     let (mut missed, mut invented, mut refuted) = (0, 0, 0);
-    for seed in 0..cases(6000) {
+    // A sample would have no history for which the relaxation invents a linearization.
+    for seed in 0..cases(6000).max(6000) {
         let is_small = seed % 2 == 0;
         let history = history(seed, if is_small { 10 } else { 50 }, 1 + seed % 3, 50, seed % 13);
         let ops = register_ops(&split(&history)[0]);

@@ -358,8 +358,8 @@ mod tests {
     use super::{Any, Discipline, First, Op, Queue};
     use crate::budget::Budget;
     use crate::linearizable::Options;
-    use crate::testing::cases;
     use crate::testing::generate::Choices;
+    use crate::testing::{cases, coverage};
 
     /// Each op takes effect at some point in its interval. Some intervals are then swapped or truncated.
     fn sample<D: Discipline>(choices: &mut Choices, clients: u64, count: usize) -> Vec<TimedOp<Op>> {
@@ -470,7 +470,7 @@ mod tests {
                 _ => panic!("{}, seed {seed}: {ops:#?}", D::NAME),
             }
         }
-        let fair = valid.min(invalid) * 5 > valid.max(invalid) && by_few > 100;
+        let fair = valid.min(invalid) * 5 > valid.max(invalid) && by_few > coverage(100);
         assert!(
             fair,
             "{}: {valid} valid, {invalid} invalid, {by_few} by a few ops",

@@ -113,7 +113,8 @@ fn counterexamples_of_random_histories_are_evidence() {
         ..Options::default()
     };
     let mut seen = std::collections::BTreeMap::new();
-    for seed in 0..cases(10_000) {
+    // A sample would miss the rarest anomalies.
+    for seed in 0..cases(10_000).max(10_000) {
         let history = history(seed + (1 << 40));
         let expected = brute_force::is_linearizable(&history.ops);
         match check_linearizable(&history, &options).verdict {

@@ -2,7 +2,7 @@
 
 use super::generate::{Choices, Shape, linearizable, spoil};
 use super::replicated::{Faults, history};
-use super::{brute_force, cases, show};
+use super::{brute_force, cases, coverage, show};
 use crate::atomicity::{Atomicity, DeltaAtomicity, KAtomicity, atomicity};
 use crate::consistency::{Consistency, strongest_model};
 use crate::history::{Action, History, Key, Op, Outcome, ReadModeId, Value};
@@ -95,7 +95,7 @@ fn delta_and_k_agree_with_brute_force() {
         never += u64::from(found.k == KAtomicity::Never);
     }
     assert!(
-        stale > 5_000 && deep > 500 && never > 500,
+        stale > coverage(5_000) && deep > coverage(500) && never > coverage(500),
         "{stale} stale, {deep} with k > 2, {never} never"
     );
 }

@@ -19,13 +19,26 @@ mod sessions;
 mod times;
 mod weak_models;
 
-/// How many cases a test of random cases looks at: `usual`, or that times `SPLITBRAIN_TEST_FACTOR`.
-pub(crate) fn cases(usual: u64) -> u64 {
-    let factor = std::env::var("SPLITBRAIN_TEST_FACTOR")
-        .ok()
-        .and_then(|f| f.parse().ok())
-        .unwrap_or(1);
-    usual * factor
+/// The number of cases of a randomized test: `full` times `SPLITBRAIN_TEST_FACTOR`, which `make test-exhaustive` sets in
+/// an optimized build. Without the variable it is a tenth, because the quick build does not optimize the checker.
+pub(crate) fn cases(full: u64) -> u64 {
+    match std::env::var("SPLITBRAIN_TEST_FACTOR") {
+        Ok(factor) => {
+            full * factor
+                .parse::<u64>()
+                .expect("SPLITBRAIN_TEST_FACTOR must be an integer")
+        }
+        Err(_) => full.div_ceil(10),
+    }
+}
+
+/// How often a situation must occur in the [`cases`], given the minimum for their `full` number. A sample varies more, so it
+/// needs half of its share.
+pub(crate) fn coverage<T: From<u8> + std::ops::Div<Output = T>>(full: T) -> T {
+    match std::env::var("SPLITBRAIN_TEST_FACTOR") {
+        Ok(_) => full,
+        Err(_) => full / T::from(20),
+    }
 }
 
 /// What was known of `calls` at this moment: those without an answer may have taken effect.

@@ -2,7 +2,7 @@
 
 use super::generate::Choices;
 use super::objects::{Object, all, apply, at_first, repertoire};
-use super::{beginning, cases};
+use super::{beginning, cases, coverage};
 use crate::call::{Call, Calls, Datum};
 use crate::history::Outcome;
 use crate::linearizable::Options;
@@ -322,7 +322,7 @@ fn what_explains_calls_explains_each_beginning_of_them() {
                 early += u64::from(is_broken);
             }
         }
-        assert!(early > 20, "{model}: {early}");
+        assert!(early > coverage(20), "{model}: {early}");
     }
 }
 

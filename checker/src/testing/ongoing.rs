@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use super::generate::{Choices, Shape, linearizable, spoil};
 use super::replicated::{Faults, history};
-use super::{cases, show};
+use super::{cases, coverage, show};
 use crate::consistency::{Consistency, Models};
 use crate::history::{
     Answer, Event, EventKind, Header, History, HistoryBuilder, Outcome, ProcessId, VersionScope,
@@ -135,7 +135,7 @@ fn what_breaks_a_model_at_first_breaks_it_in_the_end() {
         }
     }
     assert!(
-        violated > 1_000 && early > 1_000,
+        violated > coverage(1_000) && early > coverage(1_000),
         "{violated} violated, {early} of them early"
     );
 }
@@ -177,7 +177,7 @@ fn what_breaks_a_model_in_a_part_breaks_it_in_the_whole() {
     // Little room hides some, but most are found before the end.
     for (model, [violated, early]) in found_of {
         assert!(
-            violated > 100 && early * 2 > violated,
+            violated > coverage(100) && early * 2 > violated,
             "{model:?}: {early} of {violated}"
         );
     }

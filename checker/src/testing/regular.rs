@@ -2,7 +2,7 @@
 
 use super::generate::Choices;
 use super::weak_models::Literal;
-use super::{cases, show};
+use super::{cases, coverage, show};
 use crate::consistency::{Consistency, Models};
 use crate::history::{Action, History, Key, Op, Outcome, ProcessId, Value, Version, VersionScope};
 use crate::linearizable::{Options, check_linearizable};
@@ -106,7 +106,7 @@ fn a_register_that_is_made_regular_is_found_so_and_one_that_forgets_is_not() {
         }
     }
     assert!(
-        beyond_linearizable > 200 && broken > 1_000,
+        beyond_linearizable > coverage(200) && broken > coverage(1_000),
         "{beyond_linearizable} {broken}"
     );
 }

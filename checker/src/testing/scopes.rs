@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::generate::Choices;
 use super::replicated::{Faults, history};
 use super::weak_models::{Literal, is_linearizable};
-use super::{cases, show};
+use super::{cases, coverage, show};
 use crate::consistency::{Consistency, Models};
 use crate::history::{
     Action, History, Key, NodeName, Op, Outcome, ProcessId, ReadModeId, Value, Version, VersionScope,
@@ -159,7 +159,7 @@ fn versions_of_each_key_break_a_model_iff_no_order_of_all_writes_keeps_it() {
         }
     }
     assert!(
-        over_keys > 100,
+        over_keys > coverage(100),
         "{over_keys} only shown by several keys: {tally:?}"
     );
 }

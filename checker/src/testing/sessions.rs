@@ -145,7 +145,7 @@ fn session_guarantees_agree_with_every_order_of_the_writes() {
         tally[found] += 1;
     }
     assert!(
-        tally[0] > 1000 && tally[1] > 1000 && tally[2] * 100 < cases(6000),
+        tally[0] > cases(1000) && tally[1] > cases(1000) && tally[2] * 100 < cases(6000),
         "{tally:?}"
     );
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::generate::Choices;
 use super::replicated::{Faults, history};
-use super::{cases, show};
+use super::{cases, coverage, show};
 use crate::consistency::{Consistency, Floors, Models, is_kept_by_versions};
 use crate::history::{Action, History, Key, Op, Outcome, Value, VersionScope};
 use crate::linearizable::{Options, Verdict, decide_linearizable};
@@ -399,7 +399,7 @@ fn weaker_models_agree_with_their_definitions() {
     let count = |model, name| tally.get(&(model, name)).copied().unwrap_or(0);
     for model in models.iter().copied() {
         assert!(
-            count(model, "valid") > 2_000 && count(model, "invalid") > 1_000,
+            count(model, "valid") > coverage(2_000) && count(model, "invalid") > coverage(1_000),
             "{tally:?}"
         );
         let beyond_legality = count(model, "invalid") - count(Consistency::Legal, "invalid");
@@ -407,7 +407,8 @@ fn weaker_models_agree_with_their_definitions() {
         // That a read is behind a write which had returned is mostly shown by time, also where no version is told.
         let unknown_min = if model == Consistency::Regular { 20 } else { 800 };
         assert!(
-            is_legality || (beyond_legality > 30 && count(model, "unknown") > unknown_min),
+            is_legality
+                || (beyond_legality > coverage(30) && count(model, "unknown") > coverage(unknown_min)),
             "{model}: {tally:?}"
         );
     }
@@ -484,7 +485,7 @@ fn staleness_agrees_with_its_definition() {
         fresh += summary.reads - summary.stale_reads;
     }
     assert!(
-        stale > 10_000 && fresh > 10_000 && anomalies > 1_000,
+        stale > coverage(10_000) && fresh > coverage(10_000) && anomalies > coverage(1_000),
         "{stale} {fresh} {anomalies}"
     );
 }
@@ -533,5 +534,8 @@ fn floors_find_exactly_the_violations_that_need_several_keys() {
             }
         }
     }
-    assert!(across > 100, "only {across} violations needed several keys");
+    assert!(
+        across > coverage(100),
+        "only {across} violations needed several keys"
+    );
 }

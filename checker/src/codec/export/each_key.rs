@@ -279,7 +279,10 @@ mod tests {
             assert_eq!(is_linearizable(&read), expected, "seed {seed}: {history:?}");
             *if expected { &mut valid } else { &mut invalid } += 1;
         }
-        assert!(valid > 100 && invalid > 100, "{valid} valid, {invalid} invalid");
+        assert!(
+            valid > crate::testing::coverage(100) && invalid > crate::testing::coverage(100),
+            "{valid} valid, {invalid} invalid"
+        );
     }
 
     #[test]

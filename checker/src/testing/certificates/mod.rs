@@ -6,11 +6,11 @@ mod changes;
 use changes::{Tally, change, change_order, change_proof};
 
 use super::brute_force;
-use super::cases;
 use super::generate::{Choices, Shape, linearizable, spoil, wild};
 use super::models::{brute, sample};
 use super::objects::all;
 use super::show;
+use super::{cases, coverage};
 use crate::call::{Call, Calls, Datum};
 use crate::certificate::{Certificate, Counted, Linearization, Proof, Refusal, certify, verify_registers};
 use crate::counterexample::{Counterexample, EvidenceOp, Weakening};
@@ -245,7 +245,7 @@ fn certificates_about_calls_are_accepted_unless_they_are_changed() {
             }
         }
         assert!(
-            valid > 200 && invalid > 100,
+            valid > coverage(200) && invalid > coverage(100),
             "{model}: {valid} valid, {invalid} invalid"
         );
         assert!(
@@ -317,7 +317,7 @@ fn no_part_of_a_linearizable_history_is_accepted() {
         }
     }
     assert!(
-        right > 1_000 && wrong > right,
+        right > coverage(1_000) && wrong > right,
         "{right} accepted, {wrong} refused"
     );
 }

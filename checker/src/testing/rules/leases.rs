@@ -5,8 +5,8 @@ use super::{answers, judge, list, simulate, violation};
 use crate::call::{Call, Calls, Datum};
 use crate::history::Outcome;
 use crate::model::BuiltIn;
-use crate::testing::cases;
 use crate::testing::generate::Choices;
+use crate::testing::{cases, coverage};
 
 fn int(datum: &Datum) -> i64 {
     datum.as_int().unwrap()
@@ -105,7 +105,7 @@ fn a_lock_guards_a_register_as_its_definition_says() {
         );
         broken += u64::from(expected);
     }
-    assert!(broken > 200, "{broken}");
+    assert!(broken > coverage(200), "{broken}");
 }
 
 /// Whether watchers and writers were told what no list of changes explains.
@@ -222,5 +222,5 @@ fn watchers_are_told_all_changes_as_the_definition_says() {
         );
         broken += u64::from(expected);
     }
-    assert!(broken > 200, "{broken}");
+    assert!(broken > coverage(200), "{broken}");
 }

@@ -9,8 +9,8 @@ use crate::codec::{Content, Format, read_bytes};
 use crate::history::Outcome;
 use crate::linearizable::Options;
 use crate::model::{BuiltIn, RuleReport, RuleVerdict, check_rule};
-use crate::testing::cases;
 use crate::testing::generate::Choices;
+use crate::testing::{cases, coverage};
 
 #[derive(Default)]
 struct Broker {
@@ -151,7 +151,10 @@ fn a_broker_that_keeps_its_word_is_never_accused() {
             RuleVerdict::Invalid(found) => panic!("seed {seed}: {found:#?}{calls:#?}"),
         }
     }
-    assert!(valid > 200 && unknown > 200, "{valid} valid, {unknown} unknown");
+    assert!(
+        valid > coverage(200) && unknown > coverage(200),
+        "{valid} valid, {unknown} unknown"
+    );
 }
 
 /// A message of a log, by its text, with the offset that a call told, if it did.
@@ -390,7 +393,7 @@ fn what_a_broker_does_wrong_is_found_by_its_kind() {
             .for_each(|kind| *times.entry(kind).or_default() += 1);
     }
     assert!(
-        times.len() == 7 && times.values().all(|times| *times > 50),
+        times.len() == 7 && times.values().all(|times| *times > coverage(50)),
         "{times:?}"
     );
 }

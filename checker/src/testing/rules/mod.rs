@@ -11,7 +11,7 @@ mod small;
 use std::collections::BTreeMap;
 
 use super::generate::Choices;
-use super::{beginning, cases};
+use super::{beginning, cases, coverage};
 use crate::call::{Call, Calls, Datum, Marks};
 use crate::history::Outcome;
 use crate::linearizable::Options;
@@ -186,7 +186,7 @@ fn no_id_may_come_twice() {
             );
         }
     }
-    assert!((300..2_700).contains(&doubled), "{doubled}");
+    assert!((cases(300)..cases(2_700)).contains(&doubled), "{doubled}");
 }
 
 /// Transfers between three accounts of 10 each.
@@ -292,7 +292,7 @@ fn a_bank_is_right_whatever_becomes_of_its_clients_and_wrong_where_money_is_made
         wrong += 1;
     }
     assert!(
-        wrong > 500 && overdrawn > 200,
+        wrong > coverage(500) && overdrawn > coverage(200),
         "{wrong} wrong, {overdrawn} overdrawn"
     );
 }
@@ -324,7 +324,7 @@ fn of_two_insertions_that_rule_each_other_out_one_can_succeed() {
         );
         both += u64::from(keys.len() < succeeded);
     }
-    assert!((100..900).contains(&both), "{both}");
+    assert!((cases(100)..cases(900)).contains(&both), "{both}");
 }
 
 #[test]

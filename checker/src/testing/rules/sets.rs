@@ -7,8 +7,8 @@ use crate::call::{Call, Calls, Datum, Marks};
 use crate::history::Outcome;
 use crate::linearizable::Options;
 use crate::model::{BuiltIn, RuleReport, RuleVerdict, check_eventual};
-use crate::testing::cases;
 use crate::testing::generate::Choices;
+use crate::testing::{cases, coverage};
 
 /// How far what is read may be from what was added.
 #[derive(Clone, Copy, PartialEq)]
@@ -117,7 +117,7 @@ fn additions_are_reversed_as_their_definition_says() {
         reversed += u64::from(expected && !is_wrong);
     }
     assert!(
-        reversed > 100 && impossible > 100,
+        reversed > coverage(100) && impossible > coverage(100),
         "{reversed} reversed, {impossible} impossible"
     );
 }
@@ -219,7 +219,10 @@ fn a_set_has_in_the_end_what_was_acknowledged() {
             RuleVerdict::Unknown(_) => 2,
         }] += 1;
     }
-    assert!(verdicts.iter().all(|count| *count > 300), "{verdicts:?}");
+    assert!(
+        verdicts.iter().all(|count| *count > coverage(300)),
+        "{verdicts:?}"
+    );
 }
 
 #[test]
@@ -290,7 +293,10 @@ fn a_counter_has_in_the_end_what_was_acknowledged() {
             RuleVerdict::Unknown(_) => 2,
         }] += 1;
     }
-    assert!(verdicts.iter().all(|count| *count > 300), "{verdicts:?}");
+    assert!(
+        verdicts.iter().all(|count| *count > coverage(300)),
+        "{verdicts:?}"
+    );
 }
 
 /// A queue that may lose an element, give one twice, or hide it for a while.
@@ -370,5 +376,8 @@ fn what_was_put_into_a_queue_comes_out() {
         assert!(found != 1 || trouble > 0, "seed {seed}: {report:?}{calls:#?}");
         verdicts[found] += 1;
     }
-    assert!(verdicts.iter().all(|count| *count > 300), "{verdicts:?}");
+    assert!(
+        verdicts.iter().all(|count| *count > coverage(300)),
+        "{verdicts:?}"
+    );
 }
