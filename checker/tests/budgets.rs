@@ -125,7 +125,12 @@ fn a_verdict_stands_when_there_is_no_time_to_shrink() {
     assert!(!found.minimal && found.calls.len() > 100, "{found:?}");
     let said = "(the counterexample was not shrunk further: the time limit expired)";
     assert!(found.reason.ends_with(said), "{}", found.reason);
-    let found = counterexample(&set(), BuiltIn::Set, &Options::default());
+    // The default limit would make the result depend on the speed of the build and the host.
+    let unlimited = Options {
+        shrink_time_limit: Duration::from_secs(3600),
+        ..Options::default()
+    };
+    let found = counterexample(&set(), BuiltIn::Set, &unlimited);
     assert!(found.minimal && !found.reason.contains("not shrunk"), "{found:?}");
 }
 

@@ -25,7 +25,16 @@ fn a_stale_read_names_the_node_that_answered_its_role_its_term_and_the_fault() {
         "--read-mode leader-local --claim linearizable --option leader-quorum-timeout-ms=3000 --keys 5";
     let (results, said) = workspace.run(&format!("{options} --schedule faults.toml --time-limit 7s"), 1);
     assert_eq!(results.verdict, RunVerdict::Violation, "{said}");
-    assert_eq!(results.claims[0].anomaly.as_deref(), Some("stale-read"), "{said}");
+    // If the partition interrupts a write, only another read can show that the first stale value was overwritten.
+    let claim = &results.claims[0];
+    assert!(
+        matches!(
+            claim.anomaly.as_deref(),
+            Some("stale-read" | "non-monotonic-reads")
+        ),
+        "{said}"
+    );
+    assert!(claim.staleness.stale_reads > 0, "{said}");
     let run = workspace.path("store/latest");
     let found = results.counterexample.unwrap();
     assert!(found.ops.len() <= 6, "{found:?}");
