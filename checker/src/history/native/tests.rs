@@ -198,7 +198,7 @@ fn line(event: Event) -> Vec<u8> {
 fn a_line_that_is_taken_is_what_the_json_parser_makes_of_it() {
     let mut draw = draw(1);
     let (mut taken, mut refused) = (0, 0);
-    for _ in 0..500_000 {
+    for _ in 0..crate::testing::cases(500_000) {
         let mut text = line(draw.event());
         let has_plain_names = !text.iter().any(|b| *b == b'\\' || *b >= 0x80);
         assert_eq!(parse_written(&text).is_some(), has_plain_names);
@@ -218,7 +218,7 @@ fn a_line_that_is_taken_is_what_the_json_parser_makes_of_it() {
         }
     }
     assert!(
-        taken > 20_000 && refused > 50_000,
+        taken > crate::testing::cases(20_000) && refused > crate::testing::cases(50_000),
         "{taken} taken, {refused} refused"
     );
 }
