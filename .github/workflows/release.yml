@@ -13,14 +13,14 @@ jobs:
   build:
     strategy:
       matrix:
-        # The packages need the C library of the machine that builds them, or a newer one.
         runner: [ubuntu-22.04, ubuntu-22.04-arm]
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v4
-      - run: make build
-      - run: scripts/package --without-crates dist
+      - uses: mamba-org/setup-micromamba@v2
+      - run: scripts/build-portable
+      - run: SPLITBRAIN=target/portable/splitbrain scripts/package --without-crates dist
       - name: install the wheel, and check its version
         run: |
           python3 -m venv "$RUNNER_TEMP/venv"
