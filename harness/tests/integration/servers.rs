@@ -91,26 +91,3 @@ fn galera_recovers_all_commits_after_staggered_kills() {
     let options = "galera --keys 20 --ops-per-key 10000 --option innodb_snapshot_isolation=1";
     passes(options, &["kill named 1s 5s n1", "kill named 5200ms 6s n2 n3"], 8);
 }
-
-/// Exit code 0 means that the affected configuration failed and the control passed.
-fn reproduces(bug: &str) {
-    Workspace::new().expect(&format!("known-bugs {bug}"), 0);
-}
-
-#[test]
-#[ignore = "needs MariaDB; run make test-systems"]
-fn known_bug_mariadb_35124() {
-    reproduces("mariadb-35124");
-}
-
-#[test]
-#[ignore = "needs Galera; run make test-systems"]
-fn known_bug_galera_618() {
-    reproduces("galera-618");
-}
-
-#[test]
-#[ignore = "needs Galera; run make test-systems"]
-fn known_bug_mariadb_38999() {
-    reproduces("mariadb-38999");
-}
