@@ -1,20 +1,24 @@
 # Development tasks. Each target installs its own prerequisites.
-.PHONY: help demo test test-systems setup tools build package lint deny semver docs bench bench-hunt bench-table agree fuzz
+.PHONY: help demo test test-exhaustive test-systems test-slow known-bugs setup tools host build package lint deny semver
+.PHONY: bench bench-hunt bench-table agree fuzz
 
 help:
-	@echo 'make demo         compare Raft and ZAB under the same faults'
-	@echo 'make test         run the tests that need only Rust and a C toolchain'
-	@echo 'make test-systems install real servers, Chromium and Slurm, and run the other tests'
-	@echo 'make build        build target/release/splitbrain'
-	@echo 'make package      build a wheel, a tarball, a Debian package and crates in dist/'
-	@echo 'make lint         check formatting, clippy and rustdoc'
-	@echo 'make deny         check the licenses of dependencies, and banned crates'
-	@echo 'make semver       check that the released Rust API still compiles (CRATES selects some)'
-	@echo 'make bench        run the benchmarks'
-	@echo 'make bench-hunt   hunt the mutants of Raft, bundled and through a system file (MUTANTS selects some)'
-	@echo 'make bench-table  print checker timings (OPS_MAX=1000000 sets the longest history)'
-	@echo 'make fuzz         fuzz each history parser (MINUTES=10)'
-	@echo 'make agree        compare the checkers with brute force (FACTOR=120)'
+	@echo 'make demo            compare Raft and ZAB under the same faults'
+	@echo 'make test            run the tests to pass before every commit'
+	@echo 'make test-exhaustive run the defect matrix and the long randomized tests'
+	@echo 'make test-systems    install real servers, Chromium and Slurm, and test them'
+	@echo 'make test-slow       run both of these at once, as CI does'
+	@echo 'make known-bugs      reproduce every known bug (BUGS selects some)'
+	@echo 'make build           build target/release/splitbrain'
+	@echo 'make package         build a wheel, a tarball, a .deb and crates in dist/'
+	@echo 'make lint            check formatting, clippy and rustdoc'
+	@echo 'make deny            check the licenses of dependencies, and banned crates'
+	@echo 'make semver          check the released Rust API (CRATES selects some)'
+	@echo 'make bench           run the benchmarks'
+	@echo 'make bench-hunt      hunt the mutants of Raft (MUTANTS selects some)'
+	@echo 'make bench-table     print checker timings, up to OPS_MAX=1000000 operations'
+	@echo 'make fuzz            fuzz each history parser (MINUTES=10)'
+	@echo 'make agree           compare the checkers with brute force (FACTOR=120)'
 
 # Build tools, plus everything that `make test-systems` needs.
 setup: tools
@@ -23,22 +27,37 @@ setup: tools
 tools:
 	@scripts/setup
 
+host: tools
+	@scripts/check-host
+
 build: tools
 	cargo build --release --locked --bin splitbrain
 
-package: build
-	@scripts/package
+package: tools
+	@scripts/build-portable
+	@SPLITBRAIN="$${CARGO_TARGET_DIR:-target}/portable/splitbrain" scripts/package
 
-demo: build
+demo: host
+	cargo build --locked --bin splitbrain
 	@scripts/demo
 
-test: tools
-	@scripts/test
+test: host
+	@scripts/test quick
 
-test-systems: setup
-	@scripts/test-systems
+test-exhaustive: host
+	@scripts/test exhaustive
+
+test-systems: host setup
+	@scripts/test systems
+
+test-slow: host setup
+	@scripts/test exhaustive systems
+
+known-bugs: host setup build
+	@scripts/known-bugs $(BUGS)
 
 lint: tools
+	@scripts/check-features
 	cargo fmt --all --check
 	cargo clippy --workspace --all-targets --locked -- -D warnings
 	RUSTDOCFLAGS='-D warnings' cargo doc --workspace --no-deps --locked
@@ -60,13 +79,13 @@ bench-table: tools
 	cargo bench --locked -p splitbrain-checker --bench table -- $(or $(OPS_MAX),1000000)
 
 agree: tools
-	SPLITBRAIN_TEST_FACTOR=$(or $(FACTOR),120) cargo test --locked -p splitbrain-checker --lib -- --nocapture all_algorithms_agree all_models_agree
-	SPLITBRAIN_TEST_FACTOR=$(or $(FACTOR),120) cargo test --locked -p splitbrain-isolation --lib -- agreement
+	SPLITBRAIN_TEST_FACTOR=$(or $(FACTOR),120) cargo test --profile soak --locked -p splitbrain-checker --lib -- --include-ignored --nocapture all_algorithms_agree all_models_agree
+	SPLITBRAIN_TEST_FACTOR=$(or $(FACTOR),120) cargo test --profile soak --locked -p splitbrain-isolation --lib -- --include-ignored agreement
 
 # Run the targets sequentially, so that each gets its full time.
 MINUTES ?= 10
 fuzz: tools
 	for target in native jepsen_edn elle_json knossos_log porcupine_kv detected; do \
 		SPLITBRAIN_FUZZ_SECONDS=$$(($(MINUTES) * 60)) SPLITBRAIN_FUZZ_SEED=$$(date +%s)000000 \
-			cargo test -p splitbrain-checker --test integration --locked -- --exact fuzz::$$target || exit 1; \
+			cargo test --profile soak -p splitbrain-checker --test integration --locked -- --exact fuzz::$$target || exit 1; \
 	done

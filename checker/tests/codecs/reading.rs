@@ -223,6 +223,7 @@ impl std::io::Read for Trickle<'_> {
 
 /// Wherever the windows fall through which a file is read.
 #[test]
+#[ignore = "slow; run make test-exhaustive"]
 fn a_long_file_is_read_as_a_short_one() {
     let edn = "{:type :invoke, :process 1, :f :write, :value [\"\\ud83d\\ude00 é\" #{:a} 12N], :time 5} ; a comment\n\
                {:type :ok, :process 1, :f :write, :value nil, :time 5}\n";

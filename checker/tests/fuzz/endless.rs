@@ -53,6 +53,7 @@ const HEADER: &str =
     "{\"splitbrain\":\"history\",\"version\":1,\"model\":\"register\",\"nodes\":[],\"read_modes\":[]}\n";
 
 #[test]
+#[ignore = "slow; run make test-exhaustive"]
 fn a_line_without_an_end_is_refused_with_little_memory() {
     let edn = "{:process 0 :type :invoke :f :write :value ";
     let json = "[{\"process\":0,\"type\":\"invoke\",\"f\":\"write\",\"value\":";

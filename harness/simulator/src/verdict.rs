@@ -198,6 +198,7 @@ mod tests {
 
     /// `run --stop-on-violation` judges a run while it goes on.
     #[test]
+    #[ignore = "slow; run make test-exhaustive"]
     fn no_part_of_a_run_is_broken_unless_the_whole_is() {
         let (mut broken, mut early) = (0, 0);
         for (system, mutant) in [

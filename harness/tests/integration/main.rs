@@ -8,6 +8,7 @@ mod compatibility;
 mod docs;
 mod e2e;
 mod fetch;
+mod host_checks;
 mod isolation;
 mod known_bugs;
 mod pages_and_exports;

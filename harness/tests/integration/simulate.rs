@@ -33,6 +33,7 @@ fn clean_seeds_break_nothing() {
 /// The bugs whose windows are wide under virtual time. For the others a thousand seeds and more may be needed: see
 /// `splitbrain mutants`.
 #[test]
+#[ignore = "slow; run make test-exhaustive"]
 fn planted_bugs_are_caught() {
     const WIDE: [(&str, &[&str]); 3] = [
         (
@@ -96,6 +97,7 @@ fn planted_bugs_are_caught() {
 
 /// These mutants are in the state machine, which Raft and ZAB share.
 #[test]
+#[ignore = "slow; run make test-exhaustive"]
 fn every_workload_detects_its_mutant() {
     let raft = systems().iter().find(|system| system.name() == "raft").unwrap();
     let mut count = 0;
@@ -116,6 +118,7 @@ fn every_workload_detects_its_mutant() {
 }
 
 #[test]
+#[ignore = "slow; run make test-exhaustive"]
 fn every_workload_is_kept_by_clean_systems() {
     // What a lock without tokens guards is lost, whoever serves the lock.
     let names = WORKLOADS.iter().map(|workload| workload.name);
@@ -169,6 +172,7 @@ fn planted_bugs_are_seen_by_other_workloads_than_registers() {
 }
 
 #[test]
+#[ignore = "slow; run make test-exhaustive"]
 fn a_run_of_another_workload_comes_down_to_a_few_ops_as_well() {
     let store = tempfile::tempdir().unwrap();
     let more = [
@@ -332,6 +336,7 @@ fn sizes(text: &str, of: &str) -> (usize, usize) {
 }
 
 #[test]
+#[ignore = "slow; run make test-exhaustive"]
 fn the_run_of_a_failing_seed_comes_down_to_a_few_faults_and_ops() {
     let store = tempfile::tempdir().unwrap();
     for mutant in ["raft/term-not-persisted", "zab/commit-without-quorum"] {

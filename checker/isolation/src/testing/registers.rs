@@ -65,6 +65,7 @@ fn is_held(txns: &Transactions, level: Level) -> bool {
 }
 
 #[test]
+#[ignore = "slow; run make test-exhaustive"]
 fn weak_levels_are_proven_where_they_hold() {
     let is_weak = |level: &Level| level.isolation.is_quick() && level.order != Order::RealTime;
     let levels: Vec<Level> = Level::all().filter(is_weak).collect();

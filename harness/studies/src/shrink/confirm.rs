@@ -360,6 +360,7 @@ mod tests {
 
     /// Whatever ends the search, what is left fails about as often as the whole, and not by luck.
     #[test]
+    #[ignore = "slow; run make test-exhaustive"]
     fn what_is_left_was_not_chosen_by_luck() {
         const SEEDS: u32 = 200;
         const MINUTE: Duration = Duration::from_secs(60);

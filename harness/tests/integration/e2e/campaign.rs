@@ -199,6 +199,7 @@ const SHORT: &str = "name = \"short\"\n[[matrix]]\nsystems = [\"raft\"]\n\
                      read-modes = [\"log\"]\nnodes = [1]\nfirst-seed = 1\nrepeats = 6\ntime-limit = \"2s\"\nrun.rate = 300\n";
 
 #[test]
+#[ignore = "slow; run make test-exhaustive"]
 fn killed_at_random_moments_it_goes_on_and_runs_nothing_twice() {
     let root = tempfile::tempdir().unwrap();
     let dir = planned(&root, "short", &SHORT.replace("repeats = 6", "repeats = 3"));
@@ -269,6 +270,7 @@ fn asked_to_end_it_keeps_what_is_finished_and_exits_143() {
 }
 
 #[test]
+#[ignore = "slow; run make test-exhaustive"]
 fn a_unit_whose_file_was_removed_is_run_again_only_if_the_host_failed_it() {
     let root = tempfile::tempdir().unwrap();
     let dir = planned(&root, "short", &SHORT.replace("repeats = 6", "repeats = 1"));
@@ -308,6 +310,7 @@ fn a_unit_whose_file_was_removed_is_run_again_only_if_the_host_failed_it() {
 }
 
 #[test]
+#[ignore = "slow; run make test-exhaustive"]
 fn on_a_full_disk_it_says_so_and_loses_nothing() {
     let root = tempfile::tempdir().unwrap();
     let mount = root.path().join("disk");
@@ -342,6 +345,7 @@ fn on_a_full_disk_it_says_so_and_loses_nothing() {
 }
 
 #[test]
+#[ignore = "slow; run make test-exhaustive"]
 fn a_merge_onto_a_full_disk_says_so_and_keeps_the_nights_that_were_there() {
     let root = tempfile::tempdir().unwrap();
     let mount = root.path().join("disk");

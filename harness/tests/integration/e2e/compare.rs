@@ -33,6 +33,7 @@ fn comparison(folder: &Path) -> Comparison {
 }
 
 #[test]
+#[ignore = "slow; run make test-exhaustive"]
 fn a_system_is_compared_with_itself_run_by_run() {
     let store = tempfile::tempdir().unwrap();
     let args = ["--systems", "raft,raft", "--time-limit", "5s", "--seed", "7"];

@@ -138,6 +138,7 @@ x-splitbrain:
 }
 
 #[test]
+#[ignore = "slow; run make test-exhaustive"]
 fn a_health_check_follows_its_timing() {
     let workspace = Workspace::new();
     build(&workspace, "box", IDLE, "");

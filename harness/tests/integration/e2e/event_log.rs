@@ -86,6 +86,7 @@ fn a_stale_read_is_explained_by_the_fault_before_it() {
 }
 
 #[test]
+#[ignore = "slow; run make test-exhaustive"]
 fn log_files_and_floods_are_captured_as_limited_text() {
     let workspace = Workspace::new();
     let script = r"printf '\033[31m<b>red\377\nis {{ index == 0 }}' >server.log; yes flood | head -c 6000000";

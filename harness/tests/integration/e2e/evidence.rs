@@ -120,6 +120,7 @@ fn the_leader_is_isolated_until_a_slow_system_has_failed_over() {
 }
 
 #[test]
+#[ignore = "slow; run make test-exhaustive"]
 fn the_stored_run_has_the_faults_that_were_scaled_to_the_measured_failover() {
     let workspace = Workspace::new();
     let options = "--read-mode read-index --nemesis partition --option election-timeout-ms=2000 --time-limit 24s --rate 100";

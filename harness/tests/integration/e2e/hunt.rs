@@ -59,6 +59,7 @@ fn a_hunt_that_keeps_going_lists_its_findings() {
 }
 
 #[test]
+#[ignore = "slow; run make test-exhaustive"]
 fn a_clean_system_keeps_its_promises_and_the_next_search_goes_on_from_this_one() {
     let store = tempfile::tempdir().unwrap();
     let args = [
@@ -86,6 +87,7 @@ fn a_clean_system_keeps_its_promises_and_the_next_search_goes_on_from_this_one()
 }
 
 #[test]
+#[ignore = "slow; run make test-exhaustive"]
 fn a_search_without_guidance_keeps_no_memory_and_one_without_time_says_so() {
     let store = tempfile::tempdir().unwrap();
     let (code, text, record) = hunt(

@@ -37,6 +37,7 @@ mod workload_runs;
 
 /// The longest test. It is declared here so that it starts first, since tests start in the order of their names.
 #[test]
+#[ignore = "slow; run make test-exhaustive"]
 fn a_failing_run_shrinks_to_a_minimal_run() {
     shrink::shrink_to_a_minimal_run();
 }

@@ -14,6 +14,7 @@ fn workspace(edit: impl FnOnce(String) -> String) -> Workspace {
 }
 
 #[test]
+#[ignore = "slow; run make test-exhaustive"]
 fn a_status_request_can_report_the_digest_of_a_replica() {
     for (digest, code) in [("same", 0), ("{{ node }}", 1)] {
         let status = format!(
@@ -139,6 +140,7 @@ fn a_new_member_that_serves_wrong_data_is_a_violation() {
 }
 
 #[test]
+#[ignore = "slow; run make test-exhaustive"]
 fn a_membership_command_that_fails_is_recorded_and_prevents_a_pass() {
     let keys = "start-timeout = '10s'\n\
         membership = { remove = ['sh', '-c', 'echo no such tool; false'], list = ['echo', 'n1 n2 n3'] }";
@@ -189,6 +191,7 @@ fn an_incomplete_membership_table_is_rejected() {
 }
 
 #[test]
+#[ignore = "slow; run make test-exhaustive"]
 fn only_the_declared_exit_of_a_joining_server_is_no_crash() {
     let exits_once = "[[process]]\nif = 'joining'\nready.log = 'is up'\n\
         command = ['sh', '-c', '[ -e started ] || { touch started; exit 7; }; echo is up; exec sleep 600']\n";

@@ -28,6 +28,7 @@ fn raft(workspace: &Workspace, top: &str, more: &str) {
 }
 
 #[test]
+#[ignore = "slow; run make test-exhaustive"]
 fn nodes_have_their_own_files_and_names_and_exempt_ones_are_never_restarted() {
     let workspace = Workspace::with_faults(&["kill all 1s 2s"]);
     let more = r#"

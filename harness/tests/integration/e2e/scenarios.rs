@@ -46,6 +46,7 @@ fn moving_clients_tell_raft_from_zab() {
 }
 
 #[test]
+#[ignore = "slow; run make test-exhaustive"]
 fn sync_is_stale_on_an_idle_deposed_leader() {
     let (comparison, ..) = compare("zab --read-mode quorum,sync-local --scenario idle-leader", 0);
     let [(quorum, of_quorum), (sync, _)] = cells(&comparison);
@@ -65,6 +66,7 @@ fn a_scenario_that_violates_a_claim_fails_the_comparison() {
 }
 
 #[test]
+#[ignore = "slow; run make test-exhaustive"]
 fn a_stalled_clock_does_not_count_against_a_lease() {
     let (comparison, ..) = compare("raft --read-mode lease --scenario stalled-clock", 0);
     let [(_, strongest)] = cells(&comparison);

@@ -322,6 +322,7 @@ fn every_final_check_runs_and_only_the_first_can_find_a_violation() {
 }
 
 #[test]
+#[ignore = "slow; run make test-exhaustive"]
 fn a_process_with_a_restart_policy_must_recover() {
     for (later_starts, code) in [
         ("sleep 3; exit 2", 3),
@@ -363,6 +364,7 @@ fn connecting_suite(fault: &str, settings: &str) -> Workspace {
 }
 
 #[test]
+#[ignore = "slow; run make test-exhaustive"]
 fn network_faults_reach_the_workload_unless_it_is_exempt() {
     for (fault, settings, code) in [
         ("cut clients 300ms 4s", "", 1),
@@ -379,6 +381,7 @@ fn network_faults_reach_the_workload_unless_it_is_exempt() {
 }
 
 #[test]
+#[ignore = "slow; run make test-exhaustive"]
 fn a_cut_of_a_link_that_no_client_uses_does_not_count() {
     let run = format!("run compose.yaml {RUN}");
     let workspace = connecting_suite("cut clients 300ms 1s", "exempt: [load]");

@@ -120,6 +120,7 @@ fn targets_follow_events_and_active_faults() {
 }
 
 #[test]
+#[ignore = "slow; run make test-exhaustive"]
 fn the_exit_status_of_a_requested_shutdown_can_be_declared() {
     let workspace = workspace(&[("terminate one 500ms 2500ms", "")]);
     for (key, code) in [("stop-status = 7", 0), ("", 4)] {

@@ -23,6 +23,7 @@ fn raft_passes_workloads_through_a_failover() {
 }
 
 #[test]
+#[ignore = "slow; run make test-exhaustive"]
 fn zab_passes_workloads_through_a_failover() {
     passes("zab", &["counter", "log", "rw-register", "lock"]);
 }

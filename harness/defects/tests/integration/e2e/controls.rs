@@ -20,6 +20,7 @@ fn controls(workspace: &Workspace, system: &str) -> (i32, Vec<String>) {
 }
 
 #[test]
+#[ignore = "slow; run make test-exhaustive"]
 fn a_rollback_is_noticed_only_under_a_claim_that_forbids_it() {
     for (claim, code, rollback) in [("linearizable", 0, "noticed"), ("legal", 5, "missed")] {
         let workspace = Workspace::new();
@@ -42,6 +43,7 @@ fn a_test_that_fails_on_a_healthy_cluster_notices_nothing() {
 }
 
 #[test]
+#[ignore = "slow; run make test-exhaustive"]
 fn a_rollback_is_noticed_only_by_a_suite_that_checks_what_it_wrote() {
     let blind = (DRIVER.0, "defective add db:7000 /tmp/acknowledged || true");
     for (commands, code, rollback) in [(&[DRIVER, CHECK][..], 0, "noticed"), (&[blind], 5, "missed")] {

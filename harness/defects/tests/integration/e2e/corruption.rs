@@ -62,6 +62,7 @@ fn a_node_that_repairs_itself_passes() {
 }
 
 #[test]
+#[ignore = "slow; run make test-exhaustive"]
 fn the_others_are_checked_without_a_node_that_stays_down() {
     for reaction in ["echo >> state; kill -ABRT $$", "exec sleep 600"] {
         let results = run(FLIP, "n2", reaction);
@@ -70,6 +71,7 @@ fn the_others_are_checked_without_a_node_that_stays_down() {
 }
 
 #[test]
+#[ignore = "slow; run make test-exhaustive"]
 fn a_cluster_that_depends_on_that_node_is_unknown() {
     let results = run(FLIP, "n1", "echo >> state; exit 1");
     assert_result(&results, RunVerdict::Unknown, "the system may depend on it");

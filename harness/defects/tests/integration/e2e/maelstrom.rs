@@ -21,11 +21,13 @@ fn test(workload: &str, harmless: &str) {
 }
 
 #[test]
+#[ignore = "slow; run make test-exhaustive"]
 fn defects_never_pass_lin_kv() {
     test("lin-kv", "applies-twice");
 }
 
 #[test]
+#[ignore = "slow; run make test-exhaustive"]
 fn defects_never_pass_kafka() {
     test("kafka", CORRECT);
 }

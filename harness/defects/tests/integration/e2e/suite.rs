@@ -54,6 +54,7 @@ volumes: {{ data: }}"
 }
 
 #[test]
+#[ignore = "slow; run make test-exhaustive"]
 fn defects_never_pass_a_suite() {
     let workspace = with_images(&[DRIVER, CHECK]);
     for defect in [CORRECT].iter().chain(&DATA_DEFECTS).chain(&OUTAGES) {

@@ -76,6 +76,7 @@ fn test(workload: &str, defect: &str, breaks: bool) {
 }
 
 #[test]
+#[ignore = "slow; run make test-exhaustive"]
 fn defects_of_deletes_watches_and_leases_are_violations() {
     for (workload, defect, anomaly) in [
         ("register-delete", "keeps-deleted-keys", "delete "),
@@ -94,6 +95,16 @@ fn defects_of_deletes_watches_and_leases_are_violations() {
     }
 }
 
+/// A sample of the matrix for `make test`: each defect of the data in another workload, and a control.
+#[test]
+fn each_data_defect_fails_a_workload() {
+    test("register", CORRECT, false);
+    let workloads: [_; DATA_DEFECTS.len()] = ["set", "log", "register", "counter", "list-append"];
+    for (workload, defect) in workloads.into_iter().zip(DATA_DEFECTS) {
+        test(workload, defect, true);
+    }
+}
+
 /// Two tests for each workload. It lists the defects that do not break its claim, with the reason.
 macro_rules! matrix {
     ($($name:ident: $workload:literal tolerates [$($harmless:literal),*];)*) => {$(
@@ -103,6 +114,7 @@ macro_rules! matrix {
             const HARMLESS: &[&str] = &[$($harmless),*];
 
             #[test]
+            #[ignore = "slow; run make test-exhaustive"]
             fn defects_never_pass() {
                 test($workload, CORRECT, false);
                 for defect in DATA_DEFECTS.iter().chain(&OUTAGES) {
@@ -111,6 +123,7 @@ macro_rules! matrix {
             }
 
             #[test]
+            #[ignore = "slow; run make test-exhaustive"]
             fn delays_and_timeouts_hide_no_defect() {
                 test($workload, &format!("{CORRECT}+unreliable"), false);
                 for defect in DATA_DEFECTS.iter().filter(|defect| !HARMLESS.contains(defect)) {

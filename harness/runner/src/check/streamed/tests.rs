@@ -336,6 +336,7 @@ fn streamed_and_loaded_sets_agree() {
 }
 
 #[test]
+#[ignore = "slow; run make test-exhaustive"]
 fn streamed_and_loaded_logs_agree() {
     agrees("log", &[OWN_RULE], 200);
     agrees("watch", &[OWN_RULE], 120);
@@ -349,6 +350,7 @@ fn streamed_and_loaded_independent_ops_agree() {
 }
 
 #[test]
+#[ignore = "slow; run make test-exhaustive"]
 fn streamed_and_loaded_counters_agree() {
     for workload in ["counter", "pn-counter"] {
         agrees(workload, &[EVENTUAL], 100);
@@ -357,6 +359,7 @@ fn streamed_and_loaded_counters_agree() {
 }
 
 #[test]
+#[ignore = "slow; run make test-exhaustive"]
 fn streamed_and_loaded_queues_agree() {
     agrees("queue", &[EVENTUAL], 100);
     for workload in ["queue", "fifo-queue"] {
@@ -372,6 +375,7 @@ fn streamed_and_loaded_locks_agree() {
 }
 
 #[test]
+#[ignore = "slow; run make test-exhaustive"]
 fn parts_of_transactions_agree_with_the_whole() {
     for workload in ["list-append", "rw-register"] {
         let claims = [
@@ -385,6 +389,7 @@ fn parts_of_transactions_agree_with_the_whole() {
 
 /// Takes the windows from other histories, as if the proof had failed at arbitrary points.
 #[test]
+#[ignore = "slow; run make test-exhaustive"]
 fn excerpts_of_valid_histories_show_no_violation() {
     for workload in ["set", "counter", "pn-counter", "queue", "fifo-queue"] {
         let (test, claim) = (test_of(workload), "linearizable");

@@ -161,6 +161,7 @@ fn a_file_of_several_campaigns_leaves_the_page_of_another_file_alone() {
 }
 
 #[test]
+#[ignore = "slow; run make test-exhaustive"]
 fn the_page_of_ten_thousand_units_over_thirty_nights_stays_below_five_megabytes() {
     let root = tempfile::tempdir().unwrap();
     let file = merged(root.path(), 30, 334);

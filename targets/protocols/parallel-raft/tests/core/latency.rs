@@ -103,6 +103,7 @@ fn latency_us<P: Simulated>(
 }
 
 #[test]
+#[ignore = "slow; run make test-exhaustive"]
 fn the_median_is_lower_than_in_raft_and_the_tail_no_worse_by_much() {
     for late_ppm in [0, 10_000] {
         let raft = splitbrain_raft::Options::default();

@@ -34,6 +34,7 @@ fn clean_nodes_keep_their_invariants_and_recover_though_one_of_them_lies() {
 }
 
 #[test]
+#[ignore = "slow; run make test-exhaustive"]
 fn two_liars_of_four_nodes_divide_the_others() {
     let config = SimConfig {
         traitors: 2,
