@@ -195,7 +195,9 @@ impl<P: Hosted, S: Service<P>> Host<P, S> {
             match input {
                 Input::Peer { from, frame } => match frame.decode() {
                     Ok(message) => self.core.receive(from, message),
-                    Err(error) => tracing::warn!(%from, "dropped a malformed message: {error}"),
+                    Err(error) => {
+                        tracing::warn!(%from, "dropped a malformed message: {error}; run the same system and version on all nodes")
+                    }
                 },
                 Input::Client { asker, request } => requests.push((asker, request)),
                 Input::ClientGone(outbox) => {
