@@ -2,6 +2,13 @@
 .PHONY: help demo test test-exhaustive test-systems test-slow known-bugs setup tools host build package lint deny semver
 .PHONY: bench bench-hunt bench-table agree fuzz
 
+# Make would expand a `$` in this regular expression.
+override FILTER := $(value FILTER)
+export FILTER
+# The scripts must find what Cargo builds, also if its configuration names the directory.
+configured := $(shell cargo metadata --no-deps --format-version 1 2>/dev/null | sed -n 's/.*"target_directory":"\([^"]*\)".*/\1/p')
+export CARGO_TARGET_DIR := $(or $(configured),target)
+
 help:
 	@echo 'make demo            compare Raft and ZAB under the same faults'
 	@echo 'make test            run the tests to pass before every commit'
@@ -27,15 +34,16 @@ setup: tools
 tools:
 	@scripts/setup
 
-host: tools
+host:
 	@scripts/check-host
+	@scripts/setup
 
 build: tools
 	cargo build --release --locked --bin splitbrain
 
 package: tools
 	@scripts/build-portable
-	@SPLITBRAIN="$${CARGO_TARGET_DIR:-target}/portable/splitbrain" scripts/package
+	@SPLITBRAIN="$$CARGO_TARGET_DIR/portable/splitbrain" scripts/package
 
 demo: host
 	cargo build --locked --bin splitbrain
@@ -64,7 +72,7 @@ lint: tools
 
 deny: tools
 	@scripts/conda-tool cargo-deny
-	PATH="$$PATH:$${CARGO_TARGET_DIR:-$$PWD/target}/cargo-deny/bin" cargo deny --locked check licenses bans
+	PATH="$$PATH:$$CARGO_TARGET_DIR/cargo-deny/bin" cargo deny --locked check licenses bans
 
 semver: tools
 	@scripts/semver $(CRATES)
