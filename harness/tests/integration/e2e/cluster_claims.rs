@@ -35,7 +35,7 @@ mod exclusive {
 
     /// n5 misses writes and an election, and the next leader never sends it what it lacks.
     #[test]
-    #[ignore = "needs an idle machine; run make test-systems"]
+    #[ignore = "needs an idle machine; run make test-exhaustive"]
     fn a_node_that_never_catches_up_is_a_violation() {
         // The verdict is `unknown` if syncs are slow or nodes wait for a CPU, so this uses a tmpfs and runs alone.
         let workspace = Workspace(tempfile::tempdir_in("/dev/shm").unwrap());

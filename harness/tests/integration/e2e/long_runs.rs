@@ -12,7 +12,7 @@ mod exclusive {
     use super::*;
 
     #[test]
-    #[ignore = "needs an idle machine; run make test-systems"]
+    #[ignore = "needs an idle machine; run make test-exhaustive"]
     fn a_long_run_is_checked_and_reported_without_loading_its_history() {
         let workspace = Workspace::new();
         let (results, _) = workspace.run(BANK, 0);

@@ -62,7 +62,7 @@ mod exclusive {
     use super::*;
 
     #[test]
-    #[ignore = "needs an idle machine; run make test-systems"]
+    #[ignore = "needs an idle machine; run make test-exhaustive"]
     fn a_correct_system_passes_at_speed_and_a_stale_read_is_found() {
         let workspace = Workspace::new();
         write_system(&workspace, "exec sleep 100000");
@@ -83,7 +83,7 @@ mod exclusive {
     }
 
     #[test]
-    #[ignore = "needs an idle machine; run make test-systems"]
+    #[ignore = "needs an idle machine; run make test-exhaustive"]
     fn a_crash_counts_only_if_it_also_happens_at_speed_one() {
         let workspace = Workspace::new();
         // The times of files stay real, so this fails only on an accelerated clock.
@@ -108,7 +108,7 @@ mod exclusive {
     }
 
     #[test]
-    #[ignore = "needs an idle machine; run make test-systems"]
+    #[ignore = "needs an idle machine; run make test-exhaustive"]
     fn clock_faults_reach_an_unmodified_program() {
         let workspace = Workspace::with_faults(&["drift one-fast 1s 2s n2", "clock one-ahead 3s 4s n2"]);
         let run = "mine.toml --schedule faults.toml --time-limit 5s";
