@@ -196,7 +196,7 @@ impl<P: Hosted, S: Service<P>> Host<P, S> {
                 Input::Peer { from, frame } => match frame.decode() {
                     Ok(message) => self.core.receive(from, message),
                     Err(error) => {
-                        tracing::warn!(%from, "dropped a malformed message: {error}; run the same system and version on all nodes")
+                        tracing::warn!(%from, "dropped a malformed message: {error}; run the same system and version on all nodes");
                     }
                 },
                 Input::Client { asker, request } => requests.push((asker, request)),
