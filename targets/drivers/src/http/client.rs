@@ -27,6 +27,12 @@ pub(super) struct DeclaredClient {
     other: Option<HttpClient>,
 }
 
+/// No failure is definite after a redirect: a server may redirect because it has forwarded the request and received no
+/// response.
+fn after_redirect(text: &str) -> Lost {
+    (ErrorCode::CRASH, format!("after a redirect: {text}"))
+}
+
 impl DeclaredClient {
     pub(super) fn new(config: Arc<Config>, at: Endpoint) -> Self {
         Self {
@@ -37,15 +43,15 @@ impl DeclaredClient {
         }
     }
 
-    /// Returns the response, and whether it followed a redirect. No error is definite after one: a server may redirect
-    /// because it has forwarded the request and received no response.
+    /// Returns the response, and whether it followed a redirect.
     async fn send(&mut self, mut request: Request) -> Result<(Response, bool), Lost> {
         request.headers.extend(self.config.authorization.clone());
-        let indeterminate = |text: String| (ErrorCode::CRASH, format!("after a redirect: {text}"));
         let mut client = &mut self.own;
         for redirects in 0..=REDIRECTS_MAX {
             let (response, mut addr) = match client.send(&request).await {
-                Err((code, text)) if redirects > 0 && code.is_definite() => return Err(indeterminate(text)),
+                Err((code, text)) if redirects > 0 && code.is_definite() => {
+                    return Err(after_redirect(&text));
+                }
                 response => (response?, client.addr),
             };
             let location = response
@@ -65,7 +71,7 @@ impl DeclaredClient {
                     .config
                     .hosts
                     .resolve(&address)
-                    .map_err(|error| indeterminate(error.to_string()))?
+                    .map_err(|error| after_redirect(&error.to_string()))?
                     .1;
             }
             request.target = location
@@ -77,7 +83,7 @@ impl DeclaredClient {
                 .other
                 .get_or_insert_with(|| HttpClient::new(&self.config.connector, addr));
         }
-        Err(indeterminate("too many redirects".to_owned()))
+        Err(after_redirect("too many redirects"))
     }
 
     /// Performs a declared operation. Returns `None` for its `missing` or `mismatch` response.
@@ -102,15 +108,19 @@ impl DeclaredClient {
         let (response, was_redirected) = self.send(operation.request.render(&variables)?).await?;
         let received = Received::new(response, variables);
         if operation.negative.holds_for_result(&received) {
+            // A repeated cas finds the value that its first execution wrote.
+            if was_redirected && key == "cas" {
+                return Err(after_redirect(&received.response.describe()));
+            }
             return Ok(None);
         }
         if operation.definite.holds(&received) {
-            let code = if was_redirected {
-                ErrorCode::CRASH
+            let text = received.response.describe();
+            return Err(if was_redirected {
+                after_redirect(&text)
             } else {
-                ErrorCode::ABORT
-            };
-            return Err((code, received.response.describe()));
+                (ErrorCode::ABORT, text)
+            });
         }
         match &operation.ok {
             None if received.response.is_success() && !received.looks_like_error() => Ok(Some(received)),

@@ -127,6 +127,8 @@ async fn only_declared_http_errors_are_definite() {
         (CAS, &[five, "200 Error: locked"], Outcome::Info, 2),
         (CAS, &[five, "200 [{\"error\": \"locked\"}]"], Outcome::Info, 2),
         (CAS, &[five, "412"], Outcome::Fail, 2),
+        (CAS, &[five, "307 location: /leader\r\n", "412"], Outcome::Info, 3),
+        (READ, &["307 location: /leader\r\n", "404"], Outcome::Ok, 2),
         (CAS, &[five], Outcome::Info, 2),
         (CAS, &["404"], Outcome::Fail, 1),
         (CAS, &["500"], Outcome::Fail, 1),
