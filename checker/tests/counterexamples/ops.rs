@@ -1,5 +1,7 @@
 //! Ops in a few words, and what is found on a history of them.
 
+use std::time::Duration;
+
 use splitbrain_checker::counterexample::Counterexample;
 use splitbrain_checker::history::{Action, History, Key, NodeName, Op, Outcome, ProcessId, Value, Version};
 use splitbrain_checker::linearizable::{Options, check_linearizable};
@@ -83,7 +85,12 @@ pub(crate) fn history(mut ops: Vec<Op>) -> History {
 }
 
 pub(crate) fn found(ops: Vec<Op>) -> Counterexample {
-    let report = check_linearizable(&history(ops), &Options::default());
+    // With the default limit, minimality would depend on the speed of the build and the host.
+    let options = Options {
+        shrink_time_limit: Duration::from_secs(3600),
+        ..Options::default()
+    };
+    let report = check_linearizable(&history(ops), &options);
     let counterexample = report
         .verdict
         .counterexample()
