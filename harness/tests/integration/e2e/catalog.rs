@@ -2,8 +2,10 @@
 
 /// Servers start slowly on a busy machine, so these tests run alone.
 mod exclusive {
+    use splitbrain::results::EndedNode;
+
     use crate::docs::blocks;
-    use crate::support::{Workspace, assert_contains, concurrently};
+    use crate::support::{Workspace, assert_contains, concurrently, said};
 
     /// Each system, and the node to stop. Asynchronous replication may lose writes when the leader is killed.
     const CATALOG: [(&str, &str); 8] = [
@@ -63,7 +65,19 @@ mod exclusive {
         concurrently(2, &systems, |system| {
             let workspace = Workspace::with_faults(&["membership replace 1s 2s n3 n4"]);
             let options = "--nodes 3 --schedule faults.toml --rate 50 --time-limit 4s --seed 1";
-            workspace.expect(&format!("run {system} {options}"), 0);
+            let output = workspace
+                .command(&format!("run {system} {options}"))
+                .output()
+                .unwrap();
+            // The known bug etcd-21966 has no fix, and depends on when a status request reaches the removed member.
+            let has_panicked = |node: &EndedNode| {
+                let log = workspace.read(&format!("store/latest/nodes/{}/stderr.log", node.node));
+                log.contains("panic: failed to find local ID in cluster members")
+            };
+            let crashed = workspace.results().ended;
+            assert!(crashed.iter().all(has_panicked), "{}", said(&output));
+            let expected = if crashed.is_empty() { 0 } else { 4 };
+            assert_eq!(output.status.code(), Some(expected), "{}", said(&output));
         });
     }
 
