@@ -27,6 +27,9 @@ pub(super) struct DeclaredClient {
     other: Option<HttpClient>,
 }
 
+/// The operations that change nothing.
+const READS: [&str; 3] = ["read", "set-read", "counter-read"];
+
 /// No failure is definite after a redirect: a server may redirect because it has forwarded the request and received no
 /// response.
 fn after_redirect(text: &str) -> Lost {
@@ -108,8 +111,8 @@ impl DeclaredClient {
         let (response, was_redirected) = self.send(operation.request.render(&variables)?).await?;
         let received = Received::new(response, variables);
         if operation.negative.holds_for_result(&received) {
-            // A repeated cas finds the value that its first execution wrote.
-            if was_redirected && key == "cas" {
+            // A repeated cas or dequeue finds the state that its first execution left.
+            if was_redirected && !READS.contains(&key) {
                 return Err(after_redirect(&received.response.describe()));
             }
             return Ok(None);

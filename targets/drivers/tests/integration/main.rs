@@ -218,3 +218,22 @@ async fn resp_writes_fail_only_if_they_were_rejected() {
         );
     }
 }
+
+#[tokio::test]
+async fn an_empty_queue_after_an_http_redirect_is_indeterminate() {
+    let client = json!({
+        "driver": "http",
+        "enqueue": {"post": "/queue", "body": "{{ value }}"},
+        "dequeue": {"delete": "/queue", "missing": 404},
+    });
+    for (responses, is_info) in [
+        (&["404"][..], false),
+        (&["307 location: /leader\r\n", "404"], true),
+    ] {
+        let body = json!({"type": "dequeue"}).as_object().cloned().unwrap();
+        let dequeue = RequestBody::Other { body, is_read: false };
+        let (completion, requests) = call(&client, dequeue, http(responses)).await;
+        assert_eq!(requests.len(), responses.len());
+        assert_eq!(completion.outcome == Outcome::Info, is_info);
+    }
+}
