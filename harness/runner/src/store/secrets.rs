@@ -46,8 +46,7 @@ pub(crate) fn redacted_results(results: Results) -> Results {
     );
     Results {
         command,
-        // `from_value` would compile a second deserializer for every type in the results.
-        ..serde_json::from_str(&document.to_string()).expect("only free text has changed")
+        ..serde_json::from_value(document).expect("only free text has changed")
     }
 }
 

@@ -50,15 +50,15 @@ pub(in crate::cluster) fn watch(node: NodeId, start_time: Duration) -> io::Resul
 
 /// Adds the files that have been written since the last start, if the node is watched.
 fn collect(state: &Path) -> io::Result<Option<Watch>> {
-    let Ok(stored) = fs::read_to_string(state.join(WATCH)) else {
+    let Ok(stored) = fs::read(state.join(WATCH)) else {
         return Ok(None);
     };
-    let mut watch: Watch = serde_json::from_str(&stored)?;
+    let mut watch: Watch = serde_json::from_slice(&stored)?;
     for runtime in [false, true]
         .into_iter()
-        .filter_map(|it| fs::read_to_string(state.join(runtime_file(it))).ok())
+        .filter_map(|it| fs::read(state.join(runtime_file(it))).ok())
     {
-        let upper = serde_json::from_str::<Runtime>(&runtime)?
+        let upper = serde_json::from_slice::<Runtime>(&runtime)?
             .root
             .with_file_name("upper");
         for file in written_files(&upper, watch.since) {
