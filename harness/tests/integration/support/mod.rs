@@ -24,7 +24,8 @@ pub fn splitbrain(args: &[&str]) -> Command {
     for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("SPLITBRAIN_")) {
         command.env_remove(name);
     }
-    command.args(args);
+    // Another width would wrap messages within the phrases that tests look for.
+    command.env_remove("COLUMNS").args(args);
     command
 }
 
