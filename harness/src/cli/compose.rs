@@ -24,11 +24,11 @@ pub(super) struct ComposeArgs {
 pub(super) fn show(args: &ComposeArgs) -> Result<Exit> {
     output::print(&match args.json {
         true => format!("{}\n", compose::project(&args.file)?.model),
-        false => splitbrain_systems::SystemFile {
-            file: PathBuf::new(),
-            ..compose::system(&args.file)?
+        false => {
+            let mut spec = compose::spec(&args.file)?;
+            spec.file.clear();
+            spec.to_toml()
         }
-        .to_toml(),
     });
     Ok(Exit::Pass)
 }

@@ -271,7 +271,7 @@ fn text(findings: &Findings) -> String {
 
 /// Whether a system never uses an installed server, so that its first run provides everything.
 fn is_only_downloaded(system: &str) -> bool {
-    splitbrain_systems::catalog_file(system).is_some_and(|file| file.is_ok_and(|file| file.install.is_some()))
+    splitbrain_systems::catalog_spec(system).is_some_and(|file| file.is_ok_and(|file| file.install.is_some()))
 }
 
 /// Lists the names of what works, and gives the reason for the rest, marked with `missing`.

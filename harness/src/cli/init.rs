@@ -5,7 +5,7 @@ use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use splitbrain_systems::{CATALOG, CLIENT_FILES, Definition, SCHEMA, STARTERS};
+use splitbrain_systems::{CATALOG, CLIENT_FILES, SCHEMA, STARTERS, SystemSpec};
 
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
@@ -75,7 +75,7 @@ pub(super) fn init(args: &InitArgs) -> Result<Exit> {
     }
     let file = args.file.to_string_lossy();
     let file = shlex::try_quote(&file).unwrap_or_default();
-    let consent = match Definition::parse(&text).is_ok_and(|it| it.extensions.is_external()) {
+    let consent = match SystemSpec::parse(&text).is_ok_and(|it| it.is_external()) {
         true => " --allow-external",
         false => "",
     };

@@ -13,7 +13,7 @@ use splitbrain_reports::event_log::{Cause, Entry};
 use splitbrain_reports::results::{Claim, ClaimVerdict, Counterexample, Fault, Results, RunVerdict};
 use splitbrain_runner::history::read_nemesis;
 use splitbrain_runner::logs;
-use splitbrain_systems::SystemFile;
+use splitbrain_systems::SystemSpec;
 
 use crate::failure::{Failure, Result};
 use crate::output::{self, markdown_block, markdown_code, markdown_text};
@@ -97,7 +97,7 @@ pub fn write(folder: &RunFolder) -> Result<PathBuf> {
 
 /// Whether the system is the user's own. Every Splitbrain has the files of the catalog.
 fn has_own_file(test: &Test) -> bool {
-    test.own_system.as_ref().and_then(SystemFile::path).is_some()
+    test.spec().and_then(SystemSpec::path).is_some()
 }
 
 fn log_before(folder: &RunFolder, results: &Results, anomaly_ns: Option<u64>) -> Vec<Entry> {
@@ -285,7 +285,7 @@ fn faults(faults: &[Fault], example: Option<&Counterexample>) -> String {
 
 fn setting(test: &Test, results: &Results) -> String {
     let system = test.system().ok();
-    let version = match (&results.system_version, &test.own_system) {
+    let version = match (&results.system_version, test.spec()) {
         (Some(version), _) => markdown_text(version),
         (None, Some(_)) => "not recorded (set `version-command` in the system file to record it)".to_owned(),
         (None, None) if system.is_some_and(|system| system.is_bundled()) => {
@@ -302,12 +302,8 @@ fn setting(test: &Test, results: &Results) -> String {
         test.host.processors
     );
     let chosen: Vec<(String, String)> = test.options.clone().into_iter().collect();
-    let mut settings = test
-        .own_system
-        .as_ref()
-        .map(|own| own.options.0.clone())
-        .unwrap_or_default();
-    if test.own_system.is_some() {
+    let mut settings = test.spec().map(|own| own.options.0.clone()).unwrap_or_default();
+    if test.spec().is_some() {
         settings.extend(chosen.iter().cloned());
         settings.retain(|_, value| !value.is_empty());
     }
@@ -422,10 +418,14 @@ fn files(test: &Test, extras: &Extras) -> String {
         bytes: text.len() as u64,
         text: Some(text).filter(|text| text.len() <= TOML_MAX),
     };
-    let system = test.definition().filter(|_| has_own_file(test)).map(|mut own| {
-        (own.file.folder, own.file.file) = (PathBuf::new(), PathBuf::new());
-        toml(SYSTEM_FILE, own.to_toml())
-    });
+    let system = test
+        .spec()
+        .filter(|_| has_own_file(test))
+        .cloned()
+        .map(|mut own| {
+            (own.folder, own.file) = (PathBuf::new(), PathBuf::new());
+            toml(SYSTEM_FILE, own.to_toml())
+        });
     let schedule = (test.schedule_file.as_ref()).map(|_| {
         toml(
             SCHEDULE_FILE,

@@ -60,7 +60,7 @@ struct Finding {
 /// If the options are invalid, or the host does not allow a run.
 pub fn run(options: &RunOptions, json: bool) -> Result<Exit> {
     let system = config::catalog::system(options.system.as_deref().unwrap_or_default())?;
-    if config::external::definition(system).is_some() {
+    if config::external::spec(system).is_some() {
         let reason = "it replaces the data of every node, and keeps them all down";
         return Err(config::external::needs_sandbox("--controls", reason, system));
     }

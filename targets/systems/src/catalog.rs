@@ -1,6 +1,6 @@
 //! The system files that are embedded in the executable.
 
-use crate::file::{Definition, SystemFile, SystemFileError};
+use crate::file::{SystemFileError, SystemSpec};
 use crate::released::{find, unknown_version};
 
 macro_rules! files {
@@ -34,30 +34,23 @@ pub(crate) const PYTHON_HELPER: &str = include_str!("../starters/splitbrain.py")
 /// The JSON Schema of system files.
 pub const SCHEMA: &str = include_str!("../system.schema.json");
 
-/// The same as [`catalog_definition`], without the extensions.
-#[must_use]
-pub fn catalog_file(name: &str) -> Option<Result<SystemFile, SystemFileError>> {
-    Some(catalog_definition(name)?.map(|definition| definition.file))
-}
-
 /// Parses the catalog's system file for `NAME` or `NAME@VERSION`. Returns `None` if the catalog has no such
 /// system.
 #[must_use]
-pub fn catalog_definition(name: &str) -> Option<Result<Definition, SystemFileError>> {
+pub fn catalog_spec(name: &str) -> Option<Result<SystemSpec, SystemFileError>> {
     let (base, version) = name
         .split_once('@')
         .map_or((name, None), |(base, version)| (base, Some(version)));
     let (_, text) = CATALOG.iter().find(|(known, _)| *known == base)?;
-    Some(Definition::parse(text).and_then(|mut definition| {
-        let Definition { file, extensions } = &mut definition;
-        if let (Some(version), Some(server)) = (version, &mut extensions.server) {
+    Some(SystemSpec::parse(text).and_then(|mut spec| {
+        if let (Some(version), Some(server)) = (version, &mut spec.server) {
             let releases = server.releases();
             find(releases, version).ok_or_else(|| SystemFileError::Wrong(unknown_version(base, releases)))?;
             server.version = Some(version.to_owned());
-            name.clone_into(&mut file.name);
+            name.clone_into(&mut spec.name);
         }
-        let (Some(version), Some(install)) = (version, &mut file.install) else {
-            return Ok(definition);
+        let (Some(version), Some(install)) = (version, &mut spec.install) else {
+            return Ok(spec);
         };
         if !version.starts_with(|c: char| c.is_ascii_digit())
             || !version.chars().all(|c| c.is_ascii_alphanumeric() || c == '.')
@@ -69,7 +62,7 @@ pub fn catalog_definition(name: &str) -> Option<Result<Definition, SystemFileErr
             return Err(SystemFileError::Wrong(message));
         }
         version.clone_into(&mut install.version);
-        name.clone_into(&mut file.name);
-        Ok(definition)
+        name.clone_into(&mut spec.name);
+        Ok(spec)
     }))
 }

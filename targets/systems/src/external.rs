@@ -9,7 +9,7 @@ use std::sync::OnceLock;
 use splitbrain_drivers::sql::{mysql, postgresql};
 use splitbrain_drivers::{Driver, etcd, nats, zookeeper};
 
-use crate::catalog::catalog_definition;
+use crate::catalog::catalog_spec;
 use crate::file::{Cluster, Site};
 use crate::installation::{Missing, PROGRAM};
 use crate::released::Release;
@@ -21,7 +21,7 @@ while [ "$1" != -- ]; do mkdir -p "${1%/*}"; printf %s "$2" >"$1"; chmod 700 "$1
 shift; exec "$@""#;
 
 fn node_command(system: &dyn System, driver: &'static dyn Driver, spec: &NodeSpec<'_>) -> Command {
-    let definition = system.definition().expect("a file describes it");
+    let file = system.spec().expect("a file describes it");
     let program = spec
         .program
         .map(|path| (PROGRAM.to_owned(), path.display().to_string()));
@@ -33,14 +33,12 @@ fn node_command(system: &dyn System, driver: &'static dyn Driver, spec: &NodeSpe
     };
     let cluster = Cluster {
         spares: 0,
-        definition,
         observers: spec.observers.len() as u16,
         ip: &|id| spec.nodes[usize::from(id.0) - 1].client.ip(),
         needs_secrets: false,
         placement: None,
     };
-    let plan = definition
-        .file
+    let plan = file
         .render(driver, &site, cluster)
         .expect("the templates of the catalog are valid");
     let node = &plan.nodes[usize::from(spec.id.0) - 1];
@@ -75,8 +73,8 @@ macro_rules! external {
             fn registered() -> &'static dyn System {
                 static SYSTEM: OnceLock<&'static dyn System> = OnceLock::new();
                 *SYSTEM.get_or_init(|| {
-                    let definition = catalog_definition($name).and_then(Result::ok);
-                    definition.and_then(|it| it.register($driver, None).ok()).expect("the catalog is valid")
+                    let spec = catalog_spec($name).and_then(Result::ok);
+                    spec.and_then(|it| it.register($driver, None).ok()).expect("the catalog is valid")
                 })
             }
         }

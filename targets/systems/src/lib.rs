@@ -1,6 +1,6 @@
 //! Descriptions of systems under test: how to start a node, which driver its clients use, and what each read mode claims.
 //!
-//! Some systems are bundled with Splitbrain, such as [`Raft`]. A system file ([`Definition`]) describes any other
+//! Some systems are bundled with Splitbrain, such as [`Raft`]. A system file ([`SystemSpec`]) describes any other
 //! system, including those of the [`CATALOG`]. This crate does not depend on sandboxes, faults or checkers, so a claim
 //! is only a name here.
 //!
@@ -23,7 +23,7 @@ mod released;
 mod system;
 
 pub use bundled::*;
-pub use catalog::{CATALOG, CLIENT_FILES, SCHEMA, STARTERS, catalog_definition, catalog_file};
+pub use catalog::{CATALOG, CLIENT_FILES, SCHEMA, STARTERS, catalog_spec};
 pub use compat::*;
 pub use external::*;
 pub use file::*;

@@ -10,7 +10,8 @@ use splitbrain_consensus::{NodeId, Planted};
 use splitbrain_drivers::json_lines::JsonLines;
 use splitbrain_drivers::{Action, Driver, Endpoint};
 
-use crate::file::{Definition, SystemFile};
+use crate::compat::{self, Definition, SystemFile};
+use crate::file::SystemSpec;
 use crate::installation::Missing;
 use crate::released::{Release, Released};
 
@@ -46,7 +47,12 @@ pub trait System: Send + Sync {
         Properties::DEFAULT
     }
 
-    /// All keys of the file that describes it, if there is one.
+    /// The file that describes it, if there is one.
+    fn spec(&self) -> Option<&SystemSpec> {
+        compat::spec_of(self.definition(), self.properties().file)
+    }
+
+    /// [`spec`](Self::spec) in its released form.
     fn definition(&self) -> Option<&Definition> {
         None
     }
@@ -92,7 +98,7 @@ pub trait System: Send + Sync {
 
     /// Whether it claims that no term has two leaders, and that a leader never returns to an earlier term.
     fn has_election_safety(&self) -> bool {
-        self.definition().is_some_and(|it| it.extensions.election_safety)
+        self.spec().is_some_and(|spec| spec.election_safety)
     }
 
     /// Returns [`Properties::membership`].
@@ -286,7 +292,7 @@ pub struct Properties<'a> {
     pub comparison_options: &'static [&'static str],
     /// Its installed program.
     pub program: &'a dyn Program,
-    /// The file that describes it, if there is one.
+    /// The keys of [`System::spec`] that release 6a9949f had.
     pub file: Option<&'a SystemFile>,
     /// Its release, if it was selected by version.
     pub release: Option<&'a Released>,

@@ -32,12 +32,7 @@ pub(super) fn prepare(
         )
         .map_err(failed)?;
         // A reading by our supervisor or Maelstrom host must not confirm a fault.
-        if test
-            .own_system
-            .as_ref()
-            .is_some_and(|file| !file.processes.is_empty())
-            || test.maelstrom().is_some()
-        {
+        if test.spec().is_some_and(|file| !file.processes.is_empty()) || test.maelstrom().is_some() {
             clock.exempt_first_program();
         }
         if skews_virtual {

@@ -83,7 +83,7 @@ impl Limits {
 
 /// Whether a node that reports too little progress is certainly behind.
 fn has_exact_status(system: &dyn System) -> bool {
-    system.properties().file.is_none() || system.definition().is_some_and(|it| it.extensions.exact_versions)
+    system.spec().is_none_or(|spec| spec.exact_versions)
 }
 
 /// Waits until the first `members` nodes have converged.

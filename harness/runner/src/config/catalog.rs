@@ -10,11 +10,11 @@ use splitbrain_drivers::settings::SettingError;
 use splitbrain_nemesis::schedule::{FaultKind, FaultVariant};
 use splitbrain_systems::compose::is_compose_file;
 use splitbrain_systems::{
-    Definition, Extensions, Install, MutantInfo, Properties, REGISTER, ReadModeInfo, System, SystemFile,
-    catalog_definition, released,
+    Install, MutantInfo, Properties, REGISTER, ReadModeInfo, System, SystemSpec, catalog_spec, released,
 };
 
 use super::registry::registry;
+pub use crate::compat::system_file::{driver_of, of_file};
 use crate::failure::{Failure, Result};
 use crate::fetch;
 use crate::fetch::newest;
@@ -45,8 +45,8 @@ pub fn system(name: &str) -> Result<&'static dyn System> {
     let newest = newest::resolved(name)?;
     let name = newest.as_deref().unwrap_or(name);
     let base = name.split('@').next().unwrap_or(name);
-    if let Some(file) = catalog_definition(name).filter(|_| !registry().replaces(base)) {
-        return of_definition(&file.map_err(|error| Failure::Usage(format!("`{name}`: {error}")))?);
+    if let Some(file) = catalog_spec(name).filter(|_| !registry().replaces(base)) {
+        return of_spec(&file.map_err(|error| Failure::Usage(format!("`{name}`: {error}")))?);
     }
     if let Some(released) = released(name, &fetch::cache()).map_err(Failure::Usage)? {
         return Ok(released);
@@ -61,7 +61,7 @@ pub fn system(name: &str) -> Result<&'static dyn System> {
 
 /// The argument that [`system`] resolves to this system: its file if it has one, else its name.
 pub fn reference(system: &dyn System) -> String {
-    match system.properties().file {
+    match system.spec() {
         Some(own) => own.reference(),
         None => system.name().to_owned(),
     }
@@ -70,8 +70,8 @@ pub fn reference(system: &dyn System) -> String {
 /// `label`, with a suffix if it stands for a system file that has the name of a built-in system.
 pub fn distinct(system: &dyn System, label: &str) -> String {
     // Failure signatures contain the label, and never had a suffix for the catalog's systems that use `install`.
-    let is_built_in = |other: &dyn System| other.properties().file.is_none_or(|file| file.install.is_none());
-    let is_namesake = system.properties().file.and_then(SystemFile::path).is_some()
+    let is_built_in = |other: &dyn System| other.spec().is_none_or(|file| file.install.is_none());
+    let is_namesake = system.spec().and_then(SystemSpec::path).is_some()
         && registry()
             .systems()
             .iter()
@@ -124,12 +124,12 @@ fn own_system(file: &Path) -> Result<&'static dyn System> {
             file.display()
         )));
     }
-    let definition = match is_compose_file(file) {
-        true => super::compose::system(file)?.into(),
-        false => Definition::read(file).map_err(|error| fail(&error))?,
+    let own = match is_compose_file(file) {
+        true => super::compose::spec(file)?,
+        false => SystemSpec::read(file).map_err(|error| fail(&error))?,
     };
-    let (system, own) = (of_definition(&definition)?, definition.file);
-    if definition.extensions.has_workload() {
+    let system = of_spec(&own)?;
+    if own.has_workload() {
         return Ok(system);
     }
     let invalid = |path: &[&str], error: &dyn std::fmt::Display| invalid(&own, path, error);
@@ -174,7 +174,7 @@ fn can_serve(driver: &dyn Driver, workload: &str) -> bool {
 }
 
 /// The error for the value at `path` in a system file.
-pub(super) fn invalid(file: &SystemFile, path: &[&str], error: &dyn std::fmt::Display) -> Failure {
+pub(super) fn invalid(file: &SystemSpec, path: &[&str], error: &dyn std::fmt::Display) -> Failure {
     Failure::Usage(file.explain(&SettingError::at(path, error.to_string())))
 }
 
@@ -182,7 +182,7 @@ pub(super) fn invalid(file: &SystemFile, path: &[&str], error: &dyn std::fmt::Di
 ///
 /// # Errors
 /// [`Failure::Usage`] if it is unknown.
-pub fn driver_of(file: &SystemFile) -> Result<&'static dyn Driver> {
+pub(crate) fn driver(file: &SystemSpec) -> Result<&'static dyn Driver> {
     let Some(client) = &file.client else {
         return Ok(Properties::DEFAULT.driver);
     };
@@ -194,52 +194,35 @@ pub fn driver_of(file: &SystemFile) -> Result<&'static dyn Driver> {
         .map_err(|error| invalid(file, &["client", "driver"], &error))
 }
 
-/// The system that the content of a system file describes.
-///
-/// # Errors
-/// [`Failure::Usage`] if a template is invalid, or the file does not fit its driver.
-pub fn of_file(file: &SystemFile) -> Result<&'static dyn System> {
-    of_definition(&file.clone().into())
-}
-
 /// Downloads what a run needs, including the default release of a server that is not installed and that no `program` replaces.
 ///
 /// # Errors
 /// As [`fetch::provide`].
 pub fn provide(system: &dyn System, program: Option<&Path>) -> Result<()> {
     fetch::provide_with(system, program)?;
-    match system.definition().and_then(Definition::with_default_release) {
+    match system.spec().and_then(SystemSpec::with_default_release) {
         Some(release) if program.is_none() && system.properties().program.missing(None).is_some() => {
-            fetch::provide(of_definition(&release)?)
+            fetch::provide(of_spec(&release)?)
         }
         _ => Ok(()),
     }
 }
 
-/// The further keys of a system's file. They are empty if it has none.
-pub(crate) fn extensions(system: &dyn System) -> Extensions {
-    system
-        .definition()
-        .map(|it| it.extensions.clone())
-        .unwrap_or_default()
-}
-
-/// The same as [`of_file`], with all keys.
-pub(crate) fn of_definition(definition: &Definition) -> Result<&'static dyn System> {
-    let file = &definition.file;
-    let driver = driver_of(file)?;
+/// The system that a file describes. It fails if a template is invalid, or the file does not fit its driver.
+pub(crate) fn of_spec(file: &SystemSpec) -> Result<&'static dyn System> {
+    let driver = driver(file)?;
     let what = format!("read mode of the {} driver", driver.name());
     for (index, mode) in file
         .read_modes
         .iter()
         .enumerate()
-        .filter(|_| !driver.read_modes().is_empty() && !definition.extensions.has_workload())
+        .filter(|_| !driver.read_modes().is_empty() && !file.has_workload())
     {
         names::find(&what, &mode.name, driver.read_modes(), |mode| mode.name)
             .map_err(|error| invalid(file, &["read-mode", &index.to_string(), "name"], &error))?;
     }
     let packages = file.install.as_ref().map(Install::packages).transpose();
-    let system = packages.and_then(|_| definition.register(driver, fetch::packages::prefix(file).as_deref()));
+    let system = packages.and_then(|_| file.register(driver, fetch::packages::prefix(file).as_deref()));
     system.map_err(|error| Failure::Usage(file.explain(&error)))
 }
 
@@ -351,7 +334,7 @@ pub fn workload(name: &str) -> Result<&'static Workload> {
 
 /// The workloads that a system serves, its default first.
 pub fn served(system: &dyn System) -> Vec<&'static Workload> {
-    if let Some(name) = system.definition().and_then(Definition::own_workload) {
+    if let Some(name) = system.spec().and_then(SystemSpec::own_workload) {
         return vec![user_workload::declared(name, &BTreeSet::new())];
     }
     let mut served: Vec<&Workload> = match system.properties().workloads {
@@ -379,7 +362,7 @@ pub fn workload_of(system: &dyn System, name: Option<&str>) -> Result<&'static W
     let Some(name) = name else {
         return Ok(served[0]);
     };
-    if let Some(own) = system.definition().and_then(Definition::own_workload) {
+    if let Some(own) = system.spec().and_then(SystemSpec::own_workload) {
         return names::find(&format!("workload of {}", system.name()), name, &[own], |it| it)
             .map(|_| served[0]);
     }
@@ -389,7 +372,7 @@ pub fn workload_of(system: &dyn System, name: Option<&str>) -> Result<&'static W
     }
     let names: Vec<&str> = served.iter().map(|workload| workload.name).collect();
     let driver = system.properties().driver;
-    let mend = match system.properties().file {
+    let mend = match system.spec() {
         Some(_) if !can_serve(driver, workload.name) => {
             format!(
                 "; for the workloads of the {} driver and the settings that they need, see docs/reference/drivers.md",

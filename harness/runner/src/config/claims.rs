@@ -150,8 +150,7 @@ fn of_workload(system: &dyn System, mode: &ReadModeInfo, workload: &Workload) ->
 /// What a read mode is held to with these ops. Where the file of a user's own system does not say, that is what Maelstrom asks.
 fn of_ops(system: &dyn System, mode: &ReadModeInfo, ops: &Operations) -> Option<&'static str> {
     let own = system
-        .properties()
-        .file
+        .spec()
         .and_then(|own| own.read_modes.iter().find(|own| own.name == mode.name));
     match own {
         Some(own) if own.claim.is_none() => Some(ops.claim),

@@ -1,6 +1,6 @@
 //! The load of a run: its mix, rate, concurrency and timeout.
 
-use splitbrain_systems::{System, SystemFile};
+use splitbrain_systems::{System, SystemSpec};
 
 use super::catalog;
 use super::defaults::{MAELSTROM_OP_TIMEOUT, OP_TIMEOUT_DEFAULT};
@@ -19,8 +19,8 @@ const RATE_MAX: f64 = 1e7;
 
 /// The operation timeout in the system's file, or the default one.
 pub fn usual_op_timeout(system: &dyn System) -> Result<Span> {
-    let file = system.properties().file;
-    let default = match file.and_then(SystemFile::as_maelstrom) {
+    let file = system.spec();
+    let default = match file.and_then(SystemSpec::as_maelstrom) {
         Some(_) => MAELSTROM_OP_TIMEOUT,
         None => OP_TIMEOUT_DEFAULT,
     };
@@ -94,10 +94,8 @@ pub fn usual_rate(system: &dyn System, workload: &Workload, time_limit: Option<S
         .and_then(|limit| rate_max(workload, limit))
         .unwrap_or(f64::MAX);
     let of_workload = workload.ops.map(|ops| ops.rate.min(properties.rate_max).min(max));
-    let file = properties
-        .file
-        .filter(|_| !catalog::extensions(system).closed_loop);
-    of_workload.or(file.and_then(SystemFile::default_rate))
+    let file = system.spec().filter(|file| !file.closed_loop);
+    of_workload.or(file.and_then(SystemSpec::default_rate))
 }
 
 /// The number of client threads. By default, each node and read mode has some, because only a client at a stale node can detect it.

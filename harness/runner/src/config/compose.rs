@@ -2,9 +2,10 @@
 
 use std::path::Path;
 
-use splitbrain_systems::SystemFile;
+use splitbrain_systems::SystemSpec;
 use splitbrain_systems::compose::{Environment, Project};
 
+pub use crate::compat::system_file::system;
 use crate::failure::{Failure, Result};
 use crate::fetch::image;
 use crate::output;
@@ -37,10 +38,10 @@ pub fn project(path: &Path) -> Result<Project> {
 ///
 /// # Errors
 /// [`Failure::Usage`] if it is invalid or unsupported, and any failure to get an image.
-pub fn system(path: &Path) -> Result<SystemFile> {
+pub fn spec(path: &Path) -> Result<SystemSpec> {
     let (mut project, failure) = (project(path)?, std::cell::Cell::new(None));
     let dir = project.dir().to_owned();
-    let system = project.system(&|reference, build, wanted| {
+    let system = project.spec(&|reference, build, wanted| {
         let root = image::get(reference, build, &dir)
             .map_err(|error| failure.set(Some(error)))
             .ok()?

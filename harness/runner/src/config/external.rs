@@ -1,20 +1,19 @@
 //! What a test of an existing cluster may do (docs/guides/existing-clusters.md).
 
 use splitbrain_nemesis::schedule::FaultKind;
-use splitbrain_systems::{Definition, System};
+use splitbrain_systems::{System, SystemSpec};
 
 use super::test_file::Test;
 use super::{ExtraRunOptions, Speed, draw_seed};
+pub use crate::compat::system_file::definition;
 use crate::failure::{Failure, Result, contradiction};
 
 /// The default interval between faults. Commands on other machines take far longer than faults in the sandbox.
 const FAULT_GAP: &str = "2s-4s";
 
 /// The file of a system that Splitbrain does not start.
-pub fn definition(system: &dyn System) -> Option<&Definition> {
-    system
-        .definition()
-        .filter(|definition| definition.extensions.is_external())
+pub fn spec(system: &dyn System) -> Option<&SystemSpec> {
+    system.spec().filter(|spec| spec.is_external())
 }
 
 /// The error for something that only a cluster in the sandbox allows.
@@ -27,10 +26,10 @@ pub fn needs_sandbox(what: &str, reason: &str, system: &dyn System) -> Failure {
 
 /// Rejects an existing cluster unless the command line has confirmed it.
 pub(crate) fn check_consent(system: &dyn System, is_allowed: bool) -> Result<()> {
-    let Some(definition) = definition(system).filter(|_| !is_allowed) else {
+    let Some(spec) = spec(system).filter(|_| !is_allowed) else {
         return Ok(());
     };
-    let addresses: Vec<String> = definition.addresses().iter().cloned().map(String::from).collect();
+    let addresses: Vec<String> = spec.addresses().iter().cloned().map(String::from).collect();
     Err(Failure::Usage(format!(
         "{} is an existing cluster at {}, which a test writes to and injects faults into; to confirm that, add --allow-external. \
          Only `run` and `doctor` accept it, because the other commands need new clusters",
@@ -41,11 +40,11 @@ pub(crate) fn check_consent(system: &dyn System, is_allowed: bool) -> Result<()>
 
 /// Rejects the faults that the file has no commands for.
 pub(super) fn check_faults(system: &dyn System, kinds: &[FaultKind]) -> Result<()> {
-    let Some(definition) = definition(system) else {
+    let Some(spec) = spec(system) else {
         return Ok(());
     };
     for kind in kinds {
-        let is_defined = definition.fault_names().any(|name| name == kind.name());
+        let is_defined = spec.fault_names().any(|name| name == kind.name());
         let advice = match kind {
             FaultKind::Partition | FaultKind::Kill | FaultKind::Pause if is_defined => continue,
             FaultKind::Action if !system.properties().actions.is_empty() => continue,
@@ -111,6 +110,6 @@ pub(super) fn complete(test: &mut Test, extra: &ExtraRunOptions) -> Result<()> {
 impl Test {
     /// Whether it tests a cluster that Splitbrain did not start.
     pub(crate) fn is_external(&self) -> bool {
-        self.system_extensions.is_external()
+        self.spec().is_some_and(SystemSpec::is_external)
     }
 }

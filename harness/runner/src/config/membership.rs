@@ -10,7 +10,7 @@ use crate::output;
 
 pub(super) fn check(system: &dyn System, schedule: &Schedule, voters: u16, observers: u16) -> Result<()> {
     let (spares, nodes, name) = (schedule.spares(), usize::from(voters + observers), system.name());
-    let is_file = system.properties().file.is_some();
+    let is_file = system.spec().is_some();
     let events = schedule.events.iter();
     let changes = events.filter(|event| event.variant.kind() == FaultKind::Membership);
     let voter = changes
@@ -48,7 +48,7 @@ pub(super) fn check(system: &dyn System, schedule: &Schedule, voters: u16, obser
 
 /// Records which clients use the spare node, and prints a note if none does.
 pub(super) fn place_clients(test: &mut Test) {
-    if test.own_system.is_none() || test.schedule.spares() == 0 || test.is_driverless() {
+    if test.spec().is_none() || test.schedule.spares() == 0 || test.is_driverless() {
         return;
     }
     let places = test.placements();

@@ -18,14 +18,11 @@ impl NodeNames {
     /// The names in a cluster with so many nodes that are subject to faults. Errors in its file are reported elsewhere.
     pub(super) fn of(system: &dyn System, with_faults: u16, options: &[String]) -> Self {
         let plan = || {
-            let file = system.properties().file.filter(|file| file.has_containers())?;
+            let file = system.spec().filter(|file| file.has_containers())?;
             let options = Vec::from_iter(super::resolve::system_options(system, options).ok()?);
             let prefix = crate::fetch::packages::prefix(file);
             let site = Site::sample(with_faults - file.group_nodes(true), &options, prefix.as_deref());
-            system
-                .definition()?
-                .plan(catalog::driver_of(file).ok()?, &site, 0)
-                .ok()
+            file.plan(catalog::driver(file).ok()?, &site, 0, 0).ok()
         };
         let nodes = plan().map(|plan| plan.nodes).unwrap_or_default();
         let names = nodes

@@ -1,6 +1,6 @@
 //! The workload that a system file defines with a program of its own.
 
-use splitbrain_systems::Site;
+use splitbrain_systems::{Site, SystemSpec};
 
 use super::catalog;
 use super::test_file::Test;
@@ -11,7 +11,7 @@ use crate::user_workload::Program;
 impl Test {
     /// Whether its system file defines its workload.
     pub(crate) fn has_own_workload(&self) -> bool {
-        self.system_extensions.has_workload()
+        self.spec().is_some_and(SystemSpec::has_workload)
     }
 
     /// Whether `--keys` affects its workload.
@@ -24,17 +24,17 @@ impl Test {
     /// that is about to start.
     pub(crate) fn with_program(&self) -> Result<Self> {
         let mut test = self.clone();
-        let Some(definition) = self.definition().filter(|_| self.has_own_workload()) else {
+        let Some(file) = self.spec().filter(|_| self.has_own_workload()) else {
             return Ok(test);
         };
-        let (file, options) = (&definition.file, Vec::from_iter(self.options.clone()));
+        let options = Vec::from_iter(self.options.clone());
         let prefix = fetch::packages::prefix(file);
         let site = Site {
             seed: self.seed,
             ..Site::sample(self.layout().voters as u16, &options, prefix.as_deref())
         };
-        let plan = definition.plan(catalog::driver_of(file)?, &site, 0);
-        let task = plan.and_then(|plan| definition.workload_task(&plan.hosts.0[0]));
+        let plan = file.plan(catalog::driver(file)?, &site, 0, 0);
+        let task = plan.and_then(|plan| file.workload_task(&plan.hosts.0[0]));
         if let Some(task) = task.map_err(|error| Failure::Usage(file.explain(&error)))? {
             let program = Program::load(&self.workload, task, file.folder.clone())?;
             test.workload_reads.clone_from(&program.reads);

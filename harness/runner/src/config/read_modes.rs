@@ -47,8 +47,7 @@ pub fn voids_trust_in_clocks(system: &dyn System, nemesis: &[FaultKind], options
     });
     let default = || {
         system
-            .properties()
-            .file?
+            .spec()?
             .options
             .0
             .get(system.properties().clock_drift_option?)

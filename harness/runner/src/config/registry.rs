@@ -8,7 +8,7 @@ use splitbrain_checker::model::BuiltIn;
 use splitbrain_drivers::{DRIVERS, Driver};
 use splitbrain_nemesis::node::NodeSet;
 use splitbrain_nemesis::schedule::{CustomFault, FaultKind};
-use splitbrain_systems::{CATALOG, FileClient, System, catalog_definition};
+use splitbrain_systems::{CATALOG, FileClient, System, catalog_spec};
 
 use crate::failure::{Failure, Result};
 use crate::fetch::packages;
@@ -198,15 +198,12 @@ impl Registry {
                 .map(|(name, _)| *name)
                 .filter(|name| !self.replaces(name));
             let catalog = names.filter_map(|name| {
-                let definition = catalog_definition(name)?.ok()?;
-                let file = &definition.file;
+                let file = catalog_spec(name)?.ok()?;
                 let driver = self
                     .drivers
                     .iter()
                     .find(|driver| Some(driver.name()) == file.client.as_ref().map(FileClient::driver))?;
-                definition
-                    .register(*driver, packages::prefix(file).as_deref())
-                    .ok()
+                file.register(*driver, packages::prefix(&file).as_deref()).ok()
             });
             self.systems.iter().copied().chain(catalog).collect()
         })

@@ -74,10 +74,7 @@ pub fn words(test: &Test, all_read_modes: bool) -> Vec<String> {
 /// The flags of `run`, each with its value, that give `test` again.
 #[must_use]
 pub fn arguments(test: &Test, all_read_modes: bool) -> Vec<(&'static str, String)> {
-    let file = test
-        .own_system
-        .as_ref()
-        .map(splitbrain_systems::SystemFile::reference);
+    let file = test.spec().map(splitbrain_systems::SystemSpec::reference);
     let system = file.unwrap_or_else(|| test.system.clone());
     let mut arguments = vec![("system", system)];
     let mut add = |flag: &'static str, value: String| arguments.push((flag, value));

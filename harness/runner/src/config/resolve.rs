@@ -5,7 +5,7 @@ use std::path;
 
 use splitbrain_nemesis::network::NODES_MAX;
 use splitbrain_nemesis::schedule::FaultKind;
-use splitbrain_systems::{PROGRAM, System, SystemFile};
+use splitbrain_systems::{PROGRAM, System, SystemSpec};
 
 use super::byzantine::nodes_can_lie;
 use super::disks::disks_can_fail;
@@ -58,9 +58,9 @@ pub fn resolve_with(options: RunOptions, extra: &ExtraRunOptions) -> Result<Test
         observers,
     )?;
     // The nodes of a file's groups have no clients, like observers without a read mode.
-    let file = system.properties().file;
+    let file = system.spec();
     let observers = observers + file.map_or(0, |file| file.group_nodes(true));
-    let first_node = file.map_or(1, SystemFile::first_node);
+    let first_node = file.map_or(1, SystemSpec::first_node);
     let default = extra
         .control
         .map_or(TIME_LIMIT_DEFAULT, |_| super::control::TIME_LIMIT);
@@ -98,10 +98,10 @@ pub fn resolve_with(options: RunOptions, extra: &ExtraRunOptions) -> Result<Test
         .as_deref()
         .map(|text| catalog::mutant(system, text))
         .transpose()?;
-    let is_maelstrom = file.and_then(SystemFile::as_maelstrom).is_some();
+    let is_maelstrom = file.and_then(SystemSpec::as_maelstrom).is_some();
     let has_mix_options =
         options.keys.is_some() || options.ops_per_key.is_some() || options.writers.is_some();
-    if has_mix_options && catalog::extensions(system).has_workload() {
+    if has_mix_options && file.is_some_and(SystemSpec::has_workload) {
         output::note_once(
             "note: --keys, --ops-per-key and --writers have no effect: the workload generates its own operations",
         );
@@ -175,7 +175,7 @@ pub fn resolve_with(options: RunOptions, extra: &ExtraRunOptions) -> Result<Test
         name: name(
             options.name,
             system.name(),
-            if file.is_some_and(SystemFile::is_driverless) {
+            if file.is_some_and(SystemSpec::is_driverless) {
                 SUITE
             } else {
                 workload.name
@@ -185,8 +185,8 @@ pub fn resolve_with(options: RunOptions, extra: &ExtraRunOptions) -> Result<Test
         command: String::new(),
         seed,
         system: system.name().to_owned(),
-        own_system: system.properties().file.cloned(),
-        system_extensions: catalog::extensions(system),
+        own_system: None,
+        system_extensions: Default::default(),
         mutant: mutant.map(|mutant| mutant.name.to_owned()),
         options: system_options,
         threads: Test::name_threads(&placements, &nodes, &read_modes),
@@ -235,6 +235,7 @@ pub fn resolve_with(options: RunOptions, extra: &ExtraRunOptions) -> Result<Test
             program: None,
         },
     };
+    test.set_spec(file.cloned());
     if test.is_driverless() {
         (test.read_modes, test.threads, test.concurrency, test.rate) = (Vec::new(), Vec::new(), 0, None);
     }
@@ -262,9 +263,8 @@ pub(super) fn system_options(system: &dyn System, wanted: &[String]) -> Result<B
         };
         system.check_option(name, value).map_err(Failure::Usage)?;
         // Nodes run in folders of their own, and a bare name is looked for in the `PATH`.
-        let program = (name == PROGRAM
-            && (system.properties().file.is_none() || catalog::extensions(system).has_server()))
-        .then(|| path::absolute(value).ok());
+        let program = (name == PROGRAM && system.spec().is_none_or(SystemSpec::has_server))
+            .then(|| path::absolute(value).ok());
         let value = match program.flatten() {
             Some(program) => program.display().to_string(),
             None => value.to_owned(),

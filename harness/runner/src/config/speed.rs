@@ -133,7 +133,7 @@ pub fn uses_virtual_clocks(system: &dyn System) -> bool {
     match system.properties().clocks {
         Clocks::Orders => false,
         // For the servers of the catalog, libfaketime is only the fallback.
-        Clocks::Preload => system.definition().is_some_and(|it| it.extensions.has_server()) && *ARE_AVAILABLE,
+        Clocks::Preload => system.spec().is_some_and(|it| it.has_server()) && *ARE_AVAILABLE,
         Clocks::Fixed(_) => true,
     }
 }

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use regex_lite::Regex;
-use splitbrain_systems::SystemFile;
+use splitbrain_systems::SystemSpec;
 
 use super::catalog;
 use super::test_file::Test;
@@ -30,7 +30,7 @@ pub(crate) struct Settings {
 impl Settings {
     /// The settings, if the test has a suite.
     pub(crate) fn of(test: &Test) -> Result<Option<Self>> {
-        let Some(file) = test.own_system.as_ref().filter(|file| file.has_suite()) else {
+        let Some(file) = test.spec().filter(|file| file.has_suite()) else {
             return Ok(None);
         };
         let timeout = file.test_timeout.as_ref().map(|text| text.parse::<Span>());
@@ -51,7 +51,7 @@ impl Settings {
     }
 }
 
-fn patterns(file: &SystemFile) -> Result<Vec<Regex>> {
+fn patterns(file: &SystemSpec) -> Result<Vec<Regex>> {
     let compile = |(index, pattern): (usize, &String)| {
         Regex::new(pattern).map_err(|error| {
             let problem = format!(
@@ -67,6 +67,6 @@ impl Test {
     /// Whether it has no clients and no history, only a suite.
     #[must_use]
     pub fn is_driverless(&self) -> bool {
-        self.own_system.as_ref().is_some_and(SystemFile::is_driverless)
+        self.spec().is_some_and(SystemSpec::is_driverless)
     }
 }

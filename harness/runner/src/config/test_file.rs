@@ -10,7 +10,7 @@ use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::{DataModel, Header, VersionScope};
 use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::schedule::{FaultKind, FaultVariant, Schedule};
-use splitbrain_systems::{Definition, Extensions, Maelstrom, PROGRAM, System, SystemFile};
+use splitbrain_systems::{Extensions, Maelstrom, PROGRAM, System, SystemFile, SystemSpec};
 
 use super::availability::Availability;
 use super::catalog;
@@ -41,7 +41,7 @@ pub struct Test {
     pub seed: u64,
     /// The system.
     pub system: String,
-    /// What its file said, where it is described by one.
+    /// The stored form of [`Self::spec`]: the keys of release 6a9949f.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub own_system: Option<SystemFile>,
     /// The other keys of that file.
@@ -247,14 +247,11 @@ impl Test {
             }
         }
         // Earlier releases described some systems of the catalog in Rust.
-        let definition = test
-            .own_system
-            .is_none()
-            .then(|| splitbrain_systems::catalog_definition(&test.system)?.ok());
-        if let Some(Definition { file, extensions, .. }) =
-            definition.flatten().filter(|it| it.extensions.has_server())
+        if test.spec().is_none()
+            && let Some(Ok(spec)) = splitbrain_systems::catalog_spec(&test.system)
+            && spec.has_server()
         {
-            (test.own_system, test.system_extensions) = (Some(file), extensions);
+            test.set_spec(Some(spec));
         }
         Ok(test)
     }
@@ -267,33 +264,24 @@ impl Test {
         if let Some(system) = self.resolved.system.get() {
             return Ok(*system);
         }
-        let system = match self.definition() {
-            Some(definition) => catalog::of_definition(&definition),
+        let system = match self.spec() {
+            Some(spec) => catalog::of_spec(spec),
             None => catalog::system(&self.system),
         };
         let system = system.map_err(|failure| with_program_hint(failure, &self.command))?;
         Ok(*self.resolved.system.get_or_init(|| system))
     }
 
-    /// The file that describes its system, if there is one.
-    #[must_use]
-    pub fn definition(&self) -> Option<Definition> {
-        Some(Definition::new(
-            self.own_system.clone()?,
-            self.system_extensions.clone(),
-        ))
-    }
-
     /// Whether every write has its own version, on which all nodes agree. A system file must declare that.
     #[must_use]
     pub fn has_exact_versions(&self) -> bool {
-        self.own_system.is_none() || self.system_extensions.exact_versions
+        self.spec().is_none_or(|spec| spec.exact_versions)
     }
 
     /// The value of `--observers`. [`observers`](Self::observers) also counts the nodes of a file's groups.
     #[must_use]
     pub fn requested_observers(&self) -> usize {
-        let in_groups = self.own_system.as_ref().map_or(0, |file| file.group_nodes(true));
+        let in_groups = self.spec().map_or(0, |file| file.group_nodes(true));
         self.observers.saturating_sub(in_groups.into())
     }
 
@@ -409,13 +397,13 @@ impl Test {
     /// The number in the name of the first node.
     #[must_use]
     pub fn first_node(&self) -> u16 {
-        self.own_system.as_ref().map_or(1, SystemFile::first_node)
+        self.spec().map_or(1, SystemSpec::first_node)
     }
 
     /// How its system is run, if that is a Maelstrom program.
     #[must_use]
     pub fn maelstrom(&self) -> Option<Maelstrom> {
-        self.own_system.as_ref()?.as_maelstrom()
+        self.spec()?.as_maelstrom()
     }
 
     /// The least ok operations of each kind in each phase. Maelstrom requires one, and its runs may have only a few dozen in all.
@@ -487,7 +475,7 @@ impl Test {
 
     /// Whether some clients wait for the spare node to join. Other workloads need every client for their final operations.
     fn has_clients_at_spare(&self) -> bool {
-        self.own_system.is_some() && self.schedule.spares() > 0 && self.ops().is_none()
+        self.spec().is_some() && self.schedule.spares() > 0 && self.ops().is_none()
     }
 
     /// Names for the placements of the threads.

@@ -53,7 +53,7 @@ impl TimeScale {
     /// [`Failure::Usage`] if the system is unknown, or its file states an invalid time.
     pub fn of(test: &Test) -> Result<Self> {
         let system = test.system()?;
-        let own = system.properties().file;
+        let own = system.spec();
         let time = |key: &str, text: Option<&String>| {
             let parsed = text.map(|text| match text.parse::<Span>() {
                 Ok(span) if span.0.is_zero() => Err("it must be more than 0".to_owned()),
@@ -66,10 +66,7 @@ impl TimeScale {
         };
         let in_file = time("failover-time", own.and_then(|own| own.failover_time.as_ref()))?;
         let stated = test.failover_time.map(|span| span.0).or(in_file);
-        let failover = match own
-            .filter(|_| !test.system_extensions.majority)
-            .map(|own| own.failover)
-        {
+        let failover = match own.filter(|file| !file.majority).map(|own| own.failover) {
             _ if !system.properties().has_leader || test.nodes.len() < 2 => Failover::Never,
             Some(Some(false)) => Failover::Never,
             // A user's system may promote a standby without a majority.

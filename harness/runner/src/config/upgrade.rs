@@ -49,7 +49,7 @@ pub(crate) fn upgraded(test: &Test) -> Result<Option<Test>> {
         ))?,
         false => catalog::system(target)?,
     };
-    if (old.name(), old.definition()) == (new.name(), new.definition()) {
+    if (old.name(), old.spec()) == (new.name(), new.spec()) {
         return Err(unchanged());
     }
     if layout(old) != layout(new) {
@@ -60,8 +60,8 @@ pub(crate) fn upgraded(test: &Test) -> Result<Option<Test>> {
         )));
     }
     new.name().clone_into(&mut upgraded.system);
-    (upgraded.own_system, upgraded.resolved) = (new.properties().file.cloned(), Resolved::default());
-    upgraded.system_extensions = catalog::extensions(new);
+    upgraded.resolved = Resolved::default();
+    upgraded.set_spec(new.spec().cloned());
     Ok(Some(upgraded))
 }
 
@@ -87,7 +87,7 @@ pub(crate) fn check_programs(node: &NodePlan) -> Result<()> {
 /// What both versions must have in common.
 fn layout(system: &dyn System) -> impl PartialEq {
     let properties = system.properties();
-    match properties.file {
+    match system.spec() {
         Some(file) => (
             properties.driver.name(),
             Some((

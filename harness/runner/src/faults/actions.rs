@@ -39,7 +39,7 @@ impl Administrator {
 
     /// The commands of an action; none if the driver performs it.
     fn tasks(&self, name: &str, node: Node) -> Result<Vec<Task>, String> {
-        let Some((file, hosts)) = self.system.properties().file.zip(self.cluster.hosts()) else {
+        let Some((file, hosts)) = self.system.spec().zip(self.cluster.hosts()) else {
             return Ok(Vec::new());
         };
         let nodes = (NodeId(node.0), NodeId(self.leader_or(node).0));

@@ -89,7 +89,7 @@ impl Context {
         if self.test.writes_avoid_faults {
             self.load.avoided.get_or_init(|| Arc::clone(&self.log));
         }
-        if self.test.sights || self.test.own_system.is_some() {
+        if self.test.sights || self.test.spec().is_some() {
             events.record_files();
         }
         let mut schedule = self.test.schedule.clone();

@@ -16,7 +16,7 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use splitbrain_systems::{Definition, Released, Source, System};
+use splitbrain_systems::{Released, Source, System, SystemSpec};
 
 pub use pins::ALLOW_UNPINNED;
 
@@ -44,7 +44,7 @@ pub fn provide(system: &dyn System) -> Result<()> {
 /// The same for a run in which `program`, if there is one, replaces the server.
 pub(crate) fn provide_with(system: &dyn System, program: Option<&Path>) -> Result<()> {
     provide_selected(system)?;
-    match system.definition().and_then(Definition::debian_download) {
+    match system.spec().and_then(SystemSpec::debian_download) {
         Some((packages, root)) if system.properties().program.missing(program).is_some() => {
             debian::provide(system.name(), packages, &root)
         }
@@ -55,7 +55,7 @@ pub(crate) fn provide_with(system: &dyn System, program: Option<&Path>) -> Resul
 /// Downloads the version that the system is named by, or the packages that its file lists.
 fn provide_selected(system: &dyn System) -> Result<()> {
     let Some(released) = system.properties().release else {
-        return system.properties().file.map_or(Ok(()), packages::provide);
+        return system.spec().map_or(Ok(()), packages::provide);
     };
     let wanted = released.release.version;
     let installed = released.installed();
@@ -122,7 +122,7 @@ pub fn about_to_run(system: &dyn System, program: Option<&Path>) -> Result<Optio
 pub fn version(system: &dyn System, program: Option<&Path>) -> Option<String> {
     let properties = system.properties();
     let Some(mut command) = properties.program.version_command(program) else {
-        let installed = properties.file?.install.as_ref()?.version.clone();
+        let installed = system.spec()?.install.as_ref()?.version.clone();
         return Some(installed).filter(|version| !version.is_empty());
     };
     let output = command.stdin(Stdio::null()).output().ok()?;

@@ -7,7 +7,7 @@ use std::sync::{Mutex, PoisonError};
 
 use serde_json::Value;
 use splitbrain_systems::{
-    Install, Release, Source, catalog_file, is_in_path, newest_carried, systems, version_numbers,
+    Install, Release, Source, catalog_spec, is_in_path, newest_carried, systems, version_numbers,
 };
 
 use super::{conda, pypi};
@@ -30,7 +30,7 @@ pub(crate) fn resolved(name: &str) -> Result<Option<String>> {
     };
     let known = systems().iter().find(|known| known.name() == system);
     let releases = known.map_or(&[][..], |known| known.properties().program.releases());
-    let install = catalog_file(system).and_then(|file| file.ok()?.install);
+    let install = catalog_spec(system).and_then(|file| file.ok()?.install);
     if releases.is_empty() && install.is_none() {
         return Ok(None);
     }

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use sha2::{Digest as _, Sha256};
-use splitbrain_systems::SystemFile;
+use splitbrain_systems::SystemSpec;
 
 use super::tools::run;
 use super::{cache, conda};
@@ -17,7 +17,7 @@ use crate::output;
 const COMPLETE: &str = ".complete";
 
 /// The directory of the file's environment, if it lists valid packages.
-pub(crate) fn prefix(file: &SystemFile) -> Option<PathBuf> {
+pub(crate) fn prefix(file: &SystemSpec) -> Option<PathBuf> {
     let packages = file.install.as_ref()?.packages().ok()?.concat();
     let hash = Sha256::digest(packages.join("\n"));
     let first = packages
@@ -30,7 +30,7 @@ pub(crate) fn prefix(file: &SystemFile) -> Option<PathBuf> {
 }
 
 /// Installs the file's packages, unless they are cached. Whoever wants the same meanwhile waits.
-pub(super) fn provide(file: &SystemFile) -> Result<()> {
+pub(super) fn provide(file: &SystemSpec) -> Result<()> {
     let (Some(Ok([conda, pip])), Some(prefix)) =
         (file.install.as_ref().map(|it| it.packages()), prefix(file))
     else {

@@ -121,8 +121,8 @@ fn inside(tests: &[Test], json: bool) -> Result<Exit> {
         stage.progress.finish();
         stage.cluster.kill().1?;
         let mut sections = sections?;
-        if let Some(definition) = test.definition().filter(|it| it.file.path().is_some()) {
-            let rendered = super::rendered::describe(stage.cluster.plans(), &definition.to_toml());
+        if let Some(spec) = test.spec().filter(|it| it.path().is_some()) {
+            let rendered = super::rendered::describe(stage.cluster.plans(), &spec.to_toml());
             sections.splice(
                 0..0,
                 (!rendered.is_empty()).then(|| ("Templates".to_owned(), rendered)),
@@ -164,10 +164,7 @@ fn inside(tests: &[Test], json: bool) -> Result<Exit> {
         ));
     } else {
         output::print(&render(&sections, output::width()));
-        let system = test
-            .own_system
-            .as_ref()
-            .map_or(test.system.clone(), |file| file.reference());
+        let system = test.spec().map_or(test.system.clone(), |file| file.reference());
         let faults = suggested_faults(test);
         output::print(&match logs {
             Some(logs) => format!(
@@ -187,10 +184,10 @@ fn inside(tests: &[Test], json: bool) -> Result<Exit> {
 fn suggested_faults(test: &Test) -> String {
     let mut faults = vec!["partition", "kill", "pause"];
     faults.retain(|fault| *fault != "partition" || test.all_nodes().len() > 1);
-    let Some(definition) = test.definition().filter(|_| test.is_external()) else {
+    let Some(spec) = test.spec().filter(|_| test.is_external()) else {
         return format!(" --nemesis {}", faults.join(","));
     };
-    faults.retain(|fault| definition.fault_names().any(|name| name == *fault));
+    faults.retain(|fault| spec.fault_names().any(|name| name == *fault));
     match faults.is_empty() {
         true => " --allow-external".to_owned(),
         false => format!(" --nemesis {} --allow-external", faults.join(",")),
@@ -278,9 +275,9 @@ impl<'a> Stage<'a> {
             });
             cluster.push(finding(&id.to_string(), role.map_err(|error| error.to_string())));
         }
-        if let Some((external, definition)) = self.cluster.external().zip(self.system.definition()) {
+        if let Some((external, spec)) = self.cluster.external().zip(self.system.spec()) {
             cluster.push(finding("key prefix", Ok(self.test.key_prefix.clone())));
-            cluster.extend(definition.fault_names().map(|name| {
+            cluster.extend(spec.fault_names().map(|name| {
                 let checked = external
                     .check_with_heal(name)
                     .map(|()| "`confirm` and `heal` work".to_owned());
@@ -288,15 +285,15 @@ impl<'a> Stage<'a> {
             }));
         }
         // Drivers may need settings that a node has only in a run with a spare.
-        if let Some(definition) = self.system.definition().filter(|it| it.has_member_commands()) {
-            let changes = self.reconfiguration(definition, &view);
+        if let Some(spec) = self.system.spec().filter(|it| it.has_member_commands()) {
+            let changes = self.reconfiguration(spec, &view);
             cluster.push(finding("membership", changes.check_list().await));
         }
         let mut sections = vec![("Cluster".to_owned(), cluster)];
         for (index, test) in tests.iter().enumerate().filter(|(_, test)| !test.is_driverless()) {
             self.test = Cow::Borrowed(test);
             let exchanges = match test.ops() {
-                None if test.own_system.is_some() => self.try_requests(&view).await.1,
+                None if test.spec().is_some() => self.try_requests(&view).await.1,
                 _ => self.sample(&view, index).await?,
             };
             let has_failed = exchanges.iter().any(|exchange| exchange.result.is_err());

@@ -50,7 +50,7 @@ impl Stage<'_> {
         // The few operations of a slow Maelstrom run may all be of one kind.
         let may_go_on = !self.test.schedule.events.is_empty() || self.test.maelstrom().is_some();
         let ok_ops_min = self.test.ok_ops_min();
-        let majority = self.test.system_extensions.majority;
+        let majority = system.spec().is_some_and(|spec| spec.majority);
         let recovered = async {
             let recovery = recover(view, members, &cluster, system, limits);
             let mut recovery =

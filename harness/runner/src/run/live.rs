@@ -9,7 +9,7 @@ use splitbrain_nemesis::membership::Membership;
 use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::schedule::{FaultKind, Trigger};
 use splitbrain_reports::results::SystemError;
-use splitbrain_systems::{Definition, System};
+use splitbrain_systems::{System, SystemSpec};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{self, Instant, MissedTickBehavior};
@@ -216,23 +216,16 @@ impl Stage<'_> {
 
     /// Starts changing the members of a system file's cluster on request, if the schedule has such faults.
     fn reconfigure(&self, view: &Arc<View>, watchers: &mut JoinSet<()>) -> Option<Arc<Reconfiguration>> {
-        let definition = self
-            .system
-            .definition()
-            .filter(|_| self.test.schedule.spares() > 0)?;
-        let changes = Arc::new(self.reconfiguration(definition, view));
+        let spec = self.system.spec().filter(|_| self.test.schedule.spares() > 0)?;
+        let changes = Arc::new(self.reconfiguration(spec, view));
         watchers.spawn(Arc::clone(&changes).run());
         Some(changes)
     }
 
-    pub(super) fn reconfiguration(
-        &self,
-        definition: &'static Definition,
-        view: &Arc<View>,
-    ) -> Reconfiguration {
+    pub(super) fn reconfiguration(&self, spec: &'static SystemSpec, view: &Arc<View>) -> Reconfiguration {
         let (cluster, view) = (Arc::clone(&self.cluster), Arc::clone(view));
         let timeouts = (self.test.op_timeout.0, self.scale.start_timeout());
-        Reconfiguration::new(cluster, definition, view, timeouts, self.pen.clock())
+        Reconfiguration::new(cluster, spec, view, timeouts, self.pen.clock())
     }
 
     async fn load(

@@ -125,8 +125,7 @@ impl Reporting<'_> {
 /// Only containers get subordinate IDs: other nodes write to the store, whose files must belong to the user.
 fn enter_sandbox(test: &Test, used: &[PathBuf]) -> std::result::Result<Entered, SandboxError> {
     let ids = test
-        .own_system
-        .as_ref()
+        .spec()
         .filter(|file| file.has_containers())
         .and_then(|_| SubordinateIds::find().ok());
     sandbox::enter_with_ids(used, ids.as_ref())
@@ -143,10 +142,10 @@ fn used(test: &Test) -> Result<Vec<PathBuf>> {
             .release
             .map(|released| released.folder.clone()),
     );
-    if system.definition().is_some_and(|it| it.extensions.has_server()) {
+    if system.spec().is_some_and(|it| it.has_server()) {
         used.push(fetch::cache());
     }
-    if let Some(own) = system.properties().file {
+    if let Some(own) = system.spec() {
         used.push(own.folder.clone());
         used.extend(
             own.commands()
@@ -266,7 +265,7 @@ fn inside(
         .enable_all()
         .build();
     let runtime = runtime.map_err(|error| crate::failure::host("starting the runtime", &error))?;
-    let exempt = test.own_system.as_ref().map_or(0, |file| file.group_nodes(false));
+    let exempt = test.spec().map_or(0, |file| file.group_nodes(false));
     let logged = node_names(test.all_nodes().len() + usize::from(exempt), test.first_node());
     let limits = Limits::from_environment()?.enforce(folder, &logged)?;
     let recorded = shown_logs::show_during(test, folder, || runtime.block_on(record(test, folder)));

@@ -21,7 +21,7 @@ pub(super) fn undecided() -> String {
 
 /// A likely cause if a container fails, unless the sandbox has subordinate IDs.
 pub(super) fn missing_ids(test: &Test) -> Option<String> {
-    let lacks_ids = test.own_system.as_ref()?.has_containers() && !container::has_all_ids();
+    let lacks_ids = test.spec()?.has_containers() && !container::has_all_ids();
     lacks_ids.then(|| {
         NoteKind::Hint.note("without subordinate IDs, an entrypoint cannot chown files or switch users; set `user` to the user that it switches to, or \
          see `splitbrain doctor`")

@@ -89,7 +89,7 @@ impl Stage<'_> {
         &mut self,
         view: &View,
     ) -> (Result<(), (SystemError, String)>, Vec<Exchange>) {
-        let (Some(at), Some(file), None) = (self.first_choice(view), &self.test.own_system, self.test.ops())
+        let (Some(at), Some(file), None) = (self.first_choice(view), self.test.spec(), self.test.ops())
         else {
             return (Ok(()), Vec::new());
         };

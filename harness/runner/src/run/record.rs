@@ -96,8 +96,7 @@ pub(super) async fn record(test: &Test, folder: &RunFolder) -> Result<Recorded> 
     stage.client_errors = Some(logs.errors.clone());
     let ear = capture::begin(test, clock);
     let watcher = system
-        .properties()
-        .file
+        .spec()
         .filter(|file| !file.command.is_empty() && test.maelstrom().is_none())
         .map(|_| cluster.watch_closely())
         .transpose()?;
@@ -180,8 +179,8 @@ fn capture_logs(test: &Test, folder: &RunFolder, cluster: &Cluster, clock: Clock
     let mut files = Vec::new();
     for (host, node) in cluster.hosts().iter().flat_map(|hosts| &hosts.0).zip(&nodes) {
         let paths = test
-            .system_extensions
-            .log_paths(host)
+            .spec()
+            .map_or(Ok(Vec::new()), |spec| spec.log_paths(host))
             .map_err(|error| Failure::Usage(error.message))?;
         files.extend(paths.into_iter().map(|path| (node.clone(), path)));
     }

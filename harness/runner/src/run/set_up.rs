@@ -74,7 +74,7 @@ impl SetUp<'_> {
 
     async fn run(&self, test: &Test) -> Result<()> {
         let options: Vec<_> = test.options.clone().into_iter().collect();
-        let file = self.system.properties().file;
+        let file = self.system.spec();
         if let Some(command) =
             file.and_then(|file| file.after_start_command(self.cluster.addrs(), test.seed, &options))
         {

@@ -160,7 +160,7 @@ impl Stage<'_> {
         }
         problem += &format!(". {}", more_time(system));
         problem += &check_driver(system);
-        if has_leader && system.properties().file.is_some() {
+        if has_leader && system.spec().is_some() {
             problem +=
                 "; set `leader = false` only if every node accepts writes and replicates them to the others";
         }
@@ -184,9 +184,9 @@ pub(super) async fn statuses(
 
 /// The advice to check the driver, as a clause, if the system's file selects one.
 pub(super) fn check_driver(system: &dyn System) -> String {
-    let client = system.properties().file.and_then(|file| file.client.as_ref());
+    let client = system.spec().and_then(|file| file.client.as_ref());
     client.map_or_else(String::new, |client| {
-        if external::definition(system).is_some() {
+        if external::spec(system).is_some() {
             return format!("; check that `addresses` lists every node of a working cluster, for the driver `{}`", client.driver());
         }
         format!(
@@ -199,7 +199,7 @@ pub(super) fn check_driver(system: &dyn System) -> String {
 
 /// How to raise the start-up timeout.
 pub(super) fn more_time(system: &dyn System) -> &'static str {
-    match system.properties().file {
+    match system.spec() {
         Some(_) => "If the system needs more time, set `start-timeout` in its file",
         None => "If the system needs more time, give --failover-time: the timeout is six times that",
     }

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
-use splitbrain_systems::SystemFile;
+use splitbrain_systems::SystemSpec;
 
 use super::RunFolder;
 use crate::config::test_file::Test;
@@ -33,7 +33,7 @@ pub struct StoredFile {
 
 /// Stores the files of the run's system, if a file describes it.
 pub(crate) fn store(test: &Test, run: &RunFolder) -> Result<()> {
-    if test.own_system.is_none() {
+    if test.spec().is_none() {
         return Ok(());
     }
     let json = serde_json::to_vec_pretty(&collect(test)).expect("the paths come from UTF-8 text");
@@ -50,15 +50,13 @@ pub fn stored(run: &RunFolder) -> Option<Vec<StoredFile>> {
 /// these mention in turn. Files named by an absolute path, and hidden neighbors such as `.env`, are left out.
 #[must_use]
 pub fn collect(test: &Test) -> Vec<StoredFile> {
-    let Some(own) = test.own_system.as_ref().filter(|own| own.path().is_some()) else {
+    let Some(own) = test.spec().filter(|own| own.path().is_some()) else {
         return Vec::new();
     };
     let options: Vec<_> = test.options.clone().into_iter().collect();
     let mut files: Vec<StoredFile> = Vec::new();
     let mut pending = own.named_paths(&options);
-    let workload = test
-        .definition()
-        .and_then(|it| it.workload_file().map(Path::to_owned));
+    let workload = own.workload_file().map(Path::to_owned);
     pending.extend(workload.filter(|path| path.is_relative()));
     let mut room = TOTAL_MAX;
     while !pending.is_empty() && files.len() < COUNT_MAX {
@@ -83,7 +81,7 @@ pub fn collect(test: &Test) -> Vec<StoredFile> {
 }
 
 /// The files next to `path` that its text names, or imports as Python modules.
-fn mentioned(own: &SystemFile, path: &Path, text: &str) -> Vec<PathBuf> {
+fn mentioned(own: &SystemSpec, path: &Path, text: &str) -> Vec<PathBuf> {
     let mut names = Vec::new();
     for line in text.lines().map(str::trim_start) {
         let is_import = line.starts_with("import ") || line.starts_with("from ");
@@ -108,18 +106,13 @@ fn mentioned(own: &SystemFile, path: &Path, text: &str) -> Vec<PathBuf> {
 /// # Errors
 /// If it cannot be written.
 pub fn keep_system(test: &mut Test, folder: &Path) -> Result<()> {
-    let text = test.definition().map(|definition| definition.to_toml());
     // A system of the catalog keeps its name, by which commands and failure signatures refer to it.
-    if let Some((own, text)) = test
-        .own_system
-        .as_mut()
-        .filter(|own| own.path().is_some())
-        .zip(text)
-    {
+    if let Some(mut spec) = test.spec().filter(|spec| spec.path().is_some()).cloned() {
         let path = folder.join("system.toml");
         fs::create_dir_all(folder).map_err(|error| Failure::not_writable(folder, &error))?;
-        RunFolder::write(&path, text.as_bytes())?;
-        own.file = path;
+        RunFolder::write(&path, spec.to_toml().as_bytes())?;
+        spec.file = path;
+        test.set_spec(Some(spec));
     }
     Ok(())
 }

@@ -143,8 +143,8 @@ fn client_links(faults: &[Injected<'_>], reach: &Reach) -> Condition {
 fn disks(test: &Test, faults: &[Injected<'_>], reach: &Reach, files: &[FileEvent]) -> Condition {
     let is_of_disks = |fault: &&Injected<'_>| fault.scheduled.variant.needs().contains(&Facility::Disks);
     let faults: Vec<&Injected<'_>> = faults.iter().filter(is_of_disks).collect();
-    let has_containers = test.own_system.as_ref().is_some_and(|file| file.has_containers());
-    let problems = match test.own_system.is_some() && !faults.is_empty() {
+    let has_containers = test.spec().is_some_and(|file| file.has_containers());
+    let problems = match test.spec().is_some() && !faults.is_empty() {
         true => disk_problems(test, &faults, reach, files, has_containers),
         false => Vec::new(),
     };

@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use serde_json::json;
-use splitbrain_systems::SystemFile;
+use splitbrain_systems::SystemSpec;
 
 use super::args::TestArgs;
 use crate::config::catalog;
@@ -104,7 +104,7 @@ pub(super) fn write(
         }
     }
     let op_timeout = MAELSTROM_OP_TIMEOUT.max(Span::millis(LATENCIES_PER_TIMEOUT * u64::from(args.latency)));
-    let file: SystemFile = serde_json::from_value(json!({
+    let file: SystemSpec = serde_json::from_value(json!({
         "name": name(&program),
         "summary": "A Maelstrom program",
         "protocol": "maelstrom",

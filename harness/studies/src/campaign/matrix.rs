@@ -33,7 +33,7 @@ pub(super) fn units(matrix: &Matrix, first_seed: Option<u64>) -> Result<Vec<(usi
             ..options.clone()
         };
         let test = config::resolve_with(seeded, &matrix.extra)?;
-        let own = test.own_system.as_ref();
+        let own = test.spec();
         let described_by = own
             .and_then(|own| own.path())
             .map(PlannedFile::read)

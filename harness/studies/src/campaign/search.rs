@@ -77,7 +77,7 @@ fn unit(searches: &Searches, subject: &str, seed: u64) -> Result<Unit> {
     for workload in &searches.workloads {
         catalog::workload_of(system, Some(workload))?;
     }
-    let own = system.properties().file;
+    let own = system.spec();
     let described_by = own
         .and_then(|own| own.path())
         .map(PlannedFile::read)

@@ -80,8 +80,8 @@ pub(super) fn contestants(names: &[String]) -> Result<Vec<Entrant>> {
         let mut files = entrants
             .iter()
             .filter(|entrant| catalog::distinct(entrant.system, "") == catalog::distinct(system, ""))
-            .filter_map(|entrant| entrant.system.properties().file);
-        if let Some(own) = system.properties().file
+            .filter_map(|entrant| entrant.system.spec());
+        if let Some(own) = system.spec()
             && let Some(other) = files.find(|other| other.name == own.name && other.file != own.file)
         {
             return Err(catalog::duplicate_name(

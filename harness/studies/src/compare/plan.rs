@@ -102,9 +102,7 @@ impl CompareOptions {
             )));
         }
         let mut entrants = contestants(&self.system_names())?;
-        let mut files = entrants
-            .iter()
-            .filter_map(|entrant| entrant.system.properties().file);
+        let mut files = entrants.iter().filter_map(|entrant| entrant.system.spec());
         if let Some(file) = files.clone().find(|file| file.is_driverless()) {
             return Err(Failure::Usage(format!(
                 "{} has no driver, so there are no histories to compare; name one in `client`, or use a campaign",

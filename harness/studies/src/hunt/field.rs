@@ -208,10 +208,7 @@ impl Field {
 
     /// Whether only a test suite sends requests.
     pub(super) fn is_driverless(&self) -> bool {
-        self.system
-            .properties()
-            .file
-            .is_some_and(|file| file.is_driverless())
+        self.system.spec().is_some_and(|file| file.is_driverless())
     }
 
     /// Whether a read mode relies on clocks.
@@ -239,13 +236,11 @@ impl Field {
 
 /// Small clusters: most of what goes wrong needs three nodes. Every fourth has more.
 fn usual_sizes(system: &dyn System) -> Vec<u16> {
-    let mut listed = system
-        .definition()
-        .map_or(Vec::new(), |it| it.swarm_sizes().to_vec());
+    let mut listed = system.spec().map_or(Vec::new(), |it| it.swarm_sizes().to_vec());
     listed.sort_unstable_by_key(|size| (*size == 1, *size));
     match system.properties().default_size.voters {
         _ if !listed.is_empty() => listed,
-        5 if !system.properties().file.is_some_and(|file| file.fixed_size) => vec![3, 3, 3, 5],
+        5 if !system.spec().is_some_and(|file| file.fixed_size) => vec![3, 3, 3, 5],
         voters => vec![voters],
     }
 }

@@ -200,11 +200,7 @@ impl Load {
 
 /// A file's rate is what its servers can sustain on a small machine.
 fn flood_rate(field: &Field) -> f64 {
-    let stated = field
-        .system
-        .properties()
-        .file
-        .and_then(|file| file.default_rate());
+    let stated = field.system.spec().and_then(|file| file.default_rate());
     stated.map_or(FLOOD_RATE, |rate| FLOOD_RATE.min(4.0 * rate))
 }
 

@@ -207,9 +207,8 @@ pub fn hunt(options: &HuntOptions) -> Result<Exit> {
     }
     splitbrain_nemesis::node::Node::display_from(
         system
-            .properties()
-            .file
-            .map_or(1, splitbrain_systems::SystemFile::first_node),
+            .spec()
+            .map_or(1, splitbrain_systems::SystemSpec::first_node),
     );
     let subject = match mutant {
         Some(mutant) => format!("{}/{}", system.name(), mutant.name),
@@ -226,8 +225,7 @@ pub fn hunt(options: &HuntOptions) -> Result<Exit> {
     })?)?;
     // Maelstrom programs fail over within a second or two, and the results of a test suite count only at speed 1.
     let is_server = system
-        .properties()
-        .file
+        .spec()
         .is_some_and(|file| file.as_maelstrom().is_none() && !file.has_suite());
     let may_be_slow =
         is_server && scale.adapts() && scale.failover_time.is_none_or(|time| time >= SLOW_FAILOVER);

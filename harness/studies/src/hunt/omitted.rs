@@ -16,7 +16,7 @@ pub(super) struct Omitted {
 pub(super) fn omitted(field: &Field, times: Times) -> Vec<Omitted> {
     let (system, properties) = (field.system, field.system.properties());
     // The advice is about system files.
-    let Some(file) = properties.file else {
+    let Some(file) = system.spec() else {
         return Vec::new();
     };
     let has_any = |kinds: &[FaultKind]| kinds.iter().any(|kind| field.has_kind(*kind));

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
-use splitbrain_systems::{Definition, System};
+use splitbrain_systems::{System, SystemSpec};
 
 use super::trial::Trial;
 use crate::workload::Random;
@@ -19,10 +19,7 @@ pub(super) struct Swarm(BTreeMap<&'static str, Vec<String>>);
 impl Swarm {
     /// The lists of a system's file, except those of the `fixed` options, which are given as `NAME=VALUE`.
     pub(super) fn new(system: &'static dyn System, fixed: &[String]) -> Self {
-        let mut lists = system
-            .definition()
-            .map(Definition::swarm_options)
-            .unwrap_or_default();
+        let mut lists = system.spec().map(SystemSpec::swarm_options).unwrap_or_default();
         lists.retain(|name, _| !fixed.iter().any(|option| option.split('=').next() == Some(name)));
         Self(lists)
     }

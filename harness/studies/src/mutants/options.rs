@@ -137,7 +137,7 @@ impl Target {
 impl MutantsOptions {
     pub(super) fn plan(&self) -> Result<Plan> {
         let system = catalog::system(&self.system)?;
-        if system.properties().file.is_some() {
+        if system.spec().is_some() {
             let text = format!(
                 "a system file has no mutants; test it with `splitbrain hunt {}`",
                 self.system

@@ -1,6 +1,6 @@
 //! In what order a run is made smaller: what makes later runs shorter comes first.
 
-use splitbrain_systems::{Definition, System};
+use splitbrain_systems::{System, SystemSpec};
 
 use super::ddmin::ddmin;
 use super::least::least;
@@ -251,15 +251,7 @@ impl Trials {
 
     /// Fewer nodes: no observers, and an odd number of voters.
     fn nodes(&mut self) -> Result<(), Stop> {
-        if self.keep_nodes
-            || self
-                .best
-                .setup
-                .test()
-                .own_system
-                .as_ref()
-                .is_some_and(|file| file.fixed_size)
-        {
+        if self.keep_nodes || self.best.setup.test().spec().is_some_and(|file| file.fixed_size) {
             return Ok(());
         }
         let setup = self.best.setup.clone();
@@ -281,9 +273,9 @@ impl Trials {
 
     /// Returns the options that `hunt` varies to their defaults, one at a time.
     fn options(&mut self) -> Result<(), Stop> {
-        let definition = self.best.setup.test().system().ok().and_then(System::definition);
-        for name in definition
-            .map(Definition::swarm_options)
+        let spec = self.best.setup.test().system().ok().and_then(System::spec);
+        for name in spec
+            .map(SystemSpec::swarm_options)
             .unwrap_or_default()
             .into_keys()
         {

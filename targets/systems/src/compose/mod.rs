@@ -1,7 +1,7 @@
 //! Compose files, read into the same description that a system file gives.
 //!
 //! ```text
-//! YAML ─▶ interpolation ─▶ services in their long syntax ─▶ SystemFile
+//! YAML ─▶ interpolation ─▶ services in their long syntax ─▶ SystemSpec
 //! ```
 //!
 //! The long syntax is that of `docker compose config`, so the two can be compared.

@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use super::{Object, Project, fields, is_true, list, text, texts};
 use crate::file::{
-    ConfigFile, Container, HEALTH_CHECK, NO_HEALTH_CHECK, Process, Setup, SystemFile, Volume, When, is_name,
+    ConfigFile, Container, HEALTH_CHECK, NO_HEALTH_CHECK, Process, Setup, SystemSpec, Volume, When, is_name,
 };
 
 const REPLICAS_MAX: usize = 100;
@@ -92,7 +92,7 @@ impl Project {
     /// Mounts the configs and the secrets of a node. Inline ones become files in its data directory.
     fn add_configs(
         &self,
-        file: &mut SystemFile,
+        file: &mut SystemSpec,
         node: &Node<'_>,
         volumes: &mut Vec<String>,
     ) -> Result<(), String> {
@@ -180,7 +180,7 @@ impl Project {
 
     pub(super) fn add_node(
         &mut self,
-        file: &mut SystemFile,
+        file: &mut SystemSpec,
         node: &Node<'_>,
         nodes: &[Node<'_>],
         has_driver: bool,

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::node::{Node, is_job, replicas};
 use super::{Object, Project, dir_of, fields, list, text, texts};
-use crate::file::{Group, SystemFile, WORKLOAD_GROUPS};
+use crate::file::{Group, SystemSpec, WORKLOAD_GROUPS};
 
 /// The extension that holds the settings of a test.
 const EXTENSION: &str = "x-splitbrain";
@@ -32,7 +32,7 @@ impl Project {
     ///
     /// # Errors
     /// The cause and the fix, if it uses an unsupported feature or its `x-splitbrain` is invalid.
-    pub fn system(&mut self, has_directory: HasDirectory<'_>) -> Result<SystemFile, String> {
+    pub fn spec(&mut self, has_directory: HasDirectory<'_>) -> Result<SystemSpec, String> {
         self.check_features()?;
         let model = self.model.clone();
         let mut services = fields(&model["services"]).clone();
@@ -116,7 +116,7 @@ impl Project {
         }
         let nodes = nodes(&services, &with_clients);
         place_commands(&mut settings, &nodes)?;
-        let mut file = SystemFile::from_json(&settings).map_err(|error| format!("{EXTENSION}: {error}"))?;
+        let mut file = SystemSpec::from_json(&settings).map_err(|error| format!("{EXTENSION}: {error}"))?;
         file.nodes = u16::try_from(nodes.iter().filter(|node| node.group.is_none()).count()).ok();
         (file.fixed_size, file.folder, file.file) = (true, dir_of(&self.path).to_owned(), self.path.clone());
         if !workloads.is_empty() {

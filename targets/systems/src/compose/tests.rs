@@ -6,7 +6,7 @@ use serde_json::json;
 use tempfile::TempDir;
 
 use super::*;
-use crate::file::SystemFile;
+use crate::file::SystemSpec;
 
 /// Reads the first of these files, with the variables `SET=set` and `EMPTY=`.
 fn read(files: &[(&str, &str)]) -> (Result<Project, String>, TempDir) {
@@ -21,9 +21,9 @@ fn read(files: &[(&str, &str)]) -> (Result<Project, String>, TempDir) {
 }
 
 /// The system and the warnings. Only the image `tester` has test templates.
-fn system(text: &str) -> Result<(SystemFile, Vec<String>), String> {
+fn system(text: &str) -> Result<(SystemSpec, Vec<String>), String> {
     let mut project = read(&[("compose.yaml", text)]).0?;
-    let file = project.system(&|image, _, _| Some(image == "tester"))?;
+    let file = project.spec(&|image, _, _| Some(image == "tester"))?;
     Ok((file, project.warnings))
 }
 

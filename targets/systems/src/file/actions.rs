@@ -7,7 +7,7 @@ use splitbrain_drivers::{Action, Driver};
 
 use super::check::{check_plain_name, require};
 use super::plan::node_fields;
-use super::{SystemFile, Task, is_default};
+use super::{SystemSpec, Task, is_default};
 
 /// An administrative action.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,7 +36,7 @@ impl FileAction {
     }
 }
 
-impl SystemFile {
+impl SystemSpec {
     pub(super) fn check_actions(&self, hosts: &Hosts, has_leader: bool) -> Result<(), SettingError> {
         for (index, action) in self.actions.iter().enumerate() {
             let position = index.to_string();

@@ -2,7 +2,7 @@
 
 use splitbrain_drivers::settings::SettingError;
 
-use super::{FileReadMode, Process, SystemFile};
+use super::{Process, ReadModeSpec, SystemSpec};
 
 /// The names that no file may take. A file may share its name with a later system, because the file may be older.
 const TAKEN: [&str; 2] = ["raft", "zab"];
@@ -31,9 +31,9 @@ pub(super) fn check_plain_name(name: &str, path: &[&str]) -> Checked {
     check_name(name, path, is_plain, "lowercase letters, digits and hyphens")
 }
 
-impl SystemFile {
+impl SystemSpec {
     /// Completes and checks a description that was just read.
-    pub(crate) fn validate(&mut self) -> Checked {
+    pub(super) fn validate_managed(&mut self) -> Checked {
         self.normalize().and_then(|()| self.check())
     }
 
@@ -72,10 +72,10 @@ impl SystemFile {
         )?;
         self.versions = Some("none".to_owned());
         if self.read_modes.is_empty() {
-            self.read_modes.push(FileReadMode {
+            self.read_modes.push(ReadModeSpec {
                 name: "read".to_owned(),
-                claim: None,
                 how: "as the program responds".to_owned(),
+                ..ReadModeSpec::default()
             });
         }
         let message = "a Maelstrom program has one read mode; keep only one [[read-mode]]";

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use splitbrain_drivers::settings::{Host, SettingError};
 
 use super::renderer::Renderer;
-use super::{NodePlan, Strings, SystemFile, is_default};
+use super::{NodePlan, Strings, SystemSpec, is_default};
 
 /// How a node runs an image. An empty string stands for the image's own setting.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -204,7 +204,7 @@ pub(super) fn resolve_dependencies(nodes: &mut [NodePlan]) -> Result<(), Setting
     dependency_cycle(&graph).map_or(Ok(()), |cycle| Err(invalid(cycle)))
 }
 
-impl SystemFile {
+impl SystemSpec {
     /// Whether any node runs an image.
     #[must_use]
     pub fn has_containers(&self) -> bool {

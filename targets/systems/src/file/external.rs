@@ -11,7 +11,7 @@ use splitbrain_drivers::{Action, Driver};
 use super::check::{check_plain_name, require};
 use super::plan::{Cluster, NODE_FIELDS};
 use super::system::RATE_DEFAULT;
-use super::{Definition, Plan, Protocol, Site, Task};
+use super::{Plan, Protocol, Site, SystemSpec, Task};
 
 /// The faults whose targets are chosen as in the sandbox. Every other one is an action.
 const BUILT_IN: [&str; 3] = ["partition", "kill", "pause"];
@@ -122,22 +122,21 @@ pub struct FaultTasks {
     pub heal: Task,
 }
 
-impl Definition {
+impl SystemSpec {
     /// The nodes of the existing cluster. It is empty if Splitbrain starts the nodes.
     #[must_use]
     pub fn addresses(&self) -> &[Address] {
-        &self.extensions.addresses
+        &self.addresses
     }
 
     /// The names of its `[[fault]]` tables.
     pub fn fault_names(&self) -> impl Iterator<Item = &str> {
-        self.extensions.faults.iter().map(|fault| fault.name.as_str())
+        self.faults.iter().map(|fault| fault.name.as_str())
     }
 
     /// Its faults that are actions. Those of the driver are left out, because they affect other data.
     pub(super) fn fault_actions(&'static self) -> Vec<Action> {
         let own = self
-            .extensions
             .faults
             .iter()
             .filter(|fault| !BUILT_IN.contains(&&*fault.name));
@@ -150,42 +149,41 @@ impl Definition {
 
     /// Checks a file with `addresses`, and fills in what follows from them.
     pub(super) fn validate_external(&mut self) -> Result<(), SettingError> {
-        let Self { file, extensions } = self;
         for (key, is_set) in [
-            ("command", !file.command.is_empty()),
-            ("after-start", !file.after_start.is_empty()),
-            ("process", !file.processes.is_empty()),
-            ("file", !file.files.is_empty()),
-            ("setup", !file.setup.is_empty()),
-            ("group", !file.groups.is_empty()),
-            ("action", !file.actions.is_empty()),
-            ("image", file.has_containers()),
-            ("test", file.has_suite()),
-            ("protocol", file.protocol != Protocol::Lines),
-            ("libfaketime", file.libfaketime),
-            ("unprivileged", file.unprivileged),
-            ("logs", !extensions.logs.is_empty()),
-            ("observers", extensions.observers),
-            ("membership", extensions.membership.is_some()),
-            ("server", extensions.server.is_some()),
-            ("requires", !extensions.requires.is_empty()),
-            ("precondition", !extensions.preconditions.is_empty()),
+            ("command", !self.command.is_empty()),
+            ("after-start", !self.after_start.is_empty()),
+            ("process", !self.processes.is_empty()),
+            ("file", !self.files.is_empty()),
+            ("setup", !self.setup.is_empty()),
+            ("group", !self.groups.is_empty()),
+            ("action", !self.actions.is_empty()),
+            ("image", self.has_containers()),
+            ("test", self.has_suite()),
+            ("protocol", self.protocol != Protocol::Lines),
+            ("libfaketime", self.libfaketime),
+            ("unprivileged", self.unprivileged),
+            ("logs", !self.logs.is_empty()),
+            ("observers", self.observers),
+            ("membership", self.membership.is_some()),
+            ("server", self.server.is_some()),
+            ("requires", !self.requires.is_empty()),
+            ("precondition", !self.preconditions.is_empty()),
         ] {
             let message =
                 format!("`{key}` is for nodes that Splitbrain starts; remove it, or remove `addresses`");
             require(!is_set, &[key], &message)?;
         }
         require(
-            file.client.is_some(),
+            self.client.is_some(),
             &["addresses"],
             "an existing cluster needs a driver; add [client]",
         )?;
-        let count = u16::try_from(extensions.addresses.len()).unwrap_or(u16::MAX);
+        let count = u16::try_from(self.addresses.len()).unwrap_or(u16::MAX);
         let message = "`addresses` determines the number of nodes; remove `nodes`";
-        require(file.nodes.is_none_or(|nodes| nodes == count), &["nodes"], message)?;
-        (file.nodes, file.fixed_size) = (Some(count), true);
-        file.rate.get_or_insert(RATE_DEFAULT);
-        for name in file.options.keys() {
+        require(self.nodes.is_none_or(|nodes| nodes == count), &["nodes"], message)?;
+        (self.nodes, self.fixed_size) = (Some(count), true);
+        self.rate.get_or_insert(RATE_DEFAULT);
+        for name in self.options.keys() {
             let message = format!("an option cannot be called {name}, which is a variable; rename it");
             require(
                 !VARIABLES.contains(&&*name.replace('-', "_")),
@@ -193,12 +191,11 @@ impl Definition {
                 &message,
             )?;
         }
-        for (index, fault) in extensions.faults.iter().enumerate() {
+        for (index, fault) in self.faults.iter().enumerate() {
             let position = index.to_string();
             let (name, on) = (["fault", &position, "name"], ["fault", &position, "on"]);
             check_plain_name(&fault.name, &name)?;
-            let is_free =
-                fault.name != "any" && extensions.faults[..index].iter().all(|it| it.name != fault.name);
+            let is_free = fault.name != "any" && self.faults[..index].iter().all(|it| it.name != fault.name);
             require(is_free, &name, "this name is taken; choose another")?;
             let message = "the variant of this fault chooses its nodes, as in kill:primaries; remove `on`";
             require(
@@ -209,7 +206,7 @@ impl Definition {
             let is_known = fault.on.as_deref().is_none_or(|on| on == "any") || fault.role().is_some();
             require(is_known, &on, "`on` must be \"leader\", \"follower\" or \"any\"")?;
         }
-        file.check_common()
+        self.check_common()
     }
 
     /// Renders the templates for an existing cluster.
@@ -230,13 +227,12 @@ impl Definition {
         )?;
         let cluster = Cluster {
             spares: 0,
-            definition: self,
             observers: 0,
             ip: &|id| placement.addrs[usize::from(id.0) - 1].ip(),
             needs_secrets: true,
             placement: Some(placement),
         };
-        self.file.render(driver, site, cluster)
+        self.render(driver, site, cluster)
     }
 
     /// Renders the commands of every fault once, so that a mistake shows before the run.
@@ -284,8 +280,8 @@ impl Definition {
         host.variables.set("token", &json!(injection.token));
         host.variables.set("expires", &json!(injection.expires));
         let (fault, renderer) = (
-            &self.extensions.faults[index],
-            self.file.renderer(&host, "fault", index).placed(false),
+            &self.faults[index],
+            self.renderer(&host, "fault", index).placed(false),
         );
         Ok(FaultTasks {
             inject: renderer.task("inject", &fault.inject, false)?,
@@ -295,11 +291,11 @@ impl Definition {
     }
 }
 
-impl Cluster<'_> {
+impl<'a> Cluster<'a> {
     /// The host, the port and the key prefix of a node of an existing cluster. A sample has placeholders for the last two.
-    pub(super) fn external(&self, id: NodeId) -> Option<(&str, u16, &str)> {
+    pub(super) fn external(self, addresses: &'a [Address], id: NodeId) -> Option<(&'a str, u16, &'a str)> {
         let index = usize::from(id.0) - 1;
-        let address = self.definition.addresses().get(index)?;
+        let address = addresses.get(index)?;
         Some(match self.placement {
             Some(placement) => (
                 &address.host,

@@ -4,7 +4,7 @@ use splitbrain_drivers::settings::SettingError;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-use super::SystemFile;
+use super::SystemSpec;
 use crate::input_file::{self, CONFIG_MIB_MAX};
 
 /// How much of a line an error quotes.
@@ -59,7 +59,7 @@ pub(super) fn describe(text: &str, error: &SettingError) -> String {
     )
 }
 
-impl SystemFile {
+impl SystemSpec {
     /// The message of an error in this file, with the file and the line.
     #[must_use]
     pub fn explain(&self, error: &SettingError) -> String {

@@ -11,7 +11,7 @@ use splitbrain_drivers::settings::{Host, Hosts, SettingError};
 
 use super::check::require;
 use super::plan::node_fields;
-use super::{Definition, NodePlan, Task, is_default};
+use super::{NodePlan, SystemSpec, Task, is_default};
 
 const TABLE: &str = "membership";
 /// The variable that lists the initial members and the spare nodes.
@@ -60,26 +60,23 @@ fn nodes(hosts: &Hosts, is_wanted: impl Fn(NodeId) -> bool) -> Value {
     wanted.map(node_fields).collect()
 }
 
-impl Definition {
+impl SystemSpec {
     /// Whether a node must be added to the configuration before it starts.
     #[must_use]
     pub fn adds_member_first(&self) -> bool {
-        self.extensions.membership.as_ref().is_some_and(|it| it.add_first)
+        self.membership.as_ref().is_some_and(|it| it.add_first)
     }
 
     /// Whether commands change the members, instead of the driver.
     #[must_use]
     pub fn has_member_commands(&self) -> bool {
-        self.extensions
-            .membership
-            .as_ref()
-            .is_some_and(|it| !it.list.is_empty())
+        self.membership.as_ref().is_some_and(|it| !it.list.is_empty())
     }
 
     /// The status other than 0 with which a server may exit while it joins or leaves.
     #[must_use]
     pub fn member_exit_status(&self) -> u8 {
-        self.extensions.membership.as_ref().map_or(0, |it| it.exit_status)
+        self.membership.as_ref().map_or(0, |it| it.exit_status)
     }
 
     /// The commands that the member `at` executes to add or remove `member`; `None` if the driver does that.
@@ -92,13 +89,13 @@ impl Definition {
         at: NodeId,
         member: NodeId,
     ) -> Result<Option<MemberCommands>, SettingError> {
-        let table = self.extensions.membership.as_ref();
+        let table = self.membership.as_ref();
         let Some(table) = table.filter(|_| self.has_member_commands()) else {
             return Ok(None);
         };
         let mut host = hosts.get(at).clone();
         host.variables.set("member", &node_fields(hosts.get(member)));
-        let renderer = self.file.table_renderer(&host, TABLE).placed(table.on_node);
+        let renderer = self.table_renderer(&host, TABLE).placed(table.on_node);
         let add = (!table.add.is_empty()).then(|| renderer.task("add", &table.add, false));
         Ok(Some(MemberCommands {
             add: add.transpose()?,
@@ -114,12 +111,9 @@ impl Definition {
     pub fn member(&self, hosts: &Hosts, node: NodeId, generation: u32) -> Result<Member, SettingError> {
         let mut host = hosts.get(node).clone();
         set_generation(&mut host, generation);
-        let table = self.extensions.membership.as_ref();
+        let table = self.membership.as_ref();
         let template = table.and_then(|it| it.address.as_deref()).unwrap_or("{{ node }}");
-        let address = self
-            .file
-            .table_renderer(&host, TABLE)
-            .text(&["address"], template)?;
+        let address = self.table_renderer(&host, TABLE).text(&["address"], template)?;
         Ok(Member::new(node, address))
     }
 
@@ -140,25 +134,25 @@ impl Definition {
         host.variables.set("nodes", &all);
         host.variables.set("peers", &peers);
         set_generation(&mut host, generation);
-        let renderer = self.file.top_level(&host);
+        let renderer = self.top_level(&host);
         let data = PathBuf::from(renderer.text(&[], "{{ data }}")?);
         // Later entries replace those that were rendered for the initial cluster.
-        host.env = renderer.env(&self.file.env)?;
-        self.file.node_plan(&host, None, data, None)
+        host.env = renderer.env(&self.env)?;
+        self.node_plan(&host, None, data, None)
     }
 
     pub(super) fn validate_membership(&self) -> Result<(), SettingError> {
-        let (file, Some(table)) = (&self.file, &self.extensions.membership) else {
+        let Some(table) = &self.membership else {
             return Ok(());
         };
         let has_commands = !(table.add.is_empty() && table.remove.is_empty() && table.list.is_empty());
         for (is_wrong, message) in [
             (
-                file.processes.is_empty() || file.has_containers() || !file.groups.is_empty(),
+                self.processes.is_empty() || self.has_containers() || !self.groups.is_empty(),
                 "[membership] needs [[process]] tables without an image or a group; use an [[action]] with `undo` instead",
             ),
             (
-                file.is_driverless(),
+                self.is_driverless(),
                 "[membership] needs a driver; add a [client] table",
             ),
             (
@@ -181,7 +175,7 @@ impl Definition {
 
     /// Renders the templates of a membership change, so that a mistake shows before the run.
     pub(super) fn check_membership(&self, hosts: &Hosts, driver: &dyn Driver) -> Result<(), SettingError> {
-        if self.extensions.membership.is_none() {
+        if self.membership.is_none() {
             return Ok(());
         }
         let first = NodeId(1);

@@ -7,12 +7,11 @@ mod actions;
 mod certificates;
 mod check;
 mod containers;
-mod definition;
-mod extensions;
 mod external;
 mod location;
 mod maelstrom;
 mod membership;
+mod parse;
 mod placeholders;
 mod plan;
 mod renderer;
@@ -29,32 +28,36 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use splitbrain_drivers::settings::{Host, SettingError};
 
 pub use actions::FileAction;
 pub use certificates::Certificates;
 pub use containers::{CONDITIONS, Container, ENGINE_SOCKETS, Volume};
 pub(crate) use containers::{dependency_cycle, is_name};
-pub use definition::Definition;
-pub use extensions::Extensions;
+use external::FileFault;
 pub use external::{Address, FaultTasks, Injection, Placement};
 pub use maelstrom::{LatencyDistribution, Maelstrom, Topology};
 pub use membership::MemberCommands;
+use membership::Membership;
 pub use placeholders::PLACEHOLDERS;
 pub(crate) use plan::Cluster;
 pub use plan::{NodePlan, Plan, Site, Task, state_dir};
+use server::{Requirement, Server};
 pub(crate) use suite::WORKLOAD_GROUPS;
 pub use suite::{Phase, TestCommand};
-pub use system::register;
+use swarm::Swarm;
 pub use tables::{
-    ConfigFile, FileClient, FileReadMode, Group, HEALTH_CHECK, Install, NO_HEALTH_CHECK, Process, Protocol,
+    ConfigFile, FileClient, Group, HEALTH_CHECK, Install, NO_HEALTH_CHECK, Process, Protocol, ReadModeSpec,
     Ready, Setup, Strings, When,
 };
+use tables::{Precondition, Unsupported};
+use workload::WorkloadProgram;
 pub use workload::python_workload;
 
 /// The content of a system file. docs/reference/system-file.md describes each key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub struct SystemFile {
+pub struct SystemSpec {
     /// Its name in reports: lowercase letters, digits and hyphens.
     pub name: String,
     /// What it is, in one line.
@@ -170,7 +173,50 @@ pub struct SystemFile {
     pub client: Option<FileClient>,
     /// The ways in which it serves reads.
     #[serde(rename = "read-mode", default)]
-    pub read_modes: Vec<FileReadMode>,
+    pub read_modes: Vec<ReadModeSpec>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) era: Option<String>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) clock_drift_option: Option<String>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) observers: bool,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) election_safety: bool,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) logs: Vec<String>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) clients: Option<u16>,
+    /// Whether the workload `register` has no default rate.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub closed_loop: bool,
+    /// Whether a failover is expected exactly if the other voters are a majority.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub majority: bool,
+    /// Whether versions and status positions count one log, so that every write has its own and every node must catch up.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub exact_versions: bool,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) ranges: BTreeMap<String, [u64; 2]>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) unsupported: Unsupported,
+    #[serde(rename = "precondition", default, skip_serializing_if = "is_default")]
+    pub(crate) preconditions: Vec<Precondition>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) server: Option<Server>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) requires: BTreeMap<String, Requirement>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) workload: Option<WorkloadProgram>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) addresses: Vec<Address>,
+    #[serde(rename = "fault", default, skip_serializing_if = "is_default")]
+    pub(crate) faults: Vec<FileFault>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) sessions: bool,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) swarm: Swarm,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) membership: Option<Membership>,
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
@@ -200,23 +246,7 @@ pub enum SystemFileError {
     Wrong(String),
 }
 
-impl SystemFile {
-    /// Reads a file, without its [`Extensions`]. [`Definition::read`] keeps them.
-    ///
-    /// # Errors
-    /// If it cannot be read, or is invalid.
-    pub fn read(path: &Path) -> Result<Self, SystemFileError> {
-        Ok(Definition::read(path)?.file)
-    }
-
-    /// Parses the text of a file, without its [`Extensions`].
-    ///
-    /// # Errors
-    /// If it is invalid.
-    pub fn parse(text: &str) -> Result<Self, SystemFileError> {
-        Ok(Definition::parse(text)?.file)
-    }
-
+impl SystemSpec {
     /// The description with these keys. It is not validated.
     pub(crate) fn from_json(keys: &serde_json::Map<String, Value>) -> Result<Self, String> {
         // Through TOML, so that the deserializer is compiled only once.
@@ -246,6 +276,38 @@ impl SystemFile {
     pub fn reference(&self) -> String {
         self.path()
             .map_or_else(|| self.name.clone(), |path| path.display().to_string())
+    }
+
+    /// Whether the file says where to find its server.
+    #[must_use]
+    pub fn has_server(&self) -> bool {
+        self.server.is_some()
+    }
+
+    /// Whether the file defines a workload with a program of its own.
+    #[must_use]
+    pub fn has_workload(&self) -> bool {
+        self.workload.is_some()
+    }
+
+    /// Whether the file lists the addresses of a cluster that Splitbrain does not start.
+    #[must_use]
+    pub fn is_external(&self) -> bool {
+        !self.addresses.is_empty()
+    }
+
+    /// The log files of a node. The last component of a path may contain a `*`.
+    ///
+    /// # Errors
+    /// If a template is invalid.
+    pub fn log_paths(&self, host: &Host) -> Result<Vec<PathBuf>, SettingError> {
+        let render = |template: &str| {
+            host.variables
+                .render(template)
+                .map_err(|error| SettingError::in_template(&["logs"], error))
+        };
+        let path = |template: &String| Ok(PathBuf::from(render("{{ data }}")?).join(render(template)?));
+        self.logs.iter().map(path).collect()
     }
 
     /// How it is run, if it is a Maelstrom program.

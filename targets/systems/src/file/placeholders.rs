@@ -6,7 +6,7 @@ use std::process::Command;
 use splitbrain_consensus::NodeId;
 use splitbrain_drivers::settings::SettingError;
 
-use super::SystemFile;
+use super::SystemSpec;
 use crate::system::{NodeAddrs, NodeSpec};
 
 /// The placeholders of a command, in this order: the node's name (`n1`); its addresses for clients and for other nodes
@@ -18,7 +18,7 @@ pub(crate) const DIR: &str = "dir";
 /// The placeholders of `after-start`, which belongs to no node.
 const AFTER_START: [&str; 5] = ["clients", "peers", "seed", DIR, "folder"];
 
-impl SystemFile {
+impl SystemSpec {
     pub(super) fn check_placeholders(&self) -> Result<(), SettingError> {
         let is_taken = |name: &str| {
             name != DIR && PLACEHOLDERS.contains(&name) || name == "clients" && !self.after_start.is_empty()
@@ -179,7 +179,7 @@ mod tests {
 
     use super::*;
 
-    fn own(after_start: &str) -> SystemFile {
+    fn own(after_start: &str) -> SystemSpec {
         let file = "name = \"x\"\ncommand = [\"serve\"]\noptions.slots = \"16\"\nafter-start = ";
         toml::from_str(&format!("{file}{after_start}")).unwrap()
     }

@@ -13,7 +13,7 @@ use splitbrain_drivers::{Configured, Driver};
 
 use super::containers::resolve_dependencies;
 use super::membership::{ALL_NODES, set_generation};
-use super::{Certificates, Container, Definition, Install, Phase, Placement, Ready, SystemFile, When};
+use super::{Certificates, Container, Install, Phase, Placement, Ready, SystemSpec, When};
 
 /// The variables that every template has. An option of such a name would be hidden.
 const VARIABLES: [&str; 16] = [
@@ -80,7 +80,6 @@ impl<'a> Site<'a> {
 /// What a plan depends on besides its [`Site`].
 #[derive(Clone, Copy)]
 pub(crate) struct Cluster<'a> {
-    pub(crate) definition: &'a Definition,
     /// How many of the nodes with clients, the last ones, are observers.
     pub(crate) observers: u16,
     /// How many spare nodes follow those of the site.
@@ -92,8 +91,9 @@ pub(crate) struct Cluster<'a> {
     pub(crate) placement: Option<&'a Placement>,
 }
 
-impl Definition {
-    /// Renders all templates. The last `observers` nodes of the site do not vote.
+impl SystemSpec {
+    /// Renders all templates. The last `observers` nodes of the site do not vote. The `spares` for membership changes are
+    /// numbered after them.
     ///
     /// # Errors
     /// If one is invalid, a secret is missing, or the driver rejects its settings.
@@ -102,43 +102,28 @@ impl Definition {
         driver: &'static dyn Driver,
         site: &Site<'_>,
         observers: u16,
-    ) -> Result<Plan, SettingError> {
-        self.plan_with_spares(driver, site, observers, 0)
-    }
-
-    /// The same with spare nodes for membership changes, which are numbered after those of the site.
-    ///
-    /// # Errors
-    /// As [`plan`](Self::plan).
-    pub fn plan_with_spares(
-        &self,
-        driver: &'static dyn Driver,
-        site: &Site<'_>,
-        observers: u16,
         spares: u16,
     ) -> Result<Plan, SettingError> {
         let cluster = Cluster {
-            definition: self,
             observers,
             spares,
             ip: &site.ip,
             needs_secrets: true,
             placement: None,
         };
-        self.file.render(driver, site, cluster)
+        self.render(driver, site, cluster)
     }
 
     /// The plan of a cluster that never starts. It needs no secrets.
     pub(super) fn sample(&self, driver: &'static dyn Driver, site: &Site<'_>) -> Result<Plan, SettingError> {
         let cluster = Cluster {
-            definition: self,
             observers: 0,
             spares: 0,
             ip: &site.ip,
             needs_secrets: false,
             placement: None,
         };
-        self.file.render(driver, site, cluster)
+        self.render(driver, site, cluster)
     }
 }
 
@@ -251,15 +236,7 @@ impl Install {
     }
 }
 
-impl SystemFile {
-    /// Renders all templates.
-    ///
-    /// # Errors
-    /// If one is invalid, or the driver rejects its settings.
-    pub fn plan(&self, driver: &'static dyn Driver, site: &Site<'_>) -> Result<Plan, SettingError> {
-        Definition::from(self.clone()).plan(driver, site, 0)
-    }
-
+impl SystemSpec {
     pub(crate) fn render(
         &self,
         driver: &'static dyn Driver,
@@ -271,7 +248,7 @@ impl SystemFile {
         let (mut nodes, mut after_start, mut version) = (Vec::new(), Vec::new(), None);
         if !self.processes.is_empty() {
             for (host, group) in hosts.0.iter_mut().zip(&groups) {
-                cluster.definition.extensions.log_paths(host)?;
+                self.log_paths(host)?;
                 let container = self.container(host, *group)?;
                 if let Some(Container {
                     hostname, aliases, ..
@@ -340,15 +317,15 @@ impl SystemFile {
         };
         let mut programs = Vec::new();
         for host in hosts.with_clients() {
-            let task = cluster.definition.workload_task(host)?;
+            let task = self.workload_task(host)?;
             programs.extend(task.map(|task| (task.words, task.env)));
         }
         let driver = match programs.is_empty() {
             true => Configured::new(driver, &settings)?,
             false => Configured::with_workload(driver, &settings, programs)?,
         };
-        cluster.definition.check_faults(&hosts)?;
-        cluster.definition.check_membership(&hosts, &driver)?;
+        self.check_faults(&hosts)?;
+        self.check_membership(&hosts, &driver)?;
         self.check_actions(&hosts, self.leader && driver.reports_leader())?;
         Ok(Plan {
             nodes,
@@ -364,14 +341,14 @@ impl SystemFile {
     fn common_variables(&self, site: &Site<'_>, cluster: Cluster<'_>) -> Result<Variables, SettingError> {
         let (mut variables, options) = (Variables::default(), self.options_with(site.options));
         for (name, value) in &options {
-            let has_templates = !self.processes.is_empty() || cluster.definition.extensions.is_external();
+            let has_templates = !self.processes.is_empty() || self.is_external();
             if VARIABLES.contains(&name.as_str()) && has_templates {
                 let message = format!("an option cannot be called {name}, which is a variable; rename it");
                 return Err(SettingError::at(&["options", name], message));
             }
             variables.set(&name.replace(['-', '.'], "_"), &value.as_str().into());
         }
-        for (name, value) in cluster.definition.program_variables(site.options) {
+        for (name, value) in self.program_variables(site.options) {
             variables.set(name, &value);
         }
         if !cluster.needs_secrets {
@@ -408,7 +385,9 @@ impl SystemFile {
                 "name": id.to_string(), "ip": (cluster.ip)(id).to_string(), "id": id.0, "index": members.len(),
                 "data": (site.data)(id).to_string_lossy(),
             }));
-            if let (Some((host, port, _)), Some(node)) = (cluster.external(id), members.last_mut()) {
+            if let (Some((host, port, _)), Some(node)) =
+                (cluster.external(&self.addresses, id), members.last_mut())
+            {
                 (node["host"], node["port"]) = (host.into(), port.into());
             }
         }
@@ -418,7 +397,7 @@ impl SystemFile {
             .filter_map(|(group, nodes)| Some(((*group)?.clone(), json!(nodes))));
         common.set("groups", &named.collect::<Map<_, _>>().into());
         common.set("nodes", &json!(members[&None][..site.nodes.into()]));
-        let has_membership = cluster.definition.extensions.membership.is_some();
+        let has_membership = self.membership.is_some();
         if has_membership {
             common.set(ALL_NODES, &json!(members[&None]));
         }
@@ -427,16 +406,8 @@ impl SystemFile {
         let path = site
             .prefix
             .map(|prefix| ("PATH".to_owned(), format!("{}/bin:{path}", prefix.display())));
-        let env = [
-            Vec::from_iter(path),
-            cluster.definition.download_env(site.options),
-        ]
-        .concat();
-        let voters = cluster
-            .definition
-            .extensions
-            .observers
-            .then(|| site.nodes - cluster.observers);
+        let env = [Vec::from_iter(path), self.download_env(site.options)].concat();
+        let voters = self.observers.then(|| site.nodes - cluster.observers);
         let mut hosts = Vec::new();
         for (id, group) in ids() {
             let (own, mut peers): (Vec<&Value>, Vec<&Value>) =
@@ -472,7 +443,7 @@ impl SystemFile {
             if is_spare(id.0) {
                 host.set_spare();
             }
-            if let Some((name, port, key_prefix)) = cluster.external(id) {
+            if let Some((name, port, key_prefix)) = cluster.external(&self.addresses, id) {
                 host.set_external(name, port, key_prefix);
                 for (variable, value) in [
                     ("host", json!(name)),

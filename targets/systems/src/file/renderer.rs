@@ -2,11 +2,11 @@
 
 use splitbrain_drivers::settings::{Host, SettingError};
 
-use super::{Strings, SystemFile, Task};
+use super::{Strings, SystemSpec, Task};
 
 /// Renders the values of one table for one node.
 pub(super) struct Renderer<'a> {
-    pub(super) file: &'a SystemFile,
+    pub(super) file: &'a SystemSpec,
     host: &'a Host,
     /// Whether its commands run in a container, where programs are not looked up from the file's directory.
     in_container: bool,
@@ -108,7 +108,7 @@ impl Renderer<'_> {
     }
 }
 
-impl SystemFile {
+impl SystemSpec {
     pub(super) fn top_level<'a>(&'a self, host: &'a Host) -> Renderer<'a> {
         Renderer {
             file: self,

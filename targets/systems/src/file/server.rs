@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use splitbrain_drivers::settings::SettingError;
 
 use super::check::require;
-use super::{Definition, is_default};
+use super::{SystemSpec, is_default};
 use crate::installation::{Missing, PROGRAM, cache};
 use crate::released::{Release, Source, find, version_numbers};
 
@@ -204,23 +204,23 @@ fn candidates(entry: &str, root: Option<&Path>) -> Vec<PathBuf> {
         .collect()
 }
 
-impl Definition {
+impl SystemSpec {
     /// The directory of a release in the cache.
     pub(crate) fn release_directory(&self, release: &Release) -> PathBuf {
-        let base = self.file.name.split('@').next().unwrap_or_default();
+        let base = self.name.split('@').next().unwrap_or_default();
         cache().join(format!("{base}-{}", release.version))
     }
 
     /// The distribution's packages that are downloaded if a program is missing, and the directory in which they are unpacked.
     #[must_use]
     pub fn debian_download(&self) -> Option<(&[String], PathBuf)> {
-        let packages = self.extensions.server.as_ref()?.debian_packages();
+        let packages = self.server.as_ref()?.debian_packages();
         (!packages.is_empty()).then(|| (packages, cache().join(format!("debian-{}", packages.join("_")))))
     }
 
     /// The release that is downloaded if the server is missing.
     fn default_release(&self) -> Option<&'static Release> {
-        let server = self.extensions.server.as_ref()?;
+        let server = self.server.as_ref()?;
         find(server.releases(), server.default_version()?)
     }
 
@@ -228,8 +228,8 @@ impl Definition {
     #[must_use]
     pub fn with_default_release(&self) -> Option<Self> {
         let (mut versioned, version) = (self.clone(), self.default_release()?.version);
-        versioned.extensions.server.as_mut()?.version = Some(version.to_owned());
-        versioned.file.name = format!("{}@{version}", self.file.name.split('@').next()?);
+        versioned.server.as_mut()?.version = Some(version.to_owned());
+        versioned.name = format!("{}@{version}", self.name.split('@').next()?);
         Some(versioned)
     }
 
@@ -244,7 +244,7 @@ impl Definition {
     /// The server that runs with these options, if it is on this machine.
     #[must_use]
     pub fn server_path(&self, options: &[(String, String)]) -> Option<PathBuf> {
-        let server = self.extensions.server.as_ref()?;
+        let server = self.server.as_ref()?;
         let downloaded = |release: &Release| {
             self.release_directory(release)
                 .join(release.source.within())
@@ -271,11 +271,11 @@ impl Definition {
                 |path| path.display().to_string(),
             ))
         };
-        let server = self.extensions.server.as_ref();
+        let server = self.server.as_ref();
         let mut variables =
             Vec::from_iter(server.map(|server| ("server", text(self.server_path(options), &server.paths))));
-        if !self.extensions.requires.is_empty() {
-            let each = self.extensions.requires.iter();
+        if !self.requires.is_empty() {
+            let each = self.requires.iter();
             variables.push((
                 "requires",
                 each.map(|(name, it)| (name, text(self.locate(&it.paths), &it.paths)))
@@ -290,11 +290,7 @@ impl Definition {
         let Some((_, root)) = self.debian_download() else {
             return Vec::new();
         };
-        let required = self
-            .extensions
-            .requires
-            .values()
-            .filter_map(|it| self.locate(&it.paths));
+        let required = self.requires.values().filter_map(|it| self.locate(&it.paths));
         let mut used = self.server_path(options).into_iter().chain(required);
         if !root
             .canonicalize()
@@ -319,15 +315,10 @@ impl Definition {
     /// The first program or file that is not on this machine.
     pub(super) fn missing(&self, options: &[(String, String)]) -> Option<Missing> {
         let server = self
-            .extensions
             .server
             .as_ref()
             .filter(|_| self.server_path(options).is_none());
-        let required = self
-            .extensions
-            .requires
-            .values()
-            .find(|it| self.locate(&it.paths).is_none());
+        let required = self.requires.values().find(|it| self.locate(&it.paths).is_none());
         let (paths, package) = server
             .map(|it| (&it.paths, &it.package))
             .or(required.map(|it| (&it.paths, &it.package)))?;
@@ -338,11 +329,7 @@ impl Definition {
         Some(Missing {
             problem: match is_downloaded {
                 true => "it is downloaded on first use".to_owned(),
-                false => format!(
-                    "{} needs {}, which was not found",
-                    self.file.name,
-                    paths.join(" or ")
-                ),
+                false => format!("{} needs {}, which was not found", self.name, paths.join(" or ")),
             },
             mend: format!("sudo apt-get install {package}"),
             or: None,

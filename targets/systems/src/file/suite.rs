@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use splitbrain_drivers::settings::{Hosts, SettingError};
 
-use super::{Process, SystemFile, Task, is_default};
+use super::{Process, SystemSpec, Task, is_default};
 
 /// The option that lists the exempt groups whose nodes run clients, separated by commas.
 pub(crate) const WORKLOAD_GROUPS: &str = "workload-groups";
@@ -49,7 +49,7 @@ pub enum Phase {
     After,
 }
 
-impl SystemFile {
+impl SystemSpec {
     fn declares_tests(&self) -> bool {
         !self.tests.is_empty()
             || !self.forbidden_logs.is_empty()

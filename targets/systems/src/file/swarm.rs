@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use splitbrain_drivers::settings::SettingError;
 
-use super::Definition;
+use super::SystemSpec;
 use super::check::{NODES_MAX, require};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,11 +30,11 @@ fn texts(list: &Value) -> Option<Vec<String>> {
         .collect()
 }
 
-impl Definition {
+impl SystemSpec {
     /// The options that `hunt` varies, each with its values besides the default.
     #[must_use]
     pub fn swarm_options(&self) -> BTreeMap<&str, Vec<String>> {
-        let options = self.extensions.swarm.options.iter();
+        let options = self.swarm.options.iter();
         options
             .filter_map(|(name, list)| Some((name.as_str(), texts(list)?)))
             .collect()
@@ -43,11 +43,11 @@ impl Definition {
     /// The cluster sizes that `hunt` tries. It is empty if the file lists none.
     #[must_use]
     pub fn swarm_sizes(&self) -> &[u16] {
-        &self.extensions.swarm.nodes
+        &self.swarm.nodes
     }
 
     pub(super) fn check_swarm(&self) -> Result<(), SettingError> {
-        let Swarm { nodes, options } = &self.extensions.swarm;
+        let Swarm { nodes, options } = &self.swarm;
         let message = format!("a cluster has 1 to {NODES_MAX} nodes; correct the list");
         require(
             nodes.iter().all(|size| (1..=NODES_MAX).contains(size)),
@@ -55,15 +55,11 @@ impl Definition {
             &message,
         )?;
         let message = "the cluster has a fixed size; remove this list";
-        require(
-            nodes.is_empty() || !self.file.fixed_size,
-            &["swarm", "nodes"],
-            message,
-        )?;
+        require(nodes.is_empty() || !self.fixed_size, &["swarm", "nodes"], message)?;
         for (name, list) in options {
             let path = ["swarm", name];
             require(
-                self.file.options.contains_key(name),
+                self.options.contains_key(name),
                 &path,
                 "there is no such option; add it to [options]",
             )?;

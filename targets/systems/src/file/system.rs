@@ -9,7 +9,8 @@ use splitbrain_drivers::settings::SettingError;
 use splitbrain_drivers::{Action, Driver, ReadMode};
 
 use super::placeholders::fill;
-use super::{Definition, FileReadMode, Plan, Protocol, Site, SystemFile, state_dir};
+use super::{Plan, Protocol, ReadModeSpec, Site, SystemSpec, state_dir};
+use crate::compat::Definition;
 use crate::installation::{Missing, PROGRAM, is_in_path};
 use crate::released::{Release, Released, find};
 use crate::system::{
@@ -37,9 +38,10 @@ const NO_READS: ReadModeInfo = ReadModeInfo {
 /// A system that a file describes, for as long as the program runs.
 struct Registered {
     /// The file as it was given, and with the defaults of its driver.
-    given: Definition,
-    definition: &'static Definition,
-    own: &'static SystemFile,
+    given: SystemSpec,
+    spec: &'static SystemSpec,
+    /// For the methods of [`System`] that return the released types.
+    released: Definition,
     release: Option<Released>,
     unsafe_modes: Vec<&'static str>,
     read_modes: &'static [ReadModeInfo],
@@ -53,21 +55,9 @@ struct Registered {
 
 static REGISTERED: Mutex<Vec<&'static Registered>> = Mutex::new(Vec::new());
 
-/// The system that a description defines. It is never looked up by name, so it cannot displace another system. `prefix` is the
-/// directory of its packages.
-///
-/// # Errors
-/// If a template is invalid, or the file does not fit its driver.
-pub fn register(
-    given: &SystemFile,
-    driver: &'static dyn Driver,
-    prefix: Option<&Path>,
-) -> Result<&'static dyn System, SettingError> {
-    Definition::from(given.clone()).register(driver, prefix)
-}
-
-impl Definition {
-    /// The system that it defines, as for [`register`].
+impl SystemSpec {
+    /// The system that it defines. It is never looked up by name, so it cannot displace another system. `prefix` is the
+    /// directory of its packages.
     ///
     /// # Errors
     /// If a template is invalid, or the file does not fit its driver.
@@ -79,7 +69,7 @@ impl Definition {
         let lock = || REGISTERED.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(known) = lock()
             .iter()
-            .find(|known| known.given == *self || known.definition == self)
+            .find(|known| known.given == *self || known.spec == self)
         {
             return Ok(*known);
         }
@@ -91,14 +81,11 @@ impl Definition {
     /// The release that its `version` selects, if it has one.
     fn release(&self, driver: &'static dyn Driver) -> Result<Option<Released>, SettingError> {
         let mut installed = self.clone();
-        let server = installed.extensions.server.as_mut();
+        let server = installed.server.as_mut();
         let Some(release) = server.and_then(|server| find(server.releases(), &server.version.take()?)) else {
             return Ok(None);
         };
-        installed
-            .file
-            .name
-            .truncate(self.file.name.find('@').unwrap_or(usize::MAX));
+        installed.name.truncate(self.name.find('@').unwrap_or(usize::MAX));
         Ok(Some(Released::new(
             installed.register(driver, None)?,
             release,
@@ -108,29 +95,24 @@ impl Definition {
 }
 
 fn complete(
-    given: &Definition,
+    given: &SystemSpec,
     driver: &'static dyn Driver,
     prefix: Option<&Path>,
 ) -> Result<Registered, SettingError> {
-    let mut definition = given.clone();
-    if !definition.file.is_driverless() && !definition.extensions.has_workload() {
-        definition.file.complete_read_modes(driver);
+    let mut spec = given.clone();
+    if !spec.is_driverless() && !spec.has_workload() {
+        spec.complete_read_modes(driver);
     }
-    let sample = definition.sample(
-        driver,
-        &Site::sample(definition.file.default_nodes(), &[], prefix),
-    )?;
-    let own = &mut definition.file;
-    own.complete_workloads(&sample.driver)?;
-    own.versions = own
+    let sample = spec.sample(driver, &Site::sample(spec.default_nodes(), &[], prefix))?;
+    spec.complete_workloads(&sample.driver)?;
+    spec.versions = spec
         .versions
         .take()
         .or(sample.driver.versions().map(str::to_owned));
-    if let Some(name) = definition
-        .extensions
+    if let Some(name) = spec
         .clock_drift_option
         .as_ref()
-        .filter(|name| !own.options.0.contains_key(*name))
+        .filter(|name| !spec.options.0.contains_key(*name))
     {
         return Err(SettingError::at(
             &["clock-drift-option"],
@@ -138,43 +120,35 @@ fn complete(
         ));
     }
     // A system outlives all runs, and there is only one for each file.
-    let definition: &'static Definition = Box::leak(Box::new(definition));
-    let (own, keys) = (&definition.file, &definition.extensions.read_modes);
-    let claim = |mode: &'static FileReadMode| mode.claim.as_deref().unwrap_or(CLAIM_DEFAULT);
-    let modes = own
-        .read_modes
-        .iter()
-        .enumerate()
-        .map(|(index, mode)| ReadModeInfo {
-            name: &mode.name,
-            claim: claim(mode),
-            promise: keys
-                .get(index)
-                .and_then(|keys| keys.promise.as_deref())
-                .unwrap_or(claim(mode)),
-            how: &mode.how,
-            asked: match keys.get(index) {
-                Some(keys) if keys.on_observers => Asked::Observers,
-                _ => Asked::Voters,
-            },
-            trusts_clocks: keys.get(index).is_some_and(|keys| keys.lease),
-        });
-    let workloads = match own.workloads.is_empty() {
+    let spec: &'static SystemSpec = Box::leak(Box::new(spec));
+    let claim = |mode: &'static ReadModeSpec| mode.claim.as_deref().unwrap_or(CLAIM_DEFAULT);
+    let modes = spec.read_modes.iter().map(|mode| ReadModeInfo {
+        name: &mode.name,
+        claim: claim(mode),
+        promise: mode.promise.as_deref().unwrap_or(claim(mode)),
+        how: &mode.how,
+        asked: match mode.on_observers {
+            true => Asked::Observers,
+            false => Asked::Voters,
+        },
+        trusts_clocks: mode.lease,
+    });
+    let workloads = match spec.workloads.is_empty() {
         true => vec![REGISTER],
-        false => own.workloads.iter().map(String::as_str).collect(),
+        false => spec.workloads.iter().map(String::as_str).collect(),
     };
-    let unsafe_modes = own.read_modes.iter().zip(keys).filter(|(_, keys)| keys.is_unsafe);
+    let unsafe_modes = spec.read_modes.iter().filter(|mode| mode.is_unsafe);
     Ok(Registered {
         given: given.clone(),
-        definition,
+        spec,
         release: given.release(driver)?,
-        unsafe_modes: unsafe_modes.map(|(mode, _)| mode.name.as_str()).collect(),
-        own,
+        unsafe_modes: unsafe_modes.map(|mode| mode.name.as_str()).collect(),
+        released: spec.clone().into(),
         read_modes: Vec::leak(modes.collect()),
         workloads,
-        actions: match definition.extensions.is_external() {
-            true => definition.fault_actions(),
-            false => own.all_actions(driver),
+        actions: match spec.is_external() {
+            true => spec.fault_actions(),
+            false => spec.all_actions(driver),
         },
         plain: driver,
         sample: Box::leak(Box::new(sample)),
@@ -182,7 +156,7 @@ fn complete(
     })
 }
 
-impl SystemFile {
+impl SystemSpec {
     /// The default of `--nodes`.
     #[must_use]
     pub fn default_nodes(&self) -> u16 {
@@ -211,10 +185,9 @@ impl SystemFile {
                 .filter(|mode| defaults.contains(mode))
                 .map(|mode| mode.name);
             let names = names.chain(defaults.is_empty().then_some("read"));
-            self.read_modes.extend(names.map(|name| FileReadMode {
+            self.read_modes.extend(names.map(|name| ReadModeSpec {
                 name: name.to_owned(),
-                claim: None,
-                how: String::new(),
+                ..ReadModeSpec::default()
             }));
         }
         for mode in &mut self.read_modes {
@@ -252,27 +225,31 @@ impl SystemFile {
 
 impl System for Registered {
     fn name(&self) -> &'static str {
-        &self.own.name
+        &self.spec.name
     }
 
     fn summary(&self) -> &'static str {
-        &self.own.summary
+        &self.spec.summary
     }
 
     fn read_modes(&self) -> &'static [ReadModeInfo] {
-        if self.own.is_driverless() {
+        if self.spec.is_driverless() {
             &[NO_READS]
         } else {
             self.read_modes
         }
     }
 
+    fn spec(&self) -> Option<&SystemSpec> {
+        Some(self.spec)
+    }
+
     fn definition(&self) -> Option<&Definition> {
-        Some(self.definition)
+        Some(&self.released)
     }
 
     fn properties(&self) -> Properties<'_> {
-        let keys = &self.definition.extensions;
+        let keys = self.spec;
         Properties {
             era: keys.era.as_deref().unwrap_or(Properties::DEFAULT.era),
             clock_drift_option: keys.clock_drift_option.as_deref(),
@@ -281,25 +258,25 @@ impl System for Registered {
             needs_real_disks: keys.unsupported.disks.as_deref(),
             unsafe_modes: &self.unsafe_modes,
             release: self.release.as_ref(),
-            driver: match self.own.client {
+            driver: match self.spec.client {
                 Some(_) => &self.sample.driver,
                 None => self.plain,
             },
             workloads: Some(&self.workloads),
-            versions: self.own.versions.as_deref(),
-            has_leader: self.own.leader
-                && self.own.protocol != Protocol::Maelstrom
+            versions: self.spec.versions.as_deref(),
+            has_leader: self.spec.leader
+                && self.spec.protocol != Protocol::Maelstrom
                 && self.sample.driver.reports_leader(),
             has_cas: self.sample.driver.has_cas(),
             default_size: ClusterSize {
-                voters: self.own.default_nodes(),
+                voters: self.spec.default_nodes(),
                 clients: keys
                     .clients
                     .map_or(Properties::DEFAULT.default_size.clients, usize::from),
             },
-            rate_max: self.own.default_rate().unwrap_or(f64::INFINITY),
+            rate_max: self.spec.default_rate().unwrap_or(f64::INFINITY),
             // Transfers keep the total at these levels.
-            fallback_claim: match self.own.client {
+            fallback_claim: match self.spec.client {
                 Some(_) => |mode| {
                     [
                         "serializable",
@@ -316,52 +293,53 @@ impl System for Registered {
                 None => MembershipChanges::Nobody("its file has no [membership] table"),
             },
             actions: &self.actions,
-            clocks: match self.own.libfaketime {
+            clocks: match self.spec.libfaketime {
                 true => Clocks::Preload,
                 false => Clocks::Fixed("its file does not set `libfaketime = true`"),
             },
-            file: Some(self.own),
+            file: Some(&self.released.file),
             program: self,
             ..Properties::DEFAULT
         }
     }
 
     fn check_option(&self, name: &str, value: &str) -> Result<(), String> {
-        self.definition.check_option(name, value)
+        self.spec.check_option(name, value)
     }
 
     fn check_cluster(&self, voters: u16, options: &BTreeMap<String, String>) -> Result<Vec<String>, String> {
-        if self.own.fixed_size && voters != self.own.default_nodes() {
+        if self.spec.fixed_size && voters != self.spec.default_nodes() {
             return Err(format!(
                 "{} has exactly {} nodes; omit --nodes",
-                self.own.name,
-                self.own.default_nodes()
+                self.spec.name,
+                self.spec.default_nodes()
             ));
         }
         let options: Vec<_> = options.clone().into_iter().collect();
-        let plan = (self.definition).plan(
+        let plan = self.spec.plan(
             self.plain,
             &Site::sample(voters, &options, self.prefix.as_deref()),
             0,
+            0,
         );
-        let plan = plan.map_err(|error| self.own.explain(&error))?;
-        self.definition.check_preconditions(&plan.hosts.0[0])
+        let plan = plan.map_err(|error| self.spec.explain(&error))?;
+        self.spec.check_preconditions(&plan.hosts.0[0])
     }
 
     fn node_command(&self, spec: &NodeSpec<'_>) -> Command {
-        if !self.own.processes.is_empty() {
+        if !self.spec.processes.is_empty() {
             let mut supervisor = Command::new(spec.binary);
             supervisor.arg("supervise").arg(state_dir(spec.id));
             return supervisor;
         }
-        let words = self.own.command(spec);
+        let words = self.spec.command(spec);
         let (program, arguments) = words.split_first().expect("the command was checked");
-        let program = self.own.program(program);
-        let mut command = match self.own.protocol {
+        let program = self.spec.program(program);
+        let mut command = match self.spec.protocol {
             Protocol::Lines => Command::new(program),
             Protocol::Maelstrom => {
                 let mut host = maelstrom_host(spec);
-                if self.own.maelstrom.is_some_and(|table| table.run_in_data_dir) {
+                if self.spec.maelstrom.is_some_and(|table| table.run_in_data_dir) {
                     host.arg("--dir").arg(spec.data);
                 }
                 host.arg("--").arg(program);
@@ -380,32 +358,28 @@ fn with_program(program: Option<&Path>) -> Vec<(String, String)> {
 
 impl Program for Registered {
     fn releases(&self) -> &'static [Release] {
-        self.definition
-            .extensions
-            .server
-            .as_ref()
-            .map_or(&[], |server| server.releases())
+        self.spec.server.as_ref().map_or(&[], |server| server.releases())
     }
 
     fn missing(&self, program: Option<&Path>) -> Option<Missing> {
-        if let Some(missing) = self.definition.missing(&with_program(program)) {
+        if let Some(missing) = self.spec.missing(&with_program(program)) {
             return Some(missing);
         }
         if self.prefix.as_ref().is_some_and(|prefix| !prefix.exists()) {
             return Some(Missing {
                 problem: "it is downloaded on first use".to_owned(),
-                mend: format!("splitbrain doctor {}", self.own.reference()),
+                mend: format!("splitbrain doctor {}", self.spec.reference()),
                 or: None,
             });
         }
         let is_missing = |program: &String| {
             let is_there = match program.contains('/') {
-                true => self.own.program(program).is_file(),
+                true => self.spec.program(program).is_file(),
                 false => {
                     is_in_path(program)
-                        || self.own.env.contains_key("PATH")
+                        || self.spec.env.contains_key("PATH")
                         || self
-                            .own
+                            .spec
                             .processes
                             .iter()
                             .any(|process| process.env.contains_key("PATH"))
@@ -419,31 +393,31 @@ impl Program for Registered {
             !is_there && !program.contains('{')
         };
         let mut commands =
-            self.own.commands().into_iter().filter(|(key, _)| {
-                *key == "client" || *key != "version-command" && !self.own.has_containers()
+            self.spec.commands().into_iter().filter(|(key, _)| {
+                *key == "client" || *key != "version-command" && !self.spec.has_containers()
             });
         let (key, program) =
             commands.find_map(|(key, words)| Some((key, words.into_iter().next().filter(is_missing)?)))?;
         Some(Missing {
             problem: format!(
                 "cannot find the program `{program}`, which starts {}",
-                self.own.name
+                self.spec.name
             ),
-            mend: format!("install it, or correct `{key}` in {}", self.own.reference()),
+            mend: format!("install it, or correct `{key}` in {}", self.spec.reference()),
             or: None,
         })
     }
 
     fn version_command(&self, program: Option<&Path>) -> Option<Command> {
-        if !self.own.processes.is_empty() {
+        if !self.spec.processes.is_empty() {
             // The server may have been downloaded since the sample was rendered.
-            let options = with_program(program.filter(|_| self.definition.extensions.has_server()));
-            let site = Site::sample(self.own.default_nodes(), &options, self.prefix.as_deref());
-            return Some(self.definition.sample(self.plain, &site).ok()?.version?.command());
+            let options = with_program(program.filter(|_| self.spec.has_server()));
+            let site = Site::sample(self.spec.default_nodes(), &options, self.prefix.as_deref());
+            return Some(self.spec.sample(self.plain, &site).ok()?.version?.command());
         }
-        let words = self.own.version_command.iter();
-        let mut words = words.filter_map(|word| fill(word, |name| self.own.dir(name)).ok());
-        let mut command = Command::new(self.own.program(&words.next()?));
+        let words = self.spec.version_command.iter();
+        let mut words = words.filter_map(|word| fill(word, |name| self.spec.dir(name)).ok());
+        let mut command = Command::new(self.spec.program(&words.next()?));
         command.args(words);
         Some(command)
     }

@@ -64,9 +64,9 @@ impl FileClient {
 }
 
 /// A way in which a system serves reads.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub struct FileReadMode {
+pub struct ReadModeSpec {
     /// Its name, which each read repeats as `read_mode`.
     pub name: String,
     /// The consistency model that it claims, by the checker's name of it. The default is the driver's, or else what Maelstrom
@@ -76,6 +76,14 @@ pub struct FileReadMode {
     /// How a read is served.
     #[serde(default)]
     pub how: String,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) promise: Option<String>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) lease: bool,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) on_observers: bool,
+    #[serde(rename = "unsafe", default, skip_serializing_if = "is_default")]
+    pub(crate) is_unsafe: bool,
 }
 
 /// The packages that are downloaded into the cache. `{{ version }}` in a specification stands for the version.
@@ -220,4 +228,24 @@ pub enum When {
     /// On the clients' side, when all processes are ready.
     #[default]
     AfterStart,
+}
+
+/// Why a class of faults cannot be injected.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Unsupported {
+    pub(crate) disks: Option<String>,
+}
+
+/// An error or a note about the size and the options of a cluster.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Precondition {
+    #[serde(rename = "if")]
+    pub(crate) condition: String,
+    /// A command that waives it by succeeding.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) unless: Vec<String>,
+    pub(crate) error: Option<String>,
+    pub(crate) note: Option<String>,
 }

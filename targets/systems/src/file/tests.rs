@@ -19,11 +19,11 @@ const FILE: &str = r#"
     claim = "linearizable"
 "#;
 
-fn read(text: &str) -> Result<SystemFile, String> {
+fn read(text: &str) -> Result<SystemSpec, String> {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("system.toml");
     fs::write(&path, text).unwrap();
-    SystemFile::read(&path).map_err(|error| error.to_string())
+    SystemSpec::read(&path).map_err(|error| error.to_string())
 }
 
 #[test]
@@ -38,7 +38,8 @@ fn a_file_says_how_to_start_a_node() {
     );
     let ip = |last| IpAddr::from([10, 77, 0, last]);
     let nodes = [NodeAddrs::at(NodeId(1), ip(1)), NodeAddrs::at(NodeId(2), ip(2))];
-    let command = register(&own, crate::Properties::DEFAULT.driver, None)
+    let command = own
+        .register(crate::Properties::DEFAULT.driver, None)
         .unwrap()
         .node_command(&NodeSpec {
             binary: Path::new("splitbrain"),
@@ -77,7 +78,8 @@ fn a_program_of_maelstroms_needs_a_name_a_command_and_its_protocol() {
     assert_eq!(read(&own.to_toml()).unwrap().read_modes, own.read_modes);
     let program = own.folder.join("./echo");
     let nodes = [NodeAddrs::at(NodeId(1), IpAddr::from([10, 77, 0, 1]))];
-    let command = register(&own, crate::Properties::DEFAULT.driver, None)
+    let command = own
+        .register(crate::Properties::DEFAULT.driver, None)
         .unwrap()
         .node_command(&NodeSpec {
             binary: Path::new("splitbrain"),
@@ -153,7 +155,8 @@ fn dir_is_the_directory_unless_an_option_has_that_name() {
         [own.value("dir", &[]), own.value("folder", &[])].map(Option::unwrap),
         ["/srv"; 2]
     );
-    let version = register(&own, crate::Properties::DEFAULT.driver, None)
+    let version = own
+        .register(crate::Properties::DEFAULT.driver, None)
         .unwrap()
         .properties()
         .program

@@ -8,7 +8,7 @@ use splitbrain_drivers::command::COMMAND;
 use splitbrain_drivers::settings::{Host, SettingError};
 
 use super::check::{check_plain_name, require};
-use super::{Definition, FileClient, FileReadMode, Protocol, SystemFile, Task};
+use super::{FileClient, Protocol, ReadModeSpec, SystemSpec, Task};
 use crate::catalog::PYTHON_HELPER;
 
 /// Runs a Python workload. The two sources come from the environment, so that nothing has to be installed, and they
@@ -64,7 +64,7 @@ impl WorkloadProgram {
     }
 
     /// Fills in the keys of the file that follow from it.
-    pub(super) fn complete(&self, file: &mut SystemFile) -> Result<(), SettingError> {
+    pub(super) fn complete(&self, file: &mut SystemSpec) -> Result<(), SettingError> {
         let name = self.name();
         check_plain_name(&name, &["workload"])?;
         let message = "a Maelstrom program has only Maelstrom's workloads; remove `workload`";
@@ -75,14 +75,15 @@ impl WorkloadProgram {
             &["workloads"],
             message,
         )?;
-        let has_own_mode = |mode: &FileReadMode| mode.name != name || mode.claim.is_some();
+        let has_own_mode = |mode: &ReadModeSpec| mode.name != name || mode.claim.is_some();
         let message = "the model of `workload` is the only claim; remove every [[read-mode]]";
         require(!file.read_modes.iter().any(has_own_mode), &["read-mode"], message)?;
         file.workloads = vec![name.clone()];
-        file.read_modes = vec![FileReadMode {
+        file.read_modes = vec![ReadModeSpec {
             name,
             claim: None,
             how: "as the workload's client reads".to_owned(),
+            ..file.read_modes.first().cloned().unwrap_or_default()
         }];
         let FileClient(client) = file
             .client
@@ -95,18 +96,18 @@ impl WorkloadProgram {
     }
 }
 
-impl Definition {
+impl SystemSpec {
     /// The name of the workload that the file's own program defines, if it has one.
     #[must_use]
     pub fn own_workload(&self) -> Option<&str> {
-        self.extensions.workload.as_ref()?;
-        self.file.workloads.first().map(String::as_str)
+        self.workload.as_ref()?;
+        self.workloads.first().map(String::as_str)
     }
 
     /// The Python file of that workload, as the system file names it.
     #[must_use]
     pub fn workload_file(&self) -> Option<&Path> {
-        match self.extensions.workload.as_ref()? {
+        match self.workload.as_ref()? {
             WorkloadProgram::Python(path) => Some(Path::new(path)),
             WorkloadProgram::Command { .. } => None,
         }
@@ -117,16 +118,15 @@ impl Definition {
     /// # Errors
     /// If a template is invalid.
     pub fn workload_task(&self, host: &Host) -> Result<Option<Task>, SettingError> {
-        Ok(match &self.extensions.workload {
+        Ok(match &self.workload {
             None => None,
             Some(WorkloadProgram::Python(path)) => {
-                let mut task = python_workload(&self.file.folder.join(path));
+                let mut task = python_workload(&self.folder.join(path));
                 task.env.extend(host.env.iter().cloned());
                 Some(task)
             }
             Some(WorkloadProgram::Command { command, .. }) => Some(
-                self.file
-                    .top_level(host)
+                self.top_level(host)
                     .placed(false)
                     .task("workload", command, false)?,
             ),

@@ -32,7 +32,7 @@ const OWNED_BYTES_MAX: u64 = 1 << 20;
 
 /// The nodes of a test that has containers, with placeholder data directories.
 fn sample(test: &Test) -> Result<Vec<NodePlan>> {
-    let Some(file) = test.own_system.as_ref().filter(|file| file.has_containers()) else {
+    let Some(file) = test.spec().filter(|file| file.has_containers()) else {
         return Ok(Vec::new());
     };
     let options: Vec<_> = test.options.clone().into_iter().collect();

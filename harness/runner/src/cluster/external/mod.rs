@@ -18,7 +18,7 @@ use splitbrain_drivers::settings::Hosts;
 use splitbrain_nemesis::commands::{FaultCommands, Target};
 use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::schedule::{FaultKind, FaultVariant};
-use splitbrain_systems::{Address, Definition, FaultTasks, Injection, Placement, Site, Task};
+use splitbrain_systems::{Address, FaultTasks, Injection, Placement, Site, SystemSpec, Task};
 
 pub(crate) use self::command::TIMEOUT as COMMAND_TIMEOUT;
 use self::pending::Pending;
@@ -35,7 +35,7 @@ const EXPIRY_MARGIN: Duration = Duration::from_secs(60);
 
 #[derive(Debug)]
 pub(crate) struct External {
-    definition: Definition,
+    spec: &'static SystemSpec,
     hosts: Hosts,
     directory: PathBuf,
     /// The names of the faults in the schedule.
@@ -60,7 +60,7 @@ impl External {
         let system = test.system()?;
         let (port, addresses) = (
             system.properties().driver.port(),
-            system.definition().map_or(&[][..], Definition::addresses),
+            system.spec().map_or(&[][..], SystemSpec::addresses),
         );
         let (mut addrs, mut problems) = (Vec::new(), Vec::new());
         for (node, address) in test.nodes.iter().zip(addresses) {
@@ -100,18 +100,18 @@ impl External {
     }
 
     fn new(test: &Test, directory: &Path, pending: Pending) -> Result<(Self, Configured)> {
-        let definition = test.definition().filter(|_| test.is_external());
-        let definition = definition
-            .ok_or_else(|| Failure::Usage("the run did not test an existing cluster".to_owned()))?;
-        let (file, options) = (&definition.file, Vec::from_iter(test.options.clone()));
-        let prefix = fetch::packages::prefix(file);
+        let spec = test.spec().filter(|_| test.is_external());
+        let spec =
+            spec.ok_or_else(|| Failure::Usage("the run did not test an existing cluster".to_owned()))?;
+        let options = Vec::from_iter(test.options.clone());
+        let prefix = fetch::packages::prefix(spec);
         let site = Site {
             seed: test.seed,
             logs: directory,
-            ..Site::sample(definition.addresses().len() as u16, &options, prefix.as_deref())
+            ..Site::sample(spec.addresses().len() as u16, &options, prefix.as_deref())
         };
-        let plan = definition.plan_external(catalog::driver_of(file)?, &site, &pending.placement);
-        let plan = plan.map_err(|error| Failure::Usage(file.explain(&error)))?;
+        let plan = spec.plan_external(catalog::driver(spec)?, &site, &pending.placement);
+        let plan = plan.map_err(|error| Failure::Usage(spec.explain(&error)))?;
         let mut scheduled: Vec<&str> = (test.schedule.events.iter())
             .map(|fault| match fault.variant {
                 FaultVariant::Action(name) => name,
@@ -121,7 +121,7 @@ impl External {
         scheduled.sort_unstable();
         scheduled.dedup();
         let external = Self {
-            definition,
+            spec,
             hosts: plan.hosts,
             directory: directory.to_owned(),
             scheduled,
@@ -206,13 +206,13 @@ impl External {
     }
 
     fn tasks(&self, injection: &Injection) -> std::result::Result<FaultTasks, String> {
-        let tasks = self.definition.fault_tasks(&self.hosts, injection);
-        tasks.map_err(|error| self.definition.file.explain(&error))
+        let tasks = self.spec.fault_tasks(&self.hosts, injection);
+        tasks.map_err(|error| self.spec.explain(&error))
     }
 
     /// Runs a command, and returns its exit code if that is among the `expected` ones.
     fn run(&self, task: &Task, expected: &[i32]) -> std::result::Result<i32, String> {
-        command::run(task, &self.definition.file.folder, &self.directory, expected)
+        command::run(task, &self.spec.folder, &self.directory, expected)
     }
 
     /// Everything that a command depends on, as a shell takes it.
@@ -220,7 +220,7 @@ impl External {
         let variable =
             |(name, value): &(String, String)| rerun::quoted(&format!("{name}={}", redact(value))) + " ";
         let (directory, env): (_, String) = (
-            self.definition.file.folder.to_string_lossy(),
+            self.spec.folder.to_string_lossy(),
             task.env.iter().map(variable).collect(),
         );
         format!(

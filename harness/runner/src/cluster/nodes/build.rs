@@ -14,9 +14,7 @@ use splitbrain_nemesis::network::{Network, address};
 use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::process::{LogFiles, NodeProcess, NodeProcesses};
 use splitbrain_nemesis::schedule::FaultKind;
-use splitbrain_systems::{
-    CLIENT_PORT, Clocks, Definition, NodeAddrs, NodeSpec, Plan, Site, System, SystemFile,
-};
+use splitbrain_systems::{CLIENT_PORT, Clocks, NodeAddrs, NodeSpec, Plan, Site, System, SystemSpec};
 
 use super::{Cluster, DISKS};
 use crate::cluster::clocks::{self, CLOCKS};
@@ -51,7 +49,7 @@ impl Cluster {
         // This process runs no other cluster.
         Node::display_from(test.first_node());
         let count = u16::try_from(test.all_nodes().len()).unwrap_or(u16::MAX);
-        let file = system.properties().file;
+        let file = system.spec();
         let network = Network::with_exempt(count, file.map_or(0, |file| file.group_nodes(false)));
         let network = network.map_err(|error| host("creating the network", &error))?;
         let options: Vec<_> = test.options.clone().into_iter().collect();
@@ -73,7 +71,7 @@ impl Cluster {
         let has_disk = |node: Node| needs_disks && node.0 <= count;
         let data_of = |node: Node| match has_disk(node) {
             true => Path::new(DISKS).join(node.to_string()).join(DATA),
-            false if file.is_some_and(SystemFile::has_containers) => {
+            false if file.is_some_and(SystemSpec::has_containers) => {
                 Path::new(container::DATA).join(node.to_string())
             }
             false => run.node(&node.to_string()).join(DATA),
@@ -105,9 +103,9 @@ impl Cluster {
             };
             // Clients use it until this process exits.
             driver = Box::leak(Box::new(plan.driver));
-            versions.extend(test.system()?.definition().map(|it| (it, plan.hosts.clone())));
+            versions.extend(test.system()?.spec().map(|it| (it, plan.hosts.clone())));
             hosts = Some(plan.hosts);
-            let exit_status = system.definition().map_or(0, Definition::member_exit_status);
+            let exit_status = system.spec().map_or(0, SystemSpec::member_exit_status);
             for node in Node::range(count)
                 .into_iter()
                 .filter(|_| test.schedule.spares() > 0)
@@ -119,10 +117,10 @@ impl Cluster {
         let upgrade = upgraded(test)?;
         if let Some((new, file)) = upgrade
             .as_ref()
-            .and_then(|new| Some((new, new.system().ok()?.properties().file?)))
+            .and_then(|new| Some((new, new.system().ok()?.spec()?)))
         {
             let Plan { mut nodes, hosts, .. } = plan(file, new, run, &data_of)?;
-            versions.extend(new.system()?.definition().map(|it| (it, hosts)));
+            versions.extend(new.system()?.spec().map(|it| (it, hosts)));
             container::prepare(&mut nodes, count.into(), true)?;
             for (id, node) in (1..).map(NodeId).zip(&nodes) {
                 check_programs(node)?;
@@ -274,7 +272,7 @@ impl Cluster {
 }
 
 /// Renders the templates of a system file for this run.
-fn plan(file: &SystemFile, test: &Test, run: &RunFolder, data_of: &dyn Fn(Node) -> PathBuf) -> Result<Plan> {
+fn plan(file: &SystemSpec, test: &Test, run: &RunFolder, data_of: &dyn Fn(Node) -> PathBuf) -> Result<Plan> {
     let options: Vec<_> = test.options.clone().into_iter().collect();
     let prefix = fetch::packages::prefix(file);
     let site = Site {
@@ -290,17 +288,11 @@ fn plan(file: &SystemFile, test: &Test, run: &RunFolder, data_of: &dyn Fn(Node) 
 }
 
 /// Renders them at a site, for the number of nodes of the test.
-pub(in crate::cluster) fn render(file: &SystemFile, test: &Test, site: Site<'_>) -> Result<Plan> {
+pub(in crate::cluster) fn render(file: &SystemSpec, test: &Test, site: Site<'_>) -> Result<Plan> {
     let count = |nodes: usize| u16::try_from(nodes).unwrap_or(u16::MAX);
     let observers = count(test.requested_observers());
     let nodes = count(test.layout().voters).saturating_add(observers);
     let spares = count(test.schedule.spares());
-    Definition::new(file.clone(), test.system_extensions.clone())
-        .plan_with_spares(
-            catalog::driver_of(file)?,
-            &Site { nodes, ..site },
-            observers,
-            spares,
-        )
+    file.plan(catalog::driver(file)?, &Site { nodes, ..site }, observers, spares)
         .map_err(|error| Failure::Usage(file.explain(&error)))
 }

@@ -15,7 +15,7 @@ use splitbrain_nemesis::disk::Mount;
 use splitbrain_nemesis::network::Network;
 use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::process::{Death, NodeProcesses, NodeState, Nodes as _};
-use splitbrain_systems::{Definition, NodeAddrs, NodePlan, Phase, System, Task};
+use splitbrain_systems::{NodeAddrs, NodePlan, Phase, System, SystemSpec, Task};
 
 use super::external::External;
 use super::{container, restarts, supervisor};
@@ -42,7 +42,7 @@ pub(crate) struct Cluster {
     /// The variables of the templates of a system file.
     hosts: Option<Hosts>,
     /// The definition and those variables, and the same for the new version of an upgrade.
-    versions: Vec<(&'static Definition, Hosts)>,
+    versions: Vec<(&'static SystemSpec, Hosts)>,
     /// The plans of the supervised nodes, and the test commands.
     plans: Vec<NodePlan>,
     tests: Vec<(Phase, Task)>,
@@ -92,9 +92,9 @@ impl Cluster {
             NodeId(node.0),
             Vec::from_iter(members.iter().map(|it| NodeId(it.0))),
         );
-        for ((definition, hosts), is_upgraded) in self.versions.iter().zip([false, true]) {
-            let plan = definition.join_plan(hosts, id, &members, generation);
-            let plan = plan.map_err(|error| std::io::Error::other(definition.file.explain(&error)))?;
+        for ((spec, hosts), is_upgraded) in self.versions.iter().zip([false, true]) {
+            let plan = spec.join_plan(hosts, id, &members, generation);
+            let plan = plan.map_err(|error| std::io::Error::other(spec.explain(&error)))?;
             supervisor::prepare_later(id, &plan, generation, is_upgraded)?;
         }
         Ok(())

@@ -15,7 +15,7 @@ use splitbrain_clock::real;
 use splitbrain_consensus::NodeId;
 use splitbrain_nemesis::membership::{MembersInForce, Membership};
 use splitbrain_nemesis::node::{Node, names};
-use splitbrain_systems::{Definition, state_dir};
+use splitbrain_systems::{SystemSpec, state_dir};
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -74,7 +74,7 @@ fn majority(members: &[Node]) -> usize {
 impl Reconfiguration {
     pub(crate) fn new(
         cluster: Arc<Cluster>,
-        definition: &'static Definition,
+        spec: &'static SystemSpec,
         view: Arc<View>,
         (op_timeout, start_timeout): (Duration, Duration),
         clock: Clock,
@@ -97,7 +97,7 @@ impl Reconfiguration {
         Self {
             requests: Arc::new(Requests {
                 cluster,
-                definition,
+                spec,
                 clock,
                 command_timeout: start_timeout / 2,
             }),
@@ -113,7 +113,7 @@ impl Reconfiguration {
     }
 
     fn order(&self, node: Node, generation: u32, phase: Phase) -> io::Result<()> {
-        let exit_status = self.requests.definition.member_exit_status();
+        let exit_status = self.requests.spec.member_exit_status();
         Order {
             generation,
             phase,
@@ -224,7 +224,7 @@ impl Reconfiguration {
         self.state().generations[node.index()] = generation;
         self.requests.cluster.prepare_join(node, members, generation)?;
         // A cluster of one has no quorum, and may list nothing, from this request until the node has started.
-        while self.requests.definition.adds_member_first()
+        while self.requests.spec.adds_member_first()
             && !self.request(Request::Add, node, members).await
             && !self.is_confirmed(Request::Add, node, members, 1).await
         {
@@ -246,7 +246,7 @@ impl Reconfiguration {
             // If this fails, the requests that follow make the same change in two steps.
             self.request(Request::Replace(old, generation), node, members)
                 .await;
-        } else if !self.requests.definition.adds_member_first() {
+        } else if !self.requests.spec.adds_member_first() {
             self.request(Request::Add, node, members).await;
         }
         // A replaced member no longer lists anything, so the new one counts in its place.

@@ -9,7 +9,7 @@ use std::time::Duration;
 use splitbrain_consensus::NodeId;
 use splitbrain_drivers::settings::{Hosts, SettingError};
 use splitbrain_nemesis::node::Node;
-use splitbrain_systems::{Definition, Task, state_dir};
+use splitbrain_systems::{SystemSpec, Task, state_dir};
 use tokio::time::timeout;
 
 use crate::cluster::command::Logged;
@@ -31,7 +31,7 @@ pub(super) enum Request {
 
 pub(super) struct Requests {
     pub(super) cluster: Arc<Cluster>,
-    pub(super) definition: &'static Definition,
+    pub(super) spec: &'static SystemSpec,
     pub(super) clock: Clock,
     pub(super) command_timeout: Duration,
 }
@@ -53,8 +53,8 @@ impl Requests {
 
     /// Whether one request can add a running node and remove another.
     pub(super) fn can_replace(&self) -> bool {
-        !self.definition.has_member_commands()
-            && !self.definition.adds_member_first()
+        !self.spec.has_member_commands()
+            && !self.spec.adds_member_first()
             && self
                 .cluster
                 .driver()
@@ -113,9 +113,9 @@ impl Requests {
         member: NodeId,
         generation: u32,
     ) -> Result<String, String> {
-        let (definition, hosts) = (self.definition, self.hosts());
-        let explain = |error: SettingError| definition.file.explain(&error);
-        if let Some(commands) = definition
+        let (spec, hosts) = (self.spec, self.hosts());
+        let explain = |error: SettingError| spec.explain(&error);
+        if let Some(commands) = spec
             .member_commands(hosts, NodeId(at.0), member)
             .map_err(explain)?
         {
@@ -126,13 +126,11 @@ impl Requests {
                 (Request::Remove, _) => self.execute(&commands.remove, at).await,
             };
         }
-        let member = definition.member(hosts, member, generation).map_err(explain)?;
+        let member = spec.member(hosts, member, generation).map_err(explain)?;
         let old = match request {
-            Request::Replace(old, generation) => Some(
-                definition
-                    .member(hosts, NodeId(old.0), generation)
-                    .map_err(explain)?,
-            ),
+            Request::Replace(old, generation) => {
+                Some(spec.member(hosts, NodeId(old.0), generation).map_err(explain)?)
+            }
             _ => None,
         };
         let driver = self.cluster.driver().membership();

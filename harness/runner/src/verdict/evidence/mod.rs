@@ -155,7 +155,7 @@ impl Observed<'_> {
                 .any(|fault| fault.kind == FaultKind::CorruptFile.name())
             {
                 "these variants of corrupt-file are for systems that exit when they find a corrupted file; use corrupt-file:minority-bit-flip".to_owned()
-            } else if self.test.own_system.is_some()
+            } else if self.test.spec().is_some()
                 && (unverified.clone()).any(|fault| fault.kind == FaultKind::Membership.name())
             {
                 "check [membership] against the run's membership.log; if the change was only slow, raise `start-timeout`"
@@ -201,7 +201,7 @@ impl Observed<'_> {
                     "if a failover takes more than {wait}, give its duration with --failover-time; otherwise {SEE_LOGS}"
                 ),
             };
-            match test.own_system.is_some() && !test.system_extensions.majority {
+            match test.spec().is_some_and(|spec| !spec.majority) {
                 true => more_time + ". If the leader is fixed, set `failover = false` in the system file",
                 false => more_time,
             }

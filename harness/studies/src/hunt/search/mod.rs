@@ -354,9 +354,8 @@ impl<'a> Search<'a> {
         let first_node = self
             .field
             .system
-            .properties()
-            .file
-            .map_or(1, splitbrain_systems::SystemFile::first_node);
+            .spec()
+            .map_or(1, splitbrain_systems::SystemSpec::first_node);
         let mut command = this_program()?;
         command
             .args([

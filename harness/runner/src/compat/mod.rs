@@ -1,5 +1,9 @@
-//! The paths that modules of `config` had in release 3574462.
+//! Released items that the program no longer uses, as adapters to their replacements. The modules that had them
+//! re-export them.
 
+pub(crate) mod system_file;
+
+/// Defines the paths that modules of `config` had in release 3574462.
 macro_rules! moved_to_config {
     ($($name:ident),+) => {$(
         #[doc = concat!("The former path of [`crate::config::", stringify!($name), "`].")]

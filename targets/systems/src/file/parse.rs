@@ -1,4 +1,4 @@
-//! All keys of a system file.
+//! Parsing a system file, and checking that its keys and options are consistent.
 
 use std::fs;
 use std::path::Path;
@@ -8,33 +8,11 @@ use serde::Deserialize as _;
 use splitbrain_drivers::settings::{Host, SettingError};
 
 use super::check::require;
-use super::{Extensions, SystemFile, SystemFileError, location};
+use super::{SystemFileError, SystemSpec, location};
 use crate::input_file::{self, CONFIG_MIB_MAX};
 use crate::installation::PROGRAM;
 
-/// A complete system file.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Definition {
-    /// The keys that most files use.
-    pub file: SystemFile,
-    /// The others.
-    pub extensions: Extensions,
-}
-
-impl From<SystemFile> for Definition {
-    fn from(file: SystemFile) -> Self {
-        Self::new(file, Extensions::default())
-    }
-}
-
-impl Definition {
-    /// Joins the two parts of a file.
-    #[must_use]
-    pub fn new(file: SystemFile, extensions: Extensions) -> Self {
-        Self { file, extensions }
-    }
-
+impl SystemSpec {
     /// Reads a file.
     ///
     /// # Errors
@@ -42,8 +20,8 @@ impl Definition {
     pub fn read(path: &Path) -> Result<Self, SystemFileError> {
         let path = fs::canonicalize(path)?;
         let mut read = Self::parse(&input_file::read(&path, CONFIG_MIB_MAX)?)?;
-        read.file.folder = path.parent().unwrap_or(Path::new("/")).join(&read.file.folder);
-        read.file.file = path;
+        read.folder = path.parent().unwrap_or(Path::new("/")).join(&read.folder);
+        read.file = path;
         Ok(read)
     }
 
@@ -56,102 +34,91 @@ impl Definition {
             error.set_input(Some(text));
             error
         };
-        let mut table = location::parse(text).map_err(with_input)?;
-        let extensions = Extensions::take(&mut table).map_err(with_input)?;
-        let file = SystemFile::deserialize(toml::Deserializer::from(table.clone()));
-        let file = file.map_err(|error| Extensions::complete(with_input(error), table.get_ref()))?;
-        let mut parsed = Self::new(file, extensions);
+        let table = location::parse(text).map_err(with_input)?;
+        let mut parsed = Self::deserialize(toml::Deserializer::from(table)).map_err(with_input)?;
         parsed
             .validate()
-            .and_then(|()| parsed.check_swarm())
-            .and_then(|()| parsed.validate_membership())
             .map_err(|error| SystemFileError::Wrong(location::describe(text, &error)))?;
         Ok(parsed)
     }
 
-    fn validate(&mut self) -> Result<(), SettingError> {
-        let Self { file, extensions } = self;
+    pub(crate) fn validate(&mut self) -> Result<(), SettingError> {
         // A stored copy of `NAME@VERSION` keeps that name.
-        let name = file.name.clone();
-        let version = extensions
-            .server
-            .as_ref()
-            .and_then(|server| server.version.as_ref());
+        let name = self.name.clone();
+        let version = self.server.as_ref().and_then(|server| server.version.as_ref());
         if let Some(base) = version.and_then(|version| name.strip_suffix(&format!("@{version}"))) {
-            base.clone_into(&mut file.name);
+            base.clone_into(&mut self.name);
         }
-        extensions
-            .workload
-            .iter()
-            .try_for_each(|workload| workload.complete(file))?;
-        if extensions.is_external() {
+        if let Some(workload) = self.workload.clone() {
+            workload.complete(self)?;
+        }
+        if self.is_external() {
             self.validate_external()?;
         } else {
             let message = "[[fault]] is for an existing cluster; add `addresses`, or use [[action]]";
-            require(extensions.faults.is_empty(), &["fault"], message)?;
-            file.validate()?;
+            require(self.faults.is_empty(), &["fault"], message)?;
+            self.validate_managed()?;
         }
-        let Self { file, extensions } = self;
-        file.name = name;
-        let speaks_protocol = file
+        self.name = name;
+        let speaks_protocol = self
             .client
             .as_ref()
             .is_none_or(|client| ["json-lines", "command"].contains(&client.driver()));
         let message = "only the drivers json-lines and command take this key; remove it";
         require(
-            !extensions.sessions || speaks_protocol && file.as_maelstrom().is_none(),
+            !self.sessions || speaks_protocol && self.as_maelstrom().is_none(),
             &["sessions"],
             message,
         )?;
-        let has_programs = extensions.server.is_some() || !extensions.requires.is_empty();
-        let mut modes = extensions.read_modes.iter();
+        let has_programs = self.server.is_some() || !self.requires.is_empty();
+        let mut modes = self.read_modes.iter();
         for (is_wrong, key, message) in [
             (
-                file.processes.is_empty() && (has_programs || extensions.observers),
+                self.processes.is_empty() && (has_programs || self.observers),
                 "command",
                 "`server`, `requires` and `observers` need templates; move `command` into a [[process]] table",
             ),
             (
-                has_programs && (file.install.is_some() || file.has_containers()),
+                has_programs && (self.install.is_some() || self.has_containers()),
                 "server",
                 "`install` or the image provides the programs; remove `server` and `requires`",
             ),
             (
-                extensions.observers && !file.groups.is_empty(),
+                self.observers && !self.groups.is_empty(),
                 "observers",
                 "a file cannot have both observers and groups; remove one of them",
             ),
             (
-                !extensions.observers && modes.any(|mode| mode.on_observers),
+                !self.observers && modes.any(|mode| mode.on_observers),
                 "read-mode",
                 "`on-observers` needs observers; set `observers = true`",
             ),
             (
-                !extensions.logs.is_empty() && (file.processes.is_empty() || file.has_containers()),
+                !self.logs.is_empty() && (self.processes.is_empty() || self.has_containers()),
                 "logs",
                 "`logs` needs [[process]] tables without an image; make the server log to its standard output instead",
             ),
             (
-                extensions.majority && file.failover.is_some(),
+                self.majority && self.failover.is_some(),
                 "failover",
                 "`majority` decides whether a failover is expected; remove `failover`",
             ),
             (
-                extensions.clients == Some(0),
+                self.clients == Some(0),
                 "clients",
                 "`clients` is 0; give at least 1",
             ),
         ] {
             require(!is_wrong, &[key], message)?;
         }
-        for name in extensions.ranges.keys() {
+        for name in self.ranges.keys() {
             require(
-                file.options.contains_key(name),
+                self.options.contains_key(name),
                 &["ranges", name],
                 "there is no such option; add it to [options]",
             )?;
         }
-        for (index, precondition) in extensions.preconditions.iter().enumerate() {
+        for (index, precondition) in self.preconditions.iter().enumerate() {
             let has_one = precondition.error.is_some() != precondition.note.is_some();
             require(
                 has_one,
@@ -159,28 +126,15 @@ impl Definition {
                 "give either `error` or `note`",
             )?;
         }
-        extensions
-            .server
+        self.server
             .as_ref()
-            .map_or(Ok(()), super::server::Server::check)
-    }
-
-    /// The text of an equivalent file, which works from any directory.
-    ///
-    /// # Panics
-    /// Never: all fields can be written as TOML.
-    #[must_use]
-    pub fn to_toml(&self) -> String {
-        if self.extensions.is_empty() {
-            return self.file.to_toml();
-        }
-        let mut table = toml::Table::try_from(&self.file).expect("all values came from TOML");
-        self.extensions.add_to(&mut table);
-        table.to_string()
+            .map_or(Ok(()), super::server::Server::check)?;
+        self.check_swarm()?;
+        self.validate_membership()
     }
 
     pub(super) fn check_option(&self, name: &str, value: &str) -> Result<(), String> {
-        let (system, server) = (&self.file.name, self.extensions.server.as_ref());
+        let (system, server) = (&self.name, self.server.as_ref());
         if let Some(server) = server.filter(|_| name == PROGRAM) {
             return match (&server.version, Path::new(value).exists()) {
                 (Some(_), _) => Err(format!(
@@ -192,9 +146,8 @@ impl Definition {
                 (None, true) => Ok(()),
             };
         }
-        if !self.file.options.contains_key(name) {
+        if !self.options.contains_key(name) {
             let known: Vec<&str> = self
-                .file
                 .options
                 .keys()
                 .map(String::as_str)
@@ -208,7 +161,7 @@ impl Definition {
                 ),
             });
         }
-        match self.extensions.ranges.get(name) {
+        match self.ranges.get(name) {
             Some([low, high])
                 if !value
                     .parse()
@@ -225,8 +178,8 @@ impl Definition {
     /// The notes of the preconditions that apply, or the first error. `host` is the first node.
     pub(super) fn check_preconditions(&self, host: &Host) -> Result<Vec<String>, String> {
         let mut notes = Vec::new();
-        for (index, precondition) in self.extensions.preconditions.iter().enumerate() {
-            let renderer = self.file.renderer(host, "precondition", index).placed(false);
+        for (index, precondition) in self.preconditions.iter().enumerate() {
+            let renderer = self.renderer(host, "precondition", index).placed(false);
             let message = || {
                 if !renderer.holds(Some(&precondition.condition))? {
                     return Ok(None);
@@ -244,7 +197,7 @@ impl Definition {
                 let text = precondition.error.as_ref().or(precondition.note.as_ref());
                 text.map(|text| renderer.text(&[], text)).transpose()
             };
-            match message().map_err(|error: SettingError| self.file.explain(&error))? {
+            match message().map_err(|error: SettingError| self.explain(&error))? {
                 Some(error) if precondition.error.is_some() => return Err(error),
                 note => notes.extend(note),
             }
