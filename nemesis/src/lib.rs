@@ -45,6 +45,7 @@
 
 pub mod actions;
 pub mod commands;
+mod compat;
 pub mod conductor;
 pub mod data;
 pub mod disk;

@@ -17,7 +17,7 @@ use crate::events::matches_path;
 use crate::node::Node;
 use crate::process::{NodeState, ProcessError};
 use crate::rng;
-use crate::schedule::corruption::{self, Method};
+use crate::schedule::corruption::{Corruption, Method};
 
 /// The end of the evidence of a rollback whose files did not change.
 pub const NOTHING_TO_ROLL_BACK: &str = "none of the copied files changed, so there was nothing to roll back";
@@ -46,8 +46,10 @@ struct Backup {
 type Outcome<T = String> = Result<T, String>;
 
 pub(crate) fn build(aim: Aim) -> Box<dyn Fault> {
-    let (method, pattern) =
-        corruption::parse(aim.variant.name()).expect("the name was parsed when the variant was created");
+    let Corruption { method, pattern, .. } = aim
+        .variant
+        .corruption()
+        .expect("only such variants are built here");
     Box::new(MinorityCorruption {
         method,
         pattern,

@@ -1,15 +1,8 @@
 //! The variants of `corrupt-file` that let a node run on corrupted files.
-//!
-//! [`FaultVariant`] is a released exhaustive enum, so each of them is stored as a [`CustomFault`] with the name
-//! `corrupt-file:VARIANT[:PATTERN]`. Schedules, reports and stored runs show it as an ordinary variant.
 
-use std::sync::{Mutex, PoisonError};
+use super::{FaultVariant, action_name};
+use crate::compat::AddedVariant;
 
-use super::{CustomFault, FaultVariant};
-use crate::faults::minority_corruption;
-use crate::node::NodeSet;
-
-const PREFIX: &str = "corrupt-file:";
 /// The smallest cluster that has a minority.
 pub(super) const NODES_MIN: usize = 3;
 
@@ -36,11 +29,13 @@ impl Method {
     }
 }
 
-/// The method and the file pattern in the name of a variant.
-pub(crate) fn parse(name: &str) -> Option<(Method, &str)> {
-    let (method, pattern) = name.split_once(':').unwrap_or((name, "*"));
-    let method = Method::ALL.into_iter().find(|it| it.name() == method)?;
-    Some((method, pattern))
+/// The parameters of such a variant.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Corruption {
+    /// Its name in schedules: `METHOD[:PATTERN]`.
+    pub(crate) name: &'static str,
+    pub(crate) method: Method,
+    pub(crate) pattern: &'static str,
 }
 
 /// The variants without a pattern.
@@ -48,45 +43,38 @@ pub(super) fn variants() -> impl Iterator<Item = FaultVariant> {
     Method::ALL.into_iter().filter_map(|method| named(method.name()))
 }
 
-/// The variant of this name. It is interned, because variants are `Copy`.
+/// The variant of this name.
 pub(super) fn named(name: &str) -> Option<FaultVariant> {
-    static FAULTS: Mutex<Vec<&'static CustomFault>> = Mutex::new(Vec::new());
-    parse(name)?;
-    let mut faults = FAULTS.lock().unwrap_or_else(PoisonError::into_inner);
-    let known = faults.iter().find(|fault| variant_name(fault) == Some(name));
-    let fault = known.copied().unwrap_or_else(|| {
-        let fault: &'static CustomFault = Box::leak(Box::new(CustomFault {
-            name: format!("{PREFIX}{name}").leak(),
-            summary: "a node of a fixed minority is restarted with corrupted files",
-            targets: &[NodeSet::One],
-            stops_nodes: false,
-            skews_clocks: false,
-            needs: &[],
-            build: minority_corruption::build,
-        }));
-        faults.push(fault);
-        fault
-    });
-    Some(FaultVariant::Custom(fault, NodeSet::One))
-}
-
-/// The name of the variant that `fault` represents, if it is one of these.
-pub(super) fn variant_name(fault: &CustomFault) -> Option<&'static str> {
-    fault.name.strip_prefix(PREFIX)
+    // The name is interned, because variants are `Copy`.
+    let name = action_name(name);
+    let (method, pattern) = name.split_once(':').unwrap_or((name, "*"));
+    let method = Method::ALL.into_iter().find(|it| it.name() == method)?;
+    Some(
+        AddedVariant::MinorityCorruption(Corruption {
+            name,
+            method,
+            pattern,
+        })
+        .into(),
+    )
 }
 
 impl FaultVariant {
+    pub(crate) fn corruption(self) -> Option<Corruption> {
+        self.added()
+            .map(|AddedVariant::MinorityCorruption(corruption)| corruption)
+    }
+
     /// Whether it corrupts files on a fixed minority of the nodes, which may keep running with them.
     #[must_use]
     pub fn corrupts_minority(self) -> bool {
-        matches!(self, Self::Custom(fault, _) if variant_name(fault).is_some())
+        self.corruption().is_some()
     }
 
     /// The pattern of the files that it [corrupts](Self::corrupts_minority).
     #[must_use]
     pub fn file_pattern(self) -> Option<&'static str> {
-        let (_, pattern) = parse(self.name()).filter(|_| self.corrupts_minority())?;
-        Some(pattern)
+        Some(self.corruption()?.pattern)
     }
 
     /// Whether it exists in a cluster of `count` nodes, with any file pattern.
@@ -113,6 +101,14 @@ mod tests {
         assert_eq!(to_value(variant).unwrap(), stored);
         assert!(variant.needs().is_empty() && variant.exists(3) && !variant.exists(2));
         assert_eq!(named("leader-bit-flip:*"), None);
+    }
+
+    #[test]
+    fn a_custom_fault_of_the_same_name_is_not_a_corruption() {
+        let Some(FaultVariant::Custom(handle, nodes)) = named("minority-rollback") else {
+            panic!("the variant has no handle");
+        };
+        assert!(!FaultVariant::Custom(Box::leak(Box::new(*handle)), nodes).corrupts_minority());
     }
 
     #[test]

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::control::{ActionName, HoldVariant, UpgradeVariant, action_name};
 use super::links::{DelayVariant, LinksVariant};
 use super::{CustomFault, FaultKind, corruption};
+use crate::compat::AddedVariant;
 use crate::facility::Facility;
 use crate::grudge::{CutShape, PartitionShape};
 use crate::node::NodeSet;
@@ -107,10 +108,11 @@ impl FaultVariant {
     /// [corrupts a minority](Self::corrupts_minority) can be followed by `:` and a file pattern.
     #[must_use]
     pub fn named(kind: FaultKind, name: &str) -> Option<Self> {
+        let listed = || Self::all(kind).into_iter().find(|known| known.name() == name);
         match kind {
             FaultKind::Action => Some(Self::Action(action_name(name))),
-            FaultKind::CorruptFile if corruption::parse(name).is_some() => corruption::named(name),
-            _ => Self::all(kind).into_iter().find(|known| known.name() == name),
+            FaultKind::CorruptFile => corruption::named(name).or_else(listed),
+            _ => listed(),
         }
     }
 
@@ -165,8 +167,7 @@ impl FaultVariant {
             Self::Hold(_) => FaultKind::Hold,
             Self::Action(_) => FaultKind::Action,
             Self::Upgrade(_) => FaultKind::Upgrade,
-            Self::Custom(..) if self.corrupts_minority() => FaultKind::CorruptFile,
-            Self::Custom(fault, _) => FaultKind::Custom(fault),
+            Self::Custom(fault, _) => self.added().map_or(FaultKind::Custom(fault), AddedVariant::kind),
         }
     }
 
@@ -187,7 +188,7 @@ impl FaultVariant {
             | Self::Slow(variant) => variant.name(),
             Self::Terminate(nodes) | Self::CrashLoop(nodes) | Self::SlowCpu(nodes) => nodes.name(),
             Self::Memory(nodes) => nodes.name(),
-            Self::Custom(fault, nodes) => corruption::variant_name(fault).unwrap_or(nodes.name()),
+            Self::Custom(_, nodes) => self.added().map_or(nodes.name(), AddedVariant::name),
             Self::Power(nodes) | Self::TornWrite(nodes) | Self::SlowDisk(nodes) => nodes.name(),
             Self::DiskFull(nodes) | Self::DiskError(nodes) => nodes.name(),
             Self::CorruptFile(variant) => variant.name(),

@@ -1,0 +1,77 @@
+//! Built-in fault variants that the released enum [`FaultVariant`] has no case for.
+//!
+//! That enum is exhaustive, and is part of every public schedule type. Its `Custom` case therefore carries a handle to
+//! each later variant. Only this module converts between the two.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use crate::faults::minority_corruption;
+use crate::node::NodeSet;
+use crate::schedule::corruption::Corruption;
+use crate::schedule::{CustomFault, FaultKind, FaultVariant};
+
+/// A built-in variant that was added after release 6a9949f.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum AddedVariant {
+    MinorityCorruption(Corruption),
+}
+
+impl AddedVariant {
+    pub(crate) fn kind(self) -> FaultKind {
+        match self {
+            Self::MinorityCorruption(_) => FaultKind::CorruptFile,
+        }
+    }
+
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::MinorityCorruption(corruption) => corruption.name,
+        }
+    }
+
+    fn new_handle(self) -> CustomFault {
+        // Handles are compared by name.
+        let name = format!("{}:{}", self.kind(), self.name()).leak();
+        match self {
+            Self::MinorityCorruption(_) => CustomFault {
+                name,
+                summary: "a node of a fixed minority is restarted with corrupted files",
+                targets: &[NodeSet::One],
+                stops_nodes: false,
+                skews_clocks: false,
+                needs: &[],
+                build: minority_corruption::build,
+            },
+        }
+    }
+}
+
+fn handles() -> MutexGuard<'static, Vec<(AddedVariant, &'static CustomFault)>> {
+    static HANDLES: Mutex<Vec<(AddedVariant, &CustomFault)>> = Mutex::new(Vec::new());
+    HANDLES.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl From<AddedVariant> for FaultVariant {
+    fn from(variant: AddedVariant) -> Self {
+        let mut handles = handles();
+        let known = handles.iter().position(|(known, _)| *known == variant);
+        let index = known.unwrap_or_else(|| {
+            handles.push((variant, Box::leak(Box::new(variant.new_handle()))));
+            handles.len() - 1
+        });
+        Self::Custom(handles[index].1, NodeSet::One)
+    }
+}
+
+impl FaultVariant {
+    /// The built-in variant for which this is a handle, if it is one.
+    pub(crate) fn added(self) -> Option<AddedVariant> {
+        let Self::Custom(fault, _) = self else { return None };
+        Some(
+            handles()
+                .iter()
+                .find(|(_, handle)| std::ptr::eq(*handle, fault))?
+                .0,
+        )
+    }
+}
