@@ -117,7 +117,7 @@ pub trait System: Send + Sync {
         self.properties().bundled.is_some()
     }
 
-    // The methods of release 3574462. The harness reads only `properties`, so overriding them has no effect on a run.
+    // The methods of release 3574462. `compat/overrides.rs` applies their overrides to a registered system.
 
     /// See [`Properties::versions`].
     #[deprecated = "use `properties().versions`"]

@@ -156,7 +156,7 @@ fn of_ops(system: &dyn System, mode: &ReadModeInfo, ops: &Operations) -> Option<
         Some(own) if own.claim.is_none() => Some(ops.claim),
         None if system.properties().is_eventual => Some(ops.claim),
         _ if system.properties().register_only_modes.contains(&mode.name) => None,
-        _ => (ops.held_to(mode.claim)).or_else(|| ops.held_to((system.properties().fallback_claim)(mode)?)),
+        _ => (ops.held_to(mode.claim)).or_else(|| ops.held_to(system.fallback_claim(mode)?)),
     }
 }
 

@@ -62,7 +62,7 @@ impl Registry {
     /// Adds a system.
     #[must_use]
     pub fn with_system(mut self, system: &'static dyn System) -> Self {
-        self.systems.push(system);
+        self.systems.push(system.with_overrides());
         self
     }
 

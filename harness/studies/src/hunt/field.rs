@@ -265,9 +265,7 @@ pub(super) fn suits(kind: FaultKind, system: &dyn System) -> bool {
             MembershipChanges::Nobody(_) => false,
         },
         FaultKind::Action => !system.properties().actions.is_empty(),
-        FaultKind::Traitor => {
-            (system.properties().byzantine_nodes_max)(system.properties().default_size.voters.into()) > 0
-        }
+        FaultKind::Traitor => system.byzantine_nodes_max(system.properties().default_size.voters.into()) > 0,
         _ => true,
     };
     of_system && (system.properties().needs_real_disks.is_none() || !kind.needs().contains(&Facility::Disks))

@@ -12,7 +12,7 @@ use splitbrain_consensus::NodeId;
 pub use splitbrain_drivers::json_lines::{ClientConn, change_members, members};
 #[doc(no_inline)]
 pub use splitbrain_drivers::{Call, Completion, NodeStatus, StatusError};
-use splitbrain_drivers::{Driver, Endpoint};
+use splitbrain_drivers::{Driver, Endpoint, etcd, json_lines, nats, sql, zookeeper};
 
 use crate::{Missing, NodeAddrs, Release, System};
 
@@ -70,15 +70,14 @@ impl Dialect {
     /// The driver that replaces it.
     #[must_use]
     pub fn driver(self) -> &'static dyn Driver {
-        let system: &dyn System = match self {
-            Self::Lines => &crate::Raft,
-            Self::Etcd => &crate::Etcd,
-            Self::ZooKeeper => &crate::ZooKeeper,
-            Self::Nats => &crate::Nats,
-            Self::PostgreSql => &crate::PostgreSql,
-            Self::MariaDb => &crate::MariaDb,
-        };
-        system.properties().driver
+        match self {
+            Self::Lines => &json_lines::JsonLines,
+            Self::Etcd => &etcd::Etcd,
+            Self::ZooKeeper => &zookeeper::ZooKeeper,
+            Self::Nats => &nats::NATS,
+            Self::PostgreSql => &sql::postgresql::POSTGRES,
+            Self::MariaDb => &sql::mysql::MYSQL,
+        }
     }
 
     pub(crate) fn of(driver: &dyn Driver) -> Self {

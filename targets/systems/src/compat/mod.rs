@@ -2,6 +2,7 @@
 
 mod definition;
 mod dialects;
+mod overrides;
 mod system_file;
 
 pub(crate) use definition::spec_of;
