@@ -50,6 +50,7 @@ mod graph;
 pub mod history;
 mod ledger;
 pub mod linearizable;
+pub mod lost_writes;
 mod lower;
 pub mod model;
 mod necessary;
@@ -63,5 +64,6 @@ pub mod staleness;
 pub mod stats;
 #[cfg(test)]
 mod testing;
+pub mod versions;
 mod wing_gong;
 mod zones;

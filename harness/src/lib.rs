@@ -28,7 +28,6 @@ pub use splitbrain_systems as systems;
 pub use splitbrain_workloads as workloads;
 pub use test_run::{Finished, Run};
 
-use splitbrain_runner::check::shared_versions;
 use splitbrain_runner::config::{catalog, options, rerun, test_file};
 use splitbrain_runner::{check, config, exit, failure, names, output, report, run, store, utc};
 use splitbrain_studies::{

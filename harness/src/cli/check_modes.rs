@@ -5,6 +5,7 @@ use std::path::Path;
 
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::{Action, History, Op, ReadModeId, VersionScope};
+use splitbrain_checker::versions::Ordered;
 use splitbrain_reports::results::ClaimVerdict;
 
 use crate::catalog;
@@ -14,7 +15,6 @@ use crate::check::{JudgeOptions, Judged};
 use crate::failure::Result;
 use crate::names;
 use crate::output;
-use crate::shared_versions::Ordered;
 use crate::test_file::{JudgedMode, Test};
 
 /// What stands for the mode of reads that name none, where others do.
@@ -94,7 +94,8 @@ pub(super) fn judge_modes(
     // With one of so many parts of the time that is left.
     let judged = |part: &History, mode: Option<&str>, model: Consistency, parts: u32| {
         let mut found = judge_registers(part, versions, Some(&naming), mode, model, &by.for_part(parts));
-        found.reason = ordered.explained(model, found.verdict, found.reason);
+        found.reason =
+            crate::check::results::explain_shared_versions(&ordered, model, found.verdict, found.reason);
         found
     };
     if let Some(mode) = by.read_mode() {

@@ -31,7 +31,6 @@ pub mod shrink;
 
 pub use splitbrain_simulator as simulate;
 
-use splitbrain_runner::check::shared_versions;
 use splitbrain_runner::config::{catalog, claims, options, rerun, schedule_file, test_file, time_scale};
 use splitbrain_runner::store::system_files;
 use splitbrain_runner::{

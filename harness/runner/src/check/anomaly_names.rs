@@ -1,78 +1,49 @@
-//! What a violation is called: a stale read, or a lost write.
+//! Classifies the violations of one read mode by the whole history of a run.
 
 use std::cell::OnceCell;
 
 use splitbrain_checker::consistency::Consistency;
-use splitbrain_checker::counterexample::{AnomalyClass, Counterexample};
 use splitbrain_checker::history::{History, Op, VersionScope};
 use splitbrain_checker::linearizable::Verdict;
+use splitbrain_checker::lost_writes::LostWrites;
 
-use super::lost::{Gone, gone};
 use crate::config::test_file::JudgedMode;
 
-/// Names violations by the whole history of a run. Each read mode is judged by its own reads, which do not tell whether the others
-/// still saw what it misses.
+/// Distinguishes lost writes from stale reads. The reads of one mode do not show whether the others observed a write.
 pub struct Naming<'a> {
     history: &'a History,
     versions: Option<VersionScope>,
     modes: &'a [JudgedMode],
-    /// Looked for when it is first asked for: most runs break no claim.
-    gone: OnceCell<Vec<Gone<'a>>>,
+    /// Computed on first use, because most runs violate no claim.
+    lost: OnceCell<LostWrites<'a>>,
 }
 
 impl<'a> Naming<'a> {
-    /// For the whole history of a run of these read modes, whose system counts its `versions` so, if it says how. Without read
-    /// modes nobody claims to see the newest value, and no write is called lost here.
+    /// Prepares for the history of a run with these read modes. Without any, no violation is reclassified.
     pub fn new(history: &'a History, versions: Option<VersionScope>, modes: &'a [JudgedMode]) -> Self {
         Self {
             history,
             versions,
             modes,
-            gone: OnceCell::new(),
+            lost: OnceCell::new(),
         }
     }
 
-    /// The same verdict; a write that the culprit misses is called lost if it is gone for good.
+    /// The verdict, reclassified if its counterexample misses a write that was lost.
     pub fn name(&self, mut verdict: Verdict) -> Verdict {
         if let Verdict::Invalid(found) = &mut verdict
-            && let Some(lost) = self.lost(found)
+            && !self.modes.is_empty()
+            && LostWrites::can_explain(found.class)
         {
-            let write = lost.action.to_string();
-            let told = found.reason.strip_suffix(&format!(": {write} was lost"));
-            found.reason = format!("{write} was lost: {}", told.unwrap_or(&found.reason));
-            found.class = AnomalyClass::LostWrite;
+            let versions = self.versions.unwrap_or(VersionScope::None);
+            let find = || LostWrites::find(self.history, versions, |op| claims_the_newest(self.modes, op));
+            self.lost.get_or_init(find).classify(found);
         }
         verdict
     }
-
-    fn lost(&self, found: &Counterexample) -> Option<&'a Op> {
-        use AnomalyClass as A;
-        let misses = [
-            A::StaleRead,
-            A::LostWrite,
-            A::NonMonotonicReads,
-            A::ConflictingOrder,
-        ];
-        if self.modes.is_empty() || !misses.contains(&found.class) {
-            return None;
-        }
-        let recorded = |index: usize| self.history.ops.get(index);
-        let culprit = recorded(found.culprit.0 as usize)?;
-        let missed = (found.ops.iter()).filter_map(|evidence| recorded(evidence.index.0 as usize));
-        let missed: Vec<&Op> = missed.filter(|op| op.key == culprit.key).collect();
-        let gone = self.gone.get_or_init(|| {
-            let versions = self.versions.unwrap_or(VersionScope::None);
-            gone(self.history, versions, |op| claims_the_newest(self.modes, op))
-        });
-        let is_missed = |gone: &&Gone<'a>| {
-            let is_shown = missed.iter().any(|op| std::ptr::eq(*op, gone.update.op));
-            is_shown && gone.update.known_ns < culprit.invoked_ns
-        };
-        gone.iter().find(is_missed).map(|gone| gone.update.op)
-    }
 }
 
-/// Whether an op is of a read mode that claims to see the newest value.
+/// Whether the read mode of an operation claims linearizability.
 pub fn claims_the_newest(modes: &[JudgedMode], op: &Op) -> bool {
     let mode = op.read_mode.and_then(|mode| modes.get(usize::from(mode.0)));
     mode.is_some_and(|mode| mode.claim == Consistency::Linearizable.name())

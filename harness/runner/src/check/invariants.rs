@@ -2,6 +2,7 @@
 //! that is told only where it is broken.
 
 use splitbrain_checker::history::{Action, History, Op, OpIndex, Outcome, Version, VersionScope};
+use splitbrain_checker::versions::duplicate_version;
 use splitbrain_reports::results::{
     Claim, ClaimVerdict, Counterexample, CounterexampleOp, LatencyMs, StalenessFigures,
 };
@@ -91,7 +92,7 @@ pub(crate) fn judge_numbering(
     history: &History,
     versions: Option<VersionScope>,
 ) -> Option<(Claim, Counterexample)> {
-    let (first, second) = shared_version(history, versions?, own)?;
+    let (first, second) = duplicate_version(history, versions?, own)?;
     let ops = [first, second].map(|index| &history.ops[index.0 as usize]);
     let version = ops[0].version.map_or(0, |version| version.0);
     let described = ops.map(|op| format!("{} of key {}", op.describe(), op.key.0));
@@ -116,45 +117,6 @@ pub(crate) fn judge_numbering(
         cycle: Vec::new(),
     };
     Some((NUMBERING.broken(system, reason, shown), counterexample))
-}
-
-/// The first two acknowledged writes, by their version, that share it, the first to be acknowledged before the other. If they
-/// may where they are under way at once, only such as were not.
-fn shared_version(
-    history: &History,
-    versions: VersionScope,
-    may_at_once: bool,
-) -> Option<(OpIndex, OpIndex)> {
-    let numbered = (0..).map(OpIndex).zip(&history.ops).filter_map(|(index, op)| {
-        let is_update = op.outcome == Outcome::Ok && op.action != Action::Read;
-        // Version 0 comes before every write: whoever says it does not count.
-        let version = op.version.filter(|version| is_update && *version > Version(0))?;
-        let key = match versions {
-            VersionScope::AllKeys => 0,
-            VersionScope::PerKey => op.key.0,
-            _ => return None,
-        };
-        Some((key, version, index))
-    });
-    let mut numbered: Vec<_> = numbered.collect();
-    numbered.sort_unstable();
-    // A system that always says the same does not count either.
-    let counts = numbered
-        .windows(2)
-        .any(|pair| pair[0].0 == pair[1].0 && pair[0].1 != pair[1].1);
-    if !counts {
-        return None;
-    }
-    let op = |numbered: &(u64, Version, OpIndex)| &history.ops[numbered.2.0 as usize];
-    let mut sharing = numbered.chunk_by(|a, b| (a.0, a.1) == (b.0, b.1));
-    sharing.find_map(|writes| {
-        let first = writes.iter().min_by_key(|write| op(write).end_ns())?;
-        let shares = |write: &&(u64, Version, OpIndex)| match may_at_once {
-            true => op(write).invoked_ns > op(first).end_ns(),
-            false => write.2 != first.2,
-        };
-        Some((first.2, writes.iter().find(shares)?.2))
-    })
 }
 
 #[cfg(test)]

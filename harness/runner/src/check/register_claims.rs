@@ -4,13 +4,13 @@ use splitbrain_checker::consistency::{Consistency, Models};
 use splitbrain_checker::history::{Action, History};
 use splitbrain_checker::linearizable::Verdict;
 use splitbrain_checker::staleness::staleness;
+use splitbrain_checker::versions::Ordered;
 use splitbrain_reports::results::{Claim, ClaimVerdict, Counterexample};
 
 use super::anomaly_names::Naming;
 use super::claim_checker::{ClaimChecker, Context, Finding};
 use super::invariants::judge_numbering;
 use super::sessions::{clients_moved, is_reportable};
-use super::shared_versions::Ordered;
 use super::{JudgeOptions, results};
 use crate::config::catalog;
 use crate::failure::Result;
@@ -59,9 +59,12 @@ impl ClaimChecker for RegisterClaims<'_> {
         let (verdict, found) = (results::claim_verdict(&checked), checked.counterexample());
         Ok(Finding {
             verdict,
-            reason: self
-                .ordered
-                .explained(model, verdict, results::reason(&checked, &part)),
+            reason: results::explain_shared_versions(
+                &self.ordered,
+                model,
+                verdict,
+                results::reason(&checked, &part),
+            ),
             allowed: Vec::new(),
             anomaly: found.map(|found| found.class.name().to_owned()),
             shape: found.map(|found| found.shape()),

@@ -1,5 +1,6 @@
 //! The findings of the register checkers, in the terms of `results.json`.
 
+use std::borrow::Cow;
 use std::time::Duration;
 
 use splitbrain_checker::atomicity::{Atomicity, DeltaAtomicity, KAtomicity, atomicity};
@@ -8,6 +9,7 @@ use splitbrain_checker::counterexample::{self, Weakening};
 use splitbrain_checker::history::{Action, History, Op, OpIndex, Outcome, ReadModeId};
 use splitbrain_checker::linearizable::{Options, Verdict};
 use splitbrain_checker::staleness::{ReadStaleness, Staleness, staleness};
+use splitbrain_checker::versions::Ordered;
 use splitbrain_reports::results::{
     ClaimVerdict, Counterexample, CounterexampleOp, LatencyMs, StalenessFigures,
 };
@@ -197,5 +199,24 @@ pub fn outcome_name(outcome: Outcome) -> &'static str {
         Outcome::Ok => "ok",
         Outcome::Fail => "fail",
         Outcome::Info => "info",
+    }
+}
+
+/// Replaces the reason of a verdict that is unknown because shared versions were removed from the history.
+#[must_use]
+pub fn explain_shared_versions(
+    ordered: &Ordered<'_>,
+    model: Consistency,
+    verdict: ClaimVerdict,
+    reason: String,
+) -> String {
+    let needs_versions = model != Consistency::Linearizable && verdict == ClaimVerdict::Unknown;
+    match ordered.history {
+        Cow::Owned(_) if needs_versions => {
+            "two writes share a version, so versions define no order; give each write its own, or check \
+             for lost writes with --consistency linearizable"
+                .to_owned()
+        }
+        _ => reason,
     }
 }

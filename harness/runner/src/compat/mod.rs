@@ -1,6 +1,7 @@
 //! Released items that the program no longer uses, as adapters to their replacements. The modules that had them
 //! re-export them.
 
+pub(crate) mod rules;
 pub(crate) mod system_file;
 
 /// Defines the paths that modules of `config` had in release 3574462.

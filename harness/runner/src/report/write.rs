@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 
 use splitbrain_checker::history::{Action, History, NodeName, Op, Outcome};
+use splitbrain_checker::versions::Ordered;
 use splitbrain_reports::event_log::Cause;
 use splitbrain_reports::results::{NemesisEvent, OpCounts, Results};
 use splitbrain_reports::{RunReport, plots, run_page_with};
@@ -10,7 +11,6 @@ use splitbrain_reports::{RunReport, plots, run_page_with};
 use super::cause;
 use crate::check::RunHistory;
 use crate::check::results::stale_reads;
-use crate::check::shared_versions::Ordered;
 use crate::config::test_file::Test;
 use crate::failure::Result;
 use crate::logs::operations;

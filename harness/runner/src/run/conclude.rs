@@ -2,6 +2,7 @@
 
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::History;
+use splitbrain_checker::versions::Writes;
 use splitbrain_reports::results::{
     ClaimVerdict, Condition, EndedNode, Fault, Results, RunVerdict, SystemError,
 };
@@ -13,7 +14,6 @@ use crate::check::claims::Checked;
 use crate::check::invariants::{AVAILABILITY, ELECTION, RECOVERY, REPLICATION};
 use crate::check::results;
 use crate::check::sessions;
-use crate::check::shared_versions::Writes;
 use crate::cluster::clocks;
 use crate::cluster::crashes::{self, Symptoms};
 use crate::config::schedule_file;
@@ -65,7 +65,7 @@ pub(super) fn conclude(
         let writes = (!test.has_exact_versions()).then(|| Writes::of(history));
         reads.compare(|key, values| {
             writes.as_ref().is_some_and(|writes| {
-                history.ops.is_empty() || examined.shortage.is_some() || writes.at_once(key, values)
+                history.ops.is_empty() || examined.shortage.is_some() || writes.are_concurrent(key, values)
             })
         })
     });

@@ -3,6 +3,8 @@
 use std::time::{Duration, Instant};
 
 use splitbrain_checker::history::{History, Op, Problem, ReadError, VersionScope};
+use splitbrain_checker::lost_writes::lost;
+use splitbrain_checker::versions::Ordered;
 use splitbrain_reports::results::OpCounts;
 
 use super::record::Recorded;
@@ -10,9 +12,7 @@ use crate::check::anomaly_names::claims_the_newest;
 use crate::check::availability::Served;
 use crate::check::claims::{Checked, check_claims};
 use crate::check::long::Long;
-use crate::check::lost::lost;
 use crate::check::memory;
-use crate::check::shared_versions::Ordered;
 use crate::check::{JudgeOptions, RunHistory, results};
 use crate::config::test_file::Test;
 use crate::failure::Result;
@@ -163,7 +163,9 @@ fn out_of_memory(folder: &RunFolder) -> String {
 }
 
 fn lost_writes(test: &Test, history: &History) -> Result<u64> {
-    let Ordered { history, versions } = Ordered::new(history, test.versions()?, test.has_exact_versions());
+    let Ordered {
+        history, versions, ..
+    } = Ordered::new(history, test.versions()?, test.has_exact_versions());
     let is_witness = |op: &Op| claims_the_newest(&test.read_modes, op);
     Ok(lost(&history, versions.unwrap_or(VersionScope::None), is_witness).lost)
 }

@@ -18,6 +18,7 @@ use splitbrain_checker::consistency::{Consistency, Floor, Floors, Models};
 use splitbrain_checker::history::{
     Action, History, Key, Op, OpIndex, Outcome, Version, VersionScope, stream_native,
 };
+use splitbrain_checker::versions::Ordered;
 use splitbrain_reports::results::{ClaimVerdict, CounterexampleOp};
 
 use self::merge::{Lags, merge};
@@ -29,7 +30,6 @@ use super::register_claims::too_few_reads;
 use super::results::stale_reads;
 use super::run_history::Omitted;
 use super::sessions::{clients_moved, is_reportable};
-use super::shared_versions::Ordered;
 use super::{JudgeOptions, RunHistory, memory, run_history};
 use crate::config::catalog;
 use crate::config::test_file::Test;

@@ -5,6 +5,7 @@ use std::path::Path;
 use splitbrain_checker::consistency::{Consistency, Models};
 use splitbrain_checker::history::{Action, History, Op, Outcome as OpOutcome, ReadModeId};
 use splitbrain_checker::linearizable::Options;
+use splitbrain_checker::versions::Ordered;
 use splitbrain_reports::comparison::{Cell, Example, Outcome, Row, RowDetails};
 use splitbrain_reports::results::{ClaimVerdict, Fault, Results, RunVerdict};
 
@@ -16,7 +17,6 @@ use crate::check::sessions::{clients_moved, is_reportable};
 use crate::claims::model_of;
 use crate::failure::Result;
 use crate::report::responders;
-use crate::shared_versions::Ordered;
 use crate::test_file::Test;
 
 /// The models to refute, from the most serious anomaly to the least.

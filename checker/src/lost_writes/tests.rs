@@ -1,10 +1,8 @@
-use splitbrain_checker::counterexample::AnomalyClass;
-use splitbrain_checker::history::{ProcessId, ReadModeId, Version};
-use splitbrain_checker::linearizable::check_linearizable;
-
 use super::*;
-use crate::check::anomaly_names::Naming;
-use crate::config::test_file::JudgedMode;
+use crate::history::{ProcessId, ReadModeId, Version};
+use crate::linearizable::check_linearizable;
+
+const TIMEOUT: u16 = 0;
 
 fn op(action: Action, outcome: Outcome, interval: (u64, u64)) -> Op {
     Op {
@@ -80,8 +78,8 @@ fn nil_after_a_write_proves_a_loss() {
 }
 
 #[test]
-fn what_overlaps_proves_nothing() {
-    // The cas began before the answer; the values were written at once; the older one may have come at any time.
+fn concurrent_operations_prove_no_loss() {
+    // The cas began before the response, the writes were concurrent, or the older write was indeterminate.
     let unknown = Op {
         outcome: Outcome::Info,
         ..write(1, (0, 10))
@@ -115,7 +113,7 @@ fn a_stale_read_is_no_loss() {
 }
 
 #[test]
-fn what_is_seen_again_was_not_lost() {
+fn a_value_that_is_observed_again_was_not_lost() {
     let again = [
         write(1, (0, 10)),
         write(2, (20, 30)),
@@ -123,7 +121,7 @@ fn what_is_seen_again_was_not_lost() {
         read(2, (60, 70)),
     ];
     assert_eq!(found(&again).lost, 0);
-    // Unless only those saw it who may see the past.
+    // Reads that may be stale do not count.
     let history = History {
         ops: again.to_vec(),
         ..History::default()
@@ -133,14 +131,14 @@ fn what_is_seen_again_was_not_lost() {
 }
 
 #[test]
-fn an_update_in_the_place_of_another_proves_a_loss() {
+fn a_reused_version_proves_a_loss() {
     let other_key = Op {
         key: Key(2),
         ..at(7, write(5, (40, 50)))
     };
     assert_eq!(found(&[at(7, write(1, (0, 10))), other_key.clone()]).lost, 1);
     assert_eq!(found(&[at(6, write(1, (0, 10))), other_key.clone()]).lost, 0);
-    // Unless each key has its own count; and a register that answers as it should has lost nothing.
+    // With versions per key, a linearizable register has lost nothing.
     let per_key = |ops: &[Op]| {
         let history = History {
             ops: ops.to_vec(),
@@ -155,14 +153,14 @@ fn an_update_in_the_place_of_another_proves_a_loss() {
     assert_eq!(found(&[at(7, write(1, (0, 10))), finds]).lost, 0);
 }
 
-/// The same at a node, of three.
+/// The operation at one of three nodes.
 fn of(node: u16, mut op: Op) -> Op {
     op.node = Some(NodeName(node));
     op
 }
 
 #[test]
-fn what_no_node_has_in_the_end_was_lost() {
+fn a_write_that_all_final_reads_miss_was_lost() {
     let ops = |last: Op| {
         [
             of(0, write(1, (0, 10))),
@@ -174,22 +172,22 @@ fn what_no_node_has_in_the_end_was_lost() {
         ]
     };
     assert_eq!(found(&ops(of(2, read(1, (50, 60))))).lost, 1);
-    // A node that rejects reads has no say, but one that does not respond may have it.
-    let lost_with = |code: ErrorCode| {
+    // A node that rejects reads does not count, but one that does not respond may have it.
+    let lost_with = |code| {
         let mut ops = ops(Op {
-            error: Some(code.0),
+            error: Some(code),
             ..of(2, op(Action::Read, Outcome::Fail, (50, 60)))
         });
         ops[2] = of(1, read(2, (35, 40)));
         found(&ops).lost
     };
-    assert_eq!(lost_with(ErrorCode::TEMPORARILY_UNAVAILABLE), 1);
-    assert_eq!(lost_with(ErrorCode::TIMEOUT), 0);
-    // One node still has it; or was not asked; or was asked before the last update.
+    assert_eq!(lost_with(TEMPORARILY_UNAVAILABLE), 1);
+    assert_eq!(lost_with(TIMEOUT), 0);
+    // One node still has it, was not read, or was read before the last update.
     assert_eq!(found(&ops(of(2, read(2, (50, 60))))).lost, 0);
     assert_eq!(found(&ops(of(0, read(1, (70, 80))))).lost, 0);
     assert_eq!(found(&ops(of(2, read(1, (29, 31))))).lost, 0);
-    // Nobody who answered claims to have the newest.
+    // No final read claims linearizability.
     let history = History {
         ops: ops(of(2, read(1, (50, 60)))).to_vec(),
         ..History::default()
@@ -197,7 +195,7 @@ fn what_no_node_has_in_the_end_was_lost() {
     assert_eq!(lost(&history, VersionScope::AllKeys, |_| false).lost, 0);
 }
 
-/// What a violation is called in a run of one read mode that claims linearizability.
+/// The class and the reason of the violation in a run of one read mode that claims linearizability.
 fn named(ops: &[Op]) -> (AnomalyClass, String) {
     let history = History {
         ops: ops.to_vec(),
@@ -205,21 +203,17 @@ fn named(ops: &[Op]) -> (AnomalyClass, String) {
         nodes: ["n1", "n2", "n3"].map(str::to_owned).to_vec(),
         ..History::default()
     };
-    let modes = [JudgedMode {
-        name: "log".into(),
-        claim: "linearizable".into(),
-        claim_overridden: false,
-        promise: String::new(),
-        on_observers: false,
-    }];
-    let verdict = check_linearizable(&history, &results::options(SEARCH_TIME)).verdict;
-    let named = Naming::new(&history, Some(VersionScope::AllKeys), &modes).name(verdict);
-    let found = named.counterexample().unwrap();
-    (found.class, found.reason.clone())
+    let verdict = check_linearizable(&history, &Options::default()).verdict;
+    let mut found = verdict.counterexample().unwrap().clone();
+    LostWrites::find(&history, VersionScope::AllKeys, |op| {
+        op.read_mode == Some(ReadModeId(0))
+    })
+    .classify(&mut found);
+    (found.class, found.reason)
 }
 
 #[test]
-fn a_write_that_was_seen_and_is_gone_for_good_is_called_lost_and_a_stale_read_is_not() {
+fn a_lost_write_is_distinguished_from_a_stale_read() {
     let seen_and_missed = [
         of(0, write(1, (0, 10))),
         of(1, write(2, (20, 30))),

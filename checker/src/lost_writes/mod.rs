@@ -1,18 +1,18 @@
-//! Writes that are gone for good.
+//! Lost writes in a register history with unique values.
 //!
-//! That a read misses a write shows no more than that its node did not have it just then. A write is lost only if it is known to
-//! have happened, since it was acknowledged, or read by a mode that claims linearizability; and if a later op shows that the
-//! system goes on without it:
+//! A read that misses a write shows only that its node did not have the write at that time. A write is lost if all of
+//! the following hold:
 //!
-//! - a cas found an older value: nil, or one whose own update had returned before the lost one was invoked. Updates, unlike
-//!   reads, have one path in every system, its order of updates: what they find there tells of the order itself;
-//! - an update has the lost one's place in the order (its version), for another key or value; or
-//! - when nobody wrote any more, every node that serves reads was asked for the key, and all showed the same older value, one of them by a mode
-//!   that claims linearizability;
+//! 1. It took effect: it was acknowledged, or a cas or a linearizable read observed it.
+//! 2. A later operation shows that the system continued without it:
+//!    - A cas found nil, or a value whose update completed before the write was invoked. Unlike a read, a cas is ordered
+//!      with the updates in every system.
+//!    - An update of another key or value received the same version.
+//!    - After the last update, every node that serves reads returned the same older value, at least one of them in a
+//!      linearizable read.
+//! 3. No cas or linearizable read observed it afterwards.
 //!
-//! and if nothing that claims to see the newest value ever showed it again: neither an update, nor a read by a mode that claims
-//! linearizability. In a linearizable history none of this can happen, so that a system without a fault has no lost write. What
-//! is found is a lower bound. It takes values that are unique, as the workloads write them.
+//! A linearizable history never meets these conditions. The result is a lower bound.
 
 #[cfg(test)]
 mod tests;
@@ -20,79 +20,123 @@ mod tests;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::time::Duration;
 
-use splitbrain_checker::history::{Action, History, Key, NodeName, Op, Outcome, Value, VersionScope};
-use splitbrain_checker::linearizable::decide_linearizable;
-use splitbrain_checker::sort::SortByInts;
-use splitbrain_service::wire::ErrorCode;
+use crate::counterexample::{AnomalyClass, Counterexample};
+use crate::history::{Action, History, Key, NodeName, Op, OpIndex, Outcome, Value, VersionScope};
+use crate::linearizable::{Options, decide_linearizable};
+use crate::sort::SortByInts;
 
-use super::results;
-
-/// How long keys may be searched for whether they are linearizable, where their versions contradict each other.
+/// The error code with which a node rejects a request that it has not executed.
+const TEMPORARILY_UNAVAILABLE: u16 = 11;
+/// The time limit for checking the linearizability of keys whose versions conflict.
 const SEARCH_TIME: Duration = Duration::from_secs(10);
 
-/// What became of the acknowledged updates of a history.
+/// The numbers of acknowledged and of lost updates in a history.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Lost {
-    /// How many there were.
+    /// The acknowledged updates.
     pub acknowledged: u64,
-    /// How many of them are gone.
+    /// Those that were lost.
     pub lost: u64,
-    /// What shows it for one of them.
+    /// The evidence for one of them.
     pub reason: Option<String>,
 }
 
-/// An update that happened, with the value that it left.
+/// An update that took effect, with its value.
 #[derive(Clone, Copy)]
-pub(super) struct Update<'a> {
-    pub(super) op: &'a Op,
+struct Update<'a> {
+    op: &'a Op,
     value: Value,
-    /// When it was first known to have happened: it returned, or was seen.
-    pub(super) known_ns: u64,
+    /// When it was acknowledged, or first observed.
+    known_ns: u64,
 }
 
-/// An update that was lost, and an op that shows it.
+/// An update that was lost, and an operation that shows it.
 #[derive(Clone, Copy)]
-pub(super) struct Gone<'a> {
-    pub(super) update: Update<'a>,
+struct Loss<'a> {
+    update: Update<'a>,
     by: &'a Op,
 }
 
-/// Counts the acknowledged updates of `history`, and those that were lost, of a system that counts its `versions` so.
-/// `is_witness` says of ops whether they claim to see the newest value.
+/// Counts the acknowledged updates of `history`, and those that were lost. `versions` is the scope of its versions,
+/// and `is_witness` selects the reads that claim to be linearizable.
 pub fn lost(history: &History, versions: VersionScope, is_witness: impl Fn(&Op) -> bool) -> Lost {
     let is_acknowledged = |op: &&Op| op.outcome == Outcome::Ok && op.action != Action::Read;
-    let gone = gone(history, versions, is_witness);
-    let mut lost = gone
+    let losses = losses(history, versions, is_witness);
+    let mut lost = losses
         .iter()
-        .filter(|gone| is_acknowledged(&gone.update.op))
+        .filter(|loss| is_acknowledged(&loss.update.op))
         .peekable();
     Lost {
         acknowledged: history.ops.iter().filter(is_acknowledged).count() as u64,
-        reason: lost.peek().map(|gone| reason(&gone.update, gone.by)),
+        reason: lost.peek().map(|loss| reason(&loss.update, loss.by)),
         lost: lost.count() as u64,
     }
 }
 
+/// The lost writes of a history.
+pub struct LostWrites<'a> {
+    history: &'a History,
+    losses: Vec<Loss<'a>>,
+}
+
+impl<'a> LostWrites<'a> {
+    /// Finds them. The parameters are those of [`lost`].
+    pub fn find(history: &'a History, versions: VersionScope, is_witness: impl Fn(&Op) -> bool) -> Self {
+        Self {
+            history,
+            losses: losses(history, versions, is_witness),
+        }
+    }
+
+    /// Whether a lost write can appear as this anomaly in a part of the history.
+    #[must_use]
+    pub fn can_explain(class: AnomalyClass) -> bool {
+        use AnomalyClass as A;
+        matches!(class, A::StaleRead | A::NonMonotonicReads | A::ConflictingOrder)
+    }
+
+    /// Reclassifies a counterexample from a part of the history, if the write that it misses was lost.
+    pub fn classify(&self, found: &mut Counterexample) {
+        if let Some(write) = self.missed_by(found).filter(|_| Self::can_explain(found.class)) {
+            found.reason = format!("{} was lost: {}", write.action, found.reason);
+            found.class = AnomalyClass::LostWrite;
+        }
+    }
+
+    fn missed_by(&self, found: &Counterexample) -> Option<&'a Op> {
+        let recorded = |index: OpIndex| self.history.ops.get(index.0 as usize);
+        let culprit = recorded(found.culprit)?;
+        let ops: Vec<&Op> = found.ops.iter().filter_map(|it| recorded(it.index)).collect();
+        let is_missed = |update: &Update<'a>| {
+            update.op.key == culprit.key
+                && update.known_ns < culprit.invoked_ns
+                && ops.iter().any(|op| std::ptr::eq(*op, update.op))
+        };
+        Some(self.losses.iter().map(|loss| loss.update).find(is_missed)?.op)
+    }
+}
+
 /// All updates that were lost, in the order of their keys and values.
-pub(super) fn gone<'a>(
+fn losses<'a>(
     history: &'a History,
     versions: VersionScope,
     is_witness: impl Fn(&Op) -> bool,
-) -> Vec<Gone<'a>> {
-    let seen = sightings(history, &is_witness);
+) -> Vec<Loss<'a>> {
+    let seen = observations(history, &is_witness);
     let mut updates: BTreeMap<Key, Vec<Update<'_>>> = BTreeMap::new();
-    for update in history.ops.iter().filter_map(|op| happened(op, &seen)) {
+    for update in history.ops.iter().filter_map(|op| effective(op, &seen)) {
         updates.entry(update.op.key).or_default().push(update);
     }
-    let mut missing = not_found(history, &updates, &in_the_end(history, &is_witness));
-    for gone in displaced(history, &updates, versions) {
-        missing.entry(id(&gone.update)).or_insert(gone);
+    let mut missing = not_found(history, &updates, &final_reads(history, &is_witness));
+    for loss in displaced(history, &updates, versions) {
+        missing.entry(id(&loss.update)).or_insert(loss);
     }
-    let seen_later = |gone: &Gone<'_>| {
-        let seen = seen.get(&id(&gone.update));
-        seen.is_some_and(|seen| seen.last_ns > gone.by.invoked_ns)
+    let seen_later = |loss: &Loss<'_>| {
+        let seen = seen.get(&id(&loss.update));
+        seen.is_some_and(|seen| seen.last_ns > loss.by.invoked_ns)
     };
-    missing.into_values().filter(|gone| !seen_later(gone)).collect()
+    missing.into_values().filter(|loss| !seen_later(loss)).collect()
 }
 
 type Id = (Key, Value);
@@ -101,8 +145,8 @@ fn id(update: &Update<'_>) -> Id {
     (update.op.key, update.value)
 }
 
-/// An update that happened: it was acknowledged, or somebody saw its value.
-fn happened<'a>(op: &'a Op, seen: &HashMap<Id, Seen>) -> Option<Update<'a>> {
+/// The operation as an update, if it was acknowledged or its value was observed.
+fn effective<'a>(op: &'a Op, seen: &HashMap<Id, Seen>) -> Option<Update<'a>> {
     let (id, _) = written(op)?;
     let known_ns = match op.outcome {
         Outcome::Ok => op.end_ns(),
@@ -121,22 +165,22 @@ fn found_by_cas(op: &Op) -> Option<Option<Value>> {
     }
 }
 
-/// When ops ended that showed a value.
+/// The first and the last completion of the operations that observed a value.
 struct Seen {
     first_ns: u64,
     last_ns: u64,
 }
 
-/// For each value when it was shown by ops that claim to see the newest, other than its own update.
-fn sightings(history: &History, is_witness: impl Fn(&Op) -> bool) -> HashMap<Id, Seen> {
+/// When a cas or a linearizable read observed each value.
+fn observations(history: &History, is_witness: impl Fn(&Op) -> bool) -> HashMap<Id, Seen> {
     let mut seen: HashMap<Id, Seen> = HashMap::new();
     for op in &history.ops {
-        let shown = match op.action {
+        let observed = match op.action {
             Action::Read if op.outcome == Outcome::Ok && is_witness(op) => op.observed,
             Action::Read => None,
             _ => found_by_cas(op),
         };
-        if let Some(Some(value)) = shown {
+        if let Some(Some(value)) = observed {
             let end_ns = op.end_ns();
             let seen = seen.entry((op.key, value)).or_insert(Seen {
                 first_ns: end_ns,
@@ -149,21 +193,20 @@ fn sightings(history: &History, is_witness: impl Fn(&Op) -> bool) -> HashMap<Id,
     seen
 }
 
-/// Reads that show what every node had of their keys in the end: after the last update of all, each node that clients ask was
-/// asked for the key, and what it answered last was the same for all. The latest read stands for those of its key.
-fn in_the_end(history: &History, is_witness: impl Fn(&Op) -> bool) -> Vec<&Op> {
+/// The last read of each key for which all nodes returned the same value after the last update.
+fn final_reads(history: &History, is_witness: impl Fn(&Op) -> bool) -> Vec<&Op> {
     let updates = history.ops.iter().filter(|op| op.action != Action::Read);
     let quiet_ns = updates.flat_map(|op| [Some(op.invoked_ns), op.completed_ns]);
     let quiet_ns = quiet_ns.flatten().max().unwrap_or(0);
     let mut nodes: HashSet<NodeName> = history.ops.iter().filter_map(|op| op.node).collect();
-    // The followers of many systems reject every read, and so have no say.
+    // The followers of many systems reject every read, so they do not count.
     let mut rejects: HashMap<Option<NodeName>, bool> = HashMap::new();
     for op in history.ops.iter().filter(|op| op.invoked_ns > quiet_ns) {
-        *rejects.entry(op.node).or_insert(true) &= op.error == Some(ErrorCode::TEMPORARILY_UNAVAILABLE.0);
+        *rejects.entry(op.node).or_insert(true) &= op.error == Some(TEMPORARILY_UNAVAILABLE);
     }
     nodes.retain(|node| rejects.get(&Some(*node)) != Some(&true));
     let mut last: BTreeMap<Key, BTreeMap<NodeName, &Op>> = BTreeMap::new();
-    // Later ones take the place of earlier ones.
+    // A later read replaces an earlier one.
     for op in history.ops.iter().filter(|op| op.invoked_ns > quiet_ns) {
         if let (Outcome::Ok, Some(node)) = (op.outcome, op.node) {
             last.entry(op.key).or_default().insert(node, op);
@@ -178,12 +221,12 @@ fn in_the_end(history: &History, is_witness: impl Fn(&Op) -> bool) -> Vec<&Op> {
     agreed.collect()
 }
 
-/// Updates that a later cas did not find, or the last reads of all.
+/// The updates that a later cas or the final reads did not observe.
 fn not_found<'a>(
     history: &'a History,
     updates: &BTreeMap<Key, Vec<Update<'a>>>,
     last_reads: &[&'a Op],
-) -> BTreeMap<Id, Gone<'a>> {
+) -> BTreeMap<Id, Loss<'a>> {
     let ends: HashMap<Id, u64> = history
         .ops
         .iter()
@@ -196,12 +239,12 @@ fn not_found<'a>(
         .map(|(key, updates)| (*key, ByStart::new(updates)))
         .collect();
     let by_cas = (history.ops.iter()).filter_map(|op| Some((op, found_by_cas(op)?)));
-    let in_the_end = last_reads.iter().filter_map(|op| Some((*op, op.observed?)));
-    for (by, found) in by_cas.chain(in_the_end) {
+    let final_reads = last_reads.iter().filter_map(|op| Some((*op, op.observed?)));
+    for (by, found) in by_cas.chain(final_reads) {
         let Some(of_key) = by_start.get(&by.key) else {
             continue;
         };
-        // Nil was there before everything. A value that nobody wrote, or that may have come at any time, says nothing.
+        // Nil precedes every update. A value that was never written gives no order.
         let after_ns = match found {
             None => None,
             Some(value) => match ends.get(&(by.key, value)) {
@@ -210,13 +253,13 @@ fn not_found<'a>(
             },
         };
         for update in of_key.between(after_ns, by.invoked_ns) {
-            missing.entry(id(&update)).or_insert(Gone { update, by });
+            missing.entry(id(&update)).or_insert(Loss { update, by });
         }
     }
     missing
 }
 
-/// A write or cas that may have happened, by what it wrote.
+/// The key and value of a write or cas that may have taken effect.
 fn written(op: &Op) -> Option<(Id, &Op)> {
     match op.action {
         Action::Write { value } | Action::Cas { to: value, .. } if op.outcome != Outcome::Fail => {
@@ -229,7 +272,7 @@ fn written(op: &Op) -> Option<(Id, &Op)> {
 /// The updates of a key in the order of their invocation.
 struct ByStart<'a> {
     updates: Vec<Update<'a>>,
-    /// When the first among this one and all that follow it was known to have happened.
+    /// The minimum `known_ns` of each suffix of `updates`.
     first_ends: Vec<u64>,
 }
 
@@ -244,7 +287,7 @@ impl<'a> ByStart<'a> {
         Self { updates, first_ends }
     }
 
-    /// Those invoked after one moment, if there is one, and known to have happened before another.
+    /// The updates that were invoked after `after_ns`, and known to have taken effect before `before_ns`.
     fn between(&self, after_ns: Option<u64>, before_ns: u64) -> Vec<Update<'a>> {
         let first = after_ns.map_or(0, |after_ns| {
             self.updates
@@ -252,7 +295,7 @@ impl<'a> ByStart<'a> {
         });
         let mut found = Vec::new();
         let mut at = first;
-        // As good as always there is none, which the first look tells.
+        // There is usually none, so the first comparison ends the loop.
         while at < self.updates.len() && self.first_ends[at] < before_ns {
             let update = self.updates[at];
             if update.known_ns < before_ns {
@@ -264,50 +307,54 @@ impl<'a> ByStart<'a> {
     }
 }
 
-/// A place in an order of updates: a version, and the key whose order it is where each has its own.
-type Place = (Option<Key>, u64);
+/// A position in the order of updates: a version, with its key if versions are per key.
+type Position = (Option<Key>, u64);
 
-/// Updates whose version another update took, which was invoked when they were known to have happened. Where each key has its own
-/// count, there is no order of updates but that of the key, and a linearizable key has lost nothing.
+/// The updates whose version was reused by an update that was invoked after they took effect. With versions per key, a
+/// linearizable key has lost nothing.
 fn displaced<'a>(
     history: &'a History,
     updates: &BTreeMap<Key, Vec<Update<'a>>>,
     versions: VersionScope,
-) -> Vec<Gone<'a>> {
+) -> Vec<Loss<'a>> {
     if versions == VersionScope::None {
         return Vec::new();
     }
-    let realm = |key: Key| (versions != VersionScope::AllKeys).then_some(key);
-    let mut by_version: HashMap<Place, Vec<(Id, &Op)>> = HashMap::new();
+    let scope = |key: Key| (versions != VersionScope::AllKeys).then_some(key);
+    let mut by_version: HashMap<Position, Vec<(Id, &Op)>> = HashMap::new();
     for op in &history.ops {
-        let shown = match (written(op), op.outcome) {
+        let observed = match (written(op), op.outcome) {
             (Some((id, _)), Outcome::Ok) => Some(id),
             _ => found_by_cas(op).flatten().map(|value| (op.key, value)),
         };
-        if let (Some(shown), Some(version)) = (shown, op.version) {
+        if let (Some(observed), Some(version)) = (observed, op.version) {
             by_version
-                .entry((realm(op.key), version.0))
+                .entry((scope(op.key), version.0))
                 .or_default()
-                .push((shown, op));
+                .push((observed, op));
         }
     }
-    let taker = |update: &Update<'a>| {
-        let others = by_version.get(&(realm(update.op.key), update.op.version?.0))?;
+    let reuse = |update: &Update<'a>| {
+        let others = by_version.get(&(scope(update.op.key), update.op.version?.0))?;
         let later =
             (others.iter()).filter(|(other, op)| *other != id(update) && op.invoked_ns > update.known_ns);
         let (_, by) = later.min_by_key(|(_, op)| op.invoked_ns)?;
-        Some(Gone { update: *update, by })
+        Some(Loss { update: *update, by })
     };
-    let mut found: Vec<Gone<'a>> = updates.values().flatten().filter_map(taker).collect();
+    let mut found: Vec<Loss<'a>> = updates.values().flatten().filter_map(reuse).collect();
     if versions != VersionScope::AllKeys && !found.is_empty() {
         let linearizable = linearizable_keys(history);
-        found.retain(|gone| !linearizable.contains(&gone.update.op.key));
+        found.retain(|loss| !linearizable.contains(&loss.update.op.key));
     }
     found
 }
 
 fn linearizable_keys(history: &History) -> HashSet<Key> {
-    let keys = decide_linearizable(history, &results::options(SEARCH_TIME));
+    let options = Options {
+        time_limit: Some(SEARCH_TIME),
+        ..Options::default()
+    };
+    let keys = decide_linearizable(history, &options);
     let held = keys.iter().filter(|key| key.linearizable == Ok(true));
     held.map(|key| key.key).collect()
 }

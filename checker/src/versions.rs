@@ -1,24 +1,23 @@
-//! Versions that do not put writes in order. A system of the user's own may give one version to writes that are under way at once, as
-//! stores without a leader do: only such a system knows which of them came first.
+//! Writes that share a version. A leaderless store may give one version to concurrent writes, and their order is then
+//! unknown.
 
 use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
 
-use splitbrain_checker::consistency::Consistency;
-use splitbrain_checker::history::{Action, History, Key, Op, Outcome, Value, Version, VersionScope};
-use splitbrain_reports::results::ClaimVerdict;
+use crate::history::{Action, History, Key, Op, OpIndex, Outcome, Value, Version, VersionScope};
 
-/// A history, and how far its versions tell the order of its writes.
+/// A history with only those versions that order its writes.
+#[non_exhaustive]
 pub struct Ordered<'a> {
-    /// The history, without versions that tell nothing.
+    /// The history. It is owned if versions were removed.
     pub history: Cow<'a, History>,
-    /// What its versions count, if they tell an order.
+    /// The scope within which its versions can be compared.
     pub versions: Option<VersionScope>,
 }
 
 impl<'a> Ordered<'a> {
-    /// `history` as it was recorded, if the system must never give one version to two writes. Else without the versions of keys where
-    /// one stands for two values; and where two keys share one, versions are not compared across keys.
+    /// If versions `must_differ`, the history is unchanged. Otherwise a key loses its versions if two of its values share
+    /// one, and versions are compared only per key if two keys share one.
     pub fn new(history: &'a History, versions: Option<VersionScope>, must_differ: bool) -> Self {
         let mut ordered = Self {
             history: Cow::Borrowed(history),
@@ -50,22 +49,9 @@ impl<'a> Ordered<'a> {
         }
         ordered
     }
-
-    /// The reason of a verdict; of one that misses versions, why they are not known though they were reported.
-    pub fn explained(&self, model: Consistency, verdict: ClaimVerdict, reason: String) -> String {
-        let is_missed = model != Consistency::Linearizable && verdict == ClaimVerdict::Unknown;
-        match self.history {
-            Cow::Owned(_) if is_missed => {
-                "two writes share a version, so versions define no order; give each write its own, or check \
-                 for lost writes with --consistency linearizable"
-                    .to_owned()
-            }
-            _ => reason,
-        }
-    }
 }
 
-/// What was in the register that `op` tells the version of.
+/// The value to which the version of `op` refers.
 fn value_of(op: &Op) -> Option<Option<Value>> {
     match (op.action, op.outcome) {
         (Action::Write { value } | Action::Cas { to: value, .. }, Outcome::Ok) => Some(Some(value)),
@@ -73,11 +59,11 @@ fn value_of(op: &Op) -> Option<Option<Value>> {
     }
 }
 
-/// When each value of a register was written, from the invocation to the answer.
+/// The invocation and completion times of the write of each value.
 pub struct Writes(HashMap<(Key, Value), (u64, u64)>);
 
 impl Writes {
-    /// Of all writes and cas of a history.
+    /// Collects all writes and cas of a history.
     pub fn of(history: &History) -> Self {
         let mut writes = HashMap::new();
         for op in &history.ops {
@@ -90,8 +76,8 @@ impl Writes {
         Self(writes)
     }
 
-    /// Whether the writes of these two values of `key` may have been under way at once.
-    pub fn at_once(&self, key: Key, values: [Option<Value>; 2]) -> bool {
+    /// Whether the writes of these two values of `key` may have been concurrent.
+    pub fn are_concurrent(&self, key: Key, values: [Option<Value>; 2]) -> bool {
         let times = |value: Option<Value>| self.0.get(&(key, value?));
         let [Some(a), Some(b)] = values.map(times) else {
             return false;
@@ -100,11 +86,51 @@ impl Writes {
     }
 }
 
+/// The two acknowledged writes with the lowest shared version, in the order of their completion. `allows_concurrent`
+/// exempts writes that overlap in time.
+#[must_use]
+pub fn duplicate_version(
+    history: &History,
+    versions: VersionScope,
+    allows_concurrent: bool,
+) -> Option<(OpIndex, OpIndex)> {
+    let numbered = (0..).map(OpIndex).zip(&history.ops).filter_map(|(index, op)| {
+        let is_update = op.outcome == Outcome::Ok && op.action != Action::Read;
+        // Version 0 precedes every write, so it means that the system has no versions.
+        let version = op.version.filter(|version| is_update && *version > Version(0))?;
+        let key = match versions {
+            VersionScope::AllKeys => 0,
+            VersionScope::PerKey => op.key.0,
+            _ => return None,
+        };
+        Some((key, version, index))
+    });
+    let mut numbered: Vec<_> = numbered.collect();
+    numbered.sort_unstable();
+    // The same holds for a system that always reports one version.
+    let has_versions = numbered
+        .windows(2)
+        .any(|pair| pair[0].0 == pair[1].0 && pair[0].1 != pair[1].1);
+    if !has_versions {
+        return None;
+    }
+    let op = |numbered: &(u64, Version, OpIndex)| &history.ops[numbered.2.0 as usize];
+    let mut sharing = numbered.chunk_by(|a, b| (a.0, a.1) == (b.0, b.1));
+    sharing.find_map(|writes| {
+        let first = writes.iter().min_by_key(|write| op(write).end_ns())?;
+        let shares = |write: &&(u64, Version, OpIndex)| match allows_concurrent {
+            true => op(write).invoked_ns > op(first).end_ns(),
+            false => write.2 != first.2,
+        };
+        Some((first.2, writes.iter().find(shares)?.2))
+    })
+}
+
 #[cfg(test)]
 mod tests {
-    use splitbrain_checker::consistency::Models;
-    use splitbrain_checker::history::ProcessId;
-    use splitbrain_checker::linearizable::Options;
+    use crate::consistency::{Consistency, Models};
+    use crate::history::ProcessId;
+    use crate::linearizable::Options;
 
     use super::*;
 
@@ -126,7 +152,7 @@ mod tests {
         }
     }
 
-    /// A store without a leader: two writes at once chose the same version, and one node is the last to hear which of them won.
+    /// Two concurrent writes chose the same version, and one node learns late which of them won.
     fn leaderless() -> History {
         let ops = vec![
             op(0, 0, Some(7), 0, 1, [0, 100]),
@@ -142,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn writes_at_once_that_share_a_version_accuse_nobody() {
+    fn concurrent_writes_may_share_a_version() {
         let history = leaderless();
         let verdict = |must_differ, model| {
             let ordered = Ordered::new(&history, Some(VersionScope::PerKey), must_differ);
@@ -160,35 +186,35 @@ mod tests {
     }
 
     #[test]
-    fn only_the_versions_that_are_shared_are_left_out() {
+    fn only_the_versions_that_are_shared_are_removed() {
         let mut history = leaderless();
         history.ops.push(op(0, 1, Some(9), 0, 2, [200, 210]));
         let scope = Some(VersionScope::AllKeys);
         let ordered = Ordered::new(&history, scope, false);
-        let told: Vec<bool> = ordered
+        let has_version: Vec<bool> = ordered
             .history
             .ops
             .iter()
             .map(|op| op.version.is_some())
             .collect();
-        assert_eq!(told, [false, false, false, false, false, true]);
+        assert_eq!(has_version, [false, false, false, false, false, true]);
         assert_eq!(ordered.versions, scope);
-        // Another key by a version that was there before.
+        // Another key reuses a version.
         history.ops.push(op(0, 2, Some(3), 0, 2, [200, 210]));
         let ordered = Ordered::new(&history, scope, false);
         assert_eq!(ordered.versions, Some(VersionScope::PerKey));
     }
 
     #[test]
-    fn writes_are_at_once_unless_one_was_over_before_the_other_began() {
+    fn writes_are_concurrent_unless_one_completed_before_the_other_began() {
         let mut history = leaderless();
         let values = [Some(Value(7)), Some(Value(8))];
-        assert!(Writes::of(&history).at_once(Key(0), values));
+        assert!(Writes::of(&history).are_concurrent(Key(0), values));
         history.ops[1].invoked_ns = 101;
-        assert!(!Writes::of(&history).at_once(Key(0), values));
-        // Nobody knows when it ended.
+        assert!(!Writes::of(&history).are_concurrent(Key(0), values));
+        // Its completion time is unknown.
         history.ops[0].outcome = Outcome::Info;
-        assert!(Writes::of(&history).at_once(Key(0), values));
-        assert!(!Writes::of(&history).at_once(Key(0), [values[0], None]));
+        assert!(Writes::of(&history).are_concurrent(Key(0), values));
+        assert!(!Writes::of(&history).are_concurrent(Key(0), [values[0], None]));
     }
 }
