@@ -224,7 +224,7 @@ mod tests {
 
     use super::*;
     use crate::cli::{Cli, Command};
-    use crate::options::RunOptions;
+    use crate::options::TestOptions;
 
     /// A write, which `log` then reads; `leader-local` does not, at a node that led before.
     const HISTORY: &str = r#"{"splitbrain":"history","version":1,"model":"register","nodes":["n1","n2"],"read_modes":["log","leader-local"]}
@@ -239,8 +239,8 @@ mod tests {
     #[test]
     fn the_folder_of_a_run_is_judged_by_what_its_read_modes_claim() {
         let folder = tempfile::tempdir().unwrap();
-        let test = crate::config::resolve(
-            RunOptions::from_command("splitbrain run --read-mode log,leader-local").unwrap(),
+        let test = crate::config::configure(
+            TestOptions::from_command("splitbrain run --read-mode log,leader-local").unwrap(),
         )
         .unwrap();
         fs::write(folder.path().join("test.json"), test.to_json()).unwrap();

@@ -11,7 +11,7 @@ use splitbrain_systems::System;
 use crate::config::registry::registry;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
-use crate::options::RunOptions;
+use crate::options::TestOptions;
 use crate::output;
 
 /// The arguments of `doctor`.
@@ -71,18 +71,18 @@ struct Findings {
 /// [`Failure::Host`] if not even trying is possible.
 pub(super) fn doctor(args: DoctorArgs) -> Result<ExitCode> {
     if args.system.is_some() {
-        let options = RunOptions {
+        let options = TestOptions {
             system: args.system,
             workload: args.workload,
             nodes: args.nodes,
             option: args.option,
-            ..RunOptions::default()
+            allow_external: args.allow_external,
+            ..TestOptions::default()
         };
-        let mut extra = crate::config::ExtraRunOptions::default();
-        extra.allow_external = args.allow_external;
+
         return match args.controls {
-            true => splitbrain_studies::controls::run(&options, args.json).map(ExitCode::from),
-            false => crate::run::diagnosis::diagnose_with(&options, &extra, args.json),
+            true => splitbrain_studies::controls::run_controls(&options, args.json).map(ExitCode::from),
+            false => crate::run::diagnosis::doctor(&options, args.json),
         };
     }
     let probe = sandbox::probe().map_err(|error| Failure::host(error.to_string()))?;

@@ -35,13 +35,13 @@ use splitbrain_node::NodeArgs;
 
 use check::CheckArgs;
 
-use crate::compare::{self, CompareOptions, ScenarioOptions};
+use crate::compare::{self, ComparisonOptions};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::hunt::{self, HuntOptions};
 use crate::known_bugs::{self, KnownBugsOptions};
 use crate::mutants::{self, MutantsOptions};
-use crate::options::RunOptions;
+use crate::options::TestOptions;
 use crate::repro::{self, ReproOptions};
 use crate::shrink::{self, ShrinkOptions};
 use crate::simulate::{self, SimulateOptions};
@@ -119,7 +119,7 @@ enum Command {
     Hunt(Box<HuntArgs>),
     /// Compare systems and read modes under the same load and faults
     #[command(after_help = COMPARISON)]
-    Compare(Box<CompareArgs>),
+    Compare(Box<ComparisonOptions>),
     /// Plan and execute a matrix of runs, and report new failures
     #[command(subcommand)]
     Campaign(campaign::CampaignCommand),
@@ -241,15 +241,6 @@ impl SimulateArgs {
     }
 }
 
-/// The arguments of `compare`.
-#[derive(Args, Debug)]
-struct CompareArgs {
-    #[command(flatten)]
-    options: CompareOptions,
-    #[command(flatten)]
-    scenarios: ScenarioOptions,
-}
-
 /// The arguments of `run`.
 #[derive(Args, Debug)]
 struct RunArgs {
@@ -257,9 +248,7 @@ struct RunArgs {
     #[arg(value_name = "SYSTEM", add = crate::config::completion::system())]
     named: Option<String>,
     #[command(flatten)]
-    options: RunOptions,
-    #[command(flatten)]
-    extra: config::ExtraRunOptions,
+    options: TestOptions,
     /// Read options from a TOML file; flags and environment variables take precedence
     #[arg(
         long,
@@ -320,7 +309,7 @@ fn dispatch(command: Command, files: &[Bundled]) -> Result<ExitCode> {
     match command {
         Command::Run(args) => run_command(*args),
         Command::Hunt(args) => hunt::hunt(&args.options()).map(ExitCode::from),
-        Command::Compare(args) => compare::compare_with(&args.options, &args.scenarios).map(ExitCode::from),
+        Command::Compare(args) => compare::run_comparison(&args).map(ExitCode::from),
         Command::Campaign(command) => campaign::campaign(&command).map(ExitCode::from),
         Command::Check(args) => check::check(&args).map(ExitCode::from),
         Command::Export(args) => export::export(&args).map(ExitCode::from),
@@ -378,16 +367,11 @@ fn run_command(args: RunArgs) -> Result<ExitCode> {
         }
         options.system = Some(system);
     }
-    let mut extra = args.extra;
+
     if let Some(path) = &args.config {
-        let (of_file, extra_of_file) = RunOptions::from_file_with_extra(path)?;
-        (options, extra) = (options.or(of_file), extra.or(&extra_of_file));
+        options = options.or(TestOptions::from_file(path)?);
     }
-    run::run(
-        &config::resolve_with(options, &extra)?,
-        args.json,
-        args.junit.as_deref(),
-    )
+    run::run(&config::configure(options)?, args.json, args.junit.as_deref())
 }
 
 /// The manual pages of the program and of each of its commands, one after the other.

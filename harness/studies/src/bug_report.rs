@@ -460,8 +460,8 @@ mod tests {
     use splitbrain_reports::results::{CounterexampleOp, LatencyMs, StalenessFigures};
 
     use super::*;
-    use crate::config::resolve;
-    use crate::options::RunOptions;
+    use crate::config::configure;
+    use crate::options::TestOptions;
 
     fn op(text: &str, start_ms: u64, end_ms: Option<u64>, culprit: bool) -> CounterexampleOp {
         CounterexampleOp {
@@ -482,7 +482,7 @@ mod tests {
     fn it_tells_all_that_somebody_needs_who_has_only_this() {
         let line =
             "splitbrain run --nodes 3 --seed 5 --store /home/me/secret --option binary=/bin/sh --system etcd";
-        let test = resolve(RunOptions::from_command(line).unwrap()).unwrap();
+        let test = configure(TestOptions::from_command(line).unwrap()).unwrap();
         let example = Counterexample {
             read_mode: "log".to_owned(),
             model: "linearizable".to_owned(),

@@ -8,11 +8,12 @@ use serde::Serialize;
 use splitbrain_checker::model::BuiltIn;
 use splitbrain_reports::results::{Results, RunVerdict, SystemError};
 
+pub use crate::compat::options::run;
 use crate::config::control::{self, Control};
 use crate::config::{self, SUITE};
 use crate::exit::Exit;
 use crate::failure::Result;
-use crate::options::RunOptions;
+use crate::options::TestOptions;
 use crate::output::{self, paragraph};
 use crate::program::{Stored, stored, this_program};
 use crate::rerun;
@@ -58,7 +59,7 @@ struct Finding {
 ///
 /// # Errors
 /// If the options are invalid, or the host does not allow a run.
-pub fn run(options: &RunOptions, json: bool) -> Result<Exit> {
+pub fn run_controls(options: &TestOptions, json: bool) -> Result<Exit> {
     let system = config::catalog::system(options.system.as_deref().unwrap_or_default())?;
     if config::external::spec(system).is_some() {
         let reason = "it replaces the data of every node, and keeps them all down";
@@ -66,7 +67,7 @@ pub fn run(options: &RunOptions, json: bool) -> Result<Exit> {
     }
     let store = std::env::temp_dir().join(format!("splitbrain-controls-{}", config::draw_seed()));
     let mut findings = Vec::new();
-    for test in diagnosis::tests(options, &store)? {
+    for test in diagnosis::workload_tests(options, &store)? {
         let baseline = execute(None, &test, options, &store)?;
         for control in [Control::Rollback, Control::Outage] {
             let finding = apply(control, &test, options, &store, &baseline)?;
@@ -111,12 +112,10 @@ fn workload(test: &Test) -> &str {
 }
 
 /// Runs the test with a control, or for as long on a healthy cluster.
-fn execute(control: Option<Control>, test: &Test, options: &RunOptions, store: &Path) -> Result<Stored> {
-    let mut extra = config::ExtraRunOptions::default();
-    extra.control = control;
+fn execute(control: Option<Control>, test: &Test, options: &TestOptions, store: &Path) -> Result<Stored> {
     let model = test.ops().filter(|_| !test.is_driverless()).map(|ops| ops.model);
     let is_queue = |model: &Model| matches!(model.built_in(), Some(BuiltIn::Queue | BuiltIn::FifoQueue));
-    let options = RunOptions {
+    let options = TestOptions {
         mix: model.filter(is_queue).map(|_| GROWING_QUEUE),
         ops_per_key: model
             .filter(|model| model.has_transactions())
@@ -124,9 +123,10 @@ fn execute(control: Option<Control>, test: &Test, options: &RunOptions, store: &
         workload: Some(test.workload.clone()).filter(|_| !test.is_driverless()),
         time_limit: control.is_none().then_some(control::TIME_LIMIT),
         store: Some(store.to_owned()),
+        control,
         ..options.clone()
     };
-    let resolved = config::resolve_with(options, &extra)?;
+    let resolved = config::configure(options)?;
     let mut command = this_program()?;
     command.args(["run", "--json"]);
     command.args(rerun::words(&resolved, true));
@@ -137,7 +137,7 @@ fn execute(control: Option<Control>, test: &Test, options: &RunOptions, store: &
 fn apply(
     control: Control,
     test: &Test,
-    options: &RunOptions,
+    options: &TestOptions,
     store: &Path,
     baseline: &Stored,
 ) -> Result<Finding> {

@@ -20,6 +20,7 @@ pub mod bug_report;
 mod calibrate;
 pub mod campaign;
 pub mod compare;
+mod compat;
 pub mod controls;
 pub mod hunt;
 pub mod known_bugs;

@@ -253,7 +253,7 @@ mod tests {
     use splitbrain_nemesis::schedule::Schedule;
 
     use super::*;
-    use crate::options::RunOptions;
+    use crate::options::TestOptions;
 
     /// The faults of a kept run as they are asked for again: by their file, or drawn by its seed.
     fn faults_again(test: &Test) -> (Option<Schedule>, bool) {
@@ -278,7 +278,7 @@ mod tests {
     #[test]
     fn a_run_that_another_version_has_kept_meets_its_own_faults_again() {
         let line = "splitbrain run --nemesis partition,kill --timing targeted --seed 5";
-        let mut test = config::resolve(RunOptions::from_command(line).unwrap()).unwrap();
+        let mut test = config::configure(TestOptions::from_command(line).unwrap()).unwrap();
         assert_eq!(faults_again(&test), (None, true));
         // An older one did not say that they wait for the load. They are the same faults.
         test.schedule.waits_for_load = false;

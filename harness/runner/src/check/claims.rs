@@ -236,7 +236,7 @@ mod tests {
     use super::*;
     use crate::check::results;
     use crate::config::defaults::OK_OPS_MIN;
-    use crate::config::options::RunOptions;
+    use crate::config::options::TestOptions;
 
     use ClaimVerdict::{Invalid, Unknown, Valid};
 
@@ -277,7 +277,7 @@ mod tests {
             "splitbrain run --read-mode {} {options}",
             history.read_modes.join(",")
         );
-        let test = crate::config::resolve(RunOptions::from_command(&line).unwrap()).unwrap();
+        let test = crate::config::configure(TestOptions::from_command(&line).unwrap()).unwrap();
         let limits = JudgeOptions::of_run(test.check_time_limit);
         check_claims(&test, &RunHistory::of_registers(history.clone()), &limits).unwrap()
     }

@@ -1,7 +1,7 @@
 //! What can be wrong with a cluster whatever its read modes promise. Each is a claim of its own that every system makes, and
 //! that is told only where it is broken.
 
-use splitbrain_checker::history::{Action, History, Op, OpIndex, Outcome, Version, VersionScope};
+use splitbrain_checker::history::{History, Op, OpIndex, VersionScope};
 use splitbrain_checker::versions::duplicate_version;
 use splitbrain_reports::results::{
     Claim, ClaimVerdict, Counterexample, CounterexampleOp, LatencyMs, StalenessFigures,
@@ -121,7 +121,7 @@ pub(crate) fn judge_numbering(
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_checker::history::{Key, ProcessId, Value};
+    use splitbrain_checker::history::{Action, Key, Outcome, ProcessId, Value, Version};
     use splitbrain_checker::linearizable::{Options, check_linearizable};
 
     use super::*;

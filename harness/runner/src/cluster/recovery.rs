@@ -196,12 +196,13 @@ fn unwatched(error: &io::Error) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::options::RunOptions;
-    use crate::config::resolve;
+    use crate::config::configure;
+    use crate::config::options::TestOptions;
 
     /// The timeout and the total wait in seconds, whether that is final, and whether a late recovery passes.
     fn limits(options: &str) -> (u64, u64, bool, bool) {
-        let test = resolve(RunOptions::from_command(&format!("splitbrain run {options}")).unwrap()).unwrap();
+        let test =
+            configure(TestOptions::from_command(&format!("splitbrain run {options}")).unwrap()).unwrap();
         let (system, scale) = (test.system().unwrap(), TimeScale::of(&test).unwrap());
         let limits = Limits::new(system, &scale, Duration::from_secs(1), test.time_limit.0);
         (

@@ -93,8 +93,8 @@ pub fn unpromised_by(test: &Test) -> Result<Option<String>> {
 mod tests {
     use super::*;
     use crate::config::catalog;
-    use crate::config::options::RunOptions;
-    use crate::config::resolve;
+    use crate::config::configure;
+    use crate::config::options::TestOptions;
 
     #[test]
     fn what_a_system_does_not_bear_is_told() {
@@ -113,8 +113,8 @@ mod tests {
     #[test]
     fn a_test_tells_whether_too_many_will_lie() {
         let is_promised = |line: &str| {
-            let options = RunOptions::from_command(&format!("splitbrain run --nodes 4 {line}")).unwrap();
-            unpromised_by(&resolve(options).unwrap()).unwrap().is_none()
+            let options = TestOptions::from_command(&format!("splitbrain run --nodes 4 {line}")).unwrap();
+            unpromised_by(&configure(options).unwrap()).unwrap().is_none()
         };
         assert!(is_promised("--system pbft --nemesis traitor"));
         assert!(!is_promised("--system pbft --nemesis traitor:third"));

@@ -4,7 +4,7 @@ use splitbrain_systems::{System, SystemSpec};
 
 use super::catalog;
 use super::defaults::{MAELSTROM_OP_TIMEOUT, OP_TIMEOUT_DEFAULT};
-use super::options::RunOptions;
+use super::options::TestOptions;
 use super::test_file::JudgedMode;
 use crate::failure::{Result, contradiction};
 use crate::units::{CONCURRENCY_MAX, Concurrency, Span};
@@ -31,7 +31,7 @@ pub fn usual_op_timeout(system: &dyn System) -> Result<Span> {
     })
 }
 
-pub(super) fn mix(options: &RunOptions, system: &dyn System, workload: &Workload) -> Result<Mix> {
+pub(super) fn mix(options: &TestOptions, system: &dyn System, workload: &Workload) -> Result<Mix> {
     let mut default = (workload.mix)();
     if !system.properties().has_cas {
         default.weights.cas = 0;

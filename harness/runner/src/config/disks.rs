@@ -38,14 +38,14 @@ pub(super) fn disks_can_fail(system: &dyn System, test: &Test) -> Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use crate::config::options::RunOptions;
-    use crate::config::resolve;
+    use crate::config::configure;
+    use crate::config::options::TestOptions;
 
     #[test]
     fn disk_faults_are_rejected_for_a_system_that_needs_real_disks() {
         let resolved = |line: &str| {
-            let options = RunOptions::from_command(&format!("splitbrain run --system {line}")).unwrap();
-            resolve(options).map_err(|failure| failure.to_string())
+            let options = TestOptions::from_command(&format!("splitbrain run --system {line}")).unwrap();
+            configure(options).map_err(|failure| failure.to_string())
         };
         let error = resolved("galera --nemesis kill,power").unwrap_err();
         assert!(

@@ -4,7 +4,7 @@ use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_systems::{System, SystemSpec};
 
 use super::test_file::Test;
-use super::{ExtraRunOptions, Speed, draw_seed};
+use super::{Speed, draw_seed};
 pub use crate::compat::system_file::definition;
 use crate::failure::{Failure, Result, contradiction};
 
@@ -66,7 +66,7 @@ pub(super) fn check_faults(system: &dyn System, kinds: &[FaultKind]) -> Result<(
 }
 
 /// Gives the test of an existing cluster its prefix and its defaults, before its schedule is generated.
-pub(super) fn complete(test: &mut Test, extra: &ExtraRunOptions) -> Result<()> {
+pub(super) fn complete(test: &mut Test, is_allowed: bool) -> Result<()> {
     let system = test.system()?;
     if !test.is_external() {
         return Ok(());
@@ -99,7 +99,7 @@ pub(super) fn complete(test: &mut Test, extra: &ExtraRunOptions) -> Result<()> {
     }
     // It does not depend on the seed, because a repeated run must not find the data of the first.
     test.key_prefix = format!("splitbrain_{:08x}{:04x}_", draw_seed(), draw_seed() as u16);
-    (test.speed, test.allows_external) = (Speed::REAL, extra.allow_external);
+    (test.speed, test.allows_external) = (Speed::REAL, is_allowed);
     if test.schedule_file.is_none() && !test.nemesis.is_empty() {
         test.fault_overlap.get_or_insert(1);
         test.fault_gap = test.fault_gap.or(FAULT_GAP.parse().ok());

@@ -12,7 +12,7 @@ use super::catalog::{self, ChosenFaults};
 use super::control::Control;
 use super::defaults::TIME_LIMIT_DEFAULT;
 use super::node_names::NodeNames;
-use super::options::RunOptions;
+use super::options::TestOptions;
 use super::schedule_file;
 use super::test_file::Test;
 use super::time_scale::{self, Failover, TimeScale, stretched_ms};
@@ -41,7 +41,7 @@ const FAILOVER_WAIT_MIN: Duration = Duration::from_secs(3);
 
 /// The fault types, and the schedule if it comes from a file. A generated one is added by [`complete`].
 pub(super) fn faults(
-    options: &RunOptions,
+    options: &TestOptions,
     control: Option<Control>,
     system: &dyn System,
     seed: u64,
@@ -268,11 +268,11 @@ fn targets(system: &dyn System, test: &Test) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::resolve;
+    use crate::config::configure;
 
     fn test(options: &str) -> Test {
         let line = format!("splitbrain run --nemesis partition,kill,pause {options}");
-        resolve(RunOptions::from_command(&line).unwrap()).unwrap()
+        configure(TestOptions::from_command(&line).unwrap()).unwrap()
     }
 
     #[test]

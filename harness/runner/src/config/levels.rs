@@ -60,12 +60,12 @@ pub fn one_level(
 
 #[cfg(test)]
 mod tests {
-    use crate::config::options::RunOptions;
-    use crate::config::resolve;
+    use crate::config::configure;
+    use crate::config::options::TestOptions;
 
     fn modes(line: &str) -> Result<Vec<String>, String> {
-        let options = RunOptions::from_command(&format!("splitbrain run --nemesis none {line}")).unwrap();
-        let test = resolve(options).map_err(|failure| failure.to_string())?;
+        let options = TestOptions::from_command(&format!("splitbrain run --nemesis none {line}")).unwrap();
+        let test = configure(options).map_err(|failure| failure.to_string())?;
         Ok(test.read_mode_names())
     }
 

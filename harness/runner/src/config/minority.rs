@@ -76,14 +76,14 @@ pub(crate) fn corruptible_nodes(test: &Test) -> Result<BTreeSet<Node>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::options::RunOptions;
-    use crate::config::resolve;
+    use crate::config::configure;
+    use crate::config::options::TestOptions;
 
     const FLIP: &str = "--nemesis corrupt-file:minority-bit-flip";
 
     fn nodes(options: &str) -> Result<BTreeSet<Node>> {
-        corruptible_nodes(&resolve(
-            RunOptions::from_command(&format!("splitbrain run {options}")).unwrap(),
+        corruptible_nodes(&configure(
+            TestOptions::from_command(&format!("splitbrain run {options}")).unwrap(),
         )?)
     }
 

@@ -1,30 +1,31 @@
 //! The options of a run, from the command line, the environment and a file.
 //!
-//! A flag outranks its `SPLITBRAIN_*` variable, which outranks the file given by `--config`, which outranks the
-//! default. Clap knows the first two; the file has the same fields and fills what is still open. Only then are
-//! the names looked up and the contradictions looked for, so that a wrong name is refused alike from all three.
+//! A flag takes precedence over its `SPLITBRAIN_*` variable, and that over the file of `--config`. Names are resolved
+//! only after the three are merged, so an invalid one gives the same error from each.
 
 use std::path::{Path, PathBuf};
 
 use clap::builder::BoolishValueParser;
-use clap::{Args, Command, FromArgMatches as _};
+use clap::{Args, Command};
 use serde::Deserialize;
 use splitbrain_systems::input_file::{self, CONFIG_MIB_MAX};
-use toml::de::DeTable;
 
 use super::availability::Availability;
 use super::completion;
-use super::extra_options::ExtraRunOptions;
+use super::control::Control;
 use super::fault_weights::FaultWeights;
+use super::speed::Speed;
+pub use crate::compat::run_options::RunOptions;
 use crate::failure::{Failure, Result};
 use crate::units::{Concurrency, Span, SpanRange, Timing};
 use crate::workload::{KeyDistribution, Spacing, Weights};
 
 /// The options of a run. `None` and an empty list mean that an option is not set.
-// Programs construct this struct, so new options belong in `ExtraRunOptions`.
+///
+/// Construct it with `..TestOptions::default()`, because releases add fields.
 #[derive(Args, Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
-pub struct RunOptions {
+pub struct TestOptions {
     /// System to test: a name from `list systems`, or a system file [default: raft]
     #[arg(
         long,
@@ -401,22 +402,51 @@ pub struct RunOptions {
         help_heading = "Run"
     )]
     pub store: Option<PathBuf>,
+    /// Send only reads to the nodes that a fault targets, so that an isolated leader stays idle (register workload)
+    #[arg(
+        long,
+        value_name = "true|false",
+        env = "SPLITBRAIN_WRITES_AVOID_FAULTS",
+        hide_env = true,
+        num_args = 0..=1,
+        require_equals = true,
+        default_missing_value = "true",
+        value_parser = BoolishValueParser::new(),
+        help_heading = "Load"
+    )]
+    pub writes_avoid_faults: Option<bool>,
+    /// Run all clocks N times as fast, or choose N from the load. All times but --check-time-limit are then in the system's
+    /// time [default: 1]
+    #[arg(
+        long,
+        value_name = "N|auto",
+        env = "SPLITBRAIN_SPEED",
+        hide_env = true,
+        allow_negative_numbers = true,
+        help_heading = "Common options"
+    )]
+    pub speed: Option<Speed>,
+    /// Confirm that the run may write to the `addresses` in the system file, and inject faults there. Only the command line
+    /// can set this
+    #[arg(long, help_heading = "Run")]
+    #[serde(skip)]
+    pub allow_external: bool,
+    /// Break the cluster on purpose, as `doctor --controls` does
+    #[arg(long, hide = true)]
+    pub control: Option<Control>,
+    /// Unlike `#[non_exhaustive]`, this allows the struct update syntax in other crates.
+    #[doc(hidden)]
+    #[arg(skip)]
+    #[serde(skip)]
+    pub non_exhaustive: (),
 }
 
-impl RunOptions {
+impl TestOptions {
     /// The options in a TOML file.
     ///
     /// # Errors
     /// If the file cannot be read or holds something else; with line and column.
     pub fn from_file(path: &Path) -> Result<Self> {
-        Self::from_file_with_extra(path).map(|(options, _)| options)
-    }
-
-    /// The options in a TOML file, including the extra ones.
-    ///
-    /// # Errors
-    /// As [`Self::from_file`].
-    pub fn from_file_with_extra(path: &Path) -> Result<(Self, ExtraRunOptions)> {
         let fail = |error: &dyn std::fmt::Display| {
             Failure::Usage(format!(
                 "cannot use the configuration {}: {error}",
@@ -424,15 +454,7 @@ impl RunOptions {
             ))
         };
         let text = input_file::read(path, CONFIG_MIB_MAX).map_err(|error| fail(&error))?;
-        let parse = || {
-            let mut table = DeTable::parse(&text)?;
-            let extra = ExtraRunOptions::take(table.get_mut())?;
-            Ok((Self::deserialize(toml::Deserializer::from(table))?, extra))
-        };
-        parse().map_err(|mut error: toml::de::Error| {
-            error.set_input(Some(&text));
-            fail(&error)
-        })
+        toml::from_str(&text).map_err(|error| fail(&error))
     }
 
     /// The options in a command line of `run`, as a test keeps its own: none of its words holds a space.
@@ -440,16 +462,7 @@ impl RunOptions {
     /// # Errors
     /// If it is none, with what clap says of it.
     pub fn from_command(line: &str) -> Result<Self> {
-        Self::from_words(line.split_whitespace())
-    }
-
-    pub(crate) fn from_words<'a>(words: impl Iterator<Item = &'a str>) -> Result<Self> {
-        // The first word that clap sees is the name of the command.
-        let matches = Self::augment_args(Command::new("run")).try_get_matches_from(words.skip(1));
-        matches
-            .and_then(|matches| Self::from_arg_matches(&matches))
-            .map(Self::with_literal_commas)
-            .map_err(|error| Failure::Usage(error.to_string()))
+        parse_command(line.split_whitespace()).map(Self::with_literal_commas)
     }
 
     /// Turns `,,` in `--option` into a literal comma. clap has split the argument there, leaving an empty piece.
@@ -469,7 +482,7 @@ impl RunOptions {
         self
     }
 
-    /// These options, and where they are silent, those of `lower`.
+    /// These options, with those of `lower` where they are not set.
     #[must_use]
     pub fn or(self, lower: Self) -> Self {
         let list = |upper: Vec<String>, lower| if upper.is_empty() { lower } else { upper };
@@ -511,14 +524,29 @@ impl RunOptions {
             name: self.name.or(lower.name),
             sights: self.sights || lower.sights,
             store: self.store.or(lower.store),
+            writes_avoid_faults: self.writes_avoid_faults.or(lower.writes_avoid_faults),
+            speed: self.speed.or(lower.speed),
+            allow_external: self.allow_external,
+            control: self.control.or(lower.control),
+            non_exhaustive: (),
         }
     }
 }
 
 /// In a file the mix is written as on the command line: `mix = "read=50,write=35,cas=15"`.
-fn weights<'de, D: serde::Deserializer<'de>>(input: D) -> std::result::Result<Option<Weights>, D::Error> {
+pub(crate) fn weights<'de, D: serde::Deserializer<'de>>(
+    input: D,
+) -> std::result::Result<Option<Weights>, D::Error> {
     let text = String::deserialize(input)?;
     text.parse().map(Some).map_err(serde::de::Error::custom)
+}
+
+pub(crate) fn parse_command<'a, T: Args>(words: impl Iterator<Item = &'a str>) -> Result<T> {
+    // The first word that clap sees is the name of the command.
+    let matches = T::augment_args(Command::new("run")).try_get_matches_from(words.skip(1));
+    matches
+        .and_then(|matches| T::from_arg_matches(&matches))
+        .map_err(|error| Failure::Usage(error.to_string()))
 }
 
 #[cfg(test)]
@@ -529,15 +557,15 @@ mod tests {
 
     use super::*;
 
-    fn file(text: &str) -> Result<RunOptions> {
+    fn file(text: &str) -> Result<TestOptions> {
         let mut file = tempfile::NamedTempFile::new().unwrap();
         file.write_all(text.as_bytes()).unwrap();
-        RunOptions::from_file(file.path())
+        TestOptions::from_file(file.path())
     }
 
     #[test]
     fn help_tells_the_defaults() {
-        let mut command = RunOptions::augment_args(Command::new("run")).term_width(300);
+        let mut command = TestOptions::augment_args(Command::new("run")).term_width(300);
         let help = command.render_help().to_string();
         let intervals = Intervals::for_time_limit(30_000);
         let (mix, others) = (crate::workload::Mix::default(), crate::workload::ops::mix());
@@ -566,10 +594,10 @@ mod tests {
     #[test]
     fn a_file_fills_what_flags_leave_open() {
         let lower = file("system = \"raft\"\nnodes = 3\nnemesis = [\"kill\"]\ntime-limit = \"5s\"").unwrap();
-        let flags = RunOptions {
+        let flags = TestOptions {
             nodes: Some(5),
             nemesis: vec!["pause".into()],
-            ..RunOptions::default()
+            ..TestOptions::default()
         };
         let merged = flags.or(lower);
         assert_eq!(merged.nodes, Some(5));
@@ -595,16 +623,17 @@ mod tests {
     }
 
     #[test]
-    fn a_file_can_set_extra_options() {
-        let mut file = tempfile::NamedTempFile::new().unwrap();
-        file.write_all(b"writes-avoid-faults = true\nnodes = 3").unwrap();
-        let (options, extra) = RunOptions::from_file_with_extra(file.path()).unwrap();
-        assert_eq!((options.nodes, extra.writes_avoid_faults), (Some(3), Some(true)));
+    fn a_file_cannot_confirm_an_existing_cluster() {
+        assert_eq!(
+            file("writes-avoid-faults = true").unwrap().writes_avoid_faults,
+            Some(true)
+        );
+        assert!(file("allow-external = true").is_err());
     }
 
     #[test]
     fn a_missing_file_is_refused_by_name() {
-        let message = RunOptions::from_file(Path::new("nowhere.toml"))
+        let message = TestOptions::from_file(Path::new("nowhere.toml"))
             .unwrap_err()
             .to_string();
         assert!(message.contains("nowhere.toml"), "{message}");

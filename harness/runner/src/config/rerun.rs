@@ -225,11 +225,9 @@ fn shell_word(word: &str) -> Cow<'_, str> {
 
 #[cfg(test)]
 mod tests {
-    use clap::Parser;
-
     use super::Test;
-    use crate::config::options::RunOptions;
-    use crate::config::{ExtraRunOptions, resolve, resolve_with};
+    use crate::config::configure;
+    use crate::config::options::{TestOptions, parse_command};
 
     #[test]
     fn words_that_a_shell_would_break_are_quoted() {
@@ -239,15 +237,7 @@ mod tests {
     }
 
     fn parse(line: &str) -> Test {
-        #[derive(Parser)]
-        struct Line {
-            #[command(flatten)]
-            options: RunOptions,
-            #[command(flatten)]
-            extra: ExtraRunOptions,
-        }
-        let Line { options, extra } = Line::parse_from(line.split_whitespace().skip(1));
-        resolve_with(options, &extra).unwrap()
+        configure(TestOptions::from_command(line).unwrap()).unwrap()
     }
 
     #[test]
@@ -290,18 +280,19 @@ mod tests {
             "a\nb\n\n",
             "\x1b]0;%s\\n'\x071\u{fffe}é",
         ] {
-            let test = resolve(RunOptions {
+            let test = configure(TestOptions {
                 system: Some(file.display().to_string()),
                 option: vec![format!("a={value}"), "b=2".to_owned()],
                 store: Some("-store".into()),
-                ..RunOptions::default()
+                ..TestOptions::default()
             })
             .unwrap();
             assert_eq!(crate::output::printable(&test.command), test.command);
             let script = format!("printf '%s\\0' {}", test.command);
             let shell = std::process::Command::new("sh").args(["-c", &script]).output();
             let words = String::from_utf8(shell.unwrap().stdout).unwrap();
-            let again = resolve(RunOptions::from_words(words.split_terminator('\0')).unwrap()).unwrap();
+            let options: TestOptions = parse_command(words.split_terminator('\0')).unwrap();
+            let again = configure(options.with_literal_commas()).unwrap();
             assert_eq!(
                 (again.options, again.store),
                 (test.options, test.store),

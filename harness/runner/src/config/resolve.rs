@@ -10,7 +10,6 @@ use splitbrain_systems::{PROGRAM, System, SystemSpec};
 use super::byzantine::nodes_can_lie;
 use super::disks::disks_can_fail;
 use super::external;
-use super::extra_options::ExtraRunOptions;
 use super::faults::faults;
 
 use super::byzantine::without_trust_in_nodes;
@@ -19,7 +18,7 @@ use super::claims;
 use super::clients::{concurrency, every_mode_is_read, mix, pace, rate_max, usual_op_timeout, usual_rate};
 use super::defaults::{CHECK_TIME_LIMIT_DEFAULT, STORE_DEFAULT, TIME_LIMIT_DEFAULT, default_name};
 use super::levels::one_level;
-use super::options::RunOptions;
+use super::options::TestOptions;
 use super::read_modes::{all_read_modes, read_modes, voids_trust_in_clocks, without_trust_in_clocks};
 use super::rerun;
 use super::suite::SUITE;
@@ -36,20 +35,12 @@ use crate::workload::Layout;
 ///
 /// # Errors
 /// [`Failure::Usage`], which names what is unknown or contradictory.
-pub fn resolve(options: RunOptions) -> Result<Test> {
-    resolve_with(options, &ExtraRunOptions::default())
-}
-
-/// The test that the options and the extra options describe.
-///
-/// # Errors
-/// As [`resolve`].
-pub fn resolve_with(options: RunOptions, extra: &ExtraRunOptions) -> Result<Test> {
+pub fn configure(options: TestOptions) -> Result<Test> {
     let system = catalog::system(catalog::asked_for(
         options.system.as_deref(),
         options.mutant.as_deref(),
     ))?;
-    external::check_consent(system, extra.allow_external)?;
+    external::check_consent(system, options.allow_external)?;
     let workload = catalog::workload_of(system, options.workload.as_deref())?;
     let observers = options.observers.unwrap_or(0);
     let voters = node_count(
@@ -61,7 +52,7 @@ pub fn resolve_with(options: RunOptions, extra: &ExtraRunOptions) -> Result<Test
     let file = system.spec();
     let observers = observers + file.map_or(0, |file| file.group_nodes(true));
     let first_node = file.map_or(1, SystemSpec::first_node);
-    let default = extra
+    let default = options
         .control
         .map_or(TIME_LIMIT_DEFAULT, |_| super::control::TIME_LIMIT);
     let time_limit = positive("time limit", options.time_limit.unwrap_or(default))?;
@@ -74,7 +65,7 @@ pub fn resolve_with(options: RunOptions, extra: &ExtraRunOptions) -> Result<Test
         schedule,
     ) = faults(
         &options,
-        extra.control,
+        options.control,
         system,
         seed,
         time_limit,
@@ -125,7 +116,7 @@ pub fn resolve_with(options: RunOptions, extra: &ExtraRunOptions) -> Result<Test
         .iter()
         .for_each(|note| output::note(&format!("note: {note}")));
     let mix = mix(&options, system, workload)?;
-    if extra.writes_avoid_faults == Some(true) && workload.ops.is_some() {
+    if options.writes_avoid_faults == Some(true) && workload.ops.is_some() {
         return Err(contradiction(format!(
             "--writes-avoid-faults applies only to the workload register, not to {}; omit it",
             workload.name
@@ -204,7 +195,7 @@ pub fn resolve_with(options: RunOptions, extra: &ExtraRunOptions) -> Result<Test
         rate,
         arrivals,
         move_every,
-        writes_avoid_faults: extra.writes_avoid_faults.unwrap_or_default(),
+        writes_avoid_faults: options.writes_avoid_faults.unwrap_or_default(),
         op_timeout,
         time_limit,
         has_derived_time_limit: false,
@@ -221,8 +212,8 @@ pub fn resolve_with(options: RunOptions, extra: &ExtraRunOptions) -> Result<Test
         timing: options.timing.unwrap_or_default(),
         upgrade_to: options.upgrade_to,
         schedule_file: options.schedule,
-        control: extra.control,
-        speed: extra.speed.unwrap_or_default(),
+        control: options.control,
+        speed: options.speed.unwrap_or_default(),
         schedule,
         sights: options.sights,
         shrunk_from: None,
@@ -241,7 +232,7 @@ pub fn resolve_with(options: RunOptions, extra: &ExtraRunOptions) -> Result<Test
     }
     disks_can_fail(system, &test)?;
     super::suite::Settings::of(&test)?;
-    external::complete(&mut test, extra)?;
+    external::complete(&mut test, options.allow_external)?;
     super::faults::complete(&mut test, options.time_limit)?;
     super::upgrade::upgraded(&test)?;
     super::minority::corruptible_nodes(&test)?;
@@ -327,10 +318,10 @@ pub fn draw_seed() -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::options::RunOptions;
+    use crate::config::options::TestOptions;
 
     fn test(line: &str) -> Test {
-        resolve(RunOptions::from_command(line).unwrap()).unwrap()
+        configure(TestOptions::from_command(line).unwrap()).unwrap()
     }
 
     #[test]
@@ -394,7 +385,7 @@ mod tests {
                 "the mix has no reads",
             ),
         ] {
-            let failure = resolve(RunOptions::from_command(line).unwrap()).unwrap_err();
+            let failure = configure(TestOptions::from_command(line).unwrap()).unwrap_err();
             assert!(matches!(failure, Failure::Usage(_)));
             assert!(failure.to_string().contains(expected), "{failure}");
         }
@@ -405,7 +396,7 @@ mod tests {
     #[test]
     fn a_mode_that_trusts_clocks_is_not_judged_where_they_are_broken() {
         let lease = |line: &str| {
-            resolve(RunOptions::from_command(line).unwrap())
+            configure(TestOptions::from_command(line).unwrap())
                 .map(|test| test.read_modes.iter().any(|mode| mode.name == "lease"))
         };
         let run = "splitbrain run --nemesis";

@@ -169,12 +169,12 @@ fn others_are_a_quorum(system: &dyn System, test: &Test) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::options::RunOptions;
-    use crate::config::resolve;
+    use crate::config::configure;
+    use crate::config::options::TestOptions;
 
     fn scale(options: &str) -> TimeScale {
-        let options = RunOptions::from_command(&format!("splitbrain run {options}")).unwrap();
-        TimeScale::of(&resolve(options).unwrap()).unwrap()
+        let options = TestOptions::from_command(&format!("splitbrain run {options}")).unwrap();
+        TimeScale::of(&configure(options).unwrap()).unwrap()
     }
 
     #[test]

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use splitbrain_systems::MutantInfo;
 
-use super::options::RunOptions;
+use super::options::TestOptions;
 use crate::workload::Workload;
 
 /// Of each option that changes nothing with this workload, why, in a sentence.
-pub(super) fn notes(options: &RunOptions, workload: &Workload, is_maelstrom: bool) -> Vec<String> {
+pub(super) fn notes(options: &TestOptions, workload: &Workload, is_maelstrom: bool) -> Vec<String> {
     let name = workload.name;
     let ops = workload.ops;
     let has_keys = ops.is_none_or(|ops| ops.model.has_keys());
@@ -81,7 +81,7 @@ mod tests {
     use crate::config::catalog;
 
     fn notes_on(line: &str) -> Vec<String> {
-        let options = RunOptions::from_command(&format!("splitbrain run {line}")).unwrap();
+        let options = TestOptions::from_command(&format!("splitbrain run {line}")).unwrap();
         let workload = catalog::workload(options.workload.as_deref().unwrap_or("register")).unwrap();
         notes(&options, workload, false)
     }

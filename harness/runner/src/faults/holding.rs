@@ -192,12 +192,12 @@ impl Holder {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::options::RunOptions;
-    use crate::config::resolve;
+    use crate::config::configure;
+    use crate::config::options::TestOptions;
 
     fn holder(options: &str) -> Holder {
         let line = format!("splitbrain run --nemesis partition,kill --seed 1 {options}");
-        let test = resolve(RunOptions::from_command(&line).unwrap()).unwrap();
+        let test = configure(TestOptions::from_command(&line).unwrap()).unwrap();
         let scale = TimeScale::of(&test).unwrap();
         Holder::new(test, scale, Duration::ZERO)
     }

@@ -102,14 +102,14 @@ mod tests {
     use splitbrain_checker::history::Outcome;
 
     use super::*;
-    use crate::config::options::RunOptions;
-    use crate::config::resolve;
+    use crate::config::configure;
+    use crate::config::options::TestOptions;
     use crate::workload::{Completion, Thread};
 
     /// The keys after five acknowledged writes, each of which retires its key.
     fn after_five_writes(read_modes: &str) -> FinalKeys {
         let line = format!("splitbrain run --read-mode {read_modes} --keys 2 --ops-per-key 1 --mix write=1");
-        let test = resolve(RunOptions::from_command(&line).unwrap()).unwrap();
+        let test = configure(TestOptions::from_command(&line).unwrap()).unwrap();
         let mut generator = test.generator().unwrap();
         for _ in 0..5 {
             let request = generator.next(Thread(0), false).as_register().unwrap();

@@ -77,7 +77,7 @@ mod tests {
     };
 
     use super::*;
-    use crate::config::options::RunOptions;
+    use crate::config::options::TestOptions;
     use crate::history::{Clock, Encoding, Recorder};
     use crate::load::final_keys::FinalKeys;
     use crate::load::{Load, NodeSession, Pace, SessionSetup, final_reads};
@@ -123,7 +123,7 @@ mod tests {
     /// The problems and the number of ok reads, if a read of 30,000 elements takes this many timeouts.
     async fn read(timeouts: u32) -> (Vec<String>, u64) {
         let line = "splitbrain run --workload set --nodes 1 --read-mode log --concurrency 4";
-        let test = crate::config::resolve(RunOptions::from_command(line).unwrap()).unwrap();
+        let test = crate::config::configure(TestOptions::from_command(line).unwrap()).unwrap();
         let (file, mut generator) = (tempfile::NamedTempFile::new().unwrap(), test.generator().unwrap());
         while generator.large_read() < Some(30_000) {
             generator.next(Thread(0), false);

@@ -20,9 +20,10 @@ use super::start_up::statuses;
 use super::{enter_sandbox, no_sandbox, preflight, record, used};
 use crate::cluster::crashes::{self, Symptoms};
 use crate::cluster::view::View;
-use crate::config::options::RunOptions;
+pub use crate::compat::run_options::{diagnose, diagnose_with, tests};
+use crate::config::options::TestOptions;
 use crate::config::test_file::Test;
-use crate::config::{self, ExtraRunOptions, catalog, claims};
+use crate::config::{self, catalog, claims};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result, host};
 use crate::load::response::interpret;
@@ -42,11 +43,7 @@ const LINE_CHARS_MAX: usize = 400;
 ///
 /// # Errors
 /// If the options are invalid.
-pub fn tests(options: &RunOptions, store: &Path) -> Result<Vec<Test>> {
-    tests_with(options, &ExtraRunOptions::default(), store)
-}
-
-fn tests_with(options: &RunOptions, extra: &ExtraRunOptions, store: &Path) -> Result<Vec<Test>> {
+pub fn workload_tests(options: &TestOptions, store: &Path) -> Result<Vec<Test>> {
     let system = catalog::system(options.system.as_deref().unwrap_or_default())?;
     let workloads: Vec<&str> = match &options.workload {
         Some(name) => vec![name],
@@ -61,12 +58,12 @@ fn tests_with(options: &RunOptions, extra: &ExtraRunOptions, store: &Path) -> Re
         }
     };
     let resolve = |workload: Option<&str>| {
-        let options = RunOptions {
+        let options = TestOptions {
             workload: workload.map(str::to_owned),
             store: Some(store.to_owned()),
             ..options.clone()
         };
-        config::resolve_with(options, extra)
+        config::configure(options)
     };
     match workloads.is_empty() {
         true => Ok(vec![resolve(None)?]),
@@ -74,21 +71,13 @@ fn tests_with(options: &RunOptions, extra: &ExtraRunOptions, store: &Path) -> Re
     }
 }
 
-/// Diagnoses the system in each of its [`tests`]. Must be called before the program has started a thread.
+/// Diagnoses the system in each of its [`workload_tests`]. Must be called before the program has started a thread.
 ///
 /// # Errors
 /// If the options are invalid, or the host does not allow a run.
-pub fn diagnose(options: &RunOptions, json: bool) -> Result<ExitCode> {
-    diagnose_with(options, &ExtraRunOptions::default(), json)
-}
-
-/// Like [`diagnose`], with the extra options.
-///
-/// # Errors
-/// As [`diagnose`].
-pub fn diagnose_with(options: &RunOptions, extra: &ExtraRunOptions, json: bool) -> Result<ExitCode> {
+pub fn doctor(options: &TestOptions, json: bool) -> Result<ExitCode> {
     let store = std::env::temp_dir().join(format!("splitbrain-doctor-{}", config::draw_seed()));
-    let tests = tests_with(options, extra, &store)?;
+    let tests = workload_tests(options, &store)?;
     preflight(&tests[0])?;
     let tests: Vec<Test> = tests.iter().map(Test::with_program).collect::<Result<_>>()?;
     if tests[0].is_external() {

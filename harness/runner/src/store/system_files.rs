@@ -120,8 +120,8 @@ pub fn keep_system(test: &mut Test, folder: &Path) -> Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::options::RunOptions;
-    use crate::config::resolve;
+    use crate::config::configure;
+    use crate::config::options::TestOptions;
 
     #[test]
     fn the_files_that_a_system_names_are_collected_within_the_limits() {
@@ -149,7 +149,7 @@ mod tests {
             "splitbrain run --system {}/system.toml --option config=b.conf",
             dir.path().display()
         );
-        let files = collect(&resolve(RunOptions::from_command(&line).unwrap()).unwrap());
+        let files = collect(&configure(TestOptions::from_command(&line).unwrap()).unwrap());
         let found: Vec<_> = (files.iter())
             .map(|file| (file.path.to_str().unwrap(), file.text.is_some()))
             .collect();

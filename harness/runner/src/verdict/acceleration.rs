@@ -204,8 +204,8 @@ mod tests {
 
     use super::*;
     use crate::check::invariants::REPLICATION;
-    use crate::config::options::RunOptions;
-    use crate::config::resolve;
+    use crate::config::configure;
+    use crate::config::options::TestOptions;
 
     fn measured(speed: u32, cpus: f64, delay_ms: u64) -> Acceleration {
         Acceleration::new(
@@ -232,7 +232,7 @@ mod tests {
     fn only_findings_that_depend_on_timing_are_withheld() {
         let withheld = |options: &str, read_mode: &str| {
             let test =
-                resolve(RunOptions::from_command(&format!("splitbrain run {options}")).unwrap()).unwrap();
+                configure(TestOptions::from_command(&format!("splitbrain run {options}")).unwrap()).unwrap();
             let mut claims = [REPLICATION.broken("raft", "a reason".to_owned(), Vec::new())];
             claims[0].read_mode = read_mode.to_owned();
             let mut acceleration = measured(10, 1.0, 2);

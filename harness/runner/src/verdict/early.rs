@@ -287,7 +287,7 @@ mod tests {
 
     use super::*;
     use crate::check::invariants::NUMBERING;
-    use crate::config::options::RunOptions;
+    use crate::config::options::TestOptions;
     use crate::history::{Clock, Encoding, Event, Recorder, Response};
     use crate::workload::Request;
     use crate::workload::ops::Op;
@@ -317,8 +317,8 @@ mod tests {
     /// One mode reads a write in progress, and the other then reads the previous value.
     #[test]
     fn modes_that_violate_their_claim_only_together_are_found_together() {
-        let options = RunOptions::from_command("splitbrain run --read-mode log,lease").unwrap();
-        let test = crate::config::resolve(options).unwrap();
+        let options = TestOptions::from_command("splitbrain run --read-mode log,lease").unwrap();
+        let test = crate::config::configure(options).unwrap();
         let file = tempfile::NamedTempFile::new().unwrap();
         let recorder = Recorder::create(
             file.path(),

@@ -15,7 +15,7 @@ use super::serve::{ServeArgs, serve};
 use crate::config::{self, catalog};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
-use crate::options::RunOptions;
+use crate::options::TestOptions;
 use crate::test_file::{ShownLogs, node_names};
 use crate::units::{Span, SpanRange};
 use crate::workload::Weights;
@@ -79,7 +79,7 @@ fn test(args: &TestArgs) -> Result<ExitCode> {
     }
     let mut options = options(args)?;
     options.seed = args.seed.map(|seed| seed.wrapping_add(index.unwrap_or(0)));
-    let mut test = config::resolve(options)?;
+    let mut test = config::configure(options)?;
     test.shown_logs = ShownLogs {
         stderr: args.log_stderr,
         sent: args.log_net_send,
@@ -107,7 +107,7 @@ fn repeat(count: u32) -> Result<ExitCode> {
     Ok(Exit::Pass.into())
 }
 
-fn options(args: &TestArgs) -> Result<RunOptions> {
+fn options(args: &TestArgs) -> Result<TestOptions> {
     let (nodes, first_node) = nodes(args)?;
     let workload = catalog::workload(&args.workload)?;
     let model = workload.ops.map(|ops| ops.model);
@@ -146,7 +146,7 @@ fn options(args: &TestArgs) -> Result<RunOptions> {
         false => None,
     };
     let file = system_file::write(args, (nodes, first_node), claim)?;
-    Ok(RunOptions {
+    Ok(TestOptions {
         system: Some(file.to_string_lossy().into_owned()),
         name: file
             .parent()
@@ -164,7 +164,7 @@ fn options(args: &TestArgs) -> Result<RunOptions> {
         fault_gap: interval,
         time_limit: Some(Span::seconds(args.time_limit.into())),
         store: Some(args.store.clone()),
-        ..RunOptions::default()
+        ..TestOptions::default()
     })
 }
 

@@ -20,15 +20,13 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use splitbrain_systems::input_file::{self, CONFIG_MIB_MAX};
-use toml::Spanned;
-use toml::de::{DeTable, DeValue};
 
 use super::fields;
 use super::search::Searches;
 use crate::catalog;
-use crate::config::{self, ExtraRunOptions};
+use crate::config;
 use crate::failure::{Failure, Result};
-use crate::options::RunOptions;
+use crate::options::{RunOptions, TestOptions};
 use crate::units::{Span, Timing};
 
 /// The whole file.
@@ -97,7 +95,7 @@ impl Default for Thresholds {
 /// One product of lists. An empty list is as good as none: the default of `run` stands, except that a matrix must say its
 /// systems and its seeds.
 #[derive(Clone, Debug, Default, Deserialize)]
-#[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case", default, remote = "Self")]
 pub struct Matrix {
     /// Systems, or planted bugs: `raft`, `raft/commit-older-term`.
     pub systems: Vec<String>,
@@ -122,11 +120,12 @@ pub struct Matrix {
     pub repeats: Option<u64>,
     /// How long load runs in each run.
     pub time_limit: Option<Span>,
-    /// Further options of `run`.
-    pub run: RunOptions,
-    /// The extra options in the table `run`.
+    /// The options of release 6a9949f in the table `run`.
     #[serde(skip)]
-    pub(super) extra: ExtraRunOptions,
+    pub run: RunOptions,
+    /// That table as it was read. `options` includes later changes to `run`.
+    #[serde(rename = "run")]
+    pub(crate) table: TestOptions,
 }
 
 /// Options of `run` that a campaign says elsewhere, or that would make a plan depend on more than itself.
@@ -156,7 +155,7 @@ impl CampaignFile {
     #[must_use]
     pub fn with_speed(mut self, speed: Option<config::Speed>) -> Self {
         for matrix in &mut self.matrix {
-            matrix.extra.speed = speed.or(matrix.extra.speed);
+            matrix.table.speed = speed.or(matrix.table.speed);
         }
         self
     }
@@ -191,12 +190,9 @@ impl CampaignFile {
     pub fn parse(text: &str) -> Result<Self> {
         let usage = |error: toml::de::Error| Failure::Usage(error.to_string().trim_end().to_owned());
         let table: toml::Table = text.parse().map_err(usage)?;
-        let file: Self = deserialize(text).map_err(|mut error| {
-            error.set_input(Some(text));
-            match unknown_key(&table) {
-                Some(unknown) => Failure::Usage(format!("{}{unknown}", line_of(text, &error))),
-                None => usage(error),
-            }
+        let file: Self = toml::from_str(text).map_err(|error| match unknown_key(&table) {
+            Some(unknown) => Failure::Usage(format!("{}{unknown}", line_of(text, &error))),
+            None => usage(error),
         })?;
         for matrix in tables(&table, "matrix") {
             said_elsewhere(matrix)?;
@@ -204,30 +200,6 @@ impl CampaignFile {
         config::plain_name("campaign", file.name.clone())?;
         file.thresholds.check()?;
         Ok(file)
-    }
-}
-
-/// Deserializes a campaign, and moves the extra options of each matrix's `run` to [`Matrix::extra`].
-fn deserialize(text: &str) -> std::result::Result<CampaignFile, toml::de::Error> {
-    let mut root = DeTable::parse(text)?;
-    let mut extras = Vec::new();
-    if let Some(DeValue::Array(matrices)) = root.get_mut().get_mut("matrix").map(Spanned::get_mut) {
-        for matrix in matrices.iter_mut() {
-            let run = as_table(matrix).and_then(|matrix| as_table(matrix.get_mut("run")?));
-            extras.push(run.map(ExtraRunOptions::take).transpose()?.unwrap_or_default());
-        }
-    }
-    let mut file = CampaignFile::deserialize(toml::Deserializer::from(root))?;
-    for (matrix, extra) in file.matrix.iter_mut().zip(extras) {
-        matrix.extra = extra;
-    }
-    Ok(file)
-}
-
-fn as_table<'a, 'i>(value: &'a mut Spanned<DeValue<'i>>) -> Option<&'a mut DeTable<'i>> {
-    match value.get_mut() {
-        DeValue::Table(table) => Some(table),
-        _ => None,
     }
 }
 
@@ -242,14 +214,14 @@ fn unknown_key(table: &toml::Table) -> Option<Failure> {
     let thresholds = table.get("thresholds").and_then(toml::Value::as_table);
     let elsewhere: Vec<&str> = ELSEWHERE.iter().map(|(name, _)| *name).collect();
     let in_matrix = |matrix: &toml::Table| {
-        let mut run = matrix
+        let run = matrix
             .get("run")
             .and_then(toml::Value::as_table)
             .cloned()
             .unwrap_or_default();
-        run.retain(|key, _| !ExtraRunOptions::KEYS.contains(&key));
+
         fields::unknown_key::<Matrix>("a matrix", matrix, &[])
-            .or_else(|| fields::unknown_key::<RunOptions>("a matrix's run", &run, &elsewhere))
+            .or_else(|| fields::unknown_key::<TestOptions>("a matrix's run", &run, &elsewhere))
     };
     fields::unknown_key::<CampaignFile>("a campaign", table, &[])
         .or_else(|| fields::unknown_key::<Thresholds>("thresholds", thresholds?, &[]))
@@ -290,10 +262,10 @@ mod tests {
     }
 
     #[test]
-    fn each_matrix_has_its_own_extra_options() {
+    fn each_matrix_has_its_own_options() {
         let text = "name = 'x'\n[[matrix]]\n[[matrix]]\nrun = { writes-avoid-faults = true, keys = 2 }";
         let matrices = CampaignFile::parse(text).unwrap().matrix;
-        let options = |matrix: &Matrix| (matrix.extra.writes_avoid_faults, matrix.run.keys);
+        let options = |matrix: &Matrix| (matrix.options().writes_avoid_faults, matrix.run.keys);
         assert_eq!(options(&matrices[0]), (None, None));
         assert_eq!(options(&matrices[1]), (Some(true), Some(2)));
         assert!(refused(&text.replace("true", "3")).contains("line 4"));

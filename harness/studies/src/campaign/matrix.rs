@@ -9,7 +9,7 @@ use super::planned_file::PlannedFile;
 use crate::catalog;
 use crate::config;
 use crate::failure::{Failure, Result};
-use crate::options::RunOptions;
+use crate::options::TestOptions;
 use crate::rerun;
 use crate::test_file::Test;
 use crate::units::Timing;
@@ -28,11 +28,11 @@ pub(super) fn units(matrix: &Matrix, first_seed: Option<u64>) -> Result<Vec<(usi
     let mut units = Vec::new();
     for options in cells(matrix)? {
         // The seed decides when faults strike, not whether the options go together.
-        let seeded = RunOptions {
+        let seeded = TestOptions {
             seed: seeds.first().copied(),
             ..options.clone()
         };
-        let test = config::resolve_with(seeded, &matrix.extra)?;
+        let test = config::configure(seeded)?;
         let own = test.spec();
         let described_by = own
             .and_then(|own| own.path())
@@ -86,7 +86,7 @@ fn seeds(matrix: &Matrix, first_seed: Option<u64>) -> Result<Vec<u64>> {
 }
 
 /// The options of each cell.
-fn cells(matrix: &Matrix) -> Result<Vec<RunOptions>> {
+fn cells(matrix: &Matrix) -> Result<Vec<TestOptions>> {
     let mut cells = Vec::new();
     for subject in &matrix.systems {
         let of_subject = of_subject(matrix, subject)?;
@@ -94,7 +94,7 @@ fn cells(matrix: &Matrix) -> Result<Vec<RunOptions>> {
             for workload in choices(&matrix.workloads) {
                 for nodes in choices(&matrix.nodes) {
                     for observers in choices(&matrix.observers) {
-                        cells.push(RunOptions {
+                        cells.push(TestOptions {
                             workload: workload.clone().or_else(|| options.workload.clone()),
                             nodes: nodes.or(options.nodes),
                             observers: observers.or(options.observers),
@@ -109,24 +109,24 @@ fn cells(matrix: &Matrix) -> Result<Vec<RunOptions>> {
 }
 
 /// The options of a system or a planted bug, with the faults and their timing.
-fn of_subject(matrix: &Matrix, subject: &str) -> Result<Vec<RunOptions>> {
+fn of_subject(matrix: &Matrix, subject: &str) -> Result<Vec<TestOptions>> {
     let (system, info) = catalog::subject(subject)?;
-    let base = RunOptions {
+    let base = TestOptions {
         system: Some(catalog::reference(system)),
         mutant: info.map(|_| subject.to_owned()),
         read_mode: matrix.read_modes.clone(),
         time_limit: matrix.time_limit,
-        ..RunOptions::default()
+        ..TestOptions::default()
     };
     let (nemeses, lower) = match (&matrix.nemeses, info) {
-        (Some(nemeses), _) => (nemeses.clone(), matrix.run.clone()),
+        (Some(nemeses), _) => (nemeses.clone(), matrix.options()),
         (None, Some(info)) if info.venue == Venue::Simulator => {
             return Err(Failure::Usage(format!(
                 "the recipe of {subject} is for the simulator, which campaigns do not run; set `nemeses` for it"
             )));
         }
-        (None, Some(info)) => (vec![faults_of(info)], matrix.run.clone().or(recipe(info)?)),
-        (None, None) => (vec![Vec::new()], matrix.run.clone()),
+        (None, Some(info)) => (vec![faults_of(info)], matrix.options().or(recipe(info)?)),
+        (None, None) => (vec![Vec::new()], matrix.options()),
     };
     let base = base.or(lower);
     let mut all = Vec::new();
@@ -134,7 +134,7 @@ fn of_subject(matrix: &Matrix, subject: &str) -> Result<Vec<RunOptions>> {
         for timing in choices(&matrix.timing) {
             // A run without faults has no timing of faults, and is the same run in both.
             let has_faults = !nemesis.is_empty() && nemesis != [NO_NEMESIS];
-            all.push(RunOptions {
+            all.push(TestOptions {
                 nemesis: nemesis.clone(),
                 timing: timing.filter(|timing| has_faults && *timing == Timing::Targeted),
                 ..base.clone()
@@ -158,12 +158,12 @@ fn faults_of(info: &MutantInfo) -> Vec<String> {
 }
 
 /// The options of `run` that the recipe of a planted bug adds. Variables of the environment are no part of it.
-fn recipe(info: &MutantInfo) -> Result<RunOptions> {
-    let command = RunOptions::augment_args(Command::new("recipe").no_binary_name(true));
+fn recipe(info: &MutantInfo) -> Result<TestOptions> {
+    let command = TestOptions::augment_args(Command::new("recipe").no_binary_name(true));
     let command = command.mut_args(|argument| argument.env(None::<&'static str>));
     let broken = |error: clap::Error| Failure::Usage(format!("the recipe of {}: {error}", info.name));
     let matches = command.try_get_matches_from(info.args).map_err(broken)?;
-    RunOptions::from_arg_matches(&matches).map_err(broken)
+    TestOptions::from_arg_matches(&matches).map_err(broken)
 }
 
 /// The unit that runs a test with another seed.
@@ -259,7 +259,7 @@ mod tests {
             "systems = [\"raft/answer-before-commit\"]\nseeds = [18446744073709551]\ntime-limit = \"5s\"";
         let unit = matrix(text).unwrap().remove(0).1;
         let line = format!("splitbrain run {}", unit.arguments.join(" "));
-        let test = config::resolve(RunOptions::from_command(&line).unwrap()).unwrap();
+        let test = config::configure(TestOptions::from_command(&line).unwrap()).unwrap();
         assert_eq!(
             (test.seed, test.mutant.as_deref()),
             (unit.seed, Some("answer-before-commit"))
@@ -306,7 +306,7 @@ mod tests {
         known.check().unwrap();
 
         let line = format!("splitbrain run {}", planned.arguments.join(" "));
-        let mut test = config::resolve(RunOptions::from_command(&line).unwrap()).unwrap();
+        let mut test = config::configure(TestOptions::from_command(&line).unwrap()).unwrap();
         let elsewhere = PlannedFile {
             path: "/elsewhere/system.toml".into(),
             ..known.clone()

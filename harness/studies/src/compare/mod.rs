@@ -20,7 +20,8 @@ mod pool;
 mod scenarios;
 mod table;
 
-pub use options::{CompareOptions, ScenarioOptions};
+pub use crate::compat::options::{CompareOptions, ScenarioOptions, compare, compare_with};
+pub use options::ComparisonOptions;
 pub use scenarios::Scenario;
 
 use std::time::Duration;
@@ -48,16 +49,8 @@ use crate::utc::Utc;
 ///
 /// # Errors
 /// [`Failure::Usage`] if the options ask for what cannot be; [`Failure::Host`] if the host does not allow a run.
-pub fn compare(options: &CompareOptions) -> Result<Exit> {
-    compare_with(options, &ScenarioOptions::default())
-}
-
-/// Like [`compare`], with a selection of scenarios.
-///
-/// # Errors
-/// As [`compare`].
-pub fn compare_with(options: &CompareOptions, scenarios: &ScenarioOptions) -> Result<Exit> {
-    let mut plan = options.plan(scenarios)?;
+pub fn run_comparison(options: &ComparisonOptions) -> Result<Exit> {
+    let mut plan = options.plan()?;
     store::check_writable(&plan.store)?;
     output::note(&format!("seed {}", plan.seed));
     let started = Utc::now();
@@ -66,12 +59,12 @@ pub fn compare_with(options: &CompareOptions, scenarios: &ScenarioOptions) -> Re
     let launcher = Launcher::new()?;
     if let Some(time) = pacing::slowest(&plan, &launcher, &folder)? {
         output::note(&format!("faults are scaled to a failover time of {time}"));
-        let options = CompareOptions {
+        let options = ComparisonOptions {
             failover_time: Some(time),
             seed: Some(plan.seed),
             ..options.clone()
         };
-        plan = options.plan(scenarios)?;
+        plan = options.plan()?;
     }
     let mut field = Field::new(&plan, &folder);
     for (number, planned) in (1..).zip(&plan.runs) {

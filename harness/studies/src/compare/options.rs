@@ -20,8 +20,9 @@ const SYSTEMS_DEFAULT: [&str; 2] = ["raft", "zab"];
 const TIME_LIMIT_DEFAULT: Span = Span::seconds(20);
 
 /// What to compare.
-#[derive(Args, Clone, Debug)]
-pub struct CompareOptions {
+#[derive(Args, Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct ComparisonOptions {
     /// Systems to compare: names, system files or SYSTEM/MUTANT. Name a system twice to compare it with itself
     /// [default: raft zab]
     #[arg(value_name = "SYSTEM", add = completion::system())]
@@ -165,12 +166,6 @@ pub struct CompareOptions {
     /// Print the results as one line of JSON
     #[arg(long, help_heading = "Run")]
     pub json: bool,
-}
-
-/// Which scenarios a comparison runs, and how fast.
-#[derive(Args, Clone, Debug, Default)]
-#[non_exhaustive]
-pub struct ScenarioOptions {
     /// Scenarios that try to refute stronger models, in runs of their own [default: all, unless there is a --schedule or
     /// no fault]
     #[arg(
@@ -195,28 +190,27 @@ pub struct ScenarioOptions {
     pub speed: Option<crate::config::Speed>,
 }
 
-impl ScenarioOptions {
+impl ComparisonOptions {
     /// The selected scenarios, in their usual order.
     ///
     /// # Errors
     /// [`Failure::Usage`] if some are named for a workload other than registers.
-    pub(super) fn selected(
+    pub(super) fn selected_scenarios(
         &self,
-        options: &CompareOptions,
         has_registers: bool,
         has_faults: bool,
     ) -> Result<Vec<Scenario>, Failure> {
         if !has_registers && !self.scenarios.is_empty() {
             return Err(Failure::Usage(format!(
                 "scenarios need the workload register, not {}; omit --scenario or --workload",
-                options.workload
+                self.workload
             )));
         }
         let selects_all = self.scenarios.is_empty()
             && !self.no_scenarios
             && has_registers
             && has_faults
-            && options.schedule.is_none();
+            && self.schedule.is_none();
         let all = Scenario::ALL.into_iter();
         Ok(all
             .filter(|it| selects_all || self.scenarios.contains(it))
@@ -230,7 +224,7 @@ fn count_of_nodes(text: &str) -> Result<u16, String> {
         .map_err(|_| "expected a number of nodes, or a comma-separated list such as 3,5".to_owned())
 }
 
-impl CompareOptions {
+impl ComparisonOptions {
     /// The time limit of each run; none if it follows from the failover time.
     pub(super) fn load_time(&self) -> Option<Span> {
         let is_fast = stretch_for(self.failover_time.map(|time| time.0)) == 1.0;
@@ -247,7 +241,7 @@ impl CompareOptions {
     }
 
     /// The command that makes the comparison again.
-    pub(super) fn command(&self, selection: &ScenarioOptions, seed: u64) -> String {
+    pub(super) fn command(&self, seed: u64) -> String {
         let mut arguments = Vec::new();
         let mut add = |flag: &'static str, value: Option<String>| {
             arguments.extend(value.map(|value| (flag, value)));
@@ -277,25 +271,16 @@ impl CompareOptions {
             Some(path) => add("schedule", Some(path.display().to_string())),
             None => add("nemesis", list(&self.nemesis)),
         }
-        let scenarios: Vec<String> = selection
-            .scenarios
-            .iter()
-            .map(|it| it.name().to_owned())
-            .collect();
+        let scenarios: Vec<String> = self.scenarios.iter().map(|it| it.name().to_owned()).collect();
         add("scenario", list(&scenarios));
         add("failover-time", self.failover_time.map(|time| time.to_string()));
         add("time-limit", self.load_time().map(|time| time.to_string()));
-        add("speed", selection.speed.map(|speed| speed.to_string()));
+        add("speed", self.speed.map(|speed| speed.to_string()));
         add("runs", Some(self.repeat.to_string()));
         add("name", self.name.clone());
         let store = self.store.display().to_string();
         add("store", (store != STORE_DEFAULT).then_some(store));
         add("seed", Some(seed.to_string()));
-        rerun::line("compare", &arguments)
-            + if selection.no_scenarios {
-                " --no-scenarios"
-            } else {
-                ""
-            }
+        rerun::line("compare", &arguments) + if self.no_scenarios { " --no-scenarios" } else { "" }
     }
 }

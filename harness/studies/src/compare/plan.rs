@@ -6,14 +6,14 @@ use splitbrain_nemesis::schedule::Intervals;
 use splitbrain_systems::{ReadModeInfo, System};
 
 use super::contestants::{Entrant, contestants};
-use super::options::{CompareOptions, ScenarioOptions};
+use super::options::ComparisonOptions;
 use super::scenarios::Scenario;
 use crate::catalog;
 use crate::claims;
 use crate::config;
 use crate::failure::{Failure, Result};
 use crate::names;
-use crate::options::RunOptions;
+use crate::options::TestOptions;
 use crate::test_file::Test;
 use crate::units::{Concurrency, Span, SpanRange};
 use crate::workload::{Weights, Workload};
@@ -82,12 +82,12 @@ pub(super) struct PlannedRun {
     pub(super) all_read_modes: bool,
 }
 
-impl CompareOptions {
+impl ComparisonOptions {
     /// Looks everything up, and refuses what cannot be before anything is run.
     ///
     /// # Errors
     /// [`Failure::Usage`], which names what is unknown or contradictory.
-    pub(super) fn plan(&self, selection: &ScenarioOptions) -> Result<Plan> {
+    pub(super) fn plan(&self) -> Result<Plan> {
         if !(1..=REPEAT_MAX).contains(&self.repeat) {
             return Err(Failure::Usage(format!(
                 "--runs {}: give a number from 1 to {REPEAT_MAX}",
@@ -120,7 +120,7 @@ impl CompareOptions {
                 nodes: fixed.unwrap_or(NODES_DEFAULT.to_vec()),
                 ..self.clone()
             }
-            .plan(selection);
+            .plan();
         }
         let workload = catalog::workload(&self.workload)?;
         assign_modes(&mut entrants, &self.read_modes, workload)?;
@@ -153,20 +153,19 @@ impl CompareOptions {
             mix: self.mix.or_else(|| (!asks_for_cas).then(without_cas)),
             ..self.clone()
         };
-        let mut extra = config::ExtraRunOptions::default();
-        extra.speed = selection.speed;
+
         let mut runs = Vec::new();
         for seed in seed..seed + u64::from(self.repeat) {
             for (shape, of_shape) in shapes.iter().enumerate() {
-                runs.extend(paced.runs_of(&entrants, (shape, *of_shape), seed, &extra)?);
+                runs.extend(paced.runs_of(&entrants, (shape, *of_shape), seed)?);
             }
         }
         let has_faults = runs.iter().any(|run| !run.test.schedule.events.is_empty());
         Ok(Plan {
-            scenarios: selection.selected(self, workload.ops.is_none(), has_faults)?,
+            scenarios: self.selected_scenarios(workload.ops.is_none(), has_faults)?,
             name,
             seed,
-            command: self.command(selection, seed),
+            command: self.command(seed),
             store: self.store.clone(),
             workload,
             entrants,
@@ -203,13 +202,7 @@ impl CompareOptions {
     }
 
     /// The runs of one seed in one shape of the cluster: of those entrants that have a read mode there.
-    fn runs_of(
-        &self,
-        entrants: &[Entrant],
-        shape: (usize, Shape),
-        seed: u64,
-        extra: &config::ExtraRunOptions,
-    ) -> Result<Vec<PlannedRun>> {
+    fn runs_of(&self, entrants: &[Entrant], shape: (usize, Shape), seed: u64) -> Result<Vec<PlannedRun>> {
         let (index, shape) = shape;
         let field: Vec<(usize, &Entrant, Vec<&'static ReadModeInfo>)> = entrants
             .iter()
@@ -232,12 +225,13 @@ impl CompareOptions {
             _ => self.concurrency,
         };
         let run = |(entrant, of_entrant, modes): &(usize, &Entrant, Vec<&'static ReadModeInfo>)| {
-            let options = RunOptions {
+            let options = TestOptions {
                 concurrency,
                 option: equalizing(of_entrant, entrants),
+                speed: self.speed,
                 ..self.run_options(of_entrant, modes, shape, seed)
             };
-            let mut test = config::resolve_with(options.clone(), extra)?;
+            let mut test = config::configure(options.clone())?;
             // Stating the default durations gives it the same faults as the other systems.
             if config::has_long_fault(&test)? {
                 let (low_ms, high_ms) = Intervals::for_time_limit(test.time_limit.as_millis()).fault_ms;
@@ -245,13 +239,10 @@ impl CompareOptions {
                     low: Span::millis(low_ms),
                     high: Span::millis(high_ms),
                 });
-                test = config::resolve_with(
-                    RunOptions {
-                        fault_time,
-                        ..options
-                    },
-                    extra,
-                )?;
+                test = config::configure(TestOptions {
+                    fault_time,
+                    ..options
+                })?;
             }
             Ok(PlannedRun {
                 entrant: *entrant,
@@ -270,8 +261,8 @@ impl CompareOptions {
         modes: &[&'static ReadModeInfo],
         shape: Shape,
         seed: u64,
-    ) -> RunOptions {
-        RunOptions {
+    ) -> TestOptions {
+        TestOptions {
             system: Some(catalog::reference(entrant.system)),
             mutant: entrant
                 .mutant
@@ -297,7 +288,7 @@ impl CompareOptions {
             seed: Some(seed),
             name: Some(format!("{}-{}", entrant.file_name(), shape.file_name())),
             store: Some(self.store.clone()),
-            ..RunOptions::default()
+            ..TestOptions::default()
         }
     }
 }
@@ -420,15 +411,13 @@ mod tests {
     #[derive(Parser)]
     struct Line {
         #[command(flatten)]
-        options: CompareOptions,
-        #[command(flatten)]
-        selection: ScenarioOptions,
+        options: ComparisonOptions,
     }
 
     fn plan(line: &str) -> Result<Plan> {
         let words = ["compare"].into_iter().chain(line.split_whitespace());
         let line = Line::try_parse_from(words).unwrap();
-        line.options.plan(&line.selection)
+        line.options.plan()
     }
 
     #[test]

@@ -296,9 +296,9 @@ mod tests {
     use splitbrain_nemesis::schedule::{EventKind, FileOp, Trigger};
 
     use super::*;
-    use crate::config::resolve;
+    use crate::config::configure;
     use crate::hunt::seen::tests::sight;
-    use crate::options::RunOptions;
+    use crate::options::TestOptions;
 
     /// Checks that `run` accepts each generated run, and returns their strategies.
     fn strategies(field: &Field, turns: u64) -> BTreeSet<String> {
@@ -317,7 +317,7 @@ mod tests {
                 .unwrap()
                 .join(" ");
             let command = format!("splitbrain run --system {} {arguments}", field.system.name());
-            if let Err(error) = resolve(RunOptions::from_command(&command).unwrap()) {
+            if let Err(error) = configure(TestOptions::from_command(&command).unwrap()) {
                 panic!("{}: {command}: {error}", trial.strategy);
             }
             assert!(field.has(&trial), "{trial:?}");

@@ -56,7 +56,7 @@ use crate::catalog;
 use crate::config::{self, Speed, draw_seed};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
-use crate::options::RunOptions;
+use crate::options::TestOptions;
 use crate::output;
 use crate::shrink::{ShrinkOptions, shrink};
 use crate::store::{self, RunFolder, new_entry};
@@ -171,9 +171,9 @@ pub fn hunt(options: &HuntOptions) -> Result<Exit> {
     check(system, &options.nemesis, options.budget)?;
     let turns = strategy::turns(&options.strategy)?;
     let pieces = options.option.iter().flat_map(|text| text.split(','));
-    let settings = RunOptions {
+    let settings = TestOptions {
         option: pieces.map(str::to_owned).collect(),
-        ..RunOptions::default()
+        ..TestOptions::default()
     }
     .with_literal_commas();
     let program = settings
@@ -216,7 +216,7 @@ pub fn hunt(options: &HuntOptions) -> Result<Exit> {
     };
     let plain = plain_name(&subject);
     let named_system = asked_for.filter(|_| named.is_none()).unwrap_or(system.name());
-    let scale = TimeScale::of(&config::resolve(RunOptions {
+    let scale = TimeScale::of(&config::configure(TestOptions {
         system: Some(named_system.to_owned()),
         nodes: Some(field.sizes[0]),
         failover_time: options.failover_time,

@@ -238,12 +238,12 @@ mod tests {
     use splitbrain_reports::results::Fault;
 
     use super::*;
-    use crate::config::resolve;
-    use crate::options::RunOptions;
+    use crate::config::configure;
+    use crate::options::TestOptions;
 
     fn pacing(system: &str) -> (Pacing, Field) {
-        let options = RunOptions::from_command(&format!("splitbrain run --system {system}")).unwrap();
-        let scale = TimeScale::of(&resolve(options).unwrap()).unwrap();
+        let options = TestOptions::from_command(&format!("splitbrain run --system {system}")).unwrap();
+        let scale = TimeScale::of(&configure(options).unwrap()).unwrap();
         let field = Field {
             kinds: vec![(FaultKind::Kill, 1)],
             ..Field::unrestricted(system)

@@ -308,8 +308,8 @@ fn prose(found: &Found, width: usize) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::resolve;
-    use crate::options::RunOptions;
+    use crate::config::configure;
+    use crate::options::TestOptions;
 
     #[test]
     fn each_names_versions_that_can_be_had_and_a_run_that_can_be() {
@@ -329,7 +329,7 @@ mod tests {
                 assert!(is_released || version == INSTALLED, "{name}");
                 let options = [bug.options, told].concat().join(" ");
                 let line = format!("splitbrain run --system={name} {options}{faults}");
-                let test = resolve(RunOptions::from_command(&line).unwrap()).unwrap();
+                let test = configure(TestOptions::from_command(&line).unwrap()).unwrap();
                 assert_eq!(test.system, name);
             }
         }

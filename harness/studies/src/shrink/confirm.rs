@@ -132,10 +132,10 @@ mod tests {
     use tempfile::TempDir;
 
     use super::*;
-    use crate::config::resolve;
+    use crate::config::configure;
     use crate::exit::Exit;
     use crate::failure::Result;
-    use crate::options::RunOptions;
+    use crate::options::TestOptions;
     use crate::shrink::bug::Bug;
     use crate::shrink::player::{Play, Played};
     use crate::shrink::progress::Progress;
@@ -235,7 +235,7 @@ mod tests {
         interrupted_after: u32,
         store: Option<&Path>,
     ) -> Option<(End, Trials)> {
-        let test = resolve(RunOptions::from_command(command).unwrap()).unwrap();
+        let test = configure(TestOptions::from_command(command).unwrap()).unwrap();
         let whole = Setup::new(&test, test.schedule.clone());
         let fake = Fake {
             store: store.map(Path::to_owned),
@@ -320,10 +320,10 @@ mod tests {
 
     #[test]
     fn a_whole_that_never_fails_smaller_stays_as_it_is() {
-        let test = resolve(RunOptions::from_command(WHOLE).unwrap()).unwrap();
+        let test = configure(TestOptions::from_command(WHOLE).unwrap()).unwrap();
         let rate = |setup: &Setup| {
             let test = setup.test();
-            let whole = resolve(RunOptions::from_command(WHOLE).unwrap()).unwrap();
+            let whole = configure(TestOptions::from_command(WHOLE).unwrap()).unwrap();
             let is_whole = (&test.schedule, &test.nodes) == (&whole.schedule, &whole.nodes)
                 && (test.concurrency, test.time_limit) == (60, whole.time_limit);
             f64::from(u8::from(

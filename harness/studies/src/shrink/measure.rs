@@ -128,13 +128,13 @@ mod tests {
     use splitbrain_nemesis::schedule::Schedule;
 
     use super::*;
-    use crate::config::resolve;
-    use crate::options::RunOptions;
+    use crate::config::configure;
+    use crate::options::TestOptions;
     use crate::shrink::target::Target;
     use crate::shrink::target::tests::{breaking, target};
 
     fn run(number: u32, targets: &[Target]) -> Best {
-        let test = resolve(RunOptions::from_command("splitbrain run --seed 1").unwrap()).unwrap();
+        let test = configure(TestOptions::from_command("splitbrain run --seed 1").unwrap()).unwrap();
         Best {
             setup: Setup::new(&test, Schedule::default()),
             results: breaking(targets),

@@ -223,11 +223,11 @@ fn part(number: usize, now: usize, before: usize) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::resolve;
-    use crate::options::RunOptions;
+    use crate::config::configure;
+    use crate::options::TestOptions;
 
     fn setup(line: &str) -> Setup {
-        let test = resolve(RunOptions::from_command(line).unwrap()).unwrap();
+        let test = configure(TestOptions::from_command(line).unwrap()).unwrap();
         let schedule = test.schedule.clone();
         Setup::new(&test, schedule)
     }
@@ -246,7 +246,7 @@ mod tests {
             test.schedule_file = Some(path);
         }
         let command = rerun::command(&test, setup.all_read_modes());
-        resolve(RunOptions::from_command(&command).unwrap()).unwrap()
+        configure(TestOptions::from_command(&command).unwrap()).unwrap()
     }
 
     #[test]

@@ -11,7 +11,7 @@ use super::Parts;
 use crate::check::claims::check_claims;
 use crate::check::long::Outcome;
 use crate::check::{JudgeOptions, RunHistory, memory};
-use crate::config::options::RunOptions;
+use crate::config::options::TestOptions;
 use crate::config::test_file::Test;
 use crate::workload::Random;
 
@@ -96,7 +96,7 @@ fn write(test: &Test, path: &Path, flaw: Flaw) {
 
 fn test() -> Test {
     let line = "splitbrain run --read-mode log,follower-local";
-    crate::config::resolve(RunOptions::from_command(line).unwrap()).unwrap()
+    crate::config::configure(TestOptions::from_command(line).unwrap()).unwrap()
 }
 
 fn limits(test: &Test) -> JudgeOptions {

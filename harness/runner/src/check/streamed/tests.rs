@@ -7,7 +7,7 @@ use crate::check::claim_checker::{ClaimChecker, Finding};
 use crate::check::claims::context;
 use crate::check::isolation::strongest_held;
 use crate::check::{JudgeOptions, RunHistory};
-use crate::config::options::RunOptions;
+use crate::config::options::TestOptions;
 use crate::config::test_file::Test;
 use crate::history::{Buffer, Event, Response};
 use crate::workload::ops::{EVENTUAL, Effect, OWN_RULE, Op};
@@ -250,7 +250,7 @@ fn test_of(workload: &str) -> Test {
     let line = format!(
         "splitbrain run --workload {workload} {keys} --read-mode log,read-index --concurrency 4 --nodes 1"
     );
-    crate::config::resolve(RunOptions::from_command(&line).unwrap()).unwrap()
+    crate::config::configure(TestOptions::from_command(&line).unwrap()).unwrap()
 }
 
 fn seeds(count: u64) -> std::ops::Range<u64> {

@@ -7,7 +7,7 @@ use splitbrain_nemesis::schedule::{FaultVariant, Schedule, ScheduledFault};
 use splitbrain_reports::results::CounterexampleOp;
 
 use super::*;
-use crate::config::options::RunOptions;
+use crate::config::options::TestOptions;
 
 const MS: u64 = 1_000_000;
 
@@ -76,8 +76,8 @@ fn seen(node: &str, role: &str, term: u64, when_ms: Range<u64>) -> [NemesisEvent
 
 /// What is told of a history of three nodes whose last op is the culprit.
 fn told(ops: Vec<Op>, faults: &[(FaultVariant, Range<u64>)], roles: &[[NemesisEvent; 2]]) -> Vec<Answered> {
-    let options = RunOptions::from_command("splitbrain run --nodes 3 --nemesis partition").unwrap();
-    let mut test = crate::config::resolve(options).unwrap();
+    let options = TestOptions::from_command("splitbrain run --nodes 3 --nemesis partition").unwrap();
+    let mut test = crate::config::configure(options).unwrap();
     let numbered = || (0..).zip(faults);
     let scheduled = numbered().map(|(id, (variant, _))| ScheduledFault {
         id,

@@ -1,9 +1,9 @@
 use splitbrain_checker::history::{History, Key, ProcessId, ReadModeId, Value};
 
 use super::*;
+use crate::config::configure;
 use crate::config::defaults::OK_OPS_MIN;
-use crate::config::options::RunOptions;
-use crate::config::resolve;
+use crate::config::options::TestOptions;
 use crate::config::test_file::Test;
 use crate::config::time_scale::TimeScale;
 
@@ -50,7 +50,7 @@ struct Run {
 impl Run {
     fn new(options: &str) -> Self {
         let line = format!("splitbrain run --nemesis kill --seed 1 {options}");
-        let mut test = resolve(RunOptions::from_command(&line).unwrap()).unwrap();
+        let mut test = configure(TestOptions::from_command(&line).unwrap()).unwrap();
         test.schedule.events.truncate(1);
         test.read_modes.truncate(2);
         let fault = Fault {

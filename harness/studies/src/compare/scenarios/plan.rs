@@ -12,7 +12,7 @@ use crate::compare::contestants::Entrant;
 use crate::compare::plan::PlannedRun;
 use crate::config;
 use crate::failure::Result;
-use crate::options::RunOptions;
+use crate::options::TestOptions;
 use crate::schedule_file;
 use crate::store::RunFolder;
 use crate::time_scale::{Failover, TimeScale};
@@ -144,7 +144,7 @@ impl Subject<'_> {
             true => MOVING_CLIENTS_PER_NODE * pairs,
             false => CLIENTS_MIN.next_multiple_of(pairs),
         };
-        let options = RunOptions {
+        let options = TestOptions {
             system: Some(catalog::reference(system)),
             mutant: (self.entrant.mutant).map(|mutant| format!("{}/{}", system.name(), mutant.name)),
             option: test
@@ -171,12 +171,13 @@ impl Subject<'_> {
             seed: Some(test.seed),
             name: Some(name),
             store: Some(test.store.clone()),
-            ..RunOptions::default()
+            writes_avoid_faults: Some(true),
+            speed: Some(test.speed),
+            ..TestOptions::default()
         };
-        let mut extra = config::ExtraRunOptions::default();
-        (extra.writes_avoid_faults, extra.speed) = (Some(true), Some(test.speed));
+
         Ok(PlannedRun {
-            test: config::resolve_with(options, &extra)?,
+            test: config::configure(options)?,
             all_read_modes: false,
             ..self.base.clone()
         })
