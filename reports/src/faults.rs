@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::results::{NemesisEvent, Results};
+use crate::results::{NemesisEvent, RunResults};
 
 /// A fault with the time that it was in force.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,7 +29,7 @@ pub(crate) fn time_ns(event: &NemesisEvent) -> u64 {
 
 /// The faults by their start. The results know best; faults that only the nemesis' own log knows (of a run that
 /// broke off before it was judged) are added from there.
-pub(crate) fn bands(results: &Results, nemesis: &[NemesisEvent]) -> Vec<Band> {
+pub(crate) fn bands(results: &RunResults, nemesis: &[NemesisEvent]) -> Vec<Band> {
     let mut by_id = BTreeMap::new();
     for event in nemesis {
         match event {
@@ -90,7 +90,7 @@ const NO_ROLE: &str = "unknown";
 
 /// The roles of each node over time, as far as they are known, the nodes of the results first and in their order.
 pub(crate) fn roles(
-    results: &Results,
+    results: &RunResults,
     nemesis: &[NemesisEvent],
     end_ns: u64,
 ) -> Vec<(String, Vec<RoleSpan>)> {
@@ -152,7 +152,7 @@ mod tests {
             role: "paused".into(),
             term: 1,
         };
-        let found = roles(&Results::default(), &nemesis, 90);
+        let found = roles(&RunResults::default(), &nemesis, 90);
         assert_eq!(found, [("n1".to_owned(), vec![paused])]);
     }
 }

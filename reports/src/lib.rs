@@ -1,7 +1,7 @@
 //! Run reports: self-contained pages and SVG plots.
 //!
-//! This crate reads results and draws them; it decides nothing. A [`RunReport`] borrows what a run left behind, and
-//! [`run_page`] turns it into one HTML file that needs no network and admits no script but its own, while [`plots`]
+//! This crate reads results and draws them; it decides nothing. A [`RunData`] borrows what a run left behind, and
+//! [`render_run`] turns it into one HTML file that needs no network and admits no script but its own, while [`plot_run`]
 //! draws the same figures as files of their own. [`check_page`] does the same for a history that was only checked,
 //! [`comparison::comparison_page`] for a comparison and [`campaign::campaign_page`] for all nights of a campaign.
 //!
@@ -13,6 +13,7 @@ mod assets;
 pub mod campaign;
 pub mod check;
 pub mod comparison;
+mod compat;
 mod counterexample;
 pub mod event_log;
 mod faults;
@@ -27,6 +28,7 @@ pub mod store;
 mod timeline;
 
 pub use check::check_page;
-pub use page::{run_page, run_page_with};
-pub use plots::{Plot, plots};
-pub use report::{ReadStaleness, RunReport, sample_step};
+pub use compat::{RunReport, plots, run_page, run_page_with};
+pub use page::render_run;
+pub use plots::{Plot, plot_run};
+pub use report::{ReadStaleness, RunData, sample_step};

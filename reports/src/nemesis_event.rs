@@ -10,11 +10,11 @@ pub enum NemesisEvent {
     Start {
         /// Nanoseconds on the history's clock.
         time: u64,
-        /// The [`id`](crate::results::Fault::id) of the fault.
+        /// The [`id`](crate::results::FaultRecord::id) of the fault.
         fault: u32,
-        /// Its [`kind`](crate::results::Fault::kind).
+        /// Its [`kind`](crate::results::FaultRecord::kind).
         kind: String,
-        /// Its [`variant`](crate::results::Fault::variant).
+        /// Its [`variant`](crate::results::FaultRecord::variant).
         variant: String,
         /// The affected nodes.
         nodes: Vec<String>,
@@ -23,7 +23,7 @@ pub enum NemesisEvent {
     Stop {
         /// Nanoseconds on the history's clock.
         time: u64,
-        /// The [`id`](crate::results::Fault::id) of the fault.
+        /// The [`id`](crate::results::FaultRecord::id) of the fault.
         fault: u32,
         /// Whether its effect was confirmed.
         proven: bool,

@@ -7,20 +7,16 @@ use crate::assets;
 use crate::counterexample::CounterexampleView;
 use crate::event_log::{Cause, Excerpt};
 use crate::format::{count, duration_ms, moment, plural, quantity};
-use crate::plots::{self, plots};
-use crate::report::{RunReport, Span};
-use crate::results::{Claim, ClaimVerdict, Fault, Results, RunVerdict, StalenessFigures, SystemError};
+use crate::plots::{self, plot_run};
+use crate::report::{RunData, Span};
+use crate::results::{
+    Claim, ClaimVerdict, FaultRecord, RunResults, RunVerdict, StalenessFigures, SystemError,
+};
 use crate::timeline::{self, Selection};
 
 /// The page of a run: one HTML document that fetches nothing and runs no script but its own.
 #[must_use]
-pub fn run_page(report: &RunReport<'_>) -> String {
-    run_page_with(report, &Cause::default(), &Excerpt::default())
-}
-
-/// The same page with the explanation of the first anomaly, and the event log.
-#[must_use]
-pub fn run_page_with(report: &RunReport<'_>, cause: &Cause, log: &Excerpt) -> String {
+pub fn render_run(report: &RunData<'_>, cause: &Cause, log: &Excerpt) -> String {
     if report.results.is_of_ended_system() && report.history.ops.is_empty() {
         return ended_page(report);
     }
@@ -50,7 +46,7 @@ pub fn run_page_with(report: &RunReport<'_>, cause: &Cause, log: &Excerpt) -> St
         log_omitted: log.omitted,
         messages_json: crate::messages::json(report, span),
         shown: shown(&selection, report.ops()),
-        plots: plots(report).into_iter().map(PlotView::new).collect(),
+        plots: plot_run(report).into_iter().map(PlotView::new).collect(),
         faults: results
             .faults
             .iter()
@@ -68,7 +64,7 @@ struct RunPage<'a> {
     policy: String,
     styles: &'static [&'static str],
     scripts: &'static [&'static str],
-    report: &'a RunReport<'a>,
+    report: &'a RunData<'a>,
     verdict: Badge,
     mutant: &'a str,
     facts: Vec<Fact>,
@@ -91,7 +87,7 @@ struct RunPage<'a> {
 }
 
 /// The page of a run whose nodes ended before clients could ask them: their last words, and no tables of nothing.
-fn ended_page(report: &RunReport<'_>) -> String {
+fn ended_page(report: &RunData<'_>) -> String {
     let results = report.results;
     let page = EndedPage {
         policy: assets::policy(&assets::COMPARISON_SCRIPTS, &assets::STYLES),
@@ -115,18 +111,18 @@ struct EndedPage<'a> {
     policy: String,
     styles: &'static [&'static str],
     scripts: &'static [&'static str],
-    report: &'a RunReport<'a>,
+    report: &'a RunData<'a>,
     verdict: Badge,
     mutant: &'a str,
     facts: Vec<Fact>,
 }
 
 /// The faults of the schedule; of an older run, whose results did not say, those that were injected.
-fn scheduled(results: &Results) -> usize {
+fn scheduled(results: &RunResults) -> usize {
     results.faults_scheduled.max(results.faults.len())
 }
 
-fn proven(results: &Results) -> usize {
+fn proven(results: &RunResults) -> usize {
     results.faults.iter().filter(|fault| fault.proven).count()
 }
 
@@ -139,7 +135,7 @@ pub(crate) struct Badge {
 }
 
 /// The verdict of a run, or that there is none because the user's own system ended.
-fn badge(results: &Results) -> Badge {
+fn badge(results: &RunResults) -> Badge {
     let badge = verdict_badge(results.verdict);
     let text = match results.error_of_system() {
         Some(SystemError::Crash) => "Node crashed",
@@ -202,7 +198,7 @@ pub(crate) struct Fact {
     pub(crate) more: String,
 }
 
-fn nodes(results: &Results) -> String {
+fn nodes(results: &RunResults) -> String {
     let nodes = plural(results.nodes.len() as u64, "node", "nodes");
     let others = [
         (results.observers, "observer", "observers"),
@@ -214,7 +210,7 @@ fn nodes(results: &Results) -> String {
     })
 }
 
-fn facts(results: &Results) -> Vec<Fact> {
+fn facts(results: &RunResults) -> Vec<Fact> {
     let fact = |name, value, more| Fact { name, value, more };
     let ops = &results.ops;
     let first_ok = match results.first_ok_ms {
@@ -412,7 +408,7 @@ impl PlotView {
 
 /// A row of the table of faults.
 struct FaultRow<'a> {
-    fault: &'a Fault,
+    fault: &'a FaultRecord,
     nodes: String,
     start: String,
     stop: String,
@@ -420,7 +416,7 @@ struct FaultRow<'a> {
 }
 
 impl<'a> FaultRow<'a> {
-    fn new(fault: &'a Fault, span: Span) -> Self {
+    fn new(fault: &'a FaultRecord, span: Span) -> Self {
         let length = fault
             .stop_ns
             .map(|stop| duration_ms(stop.saturating_sub(fault.start_ns) as f64 / 1e6));

@@ -4,7 +4,7 @@ use splitbrain_checker::history::{History, OpIndex};
 
 use crate::faults::{self, Band};
 use crate::messages::Diagram;
-use crate::results::{NemesisEvent, Results};
+use crate::results::{NemesisEvent, RunResults};
 
 /// How stale one read was. Both figures are provable lower bounds.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -27,7 +27,7 @@ impl ReadStaleness {
 
 /// Everything that a run left behind, as the page needs it.
 #[derive(Clone, Copy, Debug)]
-pub struct RunReport<'a> {
+pub struct RunData<'a> {
     /// The run's name, `raft-registers-partition`.
     pub title: &'a str,
     /// When the run began, on the wall clock, ready to be shown: `2026-01-31 03:00:12 UTC`.
@@ -35,7 +35,7 @@ pub struct RunReport<'a> {
     /// The version of Splitbrain that ran it.
     pub version: &'a str,
     /// What the run found.
-    pub results: &'a Results,
+    pub results: &'a RunResults,
     /// The ops.
     pub history: &'a History,
     /// What each of them is, in words; none where they are ops of registers, which say it themselves.
@@ -53,6 +53,31 @@ pub struct RunReport<'a> {
     pub configuration: &'a [(String, String)],
     /// The log files of the nodes, as paths relative to the page.
     pub logs: &'a [String],
+    /// Unlike `#[non_exhaustive]`, this allows the struct update syntax in other crates.
+    #[doc(hidden)]
+    pub non_exhaustive: (),
+}
+
+impl<'a> RunData<'a> {
+    /// A run without any other data. Use it with the struct update syntax, because releases add fields.
+    #[must_use]
+    pub fn new(results: &'a RunResults, history: &'a History) -> Self {
+        Self {
+            title: "",
+            started: "",
+            version: "",
+            results,
+            history,
+            texts: &[],
+            nemesis: &[],
+            diagram: None,
+            staleness: &[],
+            concurrency: 0,
+            configuration: &[],
+            logs: &[],
+            non_exhaustive: (),
+        }
+    }
 }
 
 /// The stretch of the history's clock that a page covers, in nanoseconds.
@@ -90,7 +115,7 @@ pub fn sample_step(ops: u64) -> u32 {
     u32::try_from(ops.div_ceil(SAMPLE_OPS).max(1)).unwrap_or(u32::MAX)
 }
 
-impl RunReport<'_> {
+impl RunData<'_> {
     /// Whether `history` is a [sample](sample_step) of the run.
     pub(crate) fn is_sampled(&self) -> bool {
         !self.history.origin.is_empty()

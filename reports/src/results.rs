@@ -5,6 +5,7 @@ use std::ops::Range;
 use serde::{Deserialize, Serialize};
 
 use crate::assertions::{Assertion, SATISFIED};
+pub use crate::compat::{Fault, Results};
 use crate::messages::MessageStats;
 pub use crate::nemesis_event::NemesisEvent;
 
@@ -150,7 +151,7 @@ pub struct Claim {
 
 /// One fault of the schedule and what shows that it took effect.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct Fault {
+pub struct FaultRecord {
     /// Its number in the schedule, from 0.
     pub id: u32,
     /// `partition`, `kill`, `pause`.
@@ -176,9 +177,25 @@ pub struct Fault {
     /// The event at which it was injected, as a clause: "after it synced `wal`".
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trigger: Option<String>,
+    /// Why the system rejected an action.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rejection: Option<String>,
+    /// Whether a rollback found the files of a node unchanged.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub found_no_change: bool,
+    /// The nodes that had synced no file before a power failure.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unsynced_nodes: Vec<String>,
+    /// What a power failure did to the disks, as nodes and sentences.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub data_losses: Vec<(String, String)>,
+    /// Unlike `#[non_exhaustive]`, this allows the struct update syntax in other crates.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub non_exhaustive: (),
 }
 
-impl Fault {
+impl FaultRecord {
     /// The time in which certainly all of it was in force, on the history's clock. One that was never healed lasts for
     /// ever.
     #[must_use]
@@ -281,11 +298,11 @@ pub struct Answered {
 /// A fault in force at a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FaultInForce {
-    /// [`Fault::id`].
+    /// [`FaultRecord::id`].
     pub id: u32,
-    /// [`Fault::kind`].
+    /// [`FaultRecord::kind`].
     pub kind: String,
-    /// [`Fault::variant`].
+    /// [`FaultRecord::variant`].
     pub variant: String,
 }
 
@@ -336,9 +353,9 @@ impl CounterexampleOp {
     }
 }
 
-/// The whole of `results.json`.
+/// The content of `results.json`. Construct it with `..Default::default()`, because releases add fields.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct Results {
+pub struct RunResults {
     /// The verdict.
     pub verdict: RunVerdict,
     /// Why, in a sentence or two.
@@ -382,7 +399,7 @@ pub struct Results {
     #[serde(default)]
     pub faults_scheduled: usize,
     /// The faults that were injected, with their evidence.
-    pub faults: Vec<Fault>,
+    pub faults: Vec<FaultRecord>,
     /// How often another node became leader and a write was then acknowledged. Absent if the system has no leader.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failovers: Option<u64>,
@@ -416,6 +433,22 @@ pub struct Results {
     pub notes: Vec<String>,
     /// How long checking took, milliseconds.
     pub check_ms: f64,
+    /// The notes that help to diagnose a cluster that did not start.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub hints: Vec<String>,
+    /// Whether a signal ended the run early.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub interrupted: bool,
+    /// Whether the cluster did not recover while the host may have been overloaded.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub stalled_on_busy_host: bool,
+    /// The [revision](Self::REVISION) of the file. It is 0 up to release ee5fc29.
+    #[serde(default)]
+    pub revision: u32,
+    /// Unlike `#[non_exhaustive]`, this allows the struct update syntax in other crates.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub non_exhaustive: (),
 }
 
 /// A condition for a pass: a run that does not meet it could not have found the violations that it was meant to find.
@@ -477,7 +510,18 @@ pub struct EndedNode {
     pub last_lines: Vec<String>,
 }
 
-impl Results {
+impl RunResults {
+    /// The revision that this release writes. A revision only adds fields.
+    pub const REVISION: u32 = 1;
+
+    /// Parses the `results.json` of any release, and derives the fields that an earlier revision lacks.
+    ///
+    /// # Errors
+    /// If the text is not such a file.
+    pub fn from_json(text: &str) -> serde_json::Result<Self> {
+        serde_json::from_str(text).map(crate::compat::upgrade)
+    }
+
     /// The claims about the history and the cluster: all but those that stand for [`assertions`](Self::assertions).
     pub fn history_claims(&self) -> impl Iterator<Item = &Claim> {
         self.claims.iter().filter(|claim| claim.claim != SATISFIED)

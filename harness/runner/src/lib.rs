@@ -4,7 +4,7 @@
 //!
 //! | module | responsibility |
 //! |---|---|
-//! | [`encoded`], [`exit`], [`failure`], [`host`], [`names`], [`output`], [`utc`] | errors, terminal output and other support |
+//! | [`exit`], [`failure`], [`host`], [`names`], [`output`], [`utc`] | errors, terminal output and other support |
 //! | [`fetch`] | downloads released versions of systems, and unpacks images |
 //! | [`config`] | resolves options, names and files |
 //! | [`store`] | the directory of a run |
@@ -25,7 +25,6 @@ pub mod check;
 mod cluster;
 mod compat;
 pub mod config;
-pub mod encoded;
 pub mod exit;
 pub mod failure;
 mod faults;

@@ -7,7 +7,7 @@ use std::path::Path;
 use splitbrain_checker::codec::{Format, Imported};
 use splitbrain_checker::history::DataModel;
 use splitbrain_checker::model::BuiltIn;
-use splitbrain_reports::results::{Claim, ClaimVerdict, Results, RunVerdict};
+use splitbrain_reports::results::{Claim, ClaimVerdict, RunResults, RunVerdict};
 
 use super::check_modes::OWN_CLAIMS;
 use crate::check::RunHistory;
@@ -112,8 +112,8 @@ fn test_of(file: &Path, by: &JudgeOptions) -> Result<Option<Test>> {
 /// Why the run in this directory did not pass, if the cause is something that checking its history again cannot change: missing
 /// evidence, a crash, or a violation that is not in the history.
 fn doubt_of_run(directory: &Path) -> Option<String> {
-    let results: Results =
-        serde_json::from_str(&fs::read_to_string(directory.join("results.json")).ok()?).ok()?;
+    let results: RunResults =
+        RunResults::from_json(&fs::read_to_string(directory.join("results.json")).ok()?).ok()?;
     let is_in_history = |claim: &Claim| claim.verdict == ClaimVerdict::Invalid && !claim.shown_by.is_empty();
     let is_undecided = |claim: &Claim| claim.verdict == ClaimVerdict::Unknown;
     let has_doubt = match results.verdict {

@@ -12,7 +12,7 @@ use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output;
 use crate::report::cause;
-use crate::report::redraw::results;
+use crate::report::redraw::read_results;
 use crate::store::RunFolder;
 use crate::test_file::Test;
 use crate::units::Span;
@@ -66,7 +66,7 @@ fn time_ns(text: &str) -> std::result::Result<u64, String> {
 
 pub(super) fn logs(args: &LogsArgs) -> Result<Exit> {
     let run = RunFolder::open(&args.run)?;
-    let (test, results) = (Test::read(&run.test_json())?, results(&run).ok());
+    let (test, results) = (Test::read(&run.test_json())?, read_results(&run).ok());
     let nemesis = if run.nemesis().exists() {
         read_nemesis(&run.nemesis())?
     } else {
@@ -87,7 +87,7 @@ pub(super) fn logs(args: &LogsArgs) -> Result<Exit> {
         "violation" => {
             let time = cause::stored(&run)
                 .anomaly_ns
-                .or_else(|| cause::anomaly_ns(results.as_ref()?, &nemesis));
+                .or_else(|| cause::first_anomaly_ns(results.as_ref()?, &nemesis));
             time.ok_or_else(|| {
                 "the run has no anomaly at a known time; omit --around, or give it a time".to_owned()
             })
@@ -115,7 +115,7 @@ pub(super) fn logs(args: &LogsArgs) -> Result<Exit> {
     }
 
     let operations = args.key.iter().flat_map(|key| logs::of_key(&run, key));
-    let timed = logs::events(&run, results.as_ref(), &nemesis, operations);
+    let timed = logs::timeline(&run, results.as_ref(), &nemesis, operations);
     let timed = timed
         .skip_while(|entry| entry.time < from)
         .take_while(|entry| entry.time <= to);

@@ -32,11 +32,7 @@ pub(crate) fn take_over(run: &Path, folder: &Path) -> Result<()> {
 ///
 /// # Errors
 /// If it is no run, or cannot be written.
-pub(crate) fn settle(
-    folder: &Path,
-    shrunk_from: Option<PathBuf>,
-    all_read_modes: bool,
-) -> Result<(RunFolder, Test)> {
+pub(crate) fn settle(folder: &Path, shrunk_from: Option<PathBuf>) -> Result<(RunFolder, Test)> {
     let run = RunFolder::open(folder)?;
     let mut test = Test::read(&run.test_json())?;
     test.shrunk_from = shrunk_from;
@@ -47,11 +43,11 @@ pub(crate) fn settle(
         let asked = folder.join(ASKED);
         RunFolder::write(
             &asked,
-            schedule_file::recorded(&test.schedule, &[], test.first_node()).as_bytes(),
+            schedule_file::to_toml(&test.schedule, &[], test.first_node()).as_bytes(),
         )?;
         test.schedule_file = Some(asked);
     }
-    test.command = rerun::command(&test, all_read_modes);
+    test.command = rerun::command(&test, test.has_all_read_modes);
     RunFolder::write(&run.test_json(), test.to_json().as_bytes())?;
     Ok((run, test))
 }

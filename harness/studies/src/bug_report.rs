@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_reports::event_log::{Cause, Entry};
-use splitbrain_reports::results::{Claim, ClaimVerdict, Counterexample, Fault, Results, RunVerdict};
+use splitbrain_reports::results::{Claim, ClaimVerdict, Counterexample, FaultRecord, RunResults, RunVerdict};
 use splitbrain_runner::history::read_nemesis;
 use splitbrain_runner::logs;
 use splitbrain_systems::SystemSpec;
@@ -19,7 +19,7 @@ use crate::failure::{Failure, Result};
 use crate::output::{self, markdown_block, markdown_code, markdown_text};
 use crate::program::parse_json;
 use crate::report::cause;
-use crate::report::redraw::{redraw, results};
+use crate::report::redraw::{read_results, redraw};
 use crate::repro::Attempt;
 use crate::rerun;
 use crate::schedule_file;
@@ -59,7 +59,7 @@ struct Extras {
 /// # Errors
 /// If the run has no violation, or its files cannot be read or written.
 pub fn write(folder: &RunFolder) -> Result<PathBuf> {
-    let (test, results) = (Test::read(&folder.test_json())?, results(folder)?);
+    let (test, results) = (Test::read(&folder.test_json())?, read_results(folder)?);
     let broken = || (results.claims.iter()).filter(|claim| claim.verdict == ClaimVerdict::Invalid);
     let mode = results.counterexample.as_ref().map(|example| &example.read_mode);
     let claim = broken().find(|claim| Some(&claim.read_mode) == mode);
@@ -100,9 +100,9 @@ fn has_own_file(test: &Test) -> bool {
     test.spec().and_then(SystemSpec::path).is_some()
 }
 
-fn log_before(folder: &RunFolder, results: &Results, anomaly_ns: Option<u64>) -> Vec<Entry> {
+fn log_before(folder: &RunFolder, results: &RunResults, anomaly_ns: Option<u64>) -> Vec<Entry> {
     let nemesis = read_nemesis(&folder.nemesis()).unwrap_or_default();
-    let entries = logs::events(folder, Some(results), &nemesis, std::iter::empty());
+    let entries = logs::timeline(folder, Some(results), &nemesis, std::iter::empty());
     let mut last = VecDeque::new();
     for mut entry in entries.take_while(|entry| anomaly_ns.is_some_and(|at| entry.time <= at)) {
         entry.text = format!("{}: {:.LOG_LINE_CHARS_MAX$}", entry.source, entry.text);
@@ -119,7 +119,7 @@ fn confirmed(folder: &RunFolder) -> Option<(u64, u64)> {
     Some((again["failed"].as_u64()?, again["of"].as_u64()?)).filter(|(_, runs)| *runs > 0)
 }
 
-fn report(test: &Test, results: &Results, claim: &Claim, extras: &Extras) -> String {
+fn report(test: &Test, results: &RunResults, claim: &Claim, extras: &Extras) -> String {
     // A violation that is found by querying the nodes, such as a failure to recover, has no counterexample.
     let example = results.counterexample.as_ref();
     let assertion = results.assertions.iter().find(|it| it.title() == claim.read_mode);
@@ -178,7 +178,7 @@ fn report(test: &Test, results: &Results, claim: &Claim, extras: &Extras) -> Str
     }
     section("Environment", &setting(test, results));
     section("Reproducibility", &how_often(extras));
-    section("Steps to reproduce", &again(test, results));
+    section("Steps to reproduce", &again(test));
     let files = files(test, extras);
     if !files.is_empty() {
         section("Files", &files);
@@ -246,15 +246,15 @@ fn ops(example: &Counterexample) -> String {
 }
 
 /// The faults near the counterexample, or all faults if there is none, in the order of injection.
-fn faults(faults: &[Fault], example: Option<&Counterexample>) -> String {
+fn faults(faults: &[FaultRecord], example: Option<&Counterexample>) -> String {
     let ops = || example.iter().flat_map(|example| &example.ops);
     let zero = ops().map(|op| op.start_ns).min().unwrap_or(0);
     let end = ops().map(|op| op.end_ns.unwrap_or(op.start_ns)).max();
-    let is_near = |fault: &&Fault| {
+    let is_near = |fault: &&FaultRecord| {
         let felt = fault.felt_ns();
         felt.end.saturating_add(BEFORE_NS) >= zero && end.is_none_or(|end| felt.start <= end)
     };
-    let mut near: Vec<&Fault> = faults.iter().filter(is_near).collect();
+    let mut near: Vec<&FaultRecord> = faults.iter().filter(is_near).collect();
     near.sort_by_key(|fault| fault.start_ns);
     if near.is_empty() {
         return "No fault was active at or shortly before the violation.".to_owned();
@@ -283,7 +283,7 @@ fn faults(faults: &[Fault], example: Option<&Counterexample>) -> String {
     text
 }
 
-fn setting(test: &Test, results: &Results) -> String {
+fn setting(test: &Test, results: &RunResults) -> String {
     let system = test.system().ok();
     let version = match (&results.system_version, test.spec()) {
         (Some(version), _) => markdown_text(version),
@@ -368,10 +368,9 @@ fn how_often(extras: &Extras) -> String {
 }
 
 /// The command that reproduces the run, without the store and the directories of this machine.
-fn again(test: &Test, results: &Results) -> String {
-    let all_read_modes = !results.command.contains(" --read-mode ");
+fn again(test: &Test) -> String {
     let mut files = Vec::new();
-    let arguments = rerun::arguments(test, all_read_modes).into_iter();
+    let arguments = rerun::arguments(test, test.has_all_read_modes).into_iter();
     let arguments: Vec<(&str, String)> = arguments
         .filter(|(flag, _)| *flag != "store")
         .map(|(flag, value)| match flag {
@@ -429,7 +428,7 @@ fn files(test: &Test, extras: &Extras) -> String {
     let schedule = (test.schedule_file.as_ref()).map(|_| {
         toml(
             SCHEDULE_FILE,
-            schedule_file::recorded(&test.schedule, &[], test.first_node()),
+            schedule_file::to_toml(&test.schedule, &[], test.first_node()),
         )
     });
     let mut text = String::new();
@@ -512,26 +511,23 @@ mod tests {
             staleness: StalenessFigures::default(),
             read_latency_ms: LatencyMs::default(),
         };
-        let fault = |start_s: u64| Fault {
+        let fault = |start_s: u64| FaultRecord {
             id: 0,
             kind: "kill".to_owned(),
             variant: "minority".to_owned(),
             nodes: vec!["n2".to_owned()],
-            start_asked_ns: None,
             start_ns: start_s * 1_000_000_000,
-            stop_asked_ns: None,
-            trigger: None,
             stop_ns: Some((start_s + 1) * 1_000_000_000),
             proven: true,
-            evidence: Vec::new(),
+            ..FaultRecord::default()
         };
-        let results = Results {
+        let results = RunResults {
             system: "etcd@3.4.16".to_owned(),
             system_version: Some("3.4.16".to_owned()),
             command: "splitbrain run etcd@3.4.16".to_owned(),
             faults: vec![fault(0), fault(60)],
             counterexample: Some(example),
-            ..Results::default()
+            ..RunResults::default()
         };
         let attempt = |verdict, same_claim| Attempt { verdict, same_claim };
         let extras = Extras {
@@ -565,7 +561,7 @@ mod tests {
         }
         assert!(!text.contains("from 60"), "{text}");
         assert!(!text.contains("/home/me") && !text.contains("--store"), "{text}");
-        let without_counterexample = Results {
+        let without_counterexample = RunResults {
             counterexample: None,
             ..results
         };

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use splitbrain_nemesis::schedule::{FaultVariant, Schedule, ScheduledFault};
-use splitbrain_reports::results::Results;
+use splitbrain_reports::results::RunResults;
 
 use crate::units::Span;
 
@@ -39,7 +39,7 @@ pub(crate) fn schedule(variant: FaultVariant, wait: Duration) -> Schedule {
 }
 
 /// The failover time that a run measured, rounded up to a tenth of a second.
-pub(crate) fn failover_time(results: &Results) -> Option<Span> {
+pub(crate) fn failover_time(results: &RunResults) -> Option<Span> {
     let ms = results.failover_ms?.ceil() as u64;
     Some(Span::millis(ms.max(1).next_multiple_of(100)))
 }

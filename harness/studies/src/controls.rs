@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use serde::Serialize;
 use splitbrain_checker::model::BuiltIn;
-use splitbrain_reports::results::{Results, RunVerdict, SystemError};
+use splitbrain_reports::results::{RunResults, RunVerdict, SystemError};
 
 pub use crate::compat::options::run;
 use crate::config::control::{self, Control};
@@ -191,15 +191,15 @@ fn ignores_rollback(test: &Test) -> Option<&'static str> {
 }
 
 /// Whether a run lacks evidence that the baseline has.
-fn has_less_evidence(results: &Results, baseline: &Results) -> bool {
-    let unmet = |results: &Results| -> BTreeSet<String> {
+fn has_less_evidence(results: &RunResults, baseline: &RunResults) -> bool {
+    let unmet = |results: &RunResults| -> BTreeSet<String> {
         let conditions = results.evidence.iter().filter(|it| it.required && !it.met);
         conditions.map(|it| it.name.clone()).collect()
     };
     baseline.verdict == RunVerdict::Pass || !unmet(results).is_subset(&unmet(baseline))
 }
 
-fn reaction(control: Control, results: &Results, baseline: &Results) -> (Reaction, String) {
+fn reaction(control: Control, results: &RunResults, baseline: &RunResults) -> (Reaction, String) {
     let applied = results
         .evidence
         .iter()

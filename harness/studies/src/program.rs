@@ -11,7 +11,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use splitbrain_reports::results::Results;
+use splitbrain_reports::results::RunResults;
 use tokio::sync::watch;
 
 use crate::exit::Exit;
@@ -99,7 +99,7 @@ pub async fn wait(
 ///
 /// # Errors
 /// [`Failure::Host`] if it cannot be started, or gives no results: with its last words.
-pub fn results_of(command: &mut Command, what: &str) -> Result<Results> {
+pub fn results_of(command: &mut Command, what: &str) -> Result<RunResults> {
     stored(command, what).map(|stored| stored.results)
 }
 
@@ -107,7 +107,7 @@ pub fn results_of(command: &mut Command, what: &str) -> Result<Results> {
 #[derive(Debug)]
 pub struct Stored {
     /// What it found.
-    pub results: Results,
+    pub results: RunResults,
     /// Where all else of it is.
     pub folder: PathBuf,
 }

@@ -10,14 +10,14 @@ use std::path::PathBuf;
 
 use clap::Args;
 use serde::{Deserialize, Serialize};
-use splitbrain_reports::results::{Results, RunVerdict};
+use splitbrain_reports::results::{RunResults, RunVerdict};
 
 use crate::config;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output;
 use crate::program::{results_of, this_program};
-use crate::report::redraw::results;
+use crate::report::redraw::read_results;
 use crate::rerun;
 use crate::run;
 use crate::schedule_file;
@@ -58,7 +58,7 @@ pub(crate) struct Attempt {
 }
 
 impl Attempt {
-    fn of(original: &Results, results: &Results) -> Self {
+    fn of(original: &RunResults, results: &RunResults) -> Self {
         Self {
             verdict: results.verdict,
             same_claim: breaks_the_same(original, results),
@@ -72,7 +72,7 @@ impl Attempt {
     }
 
     /// All attempts to reproduce a run.
-    pub(crate) fn all(run: &RunFolder, original: &Results) -> Vec<Self> {
+    pub(crate) fn all(run: &RunFolder, original: &RunResults) -> Vec<Self> {
         if let Ok(text) = fs::read_to_string(run.path().join(ATTEMPTS)) {
             return text
                 .lines()
@@ -82,7 +82,7 @@ impl Attempt {
         // Earlier versions left only the runs themselves.
         let runs = fs::read_dir(run.path().join("repro/repro"));
         let runs = runs.into_iter().flatten().flatten();
-        runs.filter_map(|entry| results(&RunFolder::open(&entry.path()).ok()?).ok())
+        runs.filter_map(|entry| read_results(&RunFolder::open(&entry.path()).ok()?).ok())
             .map(|results| Self::of(original, &results))
             .collect()
     }
@@ -113,7 +113,7 @@ pub fn repro(options: &ReproOptions) -> Result<Exit> {
         return Err(Failure::Usage("--runs must be at least 1".to_owned()));
     }
     let folder = RunFolder::open(&options.run)?;
-    let was = results(&folder)?;
+    let was = read_results(&folder)?;
     let (test, all_read_modes) = again(&folder, options)?;
     let mut found = Found {
         run: options.run.clone(),
@@ -147,7 +147,7 @@ pub fn repro(options: &ReproOptions) -> Result<Exit> {
             ));
         }
         // Of a run without a verdict there may be many reasons.
-        let badge = output::badge(&results);
+        let badge = output::results_badge(&results);
         let mut said = format!("[{number}/{}] {badge}: {}", options.times, results.reason);
         if let Some(answered) = results
             .counterexample
@@ -191,7 +191,7 @@ fn text(found: &Found) -> String {
 /// The test of a stored run as it is run again.
 fn again(folder: &RunFolder, options: &ReproOptions) -> Result<(Test, bool)> {
     let mut test = Test::read(&folder.test_json())?;
-    let all_read_modes = !test.command.contains(" --read-mode ");
+    let all_read_modes = test.has_all_read_modes;
     test.store = options
         .store
         .clone()
@@ -215,7 +215,7 @@ fn again(folder: &RunFolder, options: &ReproOptions) -> Result<(Test, bool)> {
         fs::create_dir_all(&test.store).map_err(|error| Failure::not_writable(&test.store, &error))?;
         RunFolder::write(
             &path,
-            schedule_file::recorded(&test.schedule, &[], test.first_node()).as_bytes(),
+            schedule_file::to_toml(&test.schedule, &[], test.first_node()).as_bytes(),
         )?;
         test.schedule_file = Some(path);
         test.forget_how_faults_were_drawn();
@@ -228,7 +228,7 @@ fn draws_others(test: &Test) -> bool {
     !config::drawn(test).is_ok_and(|drawn| drawn.events == test.schedule.events)
 }
 
-fn play(test: &Test, all_read_modes: bool) -> Result<Results> {
+fn play(test: &Test, all_read_modes: bool) -> Result<RunResults> {
     let mut command = this_program()?;
     command.args(["run", "--json"]);
     command.args(rerun::words(test, all_read_modes));
@@ -236,7 +236,7 @@ fn play(test: &Test, all_read_modes: bool) -> Result<Results> {
 }
 
 /// Whether a claim that was broken then is broken now.
-fn breaks_the_same(was: &Results, now: &Results) -> bool {
+fn breaks_the_same(was: &RunResults, now: &RunResults) -> bool {
     use splitbrain_reports::results::{Claim, ClaimVerdict};
     let broken = |claim: &&Claim| claim.verdict == ClaimVerdict::Invalid;
     let is_broken_now = |then: &Claim| {

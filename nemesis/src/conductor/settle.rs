@@ -242,6 +242,10 @@ impl Conductor<'_> {
             sentences,
             objections,
         } = evidence;
+        self.arena
+            .network
+            .events()
+            .record_effects(part.event.id, part.fault.take_effects());
         (self.sink)(Event::Stopped {
             id: part.event.id,
             stop_asked_ns,

@@ -51,6 +51,10 @@ impl Disk {
         Inventory(files(image).into_iter().filter_map(before).collect())
     }
 
+    pub(crate) fn has_synced(&self) -> bool {
+        self.state().image.syncs > 0
+    }
+
     /// What the power failure after `inventory` did.
     pub(crate) fn losses(&self, node: Node, inventory: &Inventory) -> Vec<String> {
         let image = &self.state().image;
@@ -69,10 +73,7 @@ impl Disk {
             .filter(|(bytes, _)| *bytes != Some(0))
             .collect();
         losses.sort_by_key(|(bytes, before)| std::cmp::Reverse(bytes.unwrap_or(before.unsynced)));
-        let mut sentences = Vec::from_iter(
-            (image.syncs == 0).then(|| format!("{NO_SYNC}{node} had not synced any file during the load")),
-        );
-        sentences.extend(losses.iter().take(FILES_MAX).map(|(bytes, before)| {
+        let mut sentences = Vec::from_iter(losses.iter().take(FILES_MAX).map(|(bytes, before)| {
             let what = bytes.map_or("the whole file".to_owned(), |bytes| {
                 format!("{bytes} unsynced bytes of")
             });
@@ -80,12 +81,12 @@ impl Disk {
                 format!("last synced {} ms earlier", time.as_millis())
             });
             format!(
-                "{DATA_LOSS}{node} lost {what} `{}`, which it had {when}",
+                "{node} lost {what} `{}`, which it had {when}",
                 before.path.to_string_lossy().escape_debug()
             )
         }));
         if let Some(more @ 1..) = losses.len().checked_sub(FILES_MAX) {
-            sentences.push(format!("{DATA_LOSS}{node} lost data of {more} more files"));
+            sentences.push(format!("{node} lost data of {more} more files"));
         }
         sentences
     }

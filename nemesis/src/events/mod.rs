@@ -8,6 +8,7 @@ mod logs;
 mod messages;
 mod pattern;
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -17,6 +18,7 @@ pub(crate) use logs::LogFollower;
 pub(crate) use messages::{Connections, Flow, Packet};
 pub(crate) use pattern::matches_path;
 
+use crate::faults::Effects;
 use crate::node::Node;
 use crate::schedule::{EventKind, Trigger};
 
@@ -40,6 +42,7 @@ struct State {
     fired: Option<Fired>,
     files: files::Files,
     holds: messages::Holds,
+    effects: BTreeMap<u32, Effects>,
 }
 
 /// A trigger with its nodes resolved.
@@ -88,6 +91,16 @@ impl State {
 }
 
 impl Events {
+    pub(crate) fn record_effects(&self, fault: u32, effects: Effects) {
+        self.state().effects.insert(fault, effects);
+    }
+
+    /// Takes the effects of a fault, which are known when the conductor reports that it has stopped.
+    #[must_use]
+    pub fn take_effects(&self, fault: u32) -> Effects {
+        self.state().effects.remove(&fault).unwrap_or_default()
+    }
+
     fn state(&self) -> MutexGuard<'_, State> {
         self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -6,7 +6,7 @@
 use std::sync::mpsc::{Receiver, TryRecvError};
 
 use super::aim::{find_leaders, leader_patience};
-use super::{Arena, Evidence, Fault, FaultError};
+use super::{Arena, Effects, Evidence, Fault, FaultError};
 use crate::actions::{Actions, REJECTED, Response};
 use crate::node::Node;
 use crate::process::NodeState;
@@ -67,6 +67,13 @@ impl Action {
 }
 
 impl Fault for Action {
+    fn take_effects(&mut self) -> Effects {
+        Effects {
+            rejection: self.responses.first().and_then(|response| response.clone().err()),
+            ..Effects::default()
+        }
+    }
+
     fn start(&mut self, arena: Arena<'_>) -> Result<Vec<Node>, FaultError> {
         let actions = actions(arena)?;
         self.node = self.choose(arena)?;

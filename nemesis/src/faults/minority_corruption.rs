@@ -11,7 +11,7 @@ use std::path::PathBuf;
 
 use rand_chacha::ChaCha8Rng;
 
-use super::{Aim, Arena, Evidence, Fault, FaultError};
+use super::{Aim, Arena, Effects, Evidence, Fault, FaultError};
 use crate::data::{BYTES_MAX, Contents, DataDirectory};
 use crate::events::matches_path;
 use crate::node::Node;
@@ -34,6 +34,7 @@ struct MinorityCorruption {
     backups: Vec<Backup>,
     /// The evidence that has not been reported yet.
     evidence: Evidence,
+    effects: Effects,
 }
 
 struct Backup {
@@ -59,6 +60,7 @@ pub(crate) fn build(aim: Aim) -> Box<dyn Fault> {
         targets: Vec::new(),
         backups: Vec::new(),
         evidence: Evidence::default(),
+        effects: Effects::default(),
     })
 }
 
@@ -225,7 +227,7 @@ impl MinorityCorruption {
 
 impl Backup {
     /// Restores the files that still exist and have changed.
-    fn restore(self) -> io::Result<Outcome> {
+    fn restore(self, effects: &mut Effects) -> io::Result<Outcome> {
         let mut restored = Vec::new();
         for (file, old) in self.files {
             if let Some(current) = self.data.read(&file)?.filter(|current| *current != old) {
@@ -233,6 +235,7 @@ impl Backup {
                 restored.push(file);
             }
         }
+        effects.found_no_change |= restored.is_empty();
         Ok(match restored.is_empty() {
             true => Err(NOTHING_TO_ROLL_BACK.to_owned()),
             false => Ok(format!("rolled back {}", list(&restored))),
@@ -241,6 +244,10 @@ impl Backup {
 }
 
 impl Fault for MinorityCorruption {
+    fn take_effects(&mut self) -> Effects {
+        std::mem::take(&mut self.effects)
+    }
+
     fn start(&mut self, arena: Arena<'_>) -> Result<Vec<Node>, FaultError> {
         let is_running = |node, state: &NodeState| {
             matches!(state, NodeState::Running { .. }) && accessible_data(arena, node).is_some()
@@ -274,7 +281,7 @@ impl Fault for MinorityCorruption {
     fn stop(&mut self, arena: Arena<'_>) -> Result<(), FaultError> {
         while let Some(backup) = self.backups.pop() {
             match accessible_data(arena, backup.node) {
-                Some(_) => self.while_down(arena, backup.node, |_| backup.restore())?,
+                Some(_) => self.while_down(arena, backup.node, |this| backup.restore(&mut this.effects))?,
                 None => self.report(backup.node, Err("a disk fault prevented the rollback".to_owned())),
             }
         }

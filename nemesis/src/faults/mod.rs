@@ -154,6 +154,20 @@ impl Evidence {
     }
 }
 
+/// The facts about a fault that later steps depend on. Its [`Evidence`] describes them for users.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Effects {
+    /// Why the system rejected an action.
+    pub rejection: Option<String>,
+    /// Whether a rollback found the files of a node unchanged.
+    pub found_no_change: bool,
+    /// The nodes that had synced no file before a power failure.
+    pub unsynced_nodes: Vec<Node>,
+    /// What a power failure did to the disks, as nodes and sentences.
+    pub data_losses: Vec<(Node, String)>,
+}
+
 /// Why a fault could not be started, observed or stopped: a failure of the harness or the host, never a finding.
 #[derive(Debug, thiserror::Error)]
 pub enum FaultError {
@@ -250,6 +264,11 @@ pub trait Fault: Send {
     /// # Errors
     /// If the healing cannot be observed.
     fn evidence_after(&mut self, arena: Arena<'_>) -> Result<Evidence, FaultError>;
+
+    /// Returns what it did. This is called once, after [`evidence_after`](Self::evidence_after).
+    fn take_effects(&mut self) -> Effects {
+        Effects::default()
+    }
 }
 
 /// The fault that `scheduled` describes.

@@ -9,8 +9,8 @@ use std::thread;
 use std::time::Duration;
 
 use super::aim::Aim;
-use super::{Arena, Evidence, Fault, FaultError, disk, parallel, require_disks};
-use crate::disk::{Lost, Model, Planted, Tail};
+use super::{Arena, Effects, Evidence, Fault, FaultError, disk, parallel, require_disks};
+use crate::disk::{DATA_LOSS, Lost, Model, NO_SYNC, Planted, Tail};
 use crate::node::{Node, NodeSet};
 use crate::process::{NodeState, ProcessError};
 use crate::schedule::ScheduledFault;
@@ -31,6 +31,7 @@ pub(super) struct Power {
     seed: u64,
     killed: Vec<(Node, u32)>,
     seen: Evidence,
+    effects: Effects,
 }
 
 impl Power {
@@ -44,6 +45,7 @@ impl Power {
             seed: scheduled.seed,
             killed: Vec::new(),
             seen: Evidence::default(),
+            effects: Effects::default(),
         }
     }
 
@@ -78,7 +80,17 @@ impl Power {
             );
             self.seen.add(false, sentence);
         } else {
-            self.seen.sentences.extend(disk.losses(node, &inventory));
+            let mut report = |prefix: &str, sentence: String| {
+                self.seen.sentences.push(format!("{prefix}{sentence}"));
+                self.effects.data_losses.push((node, sentence));
+            };
+            if !disk.has_synced() {
+                self.effects.unsynced_nodes.push(node);
+                report(NO_SYNC, format!("{node} had not synced any file during the load"));
+            }
+            for sentence in disk.losses(node, &inventory) {
+                report(DATA_LOSS, sentence);
+            }
         }
         Ok(())
     }
@@ -110,6 +122,10 @@ impl Power {
 }
 
 impl Fault for Power {
+    fn take_effects(&mut self) -> Effects {
+        std::mem::take(&mut self.effects)
+    }
+
     fn set_up(&mut self, arena: Arena<'_>) -> Result<(), FaultError> {
         require_disks(arena)
     }

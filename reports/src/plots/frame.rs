@@ -9,7 +9,7 @@ use super::axis::Axis;
 use super::mark::{Mark, Shape};
 use super::theme;
 use crate::faults::Band;
-use crate::report::{RunReport, Span};
+use crate::report::{RunData, Span};
 
 /// Width of a plot that has no reason for another, in pixels. The page scales it.
 pub(super) const WIDTH: u32 = 960;
@@ -35,7 +35,7 @@ pub(super) type DrawResult = Result<(), Box<dyn std::error::Error>>;
 
 /// What every plot is drawn from.
 pub(super) struct Scene<'a> {
-    pub(super) report: &'a RunReport<'a>,
+    pub(super) report: &'a RunData<'a>,
     pub(super) span: Span,
     pub(super) bands: &'a [Band],
 }

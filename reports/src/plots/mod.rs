@@ -18,7 +18,7 @@ pub(crate) use campaign::plots as campaign_plots;
 pub(crate) use compare::plots as comparison_plots;
 pub(crate) use theme::for_page;
 
-use crate::report::RunReport;
+use crate::report::RunData;
 
 /// One plot.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -60,7 +60,7 @@ impl Plot {
 /// All plots of a run, in the order of the page. A plot without data says so in place of axes; that of the clocks is there
 /// only if they were read, as they are where faults bend them.
 #[must_use]
-pub fn plots(report: &RunReport<'_>) -> Vec<Plot> {
+pub fn plot_run(report: &RunData<'_>) -> Vec<Plot> {
     let bands = report.bands();
     let scene = frame::Scene {
         report,

@@ -10,7 +10,7 @@ use super::lanes::Lanes;
 use super::selection::Selection;
 use crate::faults::{self, RoleSpan};
 use crate::format::shorten;
-use crate::report::{ReadStaleness, RunReport, Span};
+use crate::report::{ReadStaleness, RunData, Span};
 
 /// What the texts of all ops take together, in characters, about; and one of them, at most and at least.
 const TEXT_CHARS: usize = 3_000_000;
@@ -99,7 +99,7 @@ struct Columns {
 }
 
 /// Packs the ops of `selection`.
-pub(crate) fn build(report: &RunReport<'_>, selection: &Selection) -> TimelineData {
+pub(crate) fn build(report: &RunData<'_>, selection: &Selection) -> TimelineData {
     let span = report.span();
     let ops = || selection.rows.iter().map(|&at| &report.history.ops[at]);
     let keys: BTreeSet<u64> = ops().map(|op| op.key.0).collect();
@@ -157,7 +157,7 @@ fn stale_row(read: &ReadStaleness, row_of: impl Fn(u64) -> Option<usize>) -> Opt
 }
 
 fn columns(
-    report: &RunReport<'_>,
+    report: &RunData<'_>,
     selection: &Selection,
     span: Span,
     keys: &[u64],
@@ -247,7 +247,7 @@ impl Columns {
     }
 }
 
-fn fault_bands(report: &RunReport<'_>, span: Span) -> Vec<FaultBand> {
+fn fault_bands(report: &RunData<'_>, span: Span) -> Vec<FaultBand> {
     let band = |band: faults::Band| FaultBand {
         id: band.id,
         start: span.micros(band.start_ns),

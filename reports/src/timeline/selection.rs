@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use splitbrain_checker::history::{Action, History, Op, Outcome};
 
-use crate::report::{ReadStaleness, RunReport};
+use crate::report::{ReadStaleness, RunData};
 
 /// The most ops that a page carries: about 3 MB of it.
 pub(crate) const MAX_OPS: usize = 100_000;
@@ -34,7 +34,7 @@ pub(crate) struct Kept {
 /// Chooses at most `limit` ops: by class in the order of their worth, each class whole while there is room and
 /// otherwise thinned evenly, and a share of the room reserved for an even sample of the rest, so that the page still
 /// shows the ordinary course of the run.
-pub(crate) fn select(report: &RunReport<'_>, limit: usize) -> Selection {
+pub(crate) fn select(report: &RunData<'_>, limit: usize) -> Selection {
     let history = report.history;
     if history.ops.len() <= limit {
         return Selection {
@@ -118,7 +118,7 @@ fn stale_reads(history: &History, staleness: &[ReadStaleness]) -> Vec<usize> {
 }
 
 /// The counterexample's ops and those next to them: of their key, and above all its mutators.
-fn neighbourhood(report: &RunReport<'_>) -> Vec<usize> {
+fn neighbourhood(report: &RunData<'_>) -> Vec<usize> {
     let Some(counterexample) = &report.results.counterexample else {
         return Vec::new();
     };
@@ -165,7 +165,7 @@ mod tests {
     use splitbrain_checker::history::{Key, OpIndex, ProcessId};
 
     use super::*;
-    use crate::results::{Counterexample, CounterexampleOp, LatencyMs, OpCounts, Results, RunVerdict};
+    use crate::results::{Counterexample, CounterexampleOp, LatencyMs, OpCounts, RunResults, RunVerdict};
 
     fn op(at: u64, outcome: Outcome, latency_ns: u64) -> Op {
         Op {
@@ -185,7 +185,7 @@ mod tests {
         }
     }
 
-    fn results(culprit: u64) -> Results {
+    fn results(culprit: u64) -> RunResults {
         let op = CounterexampleOp {
             index: culprit,
             in_short: None,
@@ -209,7 +209,7 @@ mod tests {
             answered: Vec::new(),
             cycle: Vec::new(),
         };
-        Results {
+        RunResults {
             verdict: RunVerdict::Violation,
             reason: String::new(),
             seed: 0,
@@ -233,12 +233,12 @@ mod tests {
             ended: Vec::new(),
             notes: Vec::new(),
             check_ms: 0.0,
-            ..Results::default()
+            ..RunResults::default()
         }
     }
 
     fn selected(history: &History, staleness: &[ReadStaleness], limit: usize) -> Selection {
-        let report = RunReport {
+        let report = RunData {
             diagram: None,
             title: "",
             started: "",
@@ -251,6 +251,7 @@ mod tests {
             concurrency: 4,
             configuration: &[],
             logs: &[],
+            non_exhaustive: (),
         };
         select(&report, limit)
     }

@@ -1,7 +1,7 @@
 //! The fraction of requests that succeeded.
 
 use splitbrain_checker::history::{Action, History, Op, Outcome};
-use splitbrain_reports::results::Fault;
+use splitbrain_reports::results::FaultRecord;
 use splitbrain_service::wire::ErrorCode;
 
 use crate::config::availability::Availability;
@@ -22,7 +22,7 @@ pub(crate) struct Served {
 
 impl Served {
     /// Counts the requests of a history, or of a part of it. A compare-and-set that finds another value has succeeded as a request.
-    pub(crate) fn count(&mut self, history: &History, load_end_ns: u64, faults: &[Fault]) {
+    pub(crate) fn count(&mut self, history: &History, load_end_ns: u64, faults: &[FaultRecord]) {
         let mismatches = [ErrorCode::KEY_DOES_NOT_EXIST.0, ErrorCode::PRECONDITION_FAILED.0].map(Some);
         let is_ok = |op: &&Op| {
             op.outcome == Outcome::Ok
@@ -32,7 +32,7 @@ impl Served {
         self.ok += ops.clone().filter(is_ok).count();
         let is_blocked = |op: &&Op| {
             let waited = op.invoked_ns + BLOCKED_NS..=op.end_ns();
-            let spans = |fault: &Fault| {
+            let spans = |fault: &FaultRecord| {
                 let end_ns = fault.in_force_ns().end;
                 waited.contains(&end_ns) && fault.start_ns + BLOCKED_NS <= end_ns
             };

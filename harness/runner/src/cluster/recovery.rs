@@ -14,7 +14,6 @@ use super::host_load::Strain;
 use super::nodes::Cluster;
 use super::view::{View, ask};
 use crate::config::time_scale::TimeScale;
-use crate::encoded::OVERLOADED;
 
 /// After this time a bundled system counts as never recovering. Its elections take less than a second.
 const NEVER: Duration = Duration::from_secs(30);
@@ -34,6 +33,8 @@ pub(crate) struct Recovery {
     pub(crate) doubts: Vec<String>,
     /// Why it will never recover, as far as a test can show.
     pub(crate) failure: Option<String>,
+    /// Whether only the load of the host prevents that conclusion.
+    pub(crate) is_host_busy: bool,
 }
 
 /// How long a cluster is awaited.
@@ -105,7 +106,7 @@ pub(crate) async fn recover(
     );
     let undecided = |reason: Option<String>| Recovery {
         doubts: [late.clone()].into_iter().chain(reason).collect(),
-        failure: None,
+        ..Recovery::default()
     };
     // A user's system may count its progress in its own way. It has certainly not recovered only if it has no leader, or, if it is
     // leaderless, if no node responds.
@@ -151,7 +152,10 @@ pub(crate) async fn recover(
             )));
         }
         return match strain.excuse(cluster.processes()) {
-            Some(excuse) => undecided(Some(format!("{OVERLOADED}: {excuse}"))),
+            Some(excuse) => Recovery {
+                is_host_busy: true,
+                ..undecided(Some(format!("the host may be overloaded: {excuse}")))
+            },
             None => Recovery {
                 failure: Some(describe(&apart, limits.total)),
                 ..undecided(None)

@@ -28,7 +28,6 @@ use super::readiness::{Output, Probe, Timing, cannot_start, failing_check};
 use super::reconfiguration::orders;
 use super::restarts::{self, Attempt};
 use super::{exec, isolation, sdk};
-use crate::encoded::NoteKind;
 
 /// Files in a node's state directory: its plan, whether its set-up is done, and what it waits for (nothing, once it is ready).
 const PLAN: &str = "plan.json";
@@ -139,7 +138,6 @@ pub(crate) fn notes(node: NodeId) -> Vec<String> {
     let mut lines: Vec<&str> = text.lines().collect();
     lines.sort_unstable();
     let note = |same: &[&str]| match same.len() {
-        _ if NoteKind::of(same[0]).is_some() => format!("{} ({node})", same[0]),
         1 => format!("{node}: {}", same[0]),
         times => format!("{node}: {} ({times} times)", same[0]),
     };

@@ -1,7 +1,9 @@
 //! Released items that the program no longer uses, as adapters to their replacements. The modules that had them
 //! re-export them.
 
+pub mod encoded;
 mod option_macro;
+pub(crate) mod results;
 pub(crate) mod rules;
 pub(crate) mod run_options;
 pub(crate) mod system_file;

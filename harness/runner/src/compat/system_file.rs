@@ -27,6 +27,20 @@ impl Test {
         (self.own_system, self.system_extensions) = parts.unwrap_or_default();
     }
 
+    /// Derives what the `stored` form of an earlier release lacks.
+    pub(crate) fn upgrade(&mut self, stored: &serde_json::Value) {
+        if stored.get("has_all_read_modes").is_none() {
+            self.has_all_read_modes = !self.command.contains(" --read-mode ");
+        }
+        // Some systems of the catalog were described in Rust.
+        if self.spec().is_none()
+            && let Some(Ok(spec)) = splitbrain_systems::catalog_spec(&self.system)
+            && spec.has_server()
+        {
+            self.set_spec(Some(spec));
+        }
+    }
+
     /// See [`Self::spec`].
     pub fn definition(&self) -> Option<Definition> {
         self.spec().cloned().map(Definition::from)

@@ -183,6 +183,7 @@ pub fn configure(options: TestOptions) -> Result<Test> {
         threads: Test::name_threads(&placements, &nodes, &read_modes),
         nodes,
         observers: observers.into(),
+        has_all_read_modes: read_modes.len() == all_read_modes(system, observers).count(),
         read_modes,
         per_connection,
         availability: options.availability,
@@ -238,8 +239,7 @@ pub fn configure(options: TestOptions) -> Result<Test> {
     super::minority::corruptible_nodes(&test)?;
     super::membership::check(system, &test.schedule, voters, observers)?;
     super::membership::place_clients(&mut test);
-    let possible = all_read_modes(system, observers).count();
-    test.command = rerun::command(&test, test.read_modes.len() == possible);
+    test.command = rerun::command(&test, test.has_all_read_modes);
     Ok(test)
 }
 

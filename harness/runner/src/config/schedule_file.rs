@@ -30,10 +30,11 @@ use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::schedule::{
     FaultKind, FaultVariant, Moment, Naming, Schedule, ScheduledFault, Trigger,
 };
-use splitbrain_reports::results::Fault;
+use splitbrain_reports::results::FaultRecord;
 use splitbrain_systems::input_file;
 
 use super::node_names::NodeNames;
+pub use crate::compat::results::recorded;
 use crate::failure::{Failure, Result};
 use crate::names;
 use crate::units::Span;
@@ -204,7 +205,7 @@ fn check(fault: &ScheduledFault, nodes: usize, first_node: u16) -> std::result::
 /// # Panics
 /// Never: all fields can be written as TOML.
 #[must_use]
-pub fn recorded(schedule: &Schedule, faults: &[Fault], first_node: u16) -> String {
+pub fn to_toml(schedule: &Schedule, faults: &[FaultRecord], first_node: u16) -> String {
     // Events happen at other nodes in another run, so their faults must not be tied to names.
     let is_relative = schedule.triggers().next().is_some() || schedule.repeat.is_some();
     let entry = |scheduled: &ScheduledFault| {
@@ -329,7 +330,7 @@ mod tests {
             .map(|it| (it.id, it.start_ms, it.stop_ms))
             .collect();
         assert_eq!(times, [(0, 2_000, 4_000), (1, 6_000, 8_000), (2, 10_000, 12_000)]);
-        let text = recorded(&schedule, &[], 1);
+        let text = to_toml(&schedule, &[], 1);
         assert_eq!(
             (text.matches("[[fault]]").count(), parse(&text).unwrap()),
             (1, schedule)
@@ -345,21 +346,18 @@ mod tests {
         let intervals = Intervals::for_time_limit(30_000);
         let mut drawn = Schedule::generate(3, &FaultKind::ALL, 30_000, &intervals, 5).unwrap();
         drawn.target(3, 5);
-        let struck = |scheduled: &ScheduledFault| Fault {
+        let struck = |scheduled: &ScheduledFault| FaultRecord {
             id: scheduled.id,
             kind: scheduled.variant.kind().name().to_owned(),
             variant: scheduled.variant.name().to_owned(),
             nodes: vec!["n2".to_owned()],
             start_ns: 1,
-            start_asked_ns: None,
-            stop_asked_ns: None,
-            trigger: None,
             stop_ns: Some(2),
             proven: true,
-            evidence: Vec::new(),
+            ..FaultRecord::default()
         };
-        let faults: Vec<Fault> = drawn.events.iter().map(struck).collect();
-        let again = parse(&recorded(&drawn, &faults, 1)).unwrap();
+        let faults: Vec<FaultRecord> = drawn.events.iter().map(struck).collect();
+        let again = parse(&to_toml(&drawn, &faults, 1)).unwrap();
         let expected: Vec<ScheduledFault> = drawn
             .events
             .iter()
@@ -373,7 +371,7 @@ mod tests {
             .collect();
         assert_eq!(again.events, expected);
         // Played again, it is recorded as it was.
-        assert_eq!(recorded(&again, &faults, 1), recorded(&drawn, &faults, 1));
+        assert_eq!(to_toml(&again, &faults, 1), to_toml(&drawn, &faults, 1));
     }
 
     #[test]

@@ -59,6 +59,9 @@ pub struct Test {
     pub observers: usize,
     /// The read modes in use.
     pub read_modes: Vec<JudgedMode>,
+    /// Whether those are all that the cluster has, so that `command` names none.
+    #[serde(default)]
+    pub has_all_read_modes: bool,
     /// The names of the read modes whose claims hold only within a connection. Programs construct [`JudgedMode`], so it
     /// cannot have this field. [`Test::to_json`] and [`Test::read`] store it as `per_connection` in each read mode.
     #[serde(skip)]
@@ -246,13 +249,7 @@ impl Test {
                 test.per_connection.push(mode.name.clone());
             }
         }
-        // Earlier releases described some systems of the catalog in Rust.
-        if test.spec().is_none()
-            && let Some(Ok(spec)) = splitbrain_systems::catalog_spec(&test.system)
-            && spec.has_server()
-        {
-            test.set_spec(Some(spec));
-        }
+        test.upgrade(&stored);
         Ok(test)
     }
 

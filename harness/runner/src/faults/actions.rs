@@ -9,7 +9,7 @@ use splitbrain_nemesis::actions::{Actions, Response};
 use splitbrain_nemesis::commands::FaultCommands;
 use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::schedule::{FaultKind, Selector};
-use splitbrain_reports::results::Fault;
+use splitbrain_reports::results::FaultRecord;
 use splitbrain_systems::{System, Task};
 use tokio::runtime::Handle;
 use tokio::time::timeout;
@@ -17,7 +17,6 @@ use tokio::time::timeout;
 use crate::cluster::command::Logged;
 use crate::cluster::nodes::{Cluster, node_of};
 use crate::cluster::view::View;
-use crate::output::summary::rejection;
 
 /// The time limit of an action, and again of reverting it.
 pub(crate) const ACTION_TIMEOUT: Duration = Duration::from_secs(30);
@@ -129,7 +128,7 @@ impl Actions for Administrator {
 }
 
 /// A note for each action that the system rejected.
-pub(crate) fn rejections(faults: &[Fault]) -> Vec<String> {
+pub(crate) fn rejections(faults: &[FaultRecord]) -> Vec<String> {
     let actions = || {
         faults
             .iter()
@@ -140,18 +139,18 @@ pub(crate) fn rejections(faults: &[Fault]) -> Vec<String> {
     names.dedup();
     let note = |name: &String| {
         let attempts = || actions().filter(|fault| fault.variant == *name);
-        let reasons: Vec<&str> = attempts().filter_map(rejection).collect();
+        let reasons: Vec<&str> = attempts().filter_map(|it| it.rejection.as_deref()).collect();
         let (last, rejected, all) = (reasons.last()?, reasons.len(), attempts().count());
         // A request also fails if its node crashes while performing it.
-        let is_interrupted = |action: &Fault| {
+        let is_interrupted = |action: &FaultRecord| {
             let active = action.start_ns..action.stop_ns.unwrap_or(u64::MAX);
             let crashes = [FaultKind::Kill, FaultKind::Power, FaultKind::TornWrite].map(FaultKind::name);
-            let interrupts = |it: &Fault| {
+            let interrupts = |it: &FaultRecord| {
                 crashes.contains(&it.kind.as_str())
                     && active.contains(&it.start_ns)
                     && it.nodes.iter().any(|node| action.nodes.contains(node))
             };
-            rejection(action).is_some() && faults.iter().any(interrupts)
+            action.rejection.is_some() && faults.iter().any(interrupts)
         };
         let (outcome, untested) = match attempts().any(is_interrupted) {
             true => ("rejected or interrupted", ""),
@@ -159,7 +158,7 @@ pub(crate) fn rejections(faults: &[Fault]) -> Vec<String> {
             false => ("rejected", ""),
         };
         Some(format!(
-            "the action {name} was {outcome} in {rejected} of {all} attempts{untested}{last}"
+            "the action {name} was {outcome} in {rejected} of {all} attempts{untested}: {last}"
         ))
     };
     names.into_iter().filter_map(note).collect()
@@ -167,7 +166,6 @@ pub(crate) fn rejections(faults: &[Fault]) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_nemesis::actions::REJECTED;
 
     use super::*;
 
@@ -175,7 +173,7 @@ mod tests {
     fn only_a_crash_of_its_node_interrupts_an_action() {
         let fault = |kind: &str, node: &str| {
             let json = serde_json::json!({
-                "id": 0, "kind": kind, "variant": "x", "nodes": [node], "start_ns": 0, "proven": true, "evidence": [REJECTED],
+                "id": 0, "kind": kind, "variant": "x", "nodes": [node], "start_ns": 0, "proven": true, "evidence": [], "rejection": "no",
             });
             serde_json::from_value(json).unwrap()
         };

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use splitbrain_nemesis::node::Node;
-use splitbrain_reports::results::Fault;
+use splitbrain_reports::results::FaultRecord;
 use tokio::time;
 
 use crate::cluster::view::View;
@@ -30,15 +30,15 @@ pub(crate) struct Change {
 
 impl Change {
     /// The fault that took the old leader away from the new one. There is none if both were restarted, which also elects a leader.
-    pub(crate) fn cause<'a>(&self, faults: &'a [Fault]) -> Option<&'a Fault> {
+    pub(crate) fn cause<'a>(&self, faults: &'a [FaultRecord]) -> Option<&'a FaultRecord> {
         let (from, to) = (self.from.to_string(), self.to.to_string());
         let hit = faults.iter().filter(|fault| {
             fault.nodes.contains(&from)
                 && fault.felt_ns().end > self.from_ns
                 && fault.start_ns < self.elected_ns
         });
-        let is_active = |fault: &&Fault| fault.felt_ns().contains(&self.elected_ns);
-        let spares_successor = |fault: &&Fault| !fault.nodes.contains(&to);
+        let is_active = |fault: &&FaultRecord| fault.felt_ns().contains(&self.elected_ns);
+        let spares_successor = |fault: &&FaultRecord| !fault.nodes.contains(&to);
         let active = hit.clone().filter(is_active).rfind(spares_successor);
         active.or_else(|| hit.clone().next_back().filter(spares_successor))
     }
@@ -197,7 +197,7 @@ impl Tracker {
 }
 
 /// The median duration of the failovers that were completed during a fault at the old leader, in milliseconds.
-pub(crate) fn median_ms(changes: &[Change], faults: &[Fault]) -> Option<f64> {
+pub(crate) fn median_ms(changes: &[Change], faults: &[FaultRecord]) -> Option<f64> {
     let duration_ns = |change: &Change| {
         let cause = change
             .cause(faults)
@@ -248,18 +248,15 @@ mod tests {
 
     #[test]
     fn an_election_after_a_restart_of_all_nodes_has_no_cause() {
-        let fault = |start_ns, nodes: &[&str]| Fault {
+        let fault = |start_ns, nodes: &[&str]| FaultRecord {
             id: 0,
             kind: "kill".into(),
             variant: "named".into(),
             nodes: nodes.iter().map(|node| (*node).to_owned()).collect(),
             start_ns,
-            start_asked_ns: None,
-            stop_asked_ns: None,
-            trigger: None,
             stop_ns: Some(start_ns + 10),
             proven: true,
-            evidence: Vec::new(),
+            ..FaultRecord::default()
         };
         let faults = [fault(10, &["n1"]), fault(30, &["n1", "n2", "n3"])];
         let cause = |elected_ns| {

@@ -132,7 +132,7 @@ impl Context {
             let now_ns = || clock.now_ns();
             let mut sink = |event| {
                 control.iter_mut().for_each(|control| control.observe(&event));
-                log.take(event);
+                log.take(event, events);
             };
             let conducted = conduct_holding(&schedule, arena, &now_ns, origin_ns, stop, &mut sink, &mut hold);
             let is_whole = conducted.as_ref().is_ok_and(|it| *it == Conducted::default());

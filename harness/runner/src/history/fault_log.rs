@@ -8,8 +8,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use splitbrain_nemesis::conductor::Event;
+use splitbrain_nemesis::events::Events;
 use splitbrain_nemesis::node::Node;
-use splitbrain_reports::results::{Fault, NemesisEvent};
+use splitbrain_reports::results::{FaultRecord, NemesisEvent};
 
 use crate::failure::{Failure, Result};
 
@@ -26,7 +27,7 @@ pub(crate) struct State {
     failed: bool,
     /// The failure, told at the end.
     failure: Option<io::Error>,
-    pub(crate) faults: BTreeMap<u32, Fault>,
+    pub(crate) faults: BTreeMap<u32, FaultRecord>,
     /// Those of them that are not healed yet.
     active: BTreeSet<u32>,
     /// By how much all faults came later than scheduled, since the first waited for the load.
@@ -45,7 +46,7 @@ pub(crate) struct State {
 }
 
 impl State {
-    fn active(&self) -> impl Iterator<Item = &Fault> {
+    fn active(&self) -> impl Iterator<Item = &FaultRecord> {
         self.active.iter().map(|id| &self.faults[id])
     }
 }
@@ -95,7 +96,7 @@ impl NemesisLog {
     }
 
     /// Takes what the conductor did into account.
-    pub(crate) fn take(&self, event: Event) {
+    pub(crate) fn take(&self, event: Event, events: &Events) {
         match event {
             Event::Started {
                 id,
@@ -106,18 +107,15 @@ impl NemesisLog {
                 trigger,
             } => {
                 let nodes: Vec<String> = nodes.iter().map(ToString::to_string).collect();
-                let fault = Fault {
+                let fault = FaultRecord {
                     id,
                     kind: variant.kind().name().to_owned(),
                     variant: variant.name().to_owned(),
                     nodes,
                     start_asked_ns: Some(start_asked_ns),
                     start_ns,
-                    stop_asked_ns: None,
                     trigger,
-                    stop_ns: None,
-                    proven: false,
-                    evidence: Vec::new(),
+                    ..FaultRecord::default()
                 };
                 self.write(&started(&fault));
                 let mut state = self.state();
@@ -131,11 +129,16 @@ impl NemesisLog {
                 proven,
                 evidence,
             } => {
+                let effects = events.take_effects(id);
                 self.state().active.remove(&id);
                 if let Some(fault) = self.state().faults.get_mut(&id) {
                     (fault.stop_asked_ns, fault.stop_ns) = (Some(stop_asked_ns), Some(stop_ns));
                     fault.proven = proven;
                     fault.evidence.clone_from(&evidence);
+                    (fault.rejection, fault.found_no_change) = (effects.rejection, effects.found_no_change);
+                    fault.unsynced_nodes = effects.unsynced_nodes.iter().map(Node::to_string).collect();
+                    let losses = effects.data_losses.into_iter();
+                    fault.data_losses = losses.map(|(node, text)| (node.to_string(), text)).collect();
                 }
                 self.write(&NemesisEvent::Stop {
                     time: stop_ns,
@@ -163,7 +166,7 @@ impl NemesisLog {
 
     /// The faults so far, by their numbers.
     #[must_use]
-    pub(crate) fn faults(&self) -> Vec<Fault> {
+    pub(crate) fn faults(&self) -> Vec<FaultRecord> {
         self.state().faults.values().cloned().collect()
     }
 
@@ -210,7 +213,7 @@ impl NemesisLog {
     }
 }
 
-fn started(fault: &Fault) -> NemesisEvent {
+fn started(fault: &FaultRecord) -> NemesisEvent {
     NemesisEvent::Start {
         time: fault.start_ns,
         fault: fault.id,

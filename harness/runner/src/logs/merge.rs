@@ -7,9 +7,8 @@ use std::io::{BufRead, BufReader, Read as _};
 use std::iter;
 use std::path::Path;
 
-use splitbrain_nemesis::disk::{DATA_LOSS, NO_SYNC};
 use splitbrain_reports::event_log::Entry;
-use splitbrain_reports::results::{CounterexampleOp, NemesisEvent, Results};
+use splitbrain_reports::results::{CounterexampleOp, NemesisEvent, RunResults};
 
 use super::follower::clean;
 use super::source;
@@ -23,9 +22,9 @@ type Stream<'a> = Box<dyn Iterator<Item = Entry> + 'a>;
 
 /// The log lines of a run and the events of the harness, merged with `more`, which must be in time order. A run that was never
 /// checked has no `results`.
-pub fn events<'a, More: Iterator<Item = Entry> + 'a>(
+pub fn timeline<'a, More: Iterator<Item = Entry> + 'a>(
     run: &RunFolder,
-    results: Option<&Results>,
+    results: Option<&RunResults>,
     nemesis: &[NemesisEvent],
     more: More,
 ) -> impl Iterator<Item = Entry> + use<'a, More> {
@@ -146,14 +145,7 @@ pub(crate) fn role_in_term(role: &str, era: &str, term: u64) -> String {
     }
 }
 
-/// The part of a sentence of evidence that describes what a power failure did to a disk.
-pub(crate) fn disk_evidence(sentence: &str) -> Option<&str> {
-    sentence
-        .strip_prefix(DATA_LOSS)
-        .or_else(|| sentence.strip_prefix(NO_SYNC))
-}
-
-fn of_harness(results: Option<&Results>, nemesis: &[NemesisEvent]) -> Vec<Entry> {
+fn of_harness(results: Option<&RunResults>, nemesis: &[NemesisEvent]) -> Vec<Entry> {
     let era = results.map_or("term", |results| &results.era);
     let (mut entries, mut started) = (Vec::new(), std::collections::BTreeMap::new());
     let fault = |time: u64, text: String| Entry::new(time, None, source::FAULT, text);
@@ -179,15 +171,11 @@ fn of_harness(results: Option<&Results>, nemesis: &[NemesisEvent]) -> Vec<Entry>
                 let Some((start_ns, name)) = started.get(id) else {
                     continue;
                 };
-                let (lost, others): (Vec<&str>, Vec<&str>) = evidence
-                    .iter()
-                    .map(String::as_str)
-                    .partition(|it| disk_evidence(it).is_some());
-                entries.extend(
-                    lost.into_iter()
-                        .filter_map(disk_evidence)
-                        .map(|text| fault(*start_ns, text.to_owned())),
-                );
+                let record = results.and_then(|results| results.faults.iter().find(|it| it.id == *id));
+                let losses = || record.iter().flat_map(|it| &it.data_losses).map(|(_, text)| text);
+                entries.extend(losses().map(|text| fault(*start_ns, text.clone())));
+                let mut others = evidence.clone();
+                others.retain(|sentence| !losses().any(|text| sentence.ends_with(text)));
                 entries.push(fault(*time, format!("{name} ended: {}", others.join("; "))));
             }
             NemesisEvent::Node {

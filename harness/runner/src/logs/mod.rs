@@ -10,7 +10,8 @@ pub(crate) mod merge;
 pub(crate) mod operations;
 mod pattern;
 
-pub use merge::{events, untimed_lines};
+pub use crate::compat::results::events;
+pub use merge::{timeline, untimed_lines};
 pub use operations::of_key;
 
 /// The sources of the events that are not lines of a log.

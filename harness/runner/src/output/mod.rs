@@ -16,13 +16,13 @@ use std::sync::{Mutex, PoisonError};
 
 use splitbrain_drivers::secrets::redact;
 
+pub use crate::compat::results::{badge, rejection, summary, summary_with};
 pub use cause::events;
 pub(crate) use escape::is_unprintable;
 pub use escape::{markdown_block, markdown_code, markdown_text, printable};
 pub use prose::{breaks, broken, counterexample};
-pub use style::{badge, claim_badge, claim_glyph, run_badge};
-pub use summary::rejection;
-pub use summary::{summary, summary_with};
+pub use style::{claim_badge, claim_glyph, results_badge, run_badge};
+pub use summary::run_summary;
 pub use table::Table;
 pub use wrap::{paragraph, wrap};
 

@@ -2,27 +2,19 @@
 
 use std::path::Path;
 
-use splitbrain_nemesis::actions::REJECTED;
 use splitbrain_reports::event_log::Cause;
-use splitbrain_reports::results::{Claim, ClaimVerdict, EndedNode, Fault, Results, RunVerdict};
+use splitbrain_reports::results::{Claim, ClaimVerdict, EndedNode, FaultRecord, RunResults, RunVerdict};
 
 use super::plural;
 use super::wrap::{paragraph, wrap};
-use super::{Table, badge, claim_glyph, counterexample};
-use crate::encoded::NoteKind;
+use super::{Table, claim_glyph, counterexample, results_badge};
 
 /// The end of a run in the terminal: verdict, claims, faults, and where everything is.
 #[must_use]
-pub fn summary(results: &Results, folder: &Path, width: usize) -> String {
-    summary_with(results, &Cause::default(), folder, width)
-}
-
-/// The same, with the explanation of the first anomaly.
-#[must_use]
-pub fn summary_with(results: &Results, cause: &Cause, folder: &Path, width: usize) -> String {
+pub fn run_summary(results: &RunResults, cause: &Cause, folder: &Path, width: usize) -> String {
     let mut parts = vec![format!(
         "{}  {}\n{}\n",
-        badge(results),
+        results_badge(results),
         title(results),
         wrap(&results.reason, width)
     )];
@@ -50,7 +42,7 @@ pub fn summary_with(results: &Results, cause: &Cause, folder: &Path, width: usiz
         parts.push(load(results, width));
     } else {
         // Which container a node is, and why it may have failed.
-        let notes = results.notes.iter().filter(|note| NoteKind::of(note).is_some());
+        let notes = results.hints.iter();
         parts.extend(
             notes
                 .map(|note| paragraph(note, 0, width))
@@ -73,7 +65,7 @@ pub fn summary_with(results: &Results, cause: &Cause, folder: &Path, width: usiz
 }
 
 /// How to meet the conditions that the run missed. A violation or an error needs no more evidence.
-fn advice(results: &Results, width: usize) -> Option<String> {
+fn advice(results: &RunResults, width: usize) -> Option<String> {
     let mut all: Vec<&String> = results
         .evidence
         .iter()
@@ -105,7 +97,7 @@ fn last_words(ended: &[EndedNode]) -> Vec<String> {
     parts
 }
 
-fn title(results: &Results) -> String {
+fn title(results: &RunResults) -> String {
     let mutant = results
         .mutant
         .as_ref()
@@ -180,7 +172,7 @@ fn millis(ms: f64) -> String {
     }
 }
 
-fn load(results: &Results, width: usize) -> String {
+fn load(results: &RunResults, width: usize) -> String {
     let (ops, latency) = (&results.ops, &results.latency_ms);
     let mut lines = vec![format!(
         "{} ops: {} ok ({:.0}/s), {} fail, {} info; latency p50 {:.1} ms, p99 {:.1} ms, max {:.0} ms",
@@ -204,14 +196,8 @@ fn load(results: &Results, width: usize) -> String {
     lines.iter().map(|line| wrap(line, width) + "\n").collect()
 }
 
-/// The reason, after a colon, if this fault is an action that the system rejected.
-#[must_use]
-pub fn rejection(fault: &Fault) -> Option<&str> {
-    fault.evidence.iter().find_map(|it| it.strip_prefix(REJECTED))
-}
-
 /// The faults that were injected, and how many of the whole schedule are shown to have taken effect.
-fn faults(faults: &[Fault], scheduled: usize) -> String {
+fn faults(faults: &[FaultRecord], scheduled: usize) -> String {
     let proven = match faults.iter().filter(|fault| fault.proven).count() {
         1 if scheduled == 1 => "verified".to_owned(),
         all if all == scheduled => format!("all {all} verified"),
@@ -228,7 +214,7 @@ fn faults(faults: &[Fault], scheduled: usize) -> String {
         .iter()
         .map(|kind| format!("{} {kind}", count(kind)))
         .collect();
-    let rejected = match faults.iter().filter(|fault| rejection(fault).is_some()).count() {
+    let rejected = match faults.iter().filter(|fault| fault.rejection.is_some()).count() {
         0 => String::new(),
         count => format!(", except for {count} that the system rejected"),
     };
@@ -238,7 +224,7 @@ fn faults(faults: &[Fault], scheduled: usize) -> String {
     )
 }
 
-fn whereabouts(results: &Results, folder: &Path) -> String {
+fn whereabouts(results: &RunResults, folder: &Path) -> String {
     let logs = results.ended.iter().map(|ended| {
         let log = folder.join("nodes").join(&ended.node);
         format!("log     {}\n", log.display())
@@ -257,7 +243,11 @@ mod tests {
 
     use super::*;
 
-    fn results() -> Results {
+    fn summary(results: &RunResults, directory: &Path, width: usize) -> String {
+        run_summary(results, &Cause::default(), directory, width)
+    }
+
+    fn results() -> RunResults {
         let claim = |read_mode: &str, claim: &str, held: &str, verdict| Claim {
             system: "raft".into(),
             read_mode: read_mode.into(),
@@ -282,7 +272,7 @@ mod tests {
                 max: 30.0,
             },
         };
-        Results {
+        RunResults {
             verdict: RunVerdict::Pass,
             reason: "both claims held".into(),
             seed: 7,
@@ -330,11 +320,11 @@ mod tests {
             ended: Vec::new(),
             notes: Vec::new(),
             check_ms: 1.0,
-            ..Results::default()
+            ..RunResults::default()
         }
     }
 
-    fn shown(results: &Results, width: usize) -> String {
+    fn shown(results: &RunResults, width: usize) -> String {
         anstream::adapter::strip_str(&summary(results, Path::new("store/x"), width)).to_string()
     }
 
@@ -367,7 +357,7 @@ read mode              claim                 strongest held      stale/M   worst
                 "NameError: port".into(),
             ],
         };
-        let mut ended = Results {
+        let mut ended = RunResults {
             verdict: RunVerdict::HarnessError,
             reason: "n1 exited with status 1: NameError: port".into(),
             ops: OpCounts::default(),
@@ -395,18 +385,15 @@ again   splitbrain run --seed 7
 
     #[test]
     fn faults_are_counted_against_the_schedule() {
-        let fault = Fault {
+        let fault = FaultRecord {
             id: 0,
             kind: "kill".into(),
             variant: "one".into(),
             nodes: vec!["n1".into()],
             start_ns: 1,
-            start_asked_ns: None,
-            stop_asked_ns: None,
-            trigger: None,
             stop_ns: Some(2),
             proven: true,
-            evidence: Vec::new(),
+            ..FaultRecord::default()
         };
         let one = std::slice::from_ref(&fault);
         assert_eq!(faults(one, 1), "faults: 1 kill; verified to have taken effect");

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
 use splitbrain_reports::assertions::Status;
-use splitbrain_reports::results::{Claim, ClaimVerdict, Results, RunVerdict};
+use splitbrain_reports::results::{Claim, ClaimVerdict, RunResults, RunVerdict};
 
 use crate::failure::{Failure, Result};
 use crate::output::printable;
@@ -38,7 +38,7 @@ impl<'a> Junit<'a> {
     ///
     /// # Errors
     /// [`Failure::Host`] if it cannot be written.
-    pub(crate) fn write(&self, results: &Results) -> Result<()> {
+    pub(crate) fn write(&self, results: &RunResults) -> Result<()> {
         let report = report(results).to_string();
         let report =
             report.map_err(|error| Failure::host(format!("cannot generate the JUnit report: {error}")))?;
@@ -49,7 +49,7 @@ impl<'a> Junit<'a> {
     }
 }
 
-fn report(results: &Results) -> Report {
+fn report(results: &RunResults) -> Report {
     let subject = match &results.mutant {
         Some(mutant) => format!("{}/{mutant}", results.system),
         None => results.system.clone(),
@@ -97,7 +97,7 @@ fn report(results: &Results) -> Report {
     report
 }
 
-fn status(claim: &Claim, results: &Results) -> TestCaseStatus {
+fn status(claim: &Claim, results: &RunResults) -> TestCaseStatus {
     match claim.verdict {
         ClaimVerdict::Valid => TestCaseStatus::success(),
         ClaimVerdict::Invalid => {
@@ -150,10 +150,10 @@ mod tests {
             (RunVerdict::HarnessError, (4, 1, 2)),
             (RunVerdict::Pass, (4, 1, 1)),
         ] {
-            let results = Results {
+            let results = RunResults {
                 verdict,
                 claims: claims.clone(),
-                ..Results::default()
+                ..RunResults::default()
             };
             let text = report(&results).to_string().unwrap();
             assert!(text.contains(r"\u001b]0;title\u0007 \ufffe"), "{text}");

@@ -25,7 +25,7 @@ use std::ops::Range;
 use splitbrain_nemesis::grudge::Grudge;
 use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::schedule::Schedule;
-use splitbrain_reports::results::Fault;
+use splitbrain_reports::results::FaultRecord;
 
 use super::voters::{Electorate, is_majority};
 
@@ -104,7 +104,7 @@ impl Interval {
 impl Cuts {
     /// The cuts of a run of `count` nodes, the first `voters` of which vote at first, from its schedule and what its faults
     /// came to. A fault that was never healed lasts for ever.
-    pub fn new(count: usize, voters: usize, schedule: &Schedule, faults: &[Fault]) -> Self {
+    pub fn of_faults(count: usize, voters: usize, schedule: &Schedule, faults: &[FaultRecord]) -> Self {
         let nodes = Node::range(u16::try_from(count).unwrap_or(u16::MAX));
         let observers = count.saturating_sub(voters + schedule.spares());
         let mut cuts = Self {
@@ -262,19 +262,14 @@ mod tests {
         }
     }
 
-    fn fault(id: u32, nodes: &[&str], start_ns: u64, stop_ns: u64) -> Fault {
-        Fault {
+    fn fault(id: u32, nodes: &[&str], start_ns: u64, stop_ns: u64) -> FaultRecord {
+        FaultRecord {
             id,
-            kind: String::new(),
-            variant: String::new(),
             nodes: nodes.iter().map(|&name| name.to_owned()).collect(),
             start_ns,
-            start_asked_ns: None,
-            stop_asked_ns: None,
-            trigger: None,
             stop_ns: Some(stop_ns),
             proven: true,
-            evidence: Vec::new(),
+            ..FaultRecord::default()
         }
     }
 
@@ -284,7 +279,7 @@ mod tests {
         voters: usize,
         shape: PartitionShape,
         struck: &[&str],
-        kill: Option<Fault>,
+        kill: Option<FaultRecord>,
     ) -> Vec<Side> {
         let schedule = Schedule {
             events: vec![
@@ -295,7 +290,7 @@ mod tests {
         };
         let mut faults = vec![fault(0, struck, 100, 1000)];
         faults.extend(kill);
-        let cuts = Cuts::new(count, voters, &schedule, &faults);
+        let cuts = Cuts::of_faults(count, voters, &schedule, &faults);
         let cut = &cuts.partitions[0];
         cuts.nodes
             .iter()
@@ -330,7 +325,7 @@ mod tests {
     fn a_node_that_is_being_killed_or_started_may_be_up_or_down() {
         use Side::{Neither, Without};
         // n1 may be back already, and then n3 has a quorum with it.
-        let kill = Fault {
+        let kill = FaultRecord {
             stop_asked_ns: Some(150),
             ..fault(1, &["n1"], 50, 900)
         };
@@ -344,12 +339,12 @@ mod tests {
             events: vec![scheduled(0, FaultVariant::Partition(PartitionShape::One))],
             ..Schedule::default()
         };
-        let cut = Fault {
+        let cut = FaultRecord {
             start_asked_ns: Some(90),
             stop_asked_ns: Some(800),
             ..fault(0, &["n2"], 100, 1000)
         };
-        let cuts = Cuts::new(3, 3, &schedule, &[cut]);
+        let cuts = Cuts::of_faults(3, 3, &schedule, &[cut]);
         let interval = Interval {
             start_ns: 100,
             stop_ns: 800,
@@ -368,7 +363,7 @@ mod tests {
                 ..Schedule::default()
             };
             let faults = [fault(0, &["n2"], 100, 1000), fault(1, &["n1"], 250, 400)];
-            let cuts = Cuts::new(3, 3, &schedule, &faults);
+            let cuts = Cuts::of_faults(3, 3, &schedule, &faults);
             assert_eq!(cuts.partitions.len(), 1);
             let cut = &cuts.partitions[0];
             assert!(cuts.is_cut_otherwise(cut, DURING));
@@ -387,7 +382,7 @@ mod tests {
                 }],
                 ..Schedule::default()
             };
-            let cuts = Cuts::new(3, 3, &schedule, &[fault(0, &["n2"], 100, 1000)]);
+            let cuts = Cuts::of_faults(3, 3, &schedule, &[fault(0, &["n2"], 100, 1000)]);
             let side = |node| cuts.side(&cuts.partitions[0], Node(node), DURING);
             assert_eq!([1, 2, 3].map(side), [With, Without, With]);
         }

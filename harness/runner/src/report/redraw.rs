@@ -2,11 +2,12 @@
 
 use std::fs;
 
-use splitbrain_reports::results::Results;
+use splitbrain_reports::results::RunResults;
 
 use super::write;
 use crate::check::RunHistory;
 use crate::check::long::Long;
+pub use crate::compat::results::results;
 use crate::config::test_file::Test;
 use crate::failure::{Failure, Result};
 use crate::history::read_nemesis;
@@ -20,7 +21,7 @@ use crate::store::RunFolder;
 pub fn redraw(folder: &RunFolder) -> Result<()> {
     let test = Test::read(&folder.test_json())?;
     test.workload()?;
-    let results = results(folder)?;
+    let results = read_results(folder)?;
     let file = folder.history();
     let shown = results
         .counterexample
@@ -48,14 +49,14 @@ pub fn redraw(folder: &RunFolder) -> Result<()> {
     };
     let plots = folder.plots();
     fs::create_dir_all(&plots).map_err(|error| Failure::not_writable(&plots, &error))?;
-    write::write_report(folder, &test, &results, &run, &nemesis)
+    write::store_report(folder, &test, &results, &run, &nemesis)
 }
 
 /// What a stored run found.
 ///
 /// # Errors
 /// [`Failure::Input`] if it was never judged, or its results cannot be read.
-pub fn results(folder: &RunFolder) -> Result<Results> {
+pub fn read_results(folder: &RunFolder) -> Result<RunResults> {
     let path = folder.results();
     let text = fs::read_to_string(&path).map_err(|error| {
         Failure::Input(format!(
@@ -65,7 +66,7 @@ pub fn results(folder: &RunFolder) -> Result<Results> {
             folder.history().display()
         ))
     })?;
-    serde_json::from_str(&text).map_err(|error| {
+    RunResults::from_json(&text).map_err(|error| {
         Failure::Input(format!(
             "{}:{}:{}: {error}",
             path.display(),

@@ -1,7 +1,9 @@
 //! The faults of a run with triggers, in one sentence.
 
 use splitbrain_nemesis::schedule::{FaultKind, Schedule};
-use splitbrain_reports::results::{Fault, Results};
+use splitbrain_reports::results::{FaultRecord, RunResults};
+
+pub use crate::compat::results::{last_fault_before_failure, scenario};
 
 /// More faults make no readable sentence. `shrink` removes those that do not matter.
 const FAULTS_MAX: usize = 12;
@@ -9,12 +11,12 @@ const FAULTS_MAX: usize = 12;
 /// What happened, such as "n2 lost power after it synced `epoch` and before it synced `log`"; `None` if no trigger fired.
 /// Of a repeated schedule, it describes the last repetition whose faults were all injected before the counterexample ended, or the first.
 #[must_use]
-pub fn scenario(results: &Results, schedule: &Schedule) -> Option<String> {
+pub fn describe_faults(results: &RunResults, schedule: &Schedule) -> Option<String> {
     if schedule.repeat.is_none() {
         return sentence(&results.faults);
     }
     let len = schedule.once().events.len().max(1) as u32;
-    let last = last_fault_before_failure(results)?.id;
+    let last = preceding_fault(results)?.id;
     let round = ((last + 1) / len).saturating_sub(1);
     let later = if last / len > round {
         "; the failure appeared during the next repetition"
@@ -32,7 +34,7 @@ pub fn scenario(results: &Results, schedule: &Schedule) -> Option<String> {
 
 /// The last fault that was injected before the counterexample ended, or else before the run did.
 #[must_use]
-pub fn last_fault_before_failure(results: &Results) -> Option<&Fault> {
+pub fn preceding_fault(results: &RunResults) -> Option<&FaultRecord> {
     let ops = results.counterexample.iter().flat_map(|found| &found.ops);
     let end_ns = ops.map(|op| op.end_ns.unwrap_or(op.start_ns)).max();
     let earlier = results
@@ -42,18 +44,18 @@ pub fn last_fault_before_failure(results: &Results) -> Option<&Fault> {
     earlier.max_by_key(|fault| fault.start_ns)
 }
 
-fn sentence(faults: &[Fault]) -> Option<String> {
+fn sentence(faults: &[FaultRecord]) -> Option<String> {
     if faults.len() > FAULTS_MAX || faults.iter().all(|fault| fault.trigger.is_none()) {
         return None;
     }
-    let clause = |fault: &Fault| match &fault.trigger {
+    let clause = |fault: &FaultRecord| match &fault.trigger {
         Some(trigger) => format!("{} {trigger}", what(fault)),
         None => what(fault),
     };
     Some(faults.iter().map(clause).collect::<Vec<_>>().join("; then "))
 }
 
-fn what(fault: &Fault) -> String {
+fn what(fault: &FaultRecord) -> String {
     let (nodes, variant) = (fault.nodes.join(", "), &fault.variant);
     let was = if fault.nodes.len() == 1 { "was" } else { "were" };
     match (fault.kind.parse(), &fault.nodes[..]) {
@@ -94,18 +96,18 @@ mod tests {
             events: vec![hold(1), hold(2)],
             ..Schedule::default()
         };
-        let fault = |id: u32| Fault {
+        let fault = |id: u32| FaultRecord {
             id,
             start_ns: id.into(),
             trigger: Some("at once".to_owned()),
-            ..Fault::default()
+            ..FaultRecord::default()
         };
         for (injected, round) in [(1, 1), (3, 1), (4, 2), (5, 2)] {
-            let results = Results {
+            let results = RunResults {
                 faults: (0..injected).map(fault).collect(),
-                ..Results::default()
+                ..RunResults::default()
             };
-            let text = scenario(&results, &once.repeated(3.try_into().unwrap())).unwrap();
+            let text = describe_faults(&results, &once.repeated(3.try_into().unwrap())).unwrap();
             assert!(text.starts_with(&format!("in repetition {round},")), "{text}");
             assert_eq!(text.ends_with("next repetition"), injected > 2 * round);
         }

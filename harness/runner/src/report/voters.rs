@@ -8,7 +8,7 @@ use std::ops::Range;
 
 use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::schedule::{FaultKind, Schedule};
-use splitbrain_reports::results::Fault;
+use splitbrain_reports::results::FaultRecord;
 
 /// The voters of a run, over time. Times are nanoseconds on the history's clock.
 #[derive(Clone, Debug)]
@@ -31,7 +31,7 @@ struct Change {
 
 impl Electorate {
     /// The first `voters` nodes have a vote. Where there are `observers`, it is these that come and go, and the voters stay.
-    pub(crate) fn new(voters: usize, observers: usize, schedule: &Schedule, faults: &[Fault]) -> Self {
+    pub(crate) fn new(voters: usize, observers: usize, schedule: &Schedule, faults: &[FaultRecord]) -> Self {
         let at_first: BTreeSet<Node> = Node::range(u16::try_from(voters).unwrap_or(u16::MAX))
             .into_iter()
             .collect();
@@ -116,7 +116,7 @@ mod tests {
             }],
             ..Schedule::default()
         };
-        let fault = Fault {
+        let fault = FaultRecord {
             id: 0,
             kind: "membership".into(),
             variant: "replace".into(),
@@ -124,10 +124,9 @@ mod tests {
             start_ns: 200,
             start_asked_ns: Some(100),
             stop_asked_ns: Some(300),
-            trigger: None,
             stop_ns: Some(400),
             proven: true,
-            evidence: Vec::new(),
+            ..FaultRecord::default()
         };
         Electorate::new(3, observers, &schedule, &[fault])
     }

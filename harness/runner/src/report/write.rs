@@ -5,12 +5,13 @@ use std::collections::HashMap;
 use splitbrain_checker::history::{Action, History, NodeName, Op, Outcome};
 use splitbrain_checker::versions::Ordered;
 use splitbrain_reports::event_log::Cause;
-use splitbrain_reports::results::{NemesisEvent, OpCounts, Results};
-use splitbrain_reports::{RunReport, plots, run_page_with};
+use splitbrain_reports::results::{NemesisEvent, OpCounts, RunResults};
+use splitbrain_reports::{RunData, plot_run, render_run};
 
 use super::cause;
 use crate::check::RunHistory;
 use crate::check::results::stale_reads;
+pub use crate::compat::results::{write_report, write_results};
 use crate::config::test_file::Test;
 use crate::failure::Result;
 use crate::logs::operations;
@@ -46,7 +47,7 @@ fn count_ok(counts: &mut OpCounts, op: &Op) {
 ///
 /// # Errors
 /// If it cannot be written.
-pub fn write_results(folder: &RunFolder, results: &Results) -> Result<()> {
+pub fn store_results(folder: &RunFolder, results: &RunResults) -> Result<()> {
     let json = serde_json::to_string_pretty(results).expect("results are plain data");
     RunFolder::write(&folder.results(), format!("{json}\n").as_bytes())
 }
@@ -78,10 +79,10 @@ fn at_receivers(folder: &RunFolder, history: &History) -> History {
 ///
 /// # Errors
 /// If one cannot be written.
-pub fn write_report(
+pub(crate) fn store_report(
     folder: &RunFolder,
     test: &Test,
-    results: &Results,
+    results: &RunResults,
     run: &RunHistory<'_>,
     nemesis: &[NemesisEvent],
 ) -> Result<()> {
@@ -110,12 +111,10 @@ pub fn write_report(
         .system()
         .is_ok_and(|system| system.properties().driver.routes_requests());
     let routed = is_routed.then(|| at_receivers(folder, &run.history));
-    let report = RunReport {
+    let report = RunData {
         title: &test.name,
         started: &test.started,
         version: &test.splitbrain,
-        results,
-        history: routed.as_ref().unwrap_or(&run.history),
         texts: &run.texts(),
         nemesis,
         diagram: diagram.as_ref(),
@@ -123,9 +122,10 @@ pub fn write_report(
         concurrency: test.concurrency as u64,
         configuration: &configuration,
         logs: &folder.node_logs(&test.all_nodes()),
+        ..RunData::new(results, routed.as_ref().unwrap_or(&run.history))
     };
-    RunFolder::write(&folder.report(), run_page_with(&report, &cause, &log).as_bytes())?;
-    for plot in plots(&report) {
+    RunFolder::write(&folder.report(), render_run(&report, &cause, &log).as_bytes())?;
+    for plot in plot_run(&report) {
         RunFolder::write(
             &folder.plots().join(format!("{}.svg", plot.name)),
             plot.svg.as_bytes(),

@@ -5,13 +5,13 @@ use std::io;
 use nix::libc::EAFNOSUPPORT;
 use splitbrain_checker::history::History;
 use splitbrain_nemesis::network::ear::{Ear, Heard};
-use splitbrain_reports::results::{Fault, NemesisEvent};
+use splitbrain_reports::results::{FaultRecord, NemesisEvent};
 
 use super::record::Recorded;
 use crate::config::test_file::Test;
 use crate::failure::Result;
 use crate::history::Clock;
-use crate::report::coverage::{Scene, Sights};
+use crate::report::coverage::{Observed, Sights};
 use crate::store::RunFolder;
 
 /// Listens from now on, if that is asked for.
@@ -44,7 +44,7 @@ pub(super) fn note(heard: Option<&io::Result<Heard>>) -> Option<String> {
 pub(super) fn write(
     folder: &RunFolder,
     recorded: &Recorded,
-    faults: &[Fault],
+    faults: &[FaultRecord],
     nemesis: &[NemesisEvent],
     history: &History,
 ) -> Result<()> {
@@ -59,7 +59,7 @@ pub(super) fn write(
     };
     let nothing = Heard::default();
     let load_end_ns = after.load_end_ns;
-    let sights = Sights::of(Scene {
+    let sights = Sights::collect(Observed {
         heard: heard.as_ref().unwrap_or(&nothing),
         faults,
         nemesis,

@@ -4,7 +4,7 @@ use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::History;
 use splitbrain_checker::versions::Writes;
 use splitbrain_reports::results::{
-    ClaimVerdict, Condition, EndedNode, Fault, Results, RunVerdict, SystemError,
+    ClaimVerdict, Condition, EndedNode, FaultRecord, RunResults, RunVerdict, SystemError,
 };
 
 use super::examine::examine;
@@ -24,11 +24,10 @@ use crate::failure::Result;
 use crate::faults::failovers;
 use crate::history::read_nemesis;
 use crate::output;
-use crate::output::summary::rejection;
 use crate::report::cause;
 use crate::report::messages::{Journals, Summary};
 use crate::report::responders::Scene;
-use crate::report::scenario::scenario;
+use crate::report::scenario::describe_faults;
 use crate::report::write;
 use crate::store::{RunFolder, secrets};
 use crate::verdict::acceleration::{Acceleration, under_virtual_clocks};
@@ -43,7 +42,7 @@ pub(super) fn conclude(
     folder: &RunFolder,
     recorded: &Recorded,
     more_notes: Vec<String>,
-) -> Result<(Results, Vec<String>)> {
+) -> Result<(RunResults, Vec<String>)> {
     if !test.is_driverless() {
         output::note("checking the history");
     }
@@ -159,7 +158,7 @@ pub(super) fn conclude(
         &shortfalls,
         Stakes::of(
             system,
-            faults.iter().filter(|fault| rejection(fault).is_none()).count(),
+            faults.iter().filter(|fault| fault.rejection.is_none()).count(),
         ),
         after.interrupted.is_some(),
     );
@@ -216,7 +215,7 @@ pub(super) fn conclude(
         .first()
         .is_some_and(|claim| claim.verdict == ClaimVerdict::Valid);
     let stable_latency_ms = has_converged.then(|| run.stable_latency()).flatten();
-    let mut results = Results {
+    let mut results = RunResults {
         verdict,
         reason,
         seed: test.seed,
@@ -249,6 +248,11 @@ pub(super) fn conclude(
         counterexample: checked.counterexample,
         ended,
         check_ms: examined.check_time.as_secs_f64() * 1e3,
+        hints: notes::hints(test, recorded),
+        interrupted: after.interrupted.is_some(),
+        stalled_on_busy_host: after.recovery.as_ref().is_some_and(|it| it.is_host_busy),
+        revision: RunResults::REVISION,
+        non_exhaustive: (),
     };
     results
         .notes
@@ -257,7 +261,7 @@ pub(super) fn conclude(
         // A command that failed may have had an effect, which no recorded fault shows.
         results.notes.extend(troubles);
     }
-    let events = scenario(&results, &test.schedule);
+    let events = describe_faults(&results, &test.schedule);
     results
         .notes
         .extend(events.map(|sentence| format!("events: {sentence}")));
@@ -281,14 +285,14 @@ pub(super) fn conclude(
     if let (Some(found), None) = (&mut results.counterexample, test.ops()) {
         found.answered = Scene::new(test, &results.era, history, &results.faults, &nemesis).describe(found);
     }
-    let anomaly_ns = cause::anomaly_ns(&results, &nemesis);
+    let anomaly_ns = cause::first_anomaly_ns(&results, &nemesis);
     corruption::attribute(&mut results, &recorded.corrupted, anomaly_ns);
     let mut results = secrets::redacted_results(results);
     let mut written = vec![
         // The schedule and the time limit may have been adapted since the file was first written.
         RunFolder::write(&folder.test_json(), test.to_json().as_bytes()),
         capture::write(folder, recorded, &results.faults, &nemesis, history),
-        write::write_report(folder, test, &results, run, &nemesis),
+        write::store_report(folder, test, &results, run, &nemesis),
     ];
     if let Some(acceleration) = &acceleration {
         let json = serde_json::to_value(acceleration).expect("it is plain data");
@@ -296,7 +300,7 @@ pub(super) fn conclude(
         written.push(RunFolder::write(&folder.speed(), json.as_bytes()));
     }
     if !test.schedule.events.is_empty() {
-        let recorded = schedule_file::recorded(&test.schedule, &results.faults, test.first_node());
+        let recorded = schedule_file::to_toml(&test.schedule, &results.faults, test.first_node());
         written.push(RunFolder::write(&folder.schedule(), recorded.as_bytes()));
     }
     unwritten.extend(
@@ -306,7 +310,7 @@ pub(super) fn conclude(
     );
     // Last, so that the file lists what else could not be written.
     decision::take_late_failures(&mut results, &unwritten);
-    if let Err(failure) = write::write_results(folder, &results) {
+    if let Err(failure) = write::store_results(folder, &results) {
         let failure = failure.to_string();
         decision::take_late_failures(&mut results, std::slice::from_ref(&failure));
         unwritten.push(failure);
@@ -335,7 +339,7 @@ fn conditions(
     test: &Test,
     recorded: &Recorded,
     history: &History,
-    faults: &[Fault],
+    faults: &[FaultRecord],
 ) -> Result<Vec<Condition>> {
     let after = &recorded.after;
     let missed = recorded.log.state().missed.clone();

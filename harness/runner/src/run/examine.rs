@@ -60,7 +60,7 @@ pub(super) fn examine(
     let mut count = |history: &History| {
         served.count(history, after.load_end_ns, &faults);
         count_ops(&mut counts, history, load_seconds, after.load_end_ns);
-        let [before, later] = evidence::quiet_ops(history, &faults);
+        let [before, later] = evidence::count_quiet_ops(history, &faults);
         quiet_ops = [quiet_ops[0] + before, quiet_ops[1] + later];
     };
     let empty = || {

@@ -35,7 +35,7 @@ use serde::Serialize;
 use splitbrain_nemesis::facility::Facility;
 use splitbrain_nemesis::process::find_faketime;
 use splitbrain_nemesis::sandbox::{self, Entered, SandboxError, SubordinateIds};
-use splitbrain_reports::results::{Results, RunVerdict};
+use splitbrain_reports::results::{RunResults, RunVerdict};
 use splitbrain_systems::{Clocks, Missing};
 use tokio::runtime;
 
@@ -96,7 +96,7 @@ struct Reporting<'a> {
 
 impl Reporting<'_> {
     /// Prints the results. Returns the exit code of a failure to write the JUnit report, or of a pass.
-    fn report(self, results: &Results, folder: &RunFolder) -> Exit {
+    fn report(self, results: &RunResults, folder: &RunFolder) -> Exit {
         let written = self.junit.map_or(Ok(()), |junit| junit.write(results));
         if self.json {
             let printed = Printed {
@@ -109,7 +109,7 @@ impl Reporting<'_> {
             output::print(&format!("{line}\n"));
         } else {
             let cause = crate::report::cause::stored(folder);
-            output::print(&output::summary_with(
+            output::print(&output::run_summary(
                 results,
                 &cause,
                 folder.path(),
@@ -273,7 +273,7 @@ fn inside(
     let recorded = recorded.inspect_err(|failure| {
         // There is nothing to judge; the files still say why. Ignore a second failure.
         let results = store::secrets::redacted_results(abandoned(test, failure));
-        let _ = crate::report::write::write_results(folder, &results);
+        let _ = crate::report::write::store_results(folder, &results);
         let _ = reporting
             .and_then(|it| it.junit)
             .map(|junit| junit.write(&results));
@@ -295,7 +295,7 @@ fn inside(
 #[derive(Serialize)]
 struct Printed<'a> {
     #[serde(flatten)]
-    results: &'a Results,
+    results: &'a RunResults,
     folder: &'a Path,
     #[serde(skip_serializing_if = "Option::is_none")]
     acceleration: Option<Acceleration>,
@@ -314,8 +314,8 @@ pub fn exit(verdict: RunVerdict) -> Exit {
 }
 
 /// The results of a run that could not begin.
-fn abandoned(test: &Test, failure: &Failure) -> Results {
-    Results {
+fn abandoned(test: &Test, failure: &Failure) -> RunResults {
+    RunResults {
         verdict: RunVerdict::HarnessError,
         reason: failure.to_string(),
         seed: test.seed,
@@ -328,7 +328,8 @@ fn abandoned(test: &Test, failure: &Failure) -> Results {
         observers: test.observers,
         spares: test.schedule.spares(),
         faults_scheduled: test.schedule.events.len(),
-        ..Results::default()
+        revision: RunResults::REVISION,
+        ..RunResults::default()
     }
 }
 

@@ -1,5 +1,6 @@
 //! What a run tells beside its verdict.
 
+use splitbrain_consensus::NodeId;
 use splitbrain_nemesis::facility::Facility;
 use splitbrain_nemesis::schedule::FaultKind;
 
@@ -7,25 +8,39 @@ use super::capture;
 use super::examine::Examined;
 use super::record::Recorded;
 use crate::cluster::container;
+use crate::cluster::reconfiguration::orders;
 use crate::config::test_file::Test;
-use crate::encoded::NoteKind;
 use crate::faults::actions;
 use crate::verdict::evidence;
 use crate::workload::ops::OWN_RULE;
 
 /// The advice for a history that the checker could not decide.
 pub(super) fn undecided() -> String {
-    NoteKind::Hint
-        .note("if the check reached a limit, raise --check-time-limit, or lower --rate or --concurrency")
+    "hint: if the check reached a limit, raise --check-time-limit, or lower --rate or --concurrency"
+        .to_owned()
 }
 
 /// A likely cause if a container fails, unless the sandbox has subordinate IDs.
 pub(super) fn missing_ids(test: &Test) -> Option<String> {
     let lacks_ids = test.spec()?.has_containers() && !container::has_all_ids();
     lacks_ids.then(|| {
-        NoteKind::Hint.note("without subordinate IDs, an entrypoint cannot chown files or switch users; set `user` to the user that it switches to, or \
-         see `splitbrain doctor`")
+        "hint: without subordinate IDs, an entrypoint cannot chown files or switch users; set `user` to the user that it switches to, or \
+         see `splitbrain doctor`".to_owned()
     })
+}
+
+/// The notes that help to diagnose a node that failed.
+pub(super) fn hints(test: &Test, recorded: &Recorded) -> Vec<String> {
+    let has_failed = !recorded.deaths.is_empty() || recorded.after.load_start_ns.is_none();
+    let mut hints = container::describe(test);
+    hints.extend(missing_ids(test).filter(|_| has_failed));
+    hints.extend(
+        recorded
+            .deaths
+            .iter()
+            .filter_map(|death| orders::hint(NodeId(death.node.0))),
+    );
+    hints
 }
 
 /// The host is overloaded if the harness waited for a CPU for more than this share of the load.
@@ -63,7 +78,7 @@ pub(super) fn notes(
     } = recorded;
     let mut notes = Vec::new();
     if examined.shortage.is_none() && !test.is_driverless() {
-        notes.push(evidence::note(
+        notes.push(evidence::describe_quiet_ops(
             examined.counts.ok,
             examined.quiet_ops,
             &log.faults(),
@@ -79,7 +94,7 @@ pub(super) fn notes(
         notes.push("--upgrade-to had no effect; add the fault upgrade".to_owned());
     }
     notes.extend(actions::rejections(&log.faults()));
-    notes.extend(container::describe(test));
+    notes.extend(hints(test, recorded));
     if test.schedule.needs(Facility::Disks) {
         let names = container::without_volumes(test).0.join(", ");
         notes.extend(
@@ -88,7 +103,6 @@ pub(super) fn notes(
             }),
         );
     }
-    notes.extend(missing_ids(test).filter(|_| !deaths.is_empty() || after.load_start_ns.is_none()));
     notes.extend(after.notes.iter().chain(&after.suite.notes).cloned());
     let broken = after.broken.as_ref().zip(after.load_start_ns);
     notes.extend(broken.map(|(broken, start_ns)| broken.told(start_ns)));

@@ -67,7 +67,7 @@ pub(super) fn run(test: &Test, used: &[PathBuf], reporting: Reporting<'_>) -> Re
             Entered::Inside => return Err(hand_over(&test, &folder, note)),
         };
         // Without results, the run has printed its error or was stopped by a second signal.
-        let Ok(results) = redraw::results(&folder) else {
+        let Ok(results) = redraw::read_results(&folder) else {
             return Ok(code);
         };
         // Only a run that could not build its cluster has no teardown. It has printed its error too.
@@ -109,7 +109,7 @@ fn at_speed(test: &Test, speed: u32) -> Test {
     let mut test = test.clone();
     if test.speed != Speed::Times(speed) {
         test.speed = Speed::Times(speed);
-        test.command = rerun::command(&test, !test.command.contains(" --read-mode "));
+        test.command = rerun::command(&test, test.has_all_read_modes);
     }
     test
 }

@@ -8,7 +8,7 @@ use std::path::Path;
 use memchr::memmem;
 use serde_json::Value;
 use splitbrain_drivers::secrets::{known, redact};
-use splitbrain_reports::results::Results;
+use splitbrain_reports::results::RunResults;
 
 use super::RunFolder;
 
@@ -34,7 +34,7 @@ pub(crate) fn erase(run: &RunFolder) -> io::Result<()> {
 }
 
 /// The results without secrets. They quote commands and logs.
-pub(crate) fn redacted_results(results: Results) -> Results {
+pub(crate) fn redacted_results(results: RunResults) -> RunResults {
     if known().is_empty() {
         return results;
     }
@@ -44,7 +44,7 @@ pub(crate) fn redacted_results(results: Results) -> Results {
         serde_json::to_value(results).expect("results are plain data"),
         false,
     );
-    Results {
+    RunResults {
         command,
         ..serde_json::from_value(document).expect("only free text has changed")
     }
@@ -61,7 +61,10 @@ pub(crate) fn redacted(value: Value, is_log: bool) -> Value {
             .collect(),
         Value::Object(fields) => {
             let field = |(name, value): (String, Value)| {
-                let value = redacted(value, ["last_lines", "log", "details"].contains(&name.as_str()));
+                let value = redacted(
+                    value,
+                    ["last_lines", "log", "details", "rejection"].contains(&name.as_str()),
+                );
                 (name, value)
             };
             fields.into_iter().map(field).collect()

@@ -10,7 +10,7 @@ use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::process::last_lines;
 use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_reports::assertions::Violation;
-use splitbrain_reports::results::Fault;
+use splitbrain_reports::results::FaultRecord;
 
 use super::Context;
 use super::ledger::{COMMAND, Ledger};
@@ -235,7 +235,7 @@ impl<'a> Executor<'a> {
 }
 
 /// Whether a fault acted on the processes or the disk of a node within this time. A command must tolerate network faults.
-fn disturbs(fault: &Fault, node: Node, start_ns: u64, end_ns: u64) -> bool {
+fn disturbs(fault: &FaultRecord, node: Node, start_ns: u64, end_ns: u64) -> bool {
     let is_network = FaultKind::all()
         .into_iter()
         .any(|kind| kind.name() == fault.kind && kind.strikes_the_network());
@@ -251,18 +251,16 @@ mod tests {
 
     #[test]
     fn only_an_overlapping_fault_of_the_node_itself_excuses_a_failure() {
-        let fault = |kind: &str| Fault {
+        let fault = |kind: &str| FaultRecord {
             id: 0,
             kind: kind.to_owned(),
-            variant: String::new(),
             nodes: vec!["n2".to_owned()],
             start_asked_ns: Some(10),
             start_ns: 15,
             stop_asked_ns: Some(20),
             stop_ns: Some(25),
-            trigger: None,
             proven: true,
-            evidence: Vec::new(),
+            ..FaultRecord::default()
         };
         assert!(disturbs(&fault("kill"), Node(2), 0, 12) && disturbs(&fault("disk-full"), Node(2), 22, 30));
         assert!(!disturbs(&fault("kill"), Node(2), 0, 9) && !disturbs(&fault("kill"), Node(2), 26, 30));

@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 
 use splitbrain_nemesis::process::Death;
 use splitbrain_nemesis::schedule::{FaultKind, FaultVariant};
-use splitbrain_reports::results::{Fault, Results, RunVerdict, SystemError};
+use splitbrain_reports::results::{FaultRecord, RunResults, RunVerdict, SystemError};
 
 use crate::output::plural;
 
 /// Whether a fault corrupts files on the fixed minority.
-pub(crate) fn corrupts_minority(fault: &Fault) -> bool {
+pub(crate) fn corrupts_minority(fault: &FaultRecord) -> bool {
     fault.kind == FaultKind::CorruptFile.name()
         && FaultVariant::named(FaultKind::CorruptFile, &fault.variant)
             .is_some_and(FaultVariant::corrupts_minority)
@@ -17,11 +17,11 @@ pub(crate) fn corrupts_minority(fault: &Fault) -> bool {
 
 /// Marks a violation or a crash that followed corruption, because many systems do not claim to tolerate it. `anomaly_ns` is
 /// the time of the finding, if that is known.
-pub(crate) fn attribute(results: &mut Results, corrupted: &[String], anomaly_ns: Option<u64>) {
+pub(crate) fn attribute(results: &mut RunResults, corrupted: &[String], anomaly_ns: Option<u64>) {
     if results.verdict != RunVerdict::Violation && results.system_error != Some(SystemError::Crash) {
         return;
     }
-    let precedes = |fault: &&Fault| anomaly_ns.is_none_or(|at| fault.felt_ns().start <= at);
+    let precedes = |fault: &&FaultRecord| anomaly_ns.is_none_or(|at| fault.felt_ns().start <= at);
     let faults = results.faults.iter().filter(|fault| corrupts_minority(fault));
     let targets = faults.filter(precedes).flat_map(|fault| &fault.nodes);
     let nodes: BTreeSet<&str> = targets
@@ -53,17 +53,17 @@ mod tests {
     #[test]
     fn only_a_finding_after_corruption_is_attributed_to_it() {
         let is_attributed = |verdict, variant: &str, anomaly_ns| {
-            let fault = Fault {
+            let fault = FaultRecord {
                 kind: "corrupt-file".to_owned(),
                 variant: variant.to_owned(),
                 nodes: vec!["n2".to_owned()],
                 start_ns: 10,
-                ..Fault::default()
+                ..FaultRecord::default()
             };
-            let mut results = Results {
+            let mut results = RunResults {
                 verdict,
                 faults: vec![fault],
-                ..Results::default()
+                ..RunResults::default()
             };
             attribute(&mut results, &["n2".to_owned()], anomaly_ns);
             results.reason.contains("needed file corruption on n2")

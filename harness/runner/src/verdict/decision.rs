@@ -3,12 +3,14 @@
 use std::collections::BTreeSet;
 
 use splitbrain_nemesis::schedule::FaultKind;
-use splitbrain_reports::results::{Claim, ClaimVerdict, Fault, Results, RunVerdict};
+use splitbrain_reports::results::{Claim, ClaimVerdict, FaultRecord, RunResults, RunVerdict};
 use splitbrain_systems::System;
 
 use crate::check::invariants::RECOVERY;
-pub use crate::encoded::INTERRUPTED;
 use crate::output;
+
+/// Part of the reason of a run that a signal ended early.
+pub const INTERRUPTED: &str = "the run was interrupted";
 
 /// What put the claims of a run to the test.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -107,7 +109,7 @@ pub fn run_verdict(
 }
 
 /// How many nodes lied in a run.
-pub(crate) fn liars(faults: &[Fault]) -> usize {
+pub(crate) fn liars(faults: &[FaultRecord]) -> usize {
     let betrayals = faults
         .iter()
         .filter(|fault| fault.kind == FaultKind::Traitor.name());
@@ -148,7 +150,7 @@ pub(crate) fn excuse(claims: &mut [Claim], why: &str) {
 
 /// Takes into account what failed after the verdict: a broken claim stays one, and nothing else is more than a
 /// failure of the harness.
-pub(crate) fn take_late_failures(results: &mut Results, failures: &[String]) {
+pub(crate) fn take_late_failures(results: &mut RunResults, failures: &[String]) {
     results.notes.extend_from_slice(failures);
     if failures.is_empty() || results.verdict >= RunVerdict::HarnessError {
         return;
@@ -285,10 +287,10 @@ mod tests {
 
     #[test]
     fn a_late_failure_spoils_a_pass_but_hides_no_violation() {
-        let results = |verdict| Results {
+        let results = |verdict| RunResults {
             verdict,
             reason: "as judged".into(),
-            ..Results::default()
+            ..RunResults::default()
         };
         for (before, after) in [
             (RunVerdict::Pass, RunVerdict::HarnessError),

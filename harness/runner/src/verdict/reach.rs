@@ -5,7 +5,7 @@ use splitbrain_nemesis::facility::Facility;
 use splitbrain_nemesis::grudge::CutShape;
 use splitbrain_nemesis::node::{Node, names};
 use splitbrain_nemesis::schedule::{FaultVariant, FileOp, ScheduledFault};
-use splitbrain_reports::results::{Condition, Fault};
+use splitbrain_reports::results::{Condition, FaultRecord};
 
 use super::evidence::condition;
 use crate::cluster::container::{self, layer};
@@ -57,10 +57,10 @@ impl Injected<'_> {
 pub(crate) fn conditions(
     test: &Test,
     reach: &Reach,
-    faults: &[Fault],
+    faults: &[FaultRecord],
     files: &[FileEvent],
 ) -> Vec<Condition> {
-    let injected = |fault: &Fault| {
+    let injected = |fault: &FaultRecord| {
         let events = &test.schedule.events;
         let by_index = events.get(fault.id as usize).filter(|it| it.id == fault.id);
         Some(Injected {

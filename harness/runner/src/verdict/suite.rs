@@ -1,7 +1,7 @@
 //! What a test suite contributes to the verdict.
 
 use splitbrain_reports::assertions::{Assertion, SATISFIED, Status};
-use splitbrain_reports::results::{Claim, ClaimVerdict, Condition, Fault, LatencyMs, StalenessFigures};
+use splitbrain_reports::results::{Claim, ClaimVerdict, Condition, FaultRecord, LatencyMs, StalenessFigures};
 
 use super::evidence::{SUITE, condition};
 use crate::config::test_file::Test;
@@ -11,7 +11,7 @@ use crate::suite::Outcome;
 const FAULTS_LISTED: usize = 8;
 
 /// The assertions, with the failed ones first and the faults that preceded each of these.
-pub(crate) fn assertions(suite: &Outcome, faults: &[Fault]) -> Vec<Assertion> {
+pub(crate) fn assertions(suite: &Outcome, faults: &[FaultRecord]) -> Vec<Assertion> {
     let (mut failed, others): (Vec<_>, Vec<_>) = suite
         .assertions
         .iter()
@@ -22,7 +22,7 @@ pub(crate) fn assertions(suite: &Outcome, faults: &[Fault]) -> Vec<Assertion> {
         .iter_mut()
         .filter_map(|assertion| assertion.violation.as_mut())
     {
-        let earlier: Vec<&Fault> = faults
+        let earlier: Vec<&FaultRecord> = faults
             .iter()
             .filter(|fault| fault.felt_ns().start <= violation.at_ns)
             .collect();
@@ -87,7 +87,7 @@ fn could_have_failed(assertion: &Assertion) -> bool {
 }
 
 /// The conditions for a pass.
-pub(crate) fn conditions(test: &Test, suite: &Outcome, faults: &[Fault]) -> Vec<Condition> {
+pub(crate) fn conditions(test: &Test, suite: &Outcome, faults: &[FaultRecord]) -> Vec<Condition> {
     let mut problems = suite.doubts.clone();
     // An `unreachable` assertion passes even if its program does nothing.
     let was_evaluated = |assertion: &Assertion| {

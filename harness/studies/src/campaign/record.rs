@@ -4,7 +4,7 @@
 //! one that says something.
 
 use serde::{Deserialize, Serialize};
-use splitbrain_reports::results::{ClaimVerdict, Results, RunVerdict};
+use splitbrain_reports::results::{ClaimVerdict, RunResults, RunVerdict};
 
 use super::plan::{Plan, Unit, sha256};
 use super::signature::{self, Signature};
@@ -101,7 +101,7 @@ pub(super) struct Circumstances {
 
 impl Record {
     /// Of a run that gave results.
-    pub(super) fn of(plan: &Plan, unit: &Unit, results: &Results, at: Circumstances) -> Self {
+    pub(super) fn of(plan: &Plan, unit: &Unit, results: &RunResults, at: Circumstances) -> Self {
         let culprit = results
             .counterexample
             .as_ref()

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::Output;
 use std::time::{Duration, Instant};
 
-use splitbrain_reports::results::{Results, RunVerdict};
+use splitbrain_reports::results::{RunResults, RunVerdict};
 use tokio::runtime;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -19,7 +19,6 @@ use super::plan::{Plan, Unit};
 use super::progress::Progress;
 use super::record::{Circumstances, Record};
 use super::search;
-use crate::encoded::Disturbance;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output;
@@ -275,7 +274,7 @@ impl<'a> Campaign<'a> {
         let output = ended
             .output
             .map_err(|error| Failure::host(format!("waiting for a run: {error}")))?;
-        let results: Option<Results> = match unit.is_search {
+        let results: Option<RunResults> = match unit.is_search {
             true => search::results(unit, &output),
             false => parse_json(&output.stdout),
         };
@@ -377,8 +376,8 @@ impl<'a> Campaign<'a> {
 }
 
 /// The results of the run in a folder, if it has any.
-pub(super) fn results_in(run: &Path) -> Option<Results> {
-    serde_json::from_str(&fs::read_to_string(run.join("results.json")).ok()?).ok()
+pub(super) fn results_in(run: &Path) -> Option<RunResults> {
+    RunResults::from_json(&fs::read_to_string(run.join("results.json")).ok()?).ok()
 }
 
 /// Whether a unit is to be run, after what it has found.
@@ -387,14 +386,14 @@ fn is_left(known: Option<&Record>, retries_harness_errors: bool) -> bool {
 }
 
 /// Whether a signal ended a run before its time, and it found nothing by then.
-fn was_interrupted(results: &Results) -> bool {
-    results.verdict != RunVerdict::Violation && Disturbance::Interrupted.affected(results)
+fn was_interrupted(results: &RunResults) -> bool {
+    results.verdict != RunVerdict::Violation && results.interrupted
 }
 
 /// Whether what a run left is taken for the result of its unit, though nobody was there when it ended. Not a failure of the
 /// harness or the host: a machine that goes down ends the nodes of a run before the run itself, and whoever has mended the
 /// host and removed the unit's file wants it run again.
-fn may_be_adopted(results: &Results) -> bool {
+fn may_be_adopted(results: &RunResults) -> bool {
     results.verdict != RunVerdict::HarnessError && !was_interrupted(results)
 }
 
@@ -415,10 +414,10 @@ mod tests {
             (Violation, "log is not linearizable", true),
             (Violation, cut.as_str(), true),
         ] {
-            let results = Results {
+            let results = RunResults {
                 verdict,
-                reason: reason.to_owned(),
-                ..Results::default()
+                interrupted: reason == cut,
+                ..RunResults::default()
             };
             assert_eq!(may_be_adopted(&results), expected, "{verdict:?} {reason}");
         }

@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::process::Output;
 
 use serde::Deserialize;
-use splitbrain_reports::results::{OpCounts, Results, RunVerdict};
+use splitbrain_reports::results::{OpCounts, RunResults, RunVerdict};
 
 use super::file::CampaignFile;
 use super::plan::Unit;
@@ -126,7 +126,7 @@ fn unit(searches: &Searches, subject: &str, seed: u64) -> Result<Unit> {
 }
 
 /// What a search came to, as the results of a unit: those of the run that it found, if it found one.
-pub(super) fn results(unit: &Unit, output: &Output) -> Option<Results> {
+pub(super) fn results(unit: &Unit, output: &Output) -> Option<RunResults> {
     let record: hunt::Record = parse_json(&output.stdout)?;
     if let Some(results) = record
         .found
@@ -153,16 +153,17 @@ pub(super) fn results(unit: &Unit, output: &Output) -> Option<Results> {
             (RunVerdict::Pass, reason)
         }
     };
-    Some(Results {
+    Some(RunResults {
         verdict,
         reason,
         command: unit.command(),
+        interrupted: was_cut_short,
         ops: OpCounts {
             ok: record.ops,
             ..OpCounts::default()
         },
         load_seconds: record.load_seconds,
-        ..Results::default()
+        ..RunResults::default()
     })
 }
 

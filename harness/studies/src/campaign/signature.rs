@@ -20,7 +20,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::counterexample::AnomalyClass;
-use splitbrain_reports::results::{Claim, ClaimVerdict, CounterexampleOp, Results};
+use splitbrain_reports::results::{Claim, ClaimVerdict, CounterexampleOp, RunResults};
 
 use super::plan::sha256;
 use crate::check::invariants;
@@ -120,7 +120,7 @@ impl fmt::Display for Signature {
 }
 
 /// What the broken claims of a run are known by: one signature for all if updates are at fault, else one for each.
-pub(crate) fn of_results(subject: &str, results: &Results) -> Vec<Signature> {
+pub(crate) fn of_results(subject: &str, results: &RunResults) -> Vec<Signature> {
     let broken = (results.claims.iter()).filter(|claim| claim.verdict == ClaimVerdict::Invalid);
     let mut of_updates = (broken.clone()).filter(|claim| is_of_updates(claim, results));
     if let Some(claim) = of_updates.next() {
@@ -142,7 +142,7 @@ pub(crate) fn of_results(subject: &str, results: &Results) -> Vec<Signature> {
 }
 
 /// Whether a broken claim of a run shows that updates were answered wrongly.
-pub(crate) fn is_of_updates(claim: &Claim, results: &Results) -> bool {
+pub(crate) fn is_of_updates(claim: &Claim, results: &RunResults) -> bool {
     blames_updates(claim, shown(claim, results))
 }
 
@@ -151,7 +151,7 @@ fn class(claim: &Claim) -> Option<AnomalyClass> {
 }
 
 /// The ops that show how a claim was broken. Those of the claim that is drawn are kept there.
-fn shown<'a>(claim: &'a Claim, results: &'a Results) -> &'a [CounterexampleOp] {
+fn shown<'a>(claim: &'a Claim, results: &'a RunResults) -> &'a [CounterexampleOp] {
     let drawn = results.counterexample.as_ref();
     match drawn.filter(|drawn| drawn.read_mode == claim.read_mode && drawn.model == claim.claim) {
         Some(drawn) if claim.shown_by.is_empty() => &drawn.ops,
@@ -230,9 +230,9 @@ mod tests {
     }
 
     fn ids(subject: &str, claims: &[Claim]) -> Vec<String> {
-        let results = Results {
+        let results = RunResults {
             claims: claims.to_vec(),
-            ..Results::default()
+            ..RunResults::default()
         };
         let found = of_results(subject, &results);
         found.into_iter().map(|signature| signature.id).collect()
@@ -275,7 +275,7 @@ mod tests {
         let mut claim = broken("log", "lost-write", "cas 1 -> 2");
         let whole = ids("raft", &[claim.clone()]);
         let ops = std::mem::take(&mut claim.shown_by);
-        let results = Results {
+        let results = RunResults {
             counterexample: Some(Counterexample {
                 read_mode: "log".into(),
                 model: "linearizable".into(),
@@ -288,7 +288,7 @@ mod tests {
                 cycle: Vec::new(),
             }),
             claims: vec![claim],
-            ..Results::default()
+            ..RunResults::default()
         };
         assert_eq!(of_results("raft", &results)[0].id, whole[0]);
     }

@@ -232,7 +232,7 @@ mod tests {
     use splitbrain_checker::history::{Key, ProcessId, Value};
     use splitbrain_nemesis::grudge::PartitionShape;
     use splitbrain_nemesis::schedule::{FaultVariant, Schedule, ScheduledFault};
-    use splitbrain_reports::results::Fault;
+    use splitbrain_reports::results::FaultRecord;
 
     use super::*;
 
@@ -255,20 +255,17 @@ mod tests {
             }],
             ..Schedule::default()
         };
-        let fault = Fault {
+        let fault = FaultRecord {
             id: 0,
             kind: "partition".into(),
             variant: "isolated-leader".into(),
             nodes: vec!["n1".into()],
             start_ns: 2_000 * MS,
-            start_asked_ns: None,
-            stop_asked_ns: None,
-            trigger: None,
             stop_ns: Some(2_500 * MS),
             proven: true,
-            evidence: Vec::new(),
+            ..FaultRecord::default()
         };
-        Cuts::new(3, 3, &schedule, &[fault])
+        Cuts::of_faults(3, 3, &schedule, &[fault])
     }
 
     fn read(node: u16, outcome: Outcome, from_ms: u64, to_ms: u64) -> Op {

@@ -63,7 +63,7 @@ fn measure(
     let schedule = calibrate::schedule(fault.variant, scale.failover_wait());
     RunFolder::write(
         &file,
-        schedule_file::recorded(&schedule, &[], run.test.first_node()).as_bytes(),
+        schedule_file::to_toml(&schedule, &[], run.test.first_node()).as_bytes(),
     )?;
     let mut run = run.clone();
     run.test.forget_how_faults_were_drawn();

@@ -9,7 +9,7 @@ use splitbrain_checker::lost_writes::{Lost, lost};
 use splitbrain_checker::staleness::{Staleness, staleness};
 use splitbrain_checker::versions::Ordered;
 use splitbrain_reports::comparison::{Example, Outcome as CellOutcome, Row, RowDetails, Updates};
-use splitbrain_reports::results::{Claim, ClaimVerdict, Counterexample, LatencyMs, Results};
+use splitbrain_reports::results::{Claim, ClaimVerdict, Counterexample, LatencyMs, RunResults};
 
 use super::available::{Counts, NearCuts};
 use super::example;
@@ -98,7 +98,7 @@ impl Pool {
         test: &Test,
         voters: usize,
         folder: &RunFolder,
-        results: &Results,
+        results: &RunResults,
         report: &str,
     ) -> Result<()> {
         // This process names the nodes of all systems from n1.
@@ -108,7 +108,7 @@ impl Pool {
                 *name = node.name(1);
             }
         }
-        let cuts = Cuts::new(test.all_nodes().len(), voters, &test.schedule, &faults);
+        let cuts = Cuts::of_faults(test.all_nodes().len(), voters, &test.schedule, &faults);
         let example = |ops| Example {
             seed: test.seed,
             report: Some(report.to_owned()),

@@ -1,13 +1,12 @@
 //! The field of a search: all that may be varied for this system on this host.
 
-use splitbrain_nemesis::disk::NO_SYNC;
 use splitbrain_nemesis::events::FileEvent;
 use splitbrain_nemesis::facility::Facility;
 use splitbrain_nemesis::process::find_faketime;
 use splitbrain_nemesis::sandbox::{self, Probe};
 use splitbrain_nemesis::schedule::FileOp;
 use splitbrain_nemesis::schedule::{ANY_ACTION, FaultKind, FaultVariant, Trigger};
-use splitbrain_reports::results::Fault;
+use splitbrain_reports::results::FaultRecord;
 use splitbrain_systems::{Clocks, MembershipChanges, System};
 
 use super::corruption::Corruptions;
@@ -58,16 +57,14 @@ pub(super) struct Wanted<'a> {
 
 impl Field {
     /// Learns from a run whether the system syncs. Returns whether this run is the first to show that it does not.
-    pub(super) fn learn_syncs(&mut self, faults: &[Fault], files: &[FileEvent]) -> bool {
-        let is_power = |fault: &&Fault| {
+    pub(super) fn learn_syncs(&mut self, faults: &[FaultRecord], files: &[FileEvent]) -> bool {
+        let is_power = |fault: &&FaultRecord| {
             fault.proven
                 && [FaultKind::Power, FaultKind::TornWrite]
                     .iter()
                     .any(|kind| kind.name() == fault.kind)
         };
-        let has_synced = |fault: &Fault| {
-            fault.evidence.iter().filter(|it| it.starts_with(NO_SYNC)).count() < fault.nodes.len()
-        };
+        let has_synced = |fault: &FaultRecord| fault.unsynced_nodes.len() < fault.nodes.len();
         let observed = faults.iter().filter(is_power).map(has_synced);
         let was_unknown = self.syncs.is_none();
         self.syncs = observed

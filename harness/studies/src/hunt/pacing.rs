@@ -7,7 +7,7 @@ use std::time::Duration;
 use splitbrain_nemesis::grudge::PartitionShape;
 use splitbrain_nemesis::node::NodeSet;
 use splitbrain_nemesis::schedule::FaultVariant;
-use splitbrain_reports::results::Results;
+use splitbrain_reports::results::RunResults;
 
 use super::crash_points;
 use super::field::Field;
@@ -168,7 +168,7 @@ impl Pacing {
     }
 
     /// Takes the failover time from the run that was to measure it. In other runs a leader may have handed over, which is faster.
-    pub(super) fn learn(&mut self, trial: &Trial, results: Option<&Results>) {
+    pub(super) fn learn(&mut self, trial: &Trial, results: Option<&RunResults>) {
         if let Some(ms) = results.and_then(|results| Some(results.first_ok_ms? as u64)) {
             insert_sorted(&mut self.starts_ms, ms);
         }
@@ -235,7 +235,7 @@ fn usual(times_ms: &[u64]) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use splitbrain_nemesis::schedule::{EventKind, FaultKind, Intervals, Schedule, ScheduledFault, Trigger};
-    use splitbrain_reports::results::Fault;
+    use splitbrain_reports::results::FaultRecord;
 
     use super::*;
     use crate::config::configure;
@@ -274,14 +274,14 @@ mod tests {
         };
         let mut trial = Trial::default();
         trial.schedule.events = [0, 1, 2].map(kill).into();
-        let injected = |id: u32| Fault {
+        let injected = |id: u32| FaultRecord {
             id,
             start_ns: u64::from(id + 1) * 5_100_000_000,
-            ..Fault::default()
+            ..FaultRecord::default()
         };
-        let results = Results {
+        let results = RunResults {
             faults: [0, 1, 2].map(injected).into(),
-            ..Results::default()
+            ..RunResults::default()
         };
         let (mut pacing, _) = pacing("galera");
         assert_eq!(pacing.times().wait_ms, 300);
@@ -302,9 +302,9 @@ mod tests {
             ..Trial::default()
         };
         let (mut pacing, field) = pacing("etcd");
-        let measured = |ms| Results {
+        let measured = |ms| RunResults {
             failover_ms: Some(ms),
-            ..Results::default()
+            ..RunResults::default()
         };
         let probe = pacing.probe(&field, 1, Duration::from_secs(600)).unwrap();
         pacing.learn(&trial, Some(&measured(200.0)));

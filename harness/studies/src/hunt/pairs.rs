@@ -11,7 +11,7 @@ use splitbrain_nemesis::grudge::PartitionShape;
 use splitbrain_nemesis::node::NodeSet;
 use splitbrain_nemesis::schedule::{FaultKind, FaultVariant, HoldVariant};
 use splitbrain_reports::event_log::Entry;
-use splitbrain_reports::results::{Fault, NemesisEvent};
+use splitbrain_reports::results::{FaultRecord, NemesisEvent};
 
 use super::field::Field;
 use super::trial::Trial;
@@ -94,7 +94,7 @@ fn phrase(line: &str) -> Option<String> {
 }
 
 /// The fault that repeats an injected one at any node.
-fn repeatable(fault: &Fault, trial: &Trial, field: &Field) -> Option<FaultVariant> {
+fn repeatable(fault: &FaultRecord, trial: &Trial, field: &Field) -> Option<FaultVariant> {
     let variant = trial.schedule.events.iter().find(|it| it.id == fault.id)?.variant;
     let mut actions = field.system.properties().actions.iter();
     Some(match (variant.kind(), fault.nodes.len()) {
@@ -124,7 +124,7 @@ impl Pairs {
     pub(super) fn learn(
         &mut self,
         (trial, field): (&Trial, &Field),
-        faults: &[Fault],
+        faults: &[FaultRecord],
         roles: &[NemesisEvent],
         lines: impl Iterator<Item = Entry>,
     ) {
@@ -135,7 +135,8 @@ impl Pairs {
             let Some(text) = phrase(&line.text).filter(|text| !seen.contains(text)) else {
                 continue;
             };
-            let healed_ns = |fault: &Fault| Some(fault.in_force_ns().end).filter(|end| *end <= line.time);
+            let healed_ns =
+                |fault: &FaultRecord| Some(fault.in_force_ns().end).filter(|end| *end <= line.time);
             let began = faults.iter().filter(|fault| fault.felt_ns().start <= line.time);
             let last = began.max_by_key(|fault| healed_ns(fault).unwrap_or(fault.felt_ns().start));
             let Some((fault, variant)) = last.and_then(|it| Some((it, repeatable(it, trial, field)?))) else {

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_reports::assertions::Status;
-use splitbrain_reports::results::{Results, SystemError};
+use splitbrain_reports::results::{RunResults, SystemError};
 
 use super::crash_points::{self, CrashPoint};
 use crate::campaign::roughly;
@@ -141,7 +141,7 @@ impl Record {
 
     /// Counts a run as complete or incomplete. Its faults need not all have taken effect: those of a hunt often hide each other.
     /// Returns whether it is complete.
-    pub(super) fn weigh_evidence(&mut self, results: &Results) -> bool {
+    pub(super) fn weigh_evidence(&mut self, results: &RunResults) -> bool {
         for assertion in &results.assertions {
             *self.assertions.entry(assertion.title()).or_insert(false) |= assertion.status == Status::Passed;
         }
@@ -151,7 +151,7 @@ impl Record {
             .filter(|it| it.kind == FaultKind::Action.name())
         {
             *self.actions.entry(action.variant.clone()).or_insert(false) |=
-                action.proven && output::rejection(action).is_none();
+                action.proven && action.rejection.is_none();
         }
         let at_end = || {
             results
@@ -312,27 +312,28 @@ impl Seen {
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_nemesis::actions::REJECTED;
+    use splitbrain_reports::results::FaultRecord;
 
     use super::*;
 
     #[test]
     fn an_action_that_is_always_rejected_is_reported() {
-        let action = |(name, response): (&str, &str)| {
-            let json = serde_json::json!({
-                "id": 0, "kind": "action", "variant": name, "nodes": [], "start_ns": 0, "proven": true, "evidence": [response],
-            });
-            serde_json::from_value(json).unwrap()
+        let action = |(name, is_rejected): (&str, bool)| FaultRecord {
+            kind: "action".to_owned(),
+            variant: name.to_owned(),
+            proven: true,
+            rejection: is_rejected.then(String::new),
+            ..FaultRecord::default()
         };
         let mut record = Record {
             runs: 1,
             ..Record::default()
         };
-        record.weigh_evidence(&Results {
-            faults: [("drain", "done"), ("drain", REJECTED), ("compact", REJECTED)]
+        record.weigh_evidence(&RunResults {
+            faults: [("drain", false), ("drain", true), ("compact", true)]
                 .map(action)
                 .into(),
-            ..Results::default()
+            ..RunResults::default()
         });
         let text = record.text(1_000);
         assert!(

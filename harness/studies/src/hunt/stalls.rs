@@ -4,8 +4,7 @@
 
 use std::time::Duration;
 
-use splitbrain_reports::results::Results;
-use splitbrain_runner::encoded::Disturbance;
+use splitbrain_reports::results::RunResults;
 
 use super::trial::Trial;
 
@@ -23,9 +22,8 @@ pub(super) struct Stalls {
 
 impl Stalls {
     /// Takes a finished run into account.
-    pub(super) fn learn(&mut self, trial: &Trial, results: &Results) {
-        let has_stalled = Disturbance::HostOverloaded.affected(results);
-        if has_stalled && !self.is_exclusive() && self.repeats < REPEATS_MAX {
+    pub(super) fn learn(&mut self, trial: &Trial, results: &RunResults) {
+        if results.stalled_on_busy_host && !self.is_exclusive() && self.repeats < REPEATS_MAX {
             (self.waiting, self.repeats) = (Some((trial.clone(), results.load_seconds)), self.repeats + 1);
         }
     }
@@ -48,20 +46,16 @@ impl Stalls {
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_runner::OVERLOADED;
-
     use super::*;
 
     #[test]
     fn a_stalled_run_is_repeated_once_and_alone() {
-        let condition =
-            serde_json::json!({"name": "recovery", "met": false, "required": true, "detail": OVERLOADED});
-        let stalled = Results {
-            evidence: vec![serde_json::from_value(condition).unwrap()],
-            ..Results::default()
+        let stalled = RunResults {
+            stalled_on_busy_host: true,
+            ..RunResults::default()
         };
         let (mut stalls, trial) = (Stalls::default(), Trial::default());
-        stalls.learn(&trial, &Results::default());
+        stalls.learn(&trial, &RunResults::default());
         assert!(!stalls.is_exclusive());
         for _ in 0..REPEATS_MAX {
             stalls.learn(&trial, &stalled);

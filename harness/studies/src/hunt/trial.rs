@@ -4,7 +4,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use splitbrain_nemesis::schedule::{EventKind, Schedule, ScheduledFault, Trigger};
-use splitbrain_reports::results::Fault;
+use splitbrain_reports::results::FaultRecord;
 
 use crate::failure::Result;
 use crate::schedule_file;
@@ -44,7 +44,7 @@ impl Trial {
     }
 
     /// How long a trigger waited on average, in a run that `injected` these faults. `None` if no trigger waited.
-    pub(super) fn mean_wait_ms(&self, injected: &[Fault]) -> Option<u64> {
+    pub(super) fn mean_wait_ms(&self, injected: &[FaultRecord]) -> Option<u64> {
         let (first, last) = (injected.first()?, injected.last()?);
         let planned = self.schedule.events.get(first.id as usize..=last.id as usize)?;
         let ((end, earlier), start) = (planned.split_last()?, planned.first()?);
@@ -84,7 +84,7 @@ impl Trial {
         if !self.schedule.events.is_empty() {
             RunFolder::write(
                 faults,
-                schedule_file::recorded(&self.schedule, &[], first_node).as_bytes(),
+                schedule_file::to_toml(&self.schedule, &[], first_node).as_bytes(),
             )?;
             arguments.push(format!("--schedule={}", faults.display()));
         }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use splitbrain_reports::results::{Results, RunVerdict};
+use splitbrain_reports::results::{RunResults, RunVerdict};
 
 use super::options::{Plan, SEEDS_APART, Target};
 use crate::failure::{Failure, Result};
@@ -121,7 +121,7 @@ impl<'a> Hunter<'a> {
     }
 
     /// Runs the program itself, as a person would.
-    fn run(&self, target: &Target, seed: u64) -> Result<Results> {
+    fn run(&self, target: &Target, seed: u64) -> Result<RunResults> {
         let mut command = this_program()?;
         let timing = match (self.plan.timing, target.nemesis) {
             (Timing::Targeted, Some(nemesis)) if nemesis != "none" => &["--timing", "targeted"][..],
@@ -148,7 +148,7 @@ impl<'a> Hunter<'a> {
 }
 
 /// What a violation showed, and when: the end of the op that cannot be explained.
-fn caught(results: &Results, load_before: Duration) -> Caught {
+fn caught(results: &RunResults, load_before: Duration) -> Caught {
     let broken = results.counterexample.as_ref();
     let anomaly = broken.map_or("violation".to_owned(), |example| {
         let claim = if example.read_mode.is_empty() {

@@ -5,7 +5,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use serde::Deserialize;
 use splitbrain_reports::comparison::{Comparison, Setting};
-use splitbrain_reports::results::{Results, RunVerdict};
+use splitbrain_reports::results::{RunResults, RunVerdict};
 
 use super::files::{NOTHING, Store};
 use crate::campaign::page::Summary;
@@ -173,9 +173,7 @@ fn run(text: &Text<'_>) -> Entry {
             entry.reason = "It is still running, or was interrupted.".to_owned();
             return entry;
         }
-        found => {
-            found.and_then(|text| serde_json::from_str::<Results>(&text).map_err(|error| error.to_string()))
-        }
+        found => found.and_then(|text| RunResults::from_json(&text).map_err(|error| error.to_string())),
     };
     match results {
         Ok(results) => {

@@ -12,7 +12,7 @@
 
 use std::fmt;
 
-use splitbrain_reports::results::{Claim, Results};
+use splitbrain_reports::results::{Claim, RunResults};
 
 use super::target::{Target, broken};
 use crate::campaign::signature::is_of_updates;
@@ -30,7 +30,7 @@ pub(super) enum Bug {
 
 impl Bug {
     /// Those that a stored run may have shown, the widest first.
-    pub(super) fn all(results: &Results, is_planted: bool) -> Vec<Self> {
+    pub(super) fn all(results: &RunResults, is_planted: bool) -> Vec<Self> {
         if let Some(crash) = Target::crash(results) {
             return vec![Self::Shown(vec![crash])];
         }
@@ -67,7 +67,7 @@ impl Bug {
     }
 
     /// The failure by which a run shows it, that of its counterexample first.
-    pub(super) fn shown_in(&self, results: &Results) -> Option<Target> {
+    pub(super) fn shown_in(&self, results: &RunResults) -> Option<Target> {
         if let (Self::Shown(targets), Some(crash)) = (self, Target::crash(results)) {
             return targets
                 .iter()
@@ -83,7 +83,7 @@ impl Bug {
     }
 
     /// Whether a run shows it.
-    pub(super) fn is_in(&self, results: &Results) -> bool {
+    pub(super) fn is_in(&self, results: &RunResults) -> bool {
         self.shown_in(results).is_some()
     }
 }
@@ -115,7 +115,7 @@ mod tests {
     }
 
     /// A run in which some claims are the user's own, and others held.
-    fn run(targets: &[Target], overridden: &[bool], held: &[Target]) -> Results {
+    fn run(targets: &[Target], overridden: &[bool], held: &[Target]) -> RunResults {
         let mut results = breaking(&[targets, held].concat());
         for (claim, overridden) in results.claims.iter_mut().zip(overridden) {
             claim.claim_overridden = *overridden;
@@ -175,14 +175,14 @@ mod tests {
 
     #[test]
     fn a_crash_is_the_same_at_any_node_that_exits_in_the_same_way() {
-        let crashed = |node: &str, status: u8| Results {
+        let crashed = |node: &str, status: u8| RunResults {
             verdict: RunVerdict::HarnessError,
             ended: vec![EndedNode {
                 node: node.to_owned(),
                 how: format!("{node} exited with status {status}"),
                 last_lines: Vec::new(),
             }],
-            ..Results::default()
+            ..RunResults::default()
         };
         let [bug] = &Bug::all(&crashed("n1", 2), false)[..] else {
             panic!("one crash is one bug")

@@ -11,7 +11,7 @@ use super::setup::Setup;
 use super::stored::Stored;
 use super::timeline::Quiet;
 use crate::hunt::REST_MS;
-use crate::report::scenario::last_fault_before_failure;
+use crate::report::scenario::preceding_fault;
 
 /// What to try, in order: which episodes, counted backward from the failure, and how many repetitions. Clients may notice a failure
 /// only during the next episode.
@@ -21,7 +21,7 @@ const CANDIDATES: [(Range<usize>, u32); 4] = [(0..1, 3), (0..1, 12), (1..2, 12),
 pub(super) fn candidates(stored: &Stored) -> Vec<(String, Setup)> {
     let schedule = &stored.test.schedule;
     let is_eligible = schedule.triggers().next().is_some() && schedule.repeat.is_none();
-    let Some(last) = last_fault_before_failure(&stored.results).filter(|_| is_eligible) else {
+    let Some(last) = preceding_fault(&stored.results).filter(|_| is_eligible) else {
         return Vec::new();
     };
     let whole = Setup::new(&stored.test, schedule.clone());

@@ -11,7 +11,7 @@ use crate::adopt::{settle, take_over};
 use crate::failure::Result;
 use crate::output;
 use crate::report::redraw::redraw;
-use crate::report::write::write_results;
+use crate::report::write::store_results;
 use crate::rerun;
 use crate::store::RunFolder;
 use crate::test_file::Test;
@@ -34,12 +34,12 @@ pub(super) fn leave(stored: &Stored, folder: &Path, found: &Found) -> Result<Shr
     let best = &found.trials.best;
     take_over(&best.folder, folder)?;
     tidy(folder);
-    let (run, test) = settle(folder, Some(stored.path.clone()), best.setup.all_read_modes())?;
+    let (run, test) = settle(folder, Some(stored.path.clone()))?;
     let mut results = best.results.clone();
     results.command.clone_from(&test.command);
     let shrunk = record(stored, found, &run, &test);
     results.notes.push(shrunk.note());
-    write_results(&run, &results)?;
+    store_results(&run, &results)?;
     let json = serde_json::to_string_pretty(&shrunk).expect("a record is plain data") + "\n";
     RunFolder::write(&folder.join(RECORD), json.as_bytes())?;
     if let Err(failure) = redraw(&run) {
@@ -70,7 +70,7 @@ fn record(stored: &Stored, found: &Found, run: &RunFolder, test: &Test) -> Shrun
         subject,
         target: shown.expect("what is left shows the bug"),
         counted: trials.bug.to_string(),
-        events: crate::report::scenario::scenario(&trials.best.results, &test.schedule),
+        events: crate::report::scenario::describe_faults(&trials.best.results, &test.schedule),
         before: Size::of(&stored.test, &stored.results, was),
         after: Size::of(test, &trials.best.results, run),
         repetitions: test.schedule.repeat.filter(|times| times.get() > 1),

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use nix::sys::resource::{UsageWho, getrusage};
 use nix::sys::time::TimeValLike as _;
-use splitbrain_reports::results::Results;
+use splitbrain_reports::results::RunResults;
 use tokio::runtime::{self, Runtime};
 use tokio::sync::watch;
 
@@ -42,7 +42,7 @@ pub(super) enum Stop {
 /// What became of a run.
 pub(super) enum Played {
     /// It was judged. Its folder.
-    Judged(Box<Results>, PathBuf),
+    Judged(Box<RunResults>, PathBuf),
     /// There can be no such run; why.
     Refused(String),
 }
@@ -220,7 +220,7 @@ impl Play for Player {
             let path = self.store.join(format!("faults-{}.toml", self.setups));
             RunFolder::write(
                 &path,
-                schedule_file::recorded(&test.schedule, &[], test.first_node()).as_bytes(),
+                schedule_file::to_toml(&test.schedule, &[], test.first_node()).as_bytes(),
             )?;
             test.schedule_file = Some(path);
         }

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 use splitbrain_checker::history::read_native_file;
-use splitbrain_reports::results::Results;
+use splitbrain_reports::results::RunResults;
 
 use super::rule::Tally;
 use super::target::Target;
@@ -44,7 +44,7 @@ pub struct Size {
 
 impl Size {
     /// Of a run that was judged.
-    pub(super) fn of(test: &Test, results: &Results, folder: &RunFolder) -> Self {
+    pub(super) fn of(test: &Test, results: &RunResults, folder: &RunFolder) -> Self {
         let faults = test.schedule.once().events;
         let history = read_native_file(&folder.history()).ok();
         let keys = history.map(|parsed| {

@@ -37,7 +37,7 @@ impl Setup {
         test.schedule_file = None;
         // Most of a long run comes after its violation.
         test.stop_on_violation |= test.time_limit > LONG_RUN;
-        let all_read_modes = !test.command.contains(" --read-mode ");
+        let all_read_modes = test.has_all_read_modes;
         (test.nemesis, test.schedule) = (schedule.kinds(), schedule);
         Self { test, all_read_modes }
     }
@@ -54,7 +54,7 @@ impl Setup {
 
     /// What tells it from any other.
     pub(super) fn fingerprint(&self) -> String {
-        let faults = crate::schedule_file::recorded(&self.test.schedule, &[], self.test.first_node());
+        let faults = crate::schedule_file::to_toml(&self.test.schedule, &[], self.test.first_node());
         rerun::command(&self.test, self.all_read_modes) + &faults
     }
 
@@ -240,7 +240,7 @@ mod tests {
             let path = folder.path().join("faults.toml");
             std::fs::write(
                 &path,
-                crate::schedule_file::recorded(&test.schedule, &[], test.first_node()),
+                crate::schedule_file::to_toml(&test.schedule, &[], test.first_node()),
             )
             .unwrap();
             test.schedule_file = Some(path);

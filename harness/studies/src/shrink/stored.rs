@@ -3,13 +3,13 @@
 use std::path::{Path, PathBuf};
 
 use splitbrain_nemesis::schedule::Schedule;
-use splitbrain_reports::results::{ClaimVerdict, Results, RunVerdict};
+use splitbrain_reports::results::{ClaimVerdict, RunResults, RunVerdict};
 
 use super::target::Target;
 use crate::calibrate::SLOW_FAILOVER;
 use crate::config::Speed;
 use crate::failure::{Failure, Result};
-use crate::report::redraw::results;
+use crate::report::redraw::read_results;
 use crate::schedule_file;
 use crate::store::{ComparisonFolder, RunFolder};
 use crate::test_file::Test;
@@ -22,7 +22,7 @@ pub(super) struct Stored {
     /// Its folder, from the root.
     pub(super) path: PathBuf,
     pub(super) test: Test,
-    pub(super) results: Results,
+    pub(super) results: RunResults,
     /// Its faults with the nodes that they struck, as the run left them.
     pub(super) as_played: Schedule,
 }
@@ -63,7 +63,7 @@ impl Stored {
         }
         let folder = RunFolder::open(path)?;
         let test = Test::read(&folder.test_json())?;
-        let results = results(&folder)?;
+        let results = read_results(&folder)?;
         failed(&folder, &results)?;
         let as_played = as_played(&folder, &test)?;
         let path = folder.path().canonicalize();
@@ -94,7 +94,7 @@ impl Stored {
     }
 }
 
-fn failed(folder: &RunFolder, results: &Results) -> Result<()> {
+fn failed(folder: &RunFolder, results: &RunResults) -> Result<()> {
     let path = folder.path().display();
     let why = match results.verdict {
         RunVerdict::Violation if !Target::all(results).is_empty() => return Ok(()),

@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 use splitbrain_nemesis::schedule::Schedule;
-use splitbrain_reports::results::{Claim, ClaimVerdict, Results, SystemError};
-use splitbrain_runner::report::scenario::last_fault_before_failure;
+use splitbrain_reports::results::{Claim, ClaimVerdict, RunResults, SystemError};
+use splitbrain_runner::report::scenario::preceding_fault;
 
 const NS_PER_MS: u64 = 1_000_000;
 
@@ -28,12 +28,12 @@ impl Target {
     }
 
     /// All that a run broke, that of its counterexample first.
-    pub(crate) fn all(results: &Results) -> Vec<Self> {
+    pub(crate) fn all(results: &RunResults) -> Vec<Self> {
         broken(results).into_iter().map(Self::of).collect()
     }
 
     /// The crash that ended a run. Crashes of different nodes are the same if they exit in the same way.
-    pub(super) fn crash(results: &Results) -> Option<Self> {
+    pub(super) fn crash(results: &RunResults) -> Option<Self> {
         let ended = results
             .ended
             .first()
@@ -64,7 +64,7 @@ impl Target {
 
     /// When it was seen in a run of this schedule: the end of the last op of its counterexample, in milliseconds from the
     /// start of the load. None if another counterexample was drawn.
-    pub(super) fn seen_ms(&self, results: &Results, schedule: &Schedule) -> Option<u64> {
+    pub(super) fn seen_ms(&self, results: &RunResults, schedule: &Schedule) -> Option<u64> {
         let drawn = results
             .counterexample
             .as_ref()
@@ -72,7 +72,7 @@ impl Target {
         let ends = drawn.ops.iter().map(|op| op.end_ns.unwrap_or(op.start_ns));
         let end_ns = ends.max()?;
         // A schedule is paused while it waits for triggers, so only the last fault relates its time to the clock.
-        let last = last_fault_before_failure(results).filter(|_| schedule.triggers().next().is_some());
+        let last = preceding_fault(results).filter(|_| schedule.triggers().next().is_some());
         if let Some(last) = last {
             let scheduled = schedule.events.iter().find(|scheduled| scheduled.id == last.id)?;
             return Some(scheduled.start_ms + (end_ns - last.start_ns).div_ceil(NS_PER_MS));
@@ -83,7 +83,7 @@ impl Target {
 }
 
 /// The claims that a run broke, that of its counterexample first.
-pub(super) fn broken(results: &Results) -> Vec<&Claim> {
+pub(super) fn broken(results: &RunResults) -> Vec<&Claim> {
     let broken = results.claims.iter();
     let mut broken: Vec<&Claim> = broken
         .filter(|claim| claim.verdict == ClaimVerdict::Invalid)
@@ -98,7 +98,7 @@ pub(super) fn broken(results: &Results) -> Vec<&Claim> {
 
 /// When load began, at the latest: so long before the first fault was asked for as the schedule says. Where that is not
 /// known the clock's zero, which is earlier: what is counted from it is too long, never too short.
-fn load_start_ns(results: &Results, schedule: &Schedule) -> u64 {
+fn load_start_ns(results: &RunResults, schedule: &Schedule) -> u64 {
     let starts = results.faults.iter().filter_map(|fault| {
         let scheduled = schedule
             .events
@@ -123,7 +123,7 @@ impl std::fmt::Display for Target {
 pub(super) mod tests {
     use splitbrain_nemesis::schedule::{FaultKind, Intervals};
     use splitbrain_reports::results::{
-        Counterexample, CounterexampleOp, Fault, LatencyMs, RunVerdict, StalenessFigures,
+        Counterexample, CounterexampleOp, FaultRecord, LatencyMs, RunVerdict, StalenessFigures,
     };
 
     use super::*;
@@ -137,7 +137,7 @@ pub(super) mod tests {
     }
 
     /// What a run found that broke all these.
-    pub(crate) fn breaking(targets: &[Target]) -> Results {
+    pub(crate) fn breaking(targets: &[Target]) -> RunResults {
         let claim = |target: &Target| Claim {
             system: "raft".to_owned(),
             read_mode: target.read_mode.clone(),
@@ -153,14 +153,14 @@ pub(super) mod tests {
             staleness: StalenessFigures::default(),
             read_latency_ms: LatencyMs::default(),
         };
-        Results {
+        RunResults {
             verdict: if targets.is_empty() {
                 RunVerdict::Pass
             } else {
                 RunVerdict::Violation
             },
             claims: targets.iter().map(claim).collect(),
-            ..Results::default()
+            ..RunResults::default()
         }
     }
 
@@ -209,18 +209,12 @@ pub(super) mod tests {
         results.counterexample = Some(drawn("log", &[Some(4_000_000_001), None]));
         assert_eq!(lost.seen_ms(&results, &schedule), Some(4_001));
         // Load began half a second after the clock.
-        results.faults.push(Fault {
+        results.faults.push(FaultRecord {
             id: 0,
-            kind: String::new(),
-            variant: String::new(),
-            nodes: Vec::new(),
             start_asked_ns: Some(first_ms * NS_PER_MS + 500_000_000),
             start_ns: 0,
-            stop_asked_ns: None,
-            trigger: None,
-            stop_ns: None,
             proven: true,
-            evidence: Vec::new(),
+            ..FaultRecord::default()
         });
         assert_eq!(lost.seen_ms(&results, &schedule), Some(3_501));
         assert_eq!(target("lease", "lost-write").seen_ms(&results, &schedule), None);

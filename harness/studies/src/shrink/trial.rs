@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use splitbrain_reports::results::{Results, RunVerdict};
+use splitbrain_reports::results::{RunResults, RunVerdict};
 
 use super::bug::Bug;
 use super::player::{Play, Played, Stop, remove};
@@ -23,7 +23,7 @@ const RESERVED_PART: u32 = 2;
 #[derive(Clone)]
 pub(super) struct Best {
     pub(super) setup: Setup,
-    pub(super) results: Results,
+    pub(super) results: RunResults,
     /// The run of it that failed last.
     pub(super) folder: PathBuf,
 }
@@ -45,7 +45,7 @@ pub(super) struct Bench {
 /// What one run showed.
 pub(super) enum Shown {
     /// It broke some claim. Its folder is there yet.
-    Broken(Box<Results>, PathBuf),
+    Broken(Box<RunResults>, PathBuf),
     /// It broke none.
     Held,
     /// There can be no such run; why.
@@ -103,7 +103,7 @@ impl Bench {
     }
 
     /// Notes a failure that is not the one that is looked for. The first of each is kept.
-    pub(super) fn note_other(&mut self, results: &Results, folder: &Path) {
+    pub(super) fn note_other(&mut self, results: &RunResults, folder: &Path) {
         let mut is_first = false;
         for target in Target::all(results) {
             if let Some(other) = self.others.iter_mut().find(|other| other.target == target) {

@@ -18,7 +18,6 @@ use super::{Mount, Runtime, dns, health, runtime_file, user, volumes};
 use crate::cluster::nodes::render;
 use crate::cluster::readiness::Timing;
 use crate::config::test_file::Test;
-use crate::encoded::NoteKind;
 use crate::failure::{Failure, Result};
 use crate::fetch::image::{self, Image};
 
@@ -88,7 +87,7 @@ pub(crate) fn describe(test: &Test) -> Vec<String> {
             continue;
         };
         let id = image_of(node, container).map_or("", |image| &image.id);
-        let image = NoteKind::Image.note(&format!("{} ({id:.12})", container.image));
+        let image = format!("image {} ({id:.12})", container.image);
         let name = match container.hostname == node.name {
             true => node.name.clone(),
             false => format!("{} is {}", node.name, container.hostname),

@@ -4,7 +4,7 @@
 //! nothing, so it is repeated until a majority lists the change. A node's data is erased only after every member has reported
 //! its removal: while any configuration that counts the node can still win, erasing it could destroy a quorum.
 
-pub(super) mod orders;
+pub(crate) mod orders;
 mod requests;
 
 use std::io;

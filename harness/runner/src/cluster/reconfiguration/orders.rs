@@ -14,15 +14,18 @@ use nix::sys::wait::waitpid;
 use nix::unistd::{Pid, syncfs};
 use serde::{Deserialize, Serialize};
 use splitbrain_clock::real;
+use splitbrain_consensus::NodeId;
+use splitbrain_systems::state_dir;
 
 use crate::cluster::exec::write_atomically;
 use crate::cluster::supervisor::{self, Exited, POLL, REPEAT_DELAY};
 use crate::cluster::{isolation, restarts};
-use crate::encoded::NoteKind;
 
 const ORDER: &str = "order.json";
 /// The generation that the data directory belongs to. It is missing for the first.
 const GENERATION: &str = "generation";
+/// The advice for a server that exited while it joined or left.
+const HINT: &str = "hint";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::cluster) enum Phase {
@@ -64,6 +67,12 @@ pub(in crate::cluster) fn exist(state: &Path) -> bool {
 pub(super) fn generation(state: &Path) -> u32 {
     let text = fs::read_to_string(state.join(GENERATION));
     text.ok().and_then(|text| text.parse().ok()).unwrap_or(0)
+}
+
+/// The advice for a node whose server exited while it joined or left.
+pub(crate) fn hint(node: NodeId) -> Option<String> {
+    let hint = fs::read_to_string(state_dir(node).join(HINT)).ok()?;
+    Some(format!("hint: {hint} ({node})"))
 }
 
 /// Whether the server of this generation must stop.
@@ -112,7 +121,7 @@ pub(in crate::cluster) fn follow(state: &Path) -> io::Result<Exited> {
                         "`{name}` was joining or leaving; if that is its normal exit status then, set `exit-status = {code}` in [membership]"
                     );
                     // A failure to write it must not replace the server's status.
-                    let _ = supervisor::note(state, &NoteKind::Hint.note(&hint));
+                    let _ = fs::write(state.join(HINT), hint);
                 }
                 return Ok(exited);
             }

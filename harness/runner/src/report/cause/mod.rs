@@ -9,11 +9,12 @@ use std::collections::HashSet;
 use splitbrain_checker::history::History;
 use splitbrain_reports::ReadStaleness;
 use splitbrain_reports::event_log::{Cause, Entry, Excerpt};
-use splitbrain_reports::results::{Fault, NemesisEvent, Results, RunVerdict};
+use splitbrain_reports::results::{FaultRecord, NemesisEvent, RunResults, RunVerdict};
 
+pub use crate::compat::results::anomaly_ns;
 use crate::config::test_file::Test;
 use crate::logs::excerpt::{self, Focus};
-use crate::logs::merge::{disk_evidence, role_in_term};
+use crate::logs::merge::role_in_term;
 use crate::logs::{self, source};
 use crate::output::plural;
 use crate::store::RunFolder;
@@ -28,7 +29,7 @@ const PASSING_LOG_BYTES_MAX: usize = 400_000;
 
 /// The time of the first anomaly: a counterexample, a failed assertion or a crash.
 #[must_use]
-pub fn anomaly_ns(results: &Results, nemesis: &[NemesisEvent]) -> Option<u64> {
+pub fn first_anomaly_ns(results: &RunResults, nemesis: &[NemesisEvent]) -> Option<u64> {
     first_anomaly(results, nemesis).map(|entry| entry.time)
 }
 
@@ -39,7 +40,7 @@ pub fn stored(run: &RunFolder) -> Cause {
     serde_json::from_str(&json).unwrap_or_default()
 }
 
-fn first_anomaly(results: &Results, nemesis: &[NemesisEvent]) -> Option<Entry> {
+fn first_anomaly(results: &RunResults, nemesis: &[NemesisEvent]) -> Option<Entry> {
     // A cycle of transactions has no culprit, and is complete with its last.
     let ops = results.counterexample.iter().flat_map(|found| &found.ops);
     let culprit = ops.max_by_key(|op| (op.culprit, op.end_ns));
@@ -74,7 +75,7 @@ fn first_anomaly(results: &Results, nemesis: &[NemesisEvent]) -> Option<Entry> {
 pub(super) fn explain(
     run: &RunFolder,
     test: &Test,
-    results: &Results,
+    results: &RunResults,
     nemesis: &[NemesisEvent],
     (history, stale): (&History, &[ReadStaleness]),
 ) -> (Cause, Excerpt) {
@@ -151,7 +152,7 @@ pub(super) fn explain(
         excerpt::passing_patterns(run)
     };
     let (rows, unusual) = excerpt::select(
-        logs::events(run, Some(results), nemesis, std::iter::empty()),
+        logs::timeline(run, Some(results), nemesis, std::iter::empty()),
         &focus,
         usual,
     );
@@ -162,9 +163,9 @@ pub(super) fn explain(
 }
 
 /// The faults in effect between two times, or else the last one before.
-fn preceding(faults: &[Fault], start_ns: u64, end_ns: u64) -> Vec<&Fault> {
+fn preceding(faults: &[FaultRecord], start_ns: u64, end_ns: u64) -> Vec<&FaultRecord> {
     let earlier = || faults.iter().filter(|fault| fault.felt_ns().start <= end_ns);
-    let mut listed: Vec<&Fault> = earlier()
+    let mut listed: Vec<&FaultRecord> = earlier()
         .filter(|fault| fault.felt_ns().end >= start_ns)
         .collect();
     if listed.is_empty() {
@@ -182,7 +183,7 @@ fn ends<T>(mut all: Vec<T>) -> Vec<T> {
     all
 }
 
-fn describe(fault: &Fault, anomaly_ns: u64) -> Vec<Entry> {
+fn describe(fault: &FaultRecord, anomaly_ns: u64) -> Vec<Entry> {
     let until = fault
         .stop_ns
         .map_or("the end".to_owned(), |at| format!("{:.3} s", at as f64 / 1e9));
@@ -197,12 +198,12 @@ fn describe(fault: &Fault, anomaly_ns: u64) -> Vec<Entry> {
         fault.variant,
         fault.nodes.join(", ")
     );
-    let all: Vec<&str> = fault.evidence.iter().filter_map(|it| disk_evidence(it)).collect();
-    let of_nodes = all.chunk_by(|a, b| a.split(' ').next() == b.split(' ').next());
+    let all = &fault.data_losses;
+    let of_nodes = all.chunk_by(|a, b| a.0 == b.0);
     let listed = of_nodes
         .take(LISTED_MAX + 1)
         .flat_map(|of_node| of_node.iter().take(2));
-    let mut disks: Vec<String> = listed.map(|it| (*it).to_owned()).collect();
+    let mut disks: Vec<String> = listed.map(|(_, text)| text.clone()).collect();
     let omitted = (all.len() - disks.len()) as u64;
     disks.extend((omitted > 0).then(|| format!("the event log lists {}", plural(omitted, "more file"))));
     // The anomaly may happen while the fault is still being injected.
@@ -236,7 +237,7 @@ fn leader_changes(nemesis: &[NemesisEvent], era: &str, start_ns: u64, end_ns: u6
 }
 
 /// The number and the time span of the stale reads of the violated read mode.
-fn others(results: &Results, history: &History, stale: &[ReadStaleness]) -> Option<String> {
+fn others(results: &RunResults, history: &History, stale: &[ReadStaleness]) -> Option<String> {
     let found = results.counterexample.as_ref()?;
     let claim = results
         .claims
@@ -279,11 +280,11 @@ mod tests {
 
     #[test]
     fn only_faults_before_the_anomaly_are_listed() {
-        let fault = |id, start_ns, stop_ns| Fault {
+        let fault = |id, start_ns, stop_ns| FaultRecord {
             id,
             start_ns,
             stop_ns: Some(stop_ns),
-            ..Fault::default()
+            ..FaultRecord::default()
         };
         let faults = [fault(0, 1, 2), fault(1, 3, 6), fault(2, 7, 8), fault(3, 30, 40)];
         let ids = |start_ns, end_ns| {

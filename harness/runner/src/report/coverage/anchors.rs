@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use splitbrain_nemesis::node::Node;
-use splitbrain_reports::results::{Fault, NemesisEvent};
+use splitbrain_reports::results::{FaultRecord, NemesisEvent};
 
-use super::Scene;
+use super::Observed;
 
 /// How long before it was seen to lead a node may have been elected: nodes are asked ten times a second.
 const UNSEEN_NS: u64 = 100_000_000;
@@ -85,7 +85,7 @@ fn reigns(nemesis: &[NemesisEvent]) -> Vec<Reign> {
 }
 
 /// All that happened while there was load, in the order of time.
-pub(super) fn anchors(scene: &Scene<'_>) -> Vec<Anchor> {
+pub(super) fn anchors(scene: &Observed<'_>) -> Vec<Anchor> {
     let reigns = reigns(scene.nemesis);
     let others = match reigns.is_empty() {
         true => "node",
@@ -95,7 +95,7 @@ pub(super) fn anchors(scene: &Scene<'_>) -> Vec<Anchor> {
         let led = reigns.iter().rfind(|reign| reign.at_ns <= at_ns);
         led.map(|reign| reign.leader)
     };
-    let of_fault = |fault: &Fault, at_ns: u64, what: &str| {
+    let of_fault = |fault: &FaultRecord, at_ns: u64, what: &str| {
         let struck: BTreeSet<Node> = fault.nodes.iter().filter_map(|name| name.parse().ok()).collect();
         let leader = leader_at(at_ns);
         let whom = match leader.is_some_and(|leader| struck.contains(&leader)) {

@@ -27,9 +27,10 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
+pub use crate::compat::results::Scene;
 use crate::workload::mix_seed;
 use anchors::anchors;
-pub use scene::Scene;
+pub(crate) use scene::Observed;
 use splitbrain_nemesis::events::FileEvent;
 use turns::turns;
 
@@ -84,7 +85,7 @@ impl Sights {
 
     /// The sights of a run.
     #[must_use]
-    pub fn of(scene: Scene<'_>) -> Self {
+    pub(crate) fn collect(scene: Observed<'_>) -> Self {
         let (start_ns, _) = scene.load_ns;
         let turns = turns(&scene.heard.segments);
         let mut seen = Vec::new();

@@ -2,19 +2,19 @@
 
 use splitbrain_checker::history::History;
 use splitbrain_nemesis::network::ear::Heard;
-use splitbrain_reports::results::{Fault, NemesisEvent};
+use splitbrain_reports::results::{FaultRecord, NemesisEvent};
 
 /// What is known of a run.
 #[derive(Clone, Copy, Debug)]
-pub struct Scene<'a> {
+pub(crate) struct Observed<'a> {
     /// What the nodes said to each other.
-    pub heard: &'a Heard,
+    pub(crate) heard: &'a Heard,
     /// The faults.
-    pub faults: &'a [Fault],
+    pub(crate) faults: &'a [FaultRecord],
     /// The roles in which nodes were seen.
-    pub nemesis: &'a [NemesisEvent],
+    pub(crate) nemesis: &'a [NemesisEvent],
     /// What clients saw.
-    pub history: &'a History,
+    pub(crate) history: &'a History,
     /// When the load began and ended, on the history's clock.
-    pub load_ns: (u64, u64),
+    pub(crate) load_ns: (u64, u64),
 }

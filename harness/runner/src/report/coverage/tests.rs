@@ -3,7 +3,7 @@ use splitbrain_checker::history::{Action, Key, NodeName, Op, Outcome, ProcessId,
 use splitbrain_nemesis::network::ear::Heard;
 use splitbrain_nemesis::network::ear::{Segment, Sign};
 use splitbrain_nemesis::node::Node;
-use splitbrain_reports::results::{Fault, NemesisEvent};
+use splitbrain_reports::results::{FaultRecord, NemesisEvent};
 
 use super::*;
 
@@ -26,19 +26,16 @@ fn said(at_ms: u64, way: [u16; 2], bytes: u16) -> Segment {
 }
 
 /// A partition that strikes a node from 1 s to 2 s.
-fn partition(struck: u16) -> Fault {
-    Fault {
+fn partition(struck: u16) -> FaultRecord {
+    FaultRecord {
         id: 7,
         kind: "partition".to_owned(),
         variant: "isolated-leader".to_owned(),
         nodes: vec![Node(struck).to_string()],
-        start_asked_ns: None,
         start_ns: 1000 * MS,
-        stop_asked_ns: None,
-        trigger: None,
         stop_ns: Some(2000 * MS),
         proven: true,
-        evidence: Vec::new(),
+        ..FaultRecord::default()
     }
 }
 
@@ -69,21 +66,26 @@ fn asked(at_ms: u64, node: u16, outcome: Outcome) -> Op {
     }
 }
 
-fn sights(segments: Vec<Segment>, faults: &[Fault], nemesis: &[NemesisEvent], ops: Vec<Op>) -> Vec<Sight> {
+fn sights(
+    segments: Vec<Segment>,
+    faults: &[FaultRecord],
+    nemesis: &[NemesisEvent],
+    ops: Vec<Op>,
+) -> Vec<Sight> {
     let heard = Heard { segments, missed: 0 };
     let history = History {
         ops,
         nodes: vec!["n1".into(), "n2".into(), "n3".into()],
         ..History::default()
     };
-    let scene = Scene {
+    let scene = Observed {
         heard: &heard,
         faults,
         nemesis,
         history: &history,
         load_ns: (500 * MS, 5000 * MS),
     };
-    Sights::of(scene).sights
+    Sights::collect(scene).sights
 }
 
 fn texts(sights: &[Sight]) -> Vec<&str> {

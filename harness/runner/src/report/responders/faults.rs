@@ -6,7 +6,7 @@ use splitbrain_checker::counterexample::duration;
 use splitbrain_checker::history::Op;
 use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::schedule::FaultKind;
-use splitbrain_reports::results::Fault;
+use splitbrain_reports::results::FaultRecord;
 
 use crate::config::test_file::Test;
 use crate::report::quorums::{Cuts, Side};
@@ -14,11 +14,11 @@ use crate::report::quorums::{Cuts, Side};
 /// The faults of a run.
 pub(super) struct Strikes<'a> {
     test: &'a Test,
-    faults: Vec<(FaultKind, &'a Fault)>,
+    faults: Vec<(FaultKind, &'a FaultRecord)>,
 }
 
 impl<'a> Strikes<'a> {
-    pub(super) fn new(test: &'a Test, faults: &'a [Fault]) -> Self {
+    pub(super) fn new(test: &'a Test, faults: &'a [FaultRecord]) -> Self {
         let known = faults
             .iter()
             .filter_map(|fault| Some((fault.kind.parse().ok()?, fault)));
@@ -29,7 +29,7 @@ impl<'a> Strikes<'a> {
     }
 
     /// The faults that were in force at `node` in all of `when`, each with what it makes of a node that answers all the same.
-    pub(super) fn in_force(&self, node: &str, when: &Range<u64>) -> Vec<(&'a Fault, &'static str)> {
+    pub(super) fn in_force(&self, node: &str, when: &Range<u64>) -> Vec<(&'a FaultRecord, &'static str)> {
         let in_force = self.faults.iter().filter_map(|(kind, fault)| {
             let effect = effect(*kind)?;
             let is_struck = covers(&fault.in_force_ns(), when) && self.strikes(*kind, fault, node, when);
@@ -69,7 +69,7 @@ impl<'a> Strikes<'a> {
         })
     }
 
-    fn strikes(&self, kind: FaultKind, fault: &Fault, node: &str, when: &Range<u64>) -> bool {
+    fn strikes(&self, kind: FaultKind, fault: &FaultRecord, node: &str, when: &Range<u64>) -> bool {
         match kind.parts_nodes() {
             true => self.is_cut_off(fault, node, when),
             false => names(fault, node),
@@ -77,14 +77,15 @@ impl<'a> Strikes<'a> {
     }
 
     /// Whether a partition alone kept `node` from a majority in all of `when`, whoever else was up.
-    fn is_cut_off(&self, fault: &Fault, node: &str, when: &Range<u64>) -> bool {
-        let counts =
-            |(kind, other): &&(FaultKind, &Fault)| other.id == fault.id || *kind == FaultKind::Membership;
-        let faults: Vec<Fault> = (self.faults.iter().filter(counts))
+    fn is_cut_off(&self, fault: &FaultRecord, node: &str, when: &Range<u64>) -> bool {
+        let counts = |(kind, other): &&(FaultKind, &FaultRecord)| {
+            other.id == fault.id || *kind == FaultKind::Membership
+        };
+        let faults: Vec<FaultRecord> = (self.faults.iter().filter(counts))
             .map(|(_, fault)| (*fault).clone())
             .collect();
         let (nodes, voters) = (self.test.all_nodes().len(), self.test.layout().voters);
-        let cuts = Cuts::new(nodes, voters, &self.test.schedule, &faults);
+        let cuts = Cuts::of_faults(nodes, voters, &self.test.schedule, &faults);
         let (Some(cut), Ok(node)) = (cuts.partitions.first(), node.parse::<Node>()) else {
             return false;
         };
@@ -92,7 +93,7 @@ impl<'a> Strikes<'a> {
     }
 }
 
-fn names(fault: &Fault, node: &str) -> bool {
+fn names(fault: &FaultRecord, node: &str) -> bool {
     fault.nodes.iter().any(|struck| struck == node)
 }
 

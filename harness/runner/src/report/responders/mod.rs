@@ -16,9 +16,9 @@ use std::path::Path;
 
 use splitbrain_checker::counterexample::duration;
 use splitbrain_checker::history::{Action, History, Op, Outcome, Value};
-use splitbrain_reports::results::{Answered, Counterexample, Fault, FaultInForce, NemesisEvent};
+use splitbrain_reports::results::{Answered, Counterexample, FaultInForce, FaultRecord, NemesisEvent};
 
-use super::redraw::results;
+use super::redraw::read_results;
 use crate::config::test_file::Test;
 use crate::history::read_nemesis;
 use crate::store::RunFolder;
@@ -40,7 +40,7 @@ impl<'a> Scene<'a> {
         test: &'a Test,
         era: &'a str,
         history: &'a History,
-        faults: &'a [Fault],
+        faults: &'a [FaultRecord],
         nemesis: &[NemesisEvent],
     ) -> Self {
         Self {
@@ -179,7 +179,7 @@ pub fn in_folder(path: &Path, history: &History, found: &Counterexample) -> Vec<
     else {
         return Vec::new();
     };
-    let stored = Test::read(&folder.test_json()).and_then(|test| Ok((test, results(&folder)?)));
+    let stored = Test::read(&folder.test_json()).and_then(|test| Ok((test, read_results(&folder)?)));
     let (Ok((test, results)), Ok(nemesis)) = (stored, read_nemesis(&folder.nemesis())) else {
         return Vec::new();
     };
@@ -211,7 +211,7 @@ fn with_article(role: &str) -> String {
     format!("{article} {role}")
 }
 
-fn in_force(fault: &Fault) -> FaultInForce {
+fn in_force(fault: &FaultRecord) -> FaultInForce {
     FaultInForce {
         id: fault.id,
         kind: fault.kind.clone(),

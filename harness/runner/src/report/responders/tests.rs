@@ -42,8 +42,8 @@ fn read(value: i64, node: u16, term: u64, when_ms: Range<u64>) -> Op {
 }
 
 /// A fault that struck n2 from then until then.
-fn fault(id: u32, variant: FaultVariant, when_ms: Range<u64>) -> Fault {
-    Fault {
+fn fault(id: u32, variant: FaultVariant, when_ms: Range<u64>) -> FaultRecord {
+    FaultRecord {
         id,
         kind: variant.kind().name().into(),
         variant: variant.name().into(),
@@ -51,10 +51,9 @@ fn fault(id: u32, variant: FaultVariant, when_ms: Range<u64>) -> Fault {
         start_asked_ns: Some(when_ms.start * MS),
         start_ns: when_ms.start * MS,
         stop_asked_ns: Some(when_ms.end * MS),
-        trigger: None,
         stop_ns: Some(when_ms.end * MS),
         proven: true,
-        evidence: Vec::new(),
+        ..FaultRecord::default()
     }
 }
 
@@ -95,7 +94,7 @@ fn told(ops: Vec<Op>, faults: &[(FaultVariant, Range<u64>)], roles: &[[NemesisEv
         events: scheduled.collect(),
         ..Schedule::default()
     };
-    let faults: Vec<Fault> = numbered()
+    let faults: Vec<FaultRecord> = numbered()
         .map(|(id, (variant, when_ms))| fault(id, *variant, when_ms.clone()))
         .collect();
     let last = ops.len() - 1;

@@ -10,19 +10,18 @@ mod service;
 use std::collections::BTreeSet;
 
 use splitbrain_checker::history::{Action, Op, Outcome};
-use splitbrain_nemesis::faults::NOTHING_TO_ROLL_BACK;
 use splitbrain_nemesis::node::names;
 use splitbrain_nemesis::schedule::FaultKind;
-use splitbrain_reports::results::{Condition, Fault};
+use splitbrain_reports::results::{Condition, FaultRecord};
 
 use super::corruption::corrupts_minority;
+pub use crate::compat::results::{note, quiet_ops};
 use crate::config::time_scale::{FAILOVER_WAIT, Failover};
-use crate::output::summary::rejection;
 use crate::units::Span;
 pub(crate) use moves::CLIENTS_MOVED;
 use observed::SEE_LOGS;
 pub(crate) use observed::{Observed, condition};
-pub use service::{note, quiet_ops};
+pub(crate) use service::{count_quiet_ops, describe_quiet_ops};
 
 /// The name of the condition that a fault at the leader caused a failover.
 pub const FAILOVER: &str = "failover";
@@ -47,7 +46,7 @@ pub(crate) fn conditions(run: &Observed<'_>) -> Vec<Condition> {
         .flatten();
     let last = [run.recovered(), run.final_reads(), run.read_back()];
     // The load ends with a change that never completes, so advice about the operations after it would mislead.
-    let is_stuck = |fault: &Fault| fault.kind == FaultKind::Membership.name() && !fault.proven;
+    let is_stuck = |fault: &FaultRecord| fault.kind == FaultKind::Membership.name() && !fault.proven;
     let has_stuck_change = run.faults.iter().any(is_stuck);
     let service = service::conditions(run).into_iter().map(|it| Condition {
         advice: it.advice.filter(|_| !has_stuck_change),
@@ -58,11 +57,6 @@ pub(crate) fn conditions(run: &Observed<'_>) -> Vec<Condition> {
         .chain(moves::clients_moved(run))
         .chain(last.into_iter().flatten())
         .collect()
-}
-
-/// Whether a rollback copied its files, and found them unchanged afterwards.
-fn has_nothing_to_roll_back(fault: &Fault) -> bool {
-    corrupts_minority(fault) && fault.evidence.iter().any(|it| it.ends_with(NOTHING_TO_ROLL_BACK))
 }
 
 impl Observed<'_> {
@@ -110,9 +104,10 @@ impl Observed<'_> {
                 (_, None) => format!("{name} was not verified"),
             });
         }
-        let is_action = |fault: &&Fault| fault.kind == FaultKind::Action.name();
-        let overlaps =
-            |a: &Fault, b: &Fault| a.felt_ns().start < b.felt_ns().end && b.felt_ns().start < a.felt_ns().end;
+        let is_action = |fault: &&FaultRecord| fault.kind == FaultKind::Action.name();
+        let overlaps = |a: &FaultRecord, b: &FaultRecord| {
+            a.felt_ns().start < b.felt_ns().end && b.felt_ns().start < a.felt_ns().end
+        };
         // An action may fail because another fault interrupts it, which is a test too.
         let is_alone = |action| {
             !self
@@ -122,10 +117,10 @@ impl Observed<'_> {
         };
         let actions = self.faults.iter().filter(is_action);
         let rejections: Option<Vec<&str>> = actions
-            .map(|action| rejection(action).filter(|_| is_alone(action)))
+            .map(|action| action.rejection.as_deref().filter(|_| is_alone(action)))
             .collect();
         let last_rejection = rejections.and_then(|mut reasons| reasons.pop());
-        problems.extend(last_rejection.map(|reason| format!("every action was rejected{reason}")));
+        problems.extend(last_rejection.map(|reason| format!("every action was rejected: {reason}")));
         if !self.kept_down.is_empty() {
             problems.push(format!(
                 "{} modified a corrupted file, and had to stay down",
@@ -134,7 +129,7 @@ impl Observed<'_> {
         }
         let advice = || {
             let mut unverified = self.faults.iter().filter(|fault| !fault.proven);
-            let overlaps = |fault: &Fault| {
+            let overlaps = |fault: &FaultRecord| {
                 self.faults
                     .iter()
                     .any(|other| other.id != fault.id && overlaps(fault, other))
@@ -146,7 +141,7 @@ impl Observed<'_> {
             {
                 "correct the action's `command`, `undo` or `on`; the run's actions.log has their output"
                     .to_owned()
-            } else if unverified.clone().any(has_nothing_to_roll_back) {
+            } else if unverified.clone().any(|fault| fault.found_no_change) {
                 "give a --fault-time in which the matching files change, or a pattern of files that change more often".to_owned()
             } else if unverified.clone().any(corrupts_minority) {
                 "give a pattern of files that the server writes in its data directory, as in corrupt-file:minority-bit-flip:*.log".to_owned()

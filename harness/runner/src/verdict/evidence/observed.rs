@@ -2,7 +2,7 @@
 
 use splitbrain_checker::history::History;
 use splitbrain_nemesis::node::Node;
-use splitbrain_reports::results::{Condition, Fault};
+use splitbrain_reports::results::{Condition, FaultRecord};
 
 use crate::config::test_file::Test;
 use crate::config::time_scale::TimeScale;
@@ -19,7 +19,7 @@ pub(crate) struct Observed<'a> {
     /// The mix that was really used.
     pub(crate) weights: Weights,
     pub(crate) history: &'a History,
-    pub(crate) faults: &'a [Fault],
+    pub(crate) faults: &'a [FaultRecord],
     /// The faults whose triggers did not fire, each with the reason.
     pub(crate) missed: &'a [(u32, String)],
     /// Whether a violation ended the load, so that the remaining faults were cancelled.

@@ -3,12 +3,12 @@
 use std::ops::Range;
 
 use splitbrain_checker::history::{Action, History, Op, Outcome};
-use splitbrain_reports::results::{Condition, Fault};
+use splitbrain_reports::results::{Condition, FaultRecord};
 
 use super::observed::{Observed, SEE_LOGS, condition};
 
 /// The times before the first fault, and after the last one.
-fn quiet_ns(faults: &[Fault]) -> [Range<u64>; 2] {
+fn quiet_ns(faults: &[FaultRecord]) -> [Range<u64>; 2] {
     let first_ns = faults.iter().map(|fault| fault.felt_ns().start).min();
     let last_ns = faults.iter().map(|fault| fault.felt_ns().end).max();
     [
@@ -113,7 +113,7 @@ fn served(run: &Observed<'_>, name: &str, when: &str, period: &Range<u64>) -> Co
 
 /// The numbers of ok ops before the first fault and after the last.
 #[must_use]
-pub fn quiet_ops(history: &History, faults: &[Fault]) -> [u64; 2] {
+pub(crate) fn count_quiet_ops(history: &History, faults: &[FaultRecord]) -> [u64; 2] {
     quiet_ns(faults).map(|period| {
         ops_in(history, &period)
             .filter(|op| op.outcome == Outcome::Ok)
@@ -123,7 +123,7 @@ pub fn quiet_ops(history: &History, faults: &[Fault]) -> [u64; 2] {
 
 /// The numbers of `all` ok ops and of the [`quiet_ops`], for the notes of a run.
 #[must_use]
-pub fn note(all: u64, [before, after]: [u64; 2], faults: &[Fault]) -> String {
+pub(crate) fn describe_quiet_ops(all: u64, [before, after]: [u64; 2], faults: &[FaultRecord]) -> String {
     if faults.is_empty() {
         return format!("{all} ok ops, without any fault");
     }

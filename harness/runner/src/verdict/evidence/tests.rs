@@ -42,7 +42,7 @@ fn history(times: &[u64]) -> History {
 struct Run {
     test: Test,
     history: History,
-    faults: Vec<Fault>,
+    faults: Vec<FaultRecord>,
     failovers: usize,
     final_reads: Vec<String>,
 }
@@ -53,18 +53,16 @@ impl Run {
         let mut test = configure(TestOptions::from_command(&line).unwrap()).unwrap();
         test.schedule.events.truncate(1);
         test.read_modes.truncate(2);
-        let fault = Fault {
+        let fault = FaultRecord {
             id: 0,
             kind: "kill".into(),
             variant: "primaries".into(),
             nodes: vec!["n1".into()],
             start_ns: 1_000,
-            start_asked_ns: None,
-            stop_asked_ns: None,
-            trigger: None,
             stop_ns: Some(2_000),
             proven: true,
             evidence: vec!["n1 did not stay down".into()],
+            ..FaultRecord::default()
         };
         Self {
             test,

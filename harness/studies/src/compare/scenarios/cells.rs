@@ -7,7 +7,7 @@ use splitbrain_checker::history::{Action, History, Op, Outcome as OpOutcome, Rea
 use splitbrain_checker::linearizable::Options;
 use splitbrain_checker::versions::Ordered;
 use splitbrain_reports::comparison::{Cell, Example, Outcome, Row, RowDetails};
-use splitbrain_reports::results::{ClaimVerdict, Fault, Results, RunVerdict};
+use splitbrain_reports::results::{ClaimVerdict, FaultRecord, RunResults, RunVerdict};
 
 use super::definition::Scenario;
 use super::plan::{Group, breaks_assumption};
@@ -49,7 +49,7 @@ pub(super) struct Finished<'a> {
     pub(super) scenario: Scenario,
     pub(super) label: &'a str,
     pub(super) test: &'a Test,
-    pub(super) results: &'a Results,
+    pub(super) results: &'a RunResults,
     pub(super) history: &'a History,
     /// Whether the driver sends requests to other nodes than the client's own.
     pub(super) is_routed: bool,
@@ -165,7 +165,7 @@ fn is_reached(
     scenario: Scenario,
     history: &History,
     is_routed: bool,
-    fault: &Fault,
+    fault: &FaultRecord,
     mode: ReadModeId,
 ) -> bool {
     let active = fault.in_force_ns();
@@ -264,11 +264,11 @@ mod tests {
             nodes: vec!["n1".into(), "n2".into()],
             ..History::default()
         };
-        let fault = Fault {
+        let fault = FaultRecord {
             nodes: vec!["n1".into()],
             start_ns: 100,
             stop_ns: Some(200),
-            ..Fault::default()
+            ..FaultRecord::default()
         };
         let mut routed = history.clone();
         routed.ops[0].served_by = Some(NodeName(0));

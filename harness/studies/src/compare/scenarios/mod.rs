@@ -17,7 +17,7 @@ use std::num::NonZeroUsize;
 use splitbrain_nemesis::facility::Facility;
 use splitbrain_nemesis::sandbox;
 use splitbrain_reports::comparison::{self as report, Cell, Row, RowDetails, Run};
-use splitbrain_reports::results::{ClaimVerdict, Results, RunVerdict};
+use splitbrain_reports::results::{ClaimVerdict, RunResults, RunVerdict};
 
 use self::cells::Finished;
 use self::plan::Group;
@@ -272,7 +272,7 @@ impl Column {
 }
 
 /// Whether a run lacks only the writes that were to end a fault. A correct system may be unavailable during one.
-fn is_unavailable(results: &Results) -> bool {
+fn is_unavailable(results: &RunResults) -> bool {
     let mut unmet = results.evidence.iter().filter(|it| it.prevents_pass()).peekable();
     let is_complete = results.faults.len() == results.faults_scheduled
         && results

@@ -135,7 +135,7 @@ impl Subject<'_> {
         let file = directory.join(format!("{name}.toml"));
         RunFolder::write(
             &file,
-            schedule_file::recorded(&schedule, &[], test.first_node()).as_bytes(),
+            schedule_file::to_toml(&schedule, &[], test.first_node()).as_bytes(),
         )?;
 
         let moves = scenario == Scenario::LaggingNode;

@@ -13,7 +13,7 @@ use splitbrain_nemesis::node::NodeSet;
 use splitbrain_nemesis::schedule::{
     EventKind, FaultKind, FaultVariant, FileOp, Schedule, ScheduledFault, Trigger,
 };
-use splitbrain_reports::results::Fault;
+use splitbrain_reports::results::FaultRecord;
 
 use self::phases::{Phase, points};
 use super::field::Field;
@@ -248,7 +248,7 @@ impl CrashPoints {
     pub(super) fn learn(
         &mut self,
         seed: u64,
-        faults: &[Fault],
+        faults: &[FaultRecord],
         events: &[FileEvent],
         is_complete: bool,
     ) -> bool {
@@ -331,7 +331,7 @@ mod tests {
 
     use super::*;
 
-    fn fault(id: u32) -> Fault {
+    fn fault(id: u32) -> FaultRecord {
         let json = serde_json::json!({
             "id": id, "kind": "power", "variant": "one", "nodes": ["n2"], "start_ns": 0, "stop_ns": 1, "proven": true, "evidence": [],
             "trigger": "after n2 wrote to `wal`",

@@ -4,13 +4,12 @@ use splitbrain_nemesis::events::FileEvent;
 use splitbrain_nemesis::grudge::PartitionShape;
 use splitbrain_nemesis::node::NodeSet;
 use splitbrain_nemesis::schedule::{EventKind, FaultVariant, FileOp, ScheduledFault, Trigger};
-use splitbrain_reports::results::Fault;
+use splitbrain_reports::results::FaultRecord;
 
 use super::{CATCH_UP_MS, CrashPoint, DOWN_MS, ELECTION, SNAPSHOT, SNAPSHOT_MS, STEADY};
 use crate::hunt::field::Field;
 use crate::hunt::loads::{MISSED_WRITES, until_writes};
 use crate::hunt::pacing::Times;
-use crate::output::rejection;
 use crate::workload::Random;
 
 /// How many repetitions of an operation in a phase count as points of their own.
@@ -99,7 +98,7 @@ impl Phase {
     }
 
     /// Whether an operation belongs to it, given the fault that provoked it.
-    fn includes(self, event: &FileEvent, fault: &Fault) -> bool {
+    fn includes(self, event: &FileEvent, fault: &FaultRecord) -> bool {
         let is_target = fault.nodes.contains(&event.node.to_string());
         event.fault == Some(fault.id)
             && match self.on() {
@@ -112,10 +111,10 @@ impl Phase {
 
 /// The points in the file operations of a run that provoked these phases in turn. What is specific to a phase comes first, then
 /// what the load causes too, and repetitions last. Within these, syncs and rare operations come first.
-pub(super) fn points(phases: &[Phase], faults: &[Fault], events: &[FileEvent]) -> Vec<CrashPoint> {
+pub(super) fn points(phases: &[Phase], faults: &[FaultRecord], events: &[FileEvent]) -> Vec<CrashPoint> {
     let is_like = |a: &FileEvent, b: &FileEvent| (a.op, &a.path) == (b.op, &b.path);
     // The other nodes only serve the load while a follower is out.
-    let is_uninvolved = |event: &FileEvent, fault: &Fault| {
+    let is_uninvolved = |event: &FileEvent, fault: &FaultRecord| {
         phases
             .get(fault.id as usize)
             .is_some_and(|phase| phase.outage_ms.is_some())
@@ -129,7 +128,7 @@ pub(super) fn points(phases: &[Phase], faults: &[Fault], events: &[FileEvent]) -
     for (id, phase) in (0..).zip(phases) {
         let Some(fault) = faults
             .iter()
-            .find(|fault| fault.id == id && rejection(fault).is_none())
+            .find(|fault| fault.id == id && fault.rejection.is_none())
         else {
             continue;
         };

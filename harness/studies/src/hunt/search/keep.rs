@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use splitbrain_nemesis::schedule::Schedule;
-use splitbrain_reports::results::{Results, SystemError};
-use splitbrain_runner::report::scenario::last_fault_before_failure;
+use splitbrain_reports::results::{RunResults, SystemError};
+use splitbrain_runner::report::scenario::preceding_fault;
 
 use super::Search;
 use super::outcomes::remove;
@@ -16,8 +16,8 @@ use crate::hunt::record::{Found, beginning};
 use crate::hunt::trial::Trial;
 use crate::output;
 use crate::report::redraw::redraw;
-use crate::report::scenario::scenario;
-use crate::report::write::write_results;
+use crate::report::scenario::describe_faults;
+use crate::report::write::store_results;
 use crate::rerun::repro;
 use crate::shrink::target::Target;
 use crate::store::{new_entry, point_latest};
@@ -28,7 +28,7 @@ const FINDINGS_MAX: usize = 50;
 
 impl Search<'_> {
     /// Makes a run the result of the hunt. A write error cannot hide it.
-    pub(super) fn keep(&mut self, results: Results, run: &Path, strategy: String) {
+    pub(super) fn keep(&mut self, results: RunResults, run: &Path, strategy: String) {
         let mut found = describe(&results, run, strategy);
         if let Err(failure) = adopt(&mut found, results, run, self.directory) {
             self.progress.say(&format!("error: {failure}"));
@@ -37,8 +37,8 @@ impl Search<'_> {
     }
 
     /// Keeps a failing run, unless an earlier one has failed in the same way.
-    pub(super) fn keep_if_new(&mut self, results: Results, run: &Path, trial: &Trial) {
-        let last_ns = last_fault_before_failure(&results).map(|fault| fault.start_ns);
+    pub(super) fn keep_if_new(&mut self, results: RunResults, run: &Path, trial: &Trial) {
+        let last_ns = preceding_fault(&results).map(|fault| fault.start_ns);
         let earlier = results
             .faults
             .iter()
@@ -80,7 +80,7 @@ impl Search<'_> {
     }
 }
 
-fn describe(results: &Results, run: &Path, strategy: String) -> Found {
+fn describe(results: &RunResults, run: &Path, strategy: String) -> Found {
     let system_error = results.error_of_system();
     Found {
         what: Target::all(results).first().map_or_else(
@@ -89,7 +89,7 @@ fn describe(results: &Results, run: &Path, strategy: String) -> Found {
         ),
         system_error,
         reason: results.reason.clone(),
-        events: scenario(results, &Schedule::default()),
+        events: describe_faults(results, &Schedule::default()),
         strategy: Some(strategy),
         again: repro(&run.display().to_string()),
         run: Some(run.to_owned()),
@@ -97,17 +97,16 @@ fn describe(results: &Results, run: &Path, strategy: String) -> Found {
 }
 
 /// Moves a run to `directory`, and updates its files and `found` accordingly.
-fn adopt(found: &mut Found, mut results: Results, run: &Path, directory: &Path) -> Result<()> {
+fn adopt(found: &mut Found, mut results: RunResults, run: &Path, directory: &Path) -> Result<()> {
     take_over(run, directory)?;
     found.run = Some(directory.to_owned());
     found.again = repro(&directory.display().to_string());
     if let Some(store) = directory.parent().and_then(Path::parent) {
         point_latest(store, directory)?;
     }
-    let all_read_modes = !results.command.contains(" --read-mode ");
-    let (run, test) = settle(directory, None, all_read_modes)?;
+    let (run, test) = settle(directory, None)?;
     results.command.clone_from(&test.command);
-    write_results(&run, &results)?;
+    store_results(&run, &results)?;
     if let Err(failure) = redraw(&run) {
         // The report can be regenerated from the stored results.
         output::note(&format!("error: {failure}"));

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use splitbrain_reports::results::{Claim, ClaimVerdict, Results, RunVerdict, SystemError};
+use splitbrain_reports::results::{Claim, ClaimVerdict, RunResults, RunVerdict, SystemError};
 
 use super::{REFUSED_MAX, Search, TRIED};
 use crate::exit::Exit;
@@ -108,7 +108,7 @@ impl Search<'_> {
             && !self.record.only_crash_points
         {
             let roles = read_nemesis(&run.nemesis()).unwrap_or_default();
-            let lines = logs::events(&run, None, &[], std::iter::empty());
+            let lines = logs::timeline(&run, None, &[], std::iter::empty());
             self.generator
                 .pairs
                 .learn((&ended.trial, &self.field), faults, &roles, lines);
@@ -252,7 +252,7 @@ struct Speeds {
 }
 
 /// Whether most requests timed out, although no fault was ever injected.
-fn is_overloaded(results: &Results) -> bool {
+fn is_overloaded(results: &RunResults) -> bool {
     results.faults.is_empty() && results.ops.info > results.ops.ok
 }
 

@@ -1,0 +1,9 @@
+//! Released items that the program no longer uses, as adapters to their replacements.
+
+mod report;
+mod results;
+mod sentences;
+
+pub use report::{RunReport, plots, run_page, run_page_with};
+pub use results::{Fault, Results};
+pub(crate) use sentences::upgrade;
