@@ -58,7 +58,7 @@ impl Run {
         let what = format!("`{} run`", self.0.get_program().display());
         let run = stored(&mut self.0, &what)?;
         Ok(Finished {
-            results: run.results.into(),
+            results: run.results,
             directory: run.folder,
         })
     }

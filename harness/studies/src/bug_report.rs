@@ -15,9 +15,9 @@ use splitbrain_runner::history::read_nemesis;
 use splitbrain_runner::logs;
 use splitbrain_systems::SystemSpec;
 
+use crate::executor::parse_json;
 use crate::failure::{Failure, Result};
 use crate::output::{self, markdown_block, markdown_code, markdown_text};
-use crate::program::parse_json;
 use crate::report::cause;
 use crate::report::redraw::{read_results, redraw};
 use crate::repro::Attempt;

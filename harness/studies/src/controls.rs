@@ -1,7 +1,6 @@
 //! `doctor SYSTEM --controls`: breaks the cluster on purpose, and reports whether each test of the system notices.
 
 use std::collections::BTreeSet;
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use serde::Serialize;
@@ -11,12 +10,11 @@ use splitbrain_reports::results::{RunResults, RunVerdict, SystemError};
 pub use crate::compat::options::run;
 use crate::config::control::{self, Control};
 use crate::config::{self, SUITE};
+use crate::executor::{Stored, retention, run_alone, test_command};
 use crate::exit::Exit;
 use crate::failure::Result;
 use crate::options::TestOptions;
 use crate::output::{self, paragraph};
-use crate::program::{Stored, stored, this_program};
-use crate::rerun;
 use crate::run::diagnosis;
 use crate::test_file::Test;
 use crate::verdict::evidence::CONTROL_APPLIED;
@@ -91,7 +89,7 @@ pub fn run_controls(options: &TestOptions, json: bool) -> Result<Exit> {
     };
     if exit == Exit::Pass {
         // Nothing else is in it, and it is temporary anyway.
-        let _ = fs::remove_dir_all(&store);
+        retention::remove(&store);
     }
     output::print(&match json {
         true => format!(
@@ -127,11 +125,9 @@ fn execute(control: Option<Control>, test: &Test, options: &TestOptions, store: 
         ..options.clone()
     };
     let resolved = config::configure(options)?;
-    let mut command = this_program()?;
-    command.args(["run", "--json"]);
-    command.args(rerun::words(&resolved, true));
+    let command = test_command(&resolved, true)?;
     let run = control.map_or("baseline".to_owned(), |control| format!("{control} control"));
-    stored(&mut command, &format!("the {run} of {}", workload(test)))
+    run_alone(command, &format!("the {run} of {}", workload(test)))
 }
 
 fn apply(
@@ -171,7 +167,7 @@ fn apply(
         );
     }
     if reaction == Reaction::Noticed {
-        let _ = fs::remove_dir_all(&folder);
+        retention::remove(&folder);
     }
     Ok(finding(
         reaction,

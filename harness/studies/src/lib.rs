@@ -1,35 +1,37 @@
-//! Many runs, each a process of its own or played under virtual time, and what they tell together.
+//! The commands that execute many runs, or that present stored ones.
 //!
-//! | module | what it is |
+//! | module | responsibility |
 //! |---|---|
-//! | [`compare`] | systems and read modes side by side, under the same load and faults |
-//! | [`campaign`] | hundreds of runs a night: planned, carried out, merged, and told from the nights before |
-//! | [`simulate`] | the bundled protocols under virtual time, seed by seed |
-//! | [`hunt`] | a search for a broken claim that nobody has a recipe for |
-//! | [`bug_report`] | a violation as the maintainers of the system want it told |
-//! | [`controls`] | negative controls, which show that the test of a system can fail |
-//! | [`known_bugs`] | published bugs of released systems, found again |
-//! | [`mutants`] | the harness against itself: planted bugs must be caught |
-//! | [`repro`] | a stored run once more, and how often it fails again |
-//! | [`shrink`] | a failing run, minimised |
-//! | [`serve`] | the store in a browser, on this machine only |
-//! | [`program`] | this program as a child of itself |
+//! | [`compare`] | compares systems and read modes under the same load and faults |
+//! | [`campaign`] | plans, executes and merges nightly runs, and reports what changed |
+//! | [`hunt`] | generates fault schedules until a claim is violated |
+//! | [`shrink`] | minimizes a failing run |
+//! | [`repro`] | repeats a stored run, and measures its failure rate |
+//! | [`controls`] | runs negative controls, which show that a test can fail |
+//! | [`known_bugs`] | reproduces published bugs of released systems |
+//! | [`mutants`] | checks that the mutants of the bundled systems are detected |
+//! | [`simulate`] | runs the bundled protocols in virtual time |
+//! | [`bug_report`] | describes a violation for the maintainers of the system |
+//! | [`serve`] | serves the store to a local browser |
+//!
+//! All of them start their runs through `executor`. `campaign` imports `hunt`, which imports `shrink`.
 
-mod adopt;
+mod blame;
 pub mod bug_report;
 mod calibrate;
 pub mod campaign;
 pub mod compare;
 mod compat;
 pub mod controls;
+mod executor;
 pub mod hunt;
 pub mod known_bugs;
 pub mod mutants;
-pub mod program;
 pub mod repro;
 pub mod serve;
 pub mod shrink;
 
+pub use compat::program;
 pub use splitbrain_simulator as simulate;
 
 use splitbrain_runner::config::{catalog, claims, options, rerun, schedule_file, test_file, time_scale};

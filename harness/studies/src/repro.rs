@@ -13,10 +13,10 @@ use serde::{Deserialize, Serialize};
 use splitbrain_reports::results::{RunResults, RunVerdict};
 
 use crate::config;
+use crate::executor::{run_alone, test_command};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output;
-use crate::program::{results_of, this_program};
 use crate::report::redraw::read_results;
 use crate::rerun;
 use crate::run;
@@ -126,7 +126,7 @@ pub fn repro(options: &ReproOptions) -> Result<Exit> {
     };
     let mut exit = Exit::Pass;
     for number in 1..=options.times {
-        let results = play(&test, all_read_modes)?;
+        let results = run_alone(test_command(&test, all_read_modes)?, "the run")?.results;
         exit = exit.worst(run::exit(results.verdict));
         match results.verdict {
             RunVerdict::Violation => found.violations += 1,
@@ -226,13 +226,6 @@ fn again(folder: &RunFolder, options: &ReproOptions) -> Result<(Test, bool)> {
 /// Whether the seed of a test would draw other faults now than it did then.
 fn draws_others(test: &Test) -> bool {
     !config::drawn(test).is_ok_and(|drawn| drawn.events == test.schedule.events)
-}
-
-fn play(test: &Test, all_read_modes: bool) -> Result<RunResults> {
-    let mut command = this_program()?;
-    command.args(["run", "--json"]);
-    command.args(rerun::words(test, all_read_modes));
-    results_of(&mut command, "the run")
 }
 
 /// Whether a claim that was broken then is broken now.

@@ -33,16 +33,6 @@ impl Estimate {
     }
 }
 
-/// A length of time for people: `48 s`, `12 min`, `3 h 05 min`.
-pub fn roughly(time: Duration) -> String {
-    let seconds = time.as_secs();
-    match seconds {
-        0..180 => format!("{seconds} s"),
-        180..5400 => format!("{} min", (seconds + 30) / 60),
-        _ => format!("{} h {:02} min", seconds / 3600, seconds % 3600 / 60),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -60,13 +50,5 @@ mod tests {
         let one = unit.time_limit.0 + Duration::from_secs(3);
         assert_eq!(estimate.of(unit), one);
         assert_eq!(estimate.of_all(plan.units.iter(), 2), Some(one * 5));
-    }
-
-    #[test]
-    fn times_are_told_as_people_do() {
-        let cases = [(91, "91 s"), (700, "12 min"), (11_100, "3 h 05 min")];
-        for (seconds, text) in cases {
-            assert_eq!(roughly(Duration::from_secs(seconds)), text);
-        }
     }
 }

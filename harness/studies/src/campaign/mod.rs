@@ -32,4 +32,4 @@ pub mod signature;
 #[cfg(test)]
 mod synthetic;
 
-pub use estimate::roughly;
+pub use crate::executor::status::roughly;

@@ -1,18 +1,17 @@
 //! What is seen of a campaign while it runs: a bar on a terminal, a line for each finished unit elsewhere.
 
-use std::io::IsTerminal as _;
 use std::time::Duration;
 
-use indicatif::{ProgressBar, ProgressStyle};
 use splitbrain_reports::results::RunVerdict;
 
 use super::plan::Unit;
 use super::record::Record;
+use crate::executor::status::Status;
 use crate::output;
 
 /// Shows how far a campaign is.
 pub(super) struct Progress {
-    bar: Option<ProgressBar>,
+    pub(super) status: Status,
     units: usize,
     done: usize,
     /// What was told last, for the next line.
@@ -29,14 +28,8 @@ impl Progress {
                 output::plural(units as u64, "unit")
             ));
         }
-        let bar = std::io::stderr().is_terminal().then(|| {
-            let style = ProgressStyle::with_template("{bar:30} {pos}/{len} {wide_msg}");
-            let bar = ProgressBar::new(units as u64);
-            bar.set_position(done as u64);
-            bar.with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()))
-        });
         Self {
-            bar,
+            status: Status::start(Some(units)),
             units,
             done,
             estimate: String::new(),
@@ -69,31 +62,14 @@ impl Progress {
             unit.conditions(),
             unit.seed,
         );
-        match &self.bar {
-            Some(bar) => bar.suspend(|| output::note(&line)),
-            None => output::note(&line),
-        }
+        self.status.print(&line);
     }
 
     /// What is going on now.
     pub(super) fn tell(&mut self, running: usize, waiting: usize, estimate: &str) {
         let text = format!("{running} running, {waiting} waiting, {estimate}");
-        match &self.bar {
-            Some(bar) => {
-                bar.set_position(self.done as u64);
-                bar.set_message(text);
-            }
-            // Elsewhere a line that says the same as the one before is no news.
-            None if running > 0 && self.estimate != estimate => output::note(&text),
-            None => {}
-        }
+        self.status.set_done(self.done);
+        self.status.show(text, running > 0 && self.estimate != estimate);
         estimate.clone_into(&mut self.estimate);
-    }
-
-    /// Takes the bar away.
-    pub(super) fn finish(&self) {
-        if let Some(bar) = &self.bar {
-            bar.finish_and_clear();
-        }
     }
 }

@@ -2,28 +2,23 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fs;
-use std::io;
 use std::path::Path;
-use std::process::Output;
 use std::time::{Duration, Instant};
 
 use splitbrain_reports::results::{RunResults, RunVerdict};
-use tokio::runtime;
-use tokio::sync::watch;
-use tokio::task::JoinSet;
 
-use super::estimate::{Estimate, roughly};
+use super::estimate::Estimate;
 use super::folder::{CampaignFolder, Claimed};
 use super::partition::Partition;
 use super::plan::{Plan, Unit};
 use super::progress::Progress;
 use super::record::{Circumstances, Record};
 use super::search;
+use crate::executor::status::roughly;
+use crate::executor::{Executor, Finished, OnSignal, Priority, this_program};
 use crate::exit::Exit;
-use crate::failure::{Failure, Result};
+use crate::failure::Result;
 use crate::output;
-use crate::program::{last_words, parse_json, this_program, wait};
-use crate::run::interrupt;
 use crate::store;
 use crate::store::compaction::{self, Keep};
 use crate::utc::Utc;
@@ -46,15 +41,13 @@ pub struct RunOptions {
 /// Carries out what is not finished of a plan. Returns the exit code of the signal that ended it, if one did.
 ///
 /// # Errors
-/// [`Failure::Host`] if a run cannot be started or its result not be kept; what was kept before stays.
+/// If a run cannot be started or its result not be kept; what was kept before stays.
 pub fn run(folder: &CampaignFolder, plan: &Plan, options: &RunOptions) -> Result<Option<Exit>> {
     folder.check_room()?;
     store::check_writable(&folder.runs())?;
     let mut campaign = Campaign::new(folder, plan, options)?;
-    let runtime = runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| Failure::host(format!("starting the runtime: {error}")))?;
-    let result = runtime.block_on(campaign.play());
-    campaign.progress.finish();
+    let result = campaign.play();
+    campaign.progress.status.finish();
     result
 }
 
@@ -64,27 +57,20 @@ struct Campaign<'a> {
     jobs: usize,
     keep: Keep,
     retries_harness_errors: bool,
-    /// What may be spent yet.
-    budget: Option<Duration>,
-    begun: Instant,
     /// Places in the plan of the units to run.
     queue: VecDeque<usize>,
-    running: JoinSet<Ended>,
+    executor: Executor<Running>,
     /// Since when each unit runs, by its place.
     since: BTreeMap<usize, Instant>,
     estimate: Estimate,
     progress: Progress,
 }
 
-/// A child that has ended.
-struct Ended {
+/// A unit that is running.
+struct Running {
     place: usize,
     started: String,
-    wall: Duration,
-    output: io::Result<Output>,
-    /// Whether a signal was passed on to it: what it found by then is only a part.
-    was_cut_short: bool,
-    /// Held until the result is kept.
+    /// Held until the result is stored.
     _claimed: Claimed,
 }
 
@@ -116,30 +102,28 @@ impl<'a> Campaign<'a> {
             jobs,
             keep: options.keep,
             retries_harness_errors: options.retries_harness_errors,
-            budget,
-            begun: Instant::now(),
             progress: Progress::start(places.len(), places.len() - queue.len()),
             queue,
-            running: JoinSet::new(),
+            executor: Executor::new(OnSignal::Forward, budget)?,
             since: BTreeMap::new(),
             estimate,
         })
     }
 
-    async fn play(&mut self) -> Result<Option<Exit>> {
-        let interrupts = interrupt::listen();
-        let interrupts =
-            interrupts.map_err(|error| Failure::host(format!("listening for signals: {error}")))?;
+    fn play(&mut self) -> Result<Option<Exit>> {
         let (mut over_budget, mut of_others) = (0, 0);
         let mut changed = Vec::new();
         // What fails stops new units; those that are running come to their end, and what they find is kept.
         let mut failure = None;
         loop {
-            while self.running.len() < self.jobs && failure.is_none() && interrupts.borrow().is_none() {
+            while self.executor.running() < self.jobs
+                && failure.is_none()
+                && self.executor.interrupted().is_none()
+            {
                 let Some(place) = self.queue.pop_front() else {
                     break;
                 };
-                if !self.affords(place) {
+                if self.estimate.of(&self.plan.units[place]) > self.executor.left() {
                     over_budget += 1;
                     continue;
                 }
@@ -149,18 +133,18 @@ impl<'a> Campaign<'a> {
                     changed.push(problem);
                     continue;
                 }
-                match self.begin(place, &interrupts) {
+                match self.begin(place) {
                     Ok(true) => {}
                     Ok(false) => of_others += 1,
                     Err(failed) => failure = Some(failed),
                 }
             }
             self.tell();
-            let Some(ended) = self.running.join_next().await else {
+            let Some((ended, child)) = self.executor.next(Duration::MAX) else {
                 break;
             };
-            let ended = ended.map_err(|error| Failure::host(format!("watching a run: {error}")));
-            if let Err(failed) = ended.and_then(|ended| self.keep(ended)) {
+            self.since.remove(&ended.place);
+            if let Err(failed) = child.and_then(|child| self.keep(ended, &child)) {
                 failure = failure.or(Some(failed));
             }
         }
@@ -179,19 +163,11 @@ impl<'a> Campaign<'a> {
             let units = output::plural(of_others, "unit");
             output::note(&format!("{units} left to another process, which is running them"));
         }
-        let interrupted = *interrupts.borrow();
-        Ok(interrupted)
-    }
-
-    /// Whether a unit would probably end within the budget.
-    fn affords(&self, place: usize) -> bool {
-        let needed = self.estimate.of(&self.plan.units[place]);
-        self.budget
-            .is_none_or(|budget| self.begun.elapsed() + needed <= budget)
+        Ok(self.executor.interrupted())
     }
 
     /// Starts a unit. None of it happens if another process runs it, or has finished it since.
-    fn begin(&mut self, place: usize, interrupts: &watch::Receiver<Option<Exit>>) -> Result<bool> {
+    fn begin(&mut self, place: usize) -> Result<bool> {
         let unit = &self.plan.units[place];
         let Some(claimed) = self.folder.claim(place)? else {
             return Ok(false);
@@ -218,30 +194,13 @@ impl<'a> Campaign<'a> {
                 .arg(self.folder.corpus(unit)?),
             false => command.arg(format!("--name={}", self.plan.header.campaign)),
         };
-        // A group of its own: Ctrl-C would else reach the run twice, which is to stop hard.
-        let mut command = tokio::process::Command::from(command);
-        command.process_group(0);
-        let started = Utc::now().compact();
-        let begun = Instant::now();
-        let child = command.spawn().map_err(|error| Failure::Host {
-            problem: format!("cannot start a run: {error}"),
-            mend: (error.kind() == io::ErrorKind::NotFound).then(|| {
-                "the program was replaced or removed; rerun the same command to continue".to_owned()
-            }),
-        })?;
-        self.since.insert(place, begun);
-        let interrupts = interrupts.clone();
-        self.running.spawn(async move {
-            let (output, was_cut_short) = wait(child, interrupts).await;
-            Ended {
-                place,
-                started,
-                wall: begun.elapsed(),
-                output,
-                was_cut_short,
-                _claimed: claimed,
-            }
-        });
+        let running = Running {
+            place,
+            started: Utc::now().compact(),
+            _claimed: claimed,
+        };
+        self.executor.start(running, command, Priority::Normal)?;
+        self.since.insert(place, Instant::now());
         Ok(true)
     }
 
@@ -268,21 +227,17 @@ impl<'a> Campaign<'a> {
     }
 
     /// Keeps what a child found. Not if it was cut short, unless it found a violation: that is one however short the run.
-    fn keep(&mut self, ended: Ended) -> Result<()> {
-        self.since.remove(&ended.place);
+    fn keep(&mut self, ended: Running, child: &Finished) -> Result<()> {
         let unit = &self.plan.units[ended.place];
-        let output = ended
-            .output
-            .map_err(|error| Failure::host(format!("waiting for a run: {error}")))?;
-        let results: Option<RunResults> = match unit.is_search {
-            true => search::results(unit, &output),
-            false => parse_json(&output.stdout),
+        let results = match unit.is_search {
+            true => search::results(unit, &child.output),
+            false => child.stored().map(|stored| stored.results),
         };
         let verdict = results.as_ref().map(|results| results.verdict);
         // The run itself says whether it was cut short: one that was being judged when the signal came has said all.
         let was_cut_short = match &results {
             Some(results) if results.verdict != RunVerdict::HarnessError => was_interrupted(results),
-            _ => ended.was_cut_short,
+            _ => child.was_interrupted,
         };
         if was_cut_short {
             // So that nobody takes it for a run that came to its end. That there was none yet is no trouble.
@@ -297,14 +252,14 @@ impl<'a> Campaign<'a> {
         }
         let at = Circumstances {
             started: ended.started,
-            wall_ms: u64::try_from(ended.wall.as_millis()).ok(),
+            wall_ms: u64::try_from(child.duration.as_millis()).ok(),
             jobs: self.jobs,
             run: self.run_folder(unit),
         };
         let record = match &results {
             Some(results) => Record::of(self.plan, unit, results, at),
             None => {
-                let said = last_words(&output.stderr);
+                let said = child.stderr();
                 Record::without_results(
                     self.plan,
                     unit,
@@ -314,8 +269,8 @@ impl<'a> Campaign<'a> {
             }
         };
         let record = self.record(unit, record)?;
-        self.estimate.finished(unit, ended.wall);
-        self.progress.finished(&record, unit, Some(ended.wall));
+        self.estimate.finished(unit, child.duration);
+        self.progress.finished(&record, unit, Some(child.duration));
         Ok(())
     }
 
@@ -358,20 +313,18 @@ impl<'a> Campaign<'a> {
             .map(|(place, begun)| begun.elapsed().min(self.estimate.of(&self.plan.units[*place])))
             .sum();
         let left = left.map(|left| left.saturating_sub(behind.div_f64(self.jobs as f64)));
-        let budget = self
-            .budget
-            .map(|budget| budget.saturating_sub(self.begun.elapsed()));
-        let estimate = match (left, budget) {
-            (None, _) => "no estimate yet".to_owned(),
-            (Some(left), Some(budget)) if left > budget => format!(
+        let budget = self.executor.left();
+        let estimate = match left {
+            None => "no estimate yet".to_owned(),
+            Some(left) if left > budget => format!(
                 "{} of work left, and a budget of {}: not all will be run",
                 roughly(left),
                 roughly(budget)
             ),
-            (Some(left), _) => format!("about {} left", roughly(left)),
+            Some(left) => format!("about {} left", roughly(left)),
         };
         self.progress
-            .tell(self.running.len(), self.queue.len(), &estimate);
+            .tell(self.executor.running(), self.queue.len(), &estimate);
     }
 }
 

@@ -11,10 +11,10 @@ use super::plan::Unit;
 use super::planned_file::PlannedFile;
 use super::run::results_in;
 use crate::catalog;
+use crate::executor::parse_json;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::hunt;
-use crate::program::parse_json;
 use crate::units::{Span, Timing};
 use crate::verdict::decision::INTERRUPTED;
 

@@ -20,11 +20,11 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::counterexample::AnomalyClass;
-use splitbrain_reports::results::{Claim, ClaimVerdict, CounterexampleOp, RunResults};
+use splitbrain_reports::results::{Claim, ClaimVerdict, RunResults};
 
 use super::plan::sha256;
+use crate::blame::{class, is_of_updates};
 use crate::check::invariants;
-use crate::encoded;
 
 /// Digits of a signature's id.
 const ID_DIGITS: usize = 12;
@@ -141,46 +141,6 @@ pub(crate) fn of_results(subject: &str, results: &RunResults) -> Vec<Signature> 
         .collect()
 }
 
-/// Whether a broken claim of a run shows that updates were answered wrongly.
-pub(crate) fn is_of_updates(claim: &Claim, results: &RunResults) -> bool {
-    blames_updates(claim, shown(claim, results))
-}
-
-fn class(claim: &Claim) -> Option<AnomalyClass> {
-    claim.anomaly.as_ref()?.parse().ok()
-}
-
-/// The ops that show how a claim was broken. Those of the claim that is drawn are kept there.
-fn shown<'a>(claim: &'a Claim, results: &'a RunResults) -> &'a [CounterexampleOp] {
-    let drawn = results.counterexample.as_ref();
-    match drawn.filter(|drawn| drawn.read_mode == claim.read_mode && drawn.model == claim.claim) {
-        Some(drawn) if claim.shown_by.is_empty() => &drawn.ops,
-        _ => &claim.shown_by,
-    }
-}
-
-/// Whether what broke the claim is an answer to an update, whatever reads may have returned.
-fn blames_updates(claim: &Claim, shown_by: &[CounterexampleOp]) -> bool {
-    use AnomalyClass as A;
-    if claim.read_mode == invariants::NUMBERING.of {
-        return true;
-    }
-    let blames_cas = || shown_by.iter().any(|op| op.culprit && encoded::is_cas(op));
-    match class(claim) {
-        Some(
-            A::AbortedRead
-            | A::DoubleCas
-            | A::IllegalCas
-            | A::ImpossibleCasFailure
-            | A::VersionMismatch
-            | A::WriteOrderInversion,
-        ) => true,
-        // A cas succeeded on a value that had been overwritten, or says that it found such a one.
-        Some(A::StaleRead | A::LostWrite) => blames_cas(),
-        _ => false,
-    }
-}
-
 /// The kind of violation of a read mode. Whether others agree with a stale read, or had seen the newer value before, depends on
 /// who happened to ask.
 fn kind(claim: &Claim) -> &str {
@@ -194,7 +154,7 @@ fn kind(claim: &Claim) -> &str {
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_reports::results::{Counterexample, LatencyMs, StalenessFigures};
+    use splitbrain_reports::results::{CounterexampleOp, Counterexample, LatencyMs, StalenessFigures};
 
     use super::*;
 

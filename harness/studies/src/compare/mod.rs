@@ -9,9 +9,9 @@
 //! same number of clients. The scenarios follow in runs of their own. A comparison decides no verdict: the worst of its runs is its own.
 
 mod available;
+mod child_run;
 mod contestants;
 mod example;
-mod launcher;
 mod matrix;
 mod options;
 mod pacing;
@@ -31,15 +31,15 @@ use splitbrain_reports::comparison::{
 };
 use splitbrain_reports::results::{ClaimVerdict, RunVerdict};
 
+use self::child_run::ChildRun;
 use self::contestants::Entrant;
-use self::launcher::{ChildRun, Launcher};
 use self::plan::{Plan, PlannedRun, Shape};
 use self::pool::Pool;
 use self::scenarios::{Column, Selection, Subject};
+use crate::executor::{Batches, OnSignal, Stored};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output;
-use crate::program::Stored;
 use crate::run;
 use crate::store::{self, ComparisonFolder, RunFolder};
 use crate::test_file::Test;
@@ -56,8 +56,8 @@ pub fn run_comparison(options: &ComparisonOptions) -> Result<Exit> {
     let started = Utc::now();
     let folder = ComparisonFolder::create(&plan.store, &plan.name, &started.compact(), plan.seed)?;
     let selection = Selection::probe(&plan.scenarios)?;
-    let launcher = Launcher::new()?;
-    if let Some(time) = pacing::slowest(&plan, &launcher, &folder)? {
+    let mut executor = Batches::new(OnSignal::Forward, None)?;
+    if let Some(time) = pacing::slowest(&plan, &mut executor, &folder)? {
         output::note(&format!("faults are scaled to a failover time of {time}"));
         let options = ComparisonOptions {
             failover_time: Some(time),
@@ -68,7 +68,7 @@ pub fn run_comparison(options: &ComparisonOptions) -> Result<Exit> {
     }
     let mut field = Field::new(&plan, &folder);
     for (number, planned) in (1..).zip(&plan.runs) {
-        if launcher.interrupted().is_some() {
+        if executor.interrupted().is_some() {
             break;
         }
         output::note(&format!(
@@ -76,11 +76,11 @@ pub fn run_comparison(options: &ComparisonOptions) -> Result<Exit> {
             plan.runs.len(),
             field.describe(planned)
         ));
-        let child = launcher.run(planned, &folder.runs())?;
+        let child = ChildRun::from(executor.run(planned.command(&folder.runs())?));
         field.take(planned, &child)?;
     }
     // The results of the runs so far must survive an error in the scenarios.
-    let columns = selection.run(&field.subjects(), &launcher, &folder);
+    let columns = selection.run(&field.subjects(), &mut executor, &folder);
     let failure = columns
         .as_ref()
         .err()
@@ -100,7 +100,7 @@ pub fn run_comparison(options: &ComparisonOptions) -> Result<Exit> {
         false => table::text(&comparison, &folder.page(), output::width()),
     });
     // A violation that was found all the same outranks a signal.
-    let interrupted = launcher.interrupted().unwrap_or(Exit::Pass);
+    let interrupted = executor.interrupted().unwrap_or(Exit::Pass);
     Ok(run::exit(comparison.verdict).worst(interrupted))
 }
 

@@ -4,9 +4,9 @@ use std::fs;
 
 use splitbrain_nemesis::schedule::ScheduledFault;
 
-use super::launcher::Launcher;
 use super::plan::{Plan, PlannedRun};
 use crate::calibrate;
+use crate::executor::Batches;
 use crate::failure::Result;
 use crate::output;
 use crate::schedule_file;
@@ -22,7 +22,11 @@ const NOT_MEASURED: &str = "note: no failover happened. If it takes over a minut
 ///
 /// # Errors
 /// [`Failure::Host`](crate::failure::Failure::Host) if that run cannot be started.
-pub(super) fn slowest(plan: &Plan, launcher: &Launcher, folder: &ComparisonFolder) -> Result<Option<Span>> {
+pub(super) fn slowest(
+    plan: &Plan,
+    executor: &mut Batches,
+    folder: &ComparisonFolder,
+) -> Result<Option<Span>> {
     let mut slowest = None;
     for (index, entrant) in plan.entrants.iter().enumerate() {
         let Some(run) = plan.runs.iter().find(|run| run.entrant == index) else {
@@ -34,9 +38,9 @@ pub(super) fn slowest(plan: &Plan, launcher: &Launcher, folder: &ComparisonFolde
         let is_unknown = scale.adapts() && scale.failover_time.is_none() && !entrant.system.is_bundled();
         slowest = slowest.max(
             match fault.filter(|_| is_unknown && test.schedule_file.is_none()) {
-                Some(fault) if launcher.interrupted().is_none() => {
+                Some(fault) if executor.interrupted().is_none() => {
                     output::note(&format!("measuring the failover time of {}", entrant.label()));
-                    let measured = measure(run, fault, &scale, launcher, folder)?;
+                    let measured = measure(run, fault, &scale, executor, folder)?;
                     if measured.is_none() {
                         output::note(NOT_MEASURED);
                     }
@@ -53,7 +57,7 @@ fn measure(
     run: &PlannedRun,
     fault: &ScheduledFault,
     scale: &TimeScale,
-    launcher: &Launcher,
+    executor: &mut Batches,
     folder: &ComparisonFolder,
 ) -> Result<Option<Span>> {
     let (store, file) = (
@@ -68,11 +72,11 @@ fn measure(
     let mut run = run.clone();
     run.test.forget_how_faults_were_drawn();
     (run.test.schedule_file, run.test.time_limit) = (Some(file.clone()), calibrate::LOAD);
-    let child = launcher.run(&run, &store);
+    let child = executor.run(run.command(&store)?);
     // Only the measurement is of use. Whatever else is wrong with the system shows in the runs that count.
     let _ = (fs::remove_dir_all(&store), fs::remove_file(&file));
     Ok(child?
-        .stored
+        .stored()
         .and_then(|stored| calibrate::failover_time(&stored.results)))
 }
 

@@ -2,3 +2,4 @@
 //! re-export them.
 
 pub(crate) mod options;
+pub mod program;

@@ -23,15 +23,12 @@ mod loads;
 mod omitted;
 mod pacing;
 mod pairs;
-mod pool;
-mod progress;
 mod promising;
 mod record;
 mod script;
 mod search;
 mod seen;
 mod simulator;
-mod stalls;
 mod strategy;
 mod swarm;
 mod trial;
@@ -41,7 +38,6 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 pub use crash_points::CrashPoint;
 pub use record::{Failed, Found, Record, Seen};
-pub(crate) use script::REST_MS;
 use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_reports::results::SystemError;
 use splitbrain_systems::System;
@@ -270,7 +266,7 @@ pub fn hunt(options: &HuntOptions) -> Result<Exit> {
         field,
         memory,
     };
-    let mut search = Search::new(&directory, options, plan, corpus);
+    let mut search = Search::new(&directory, options, plan, corpus)?;
     let stop = match search.run() {
         Err(failure) if !search.findings.is_empty() => {
             output::note(&format!("error: {failure}"));

@@ -9,7 +9,7 @@ use splitbrain_reports::assertions::Status;
 use splitbrain_reports::results::{RunResults, SystemError};
 
 use super::crash_points::{self, CrashPoint};
-use crate::campaign::roughly;
+use crate::executor::status::roughly;
 use crate::output::{self, wrap};
 use crate::verdict::evidence::{AT_THE_END, FINAL_READS, SUITE};
 

@@ -4,9 +4,8 @@ use splitbrain_nemesis::node::NodeSet;
 use splitbrain_nemesis::schedule::{EventKind, FaultVariant, Naming, Schedule, ScheduledFault, Trigger};
 
 use super::pacing::Times;
+use crate::shrink::REST_MS;
 
-/// The time without faults before each episode. `shrink` separates episodes by it.
-pub(crate) const REST_MS: u64 = 250;
 /// The `stop_ms` of a fault that has not been healed yet.
 const ACTIVE: u64 = u64::MAX;
 

@@ -3,24 +3,18 @@
 //! Some windows are so short that real processes hardly ever hit them, such as a restart between two votes. Under virtual time they
 //! are as wide as any other. It takes what time the real clusters leave: its priority is low.
 
-use std::io;
 use std::path::Path;
-use std::process::{Output, Stdio};
+use std::process::Stdio;
 use std::thread::available_parallelism;
+use std::time::Duration;
 
-use rustix::process::{Pid, setpriority_process};
+use rustix::process::Pid;
 use serde::Deserialize;
-use tokio::process::Command;
-use tokio::runtime;
-use tokio::task::JoinHandle;
 
+use crate::executor::{Batches, Executor, OnSignal, Priority, parse_json, this_program};
 use crate::failure::{Failure, Result};
-use crate::program::{parse_json, this_program, wait};
-use crate::run::interrupt;
 use crate::simulate::{RATE_DEFAULT, simulated_systems};
 
-/// How nice it is to the real clusters.
-const NICE: i32 = 19;
 /// More seeds than any search has the time for.
 const SEEDS: u64 = 1_000_000_000;
 
@@ -28,10 +22,10 @@ const SEEDS: u64 = 1_000_000_000;
 /// leaves logs that differ by one entry.
 const RATES: [u32; 2] = [RATE_DEFAULT, 50];
 
-/// A simulation that goes on until a seed fails.
-pub(super) struct Simulator {
-    child: JoinHandle<io::Result<Output>>,
-    pub(super) pid: Option<u32>,
+/// Simulations that continue until a seed fails.
+pub(super) struct Simulators {
+    executor: Executor<()>,
+    pub(super) pids: Vec<Pid>,
 }
 
 /// A seed that failed.
@@ -57,25 +51,23 @@ struct Finding {
     caught: Option<Caught>,
 }
 
-impl Simulator {
-    /// Starts one simulation of `subject`, a system or its planted bug, for each rate; none if it cannot be simulated.
-    ///
-    /// # Errors
-    /// [`Failure::Host`] if that cannot be started.
-    pub(super) fn start_all(
+impl Simulators {
+    /// Starts one simulation of `subject`, a system or its mutant, for each rate; none if it cannot be simulated.
+    pub(super) fn start(
         subject: &str,
         nodes: Option<u16>,
         seed: u64,
         is_guided: bool,
-    ) -> Result<Vec<Self>> {
+    ) -> Result<Option<Self>> {
         let system = subject.split('/').next().unwrap_or(subject);
         if !simulated_systems().any(|name| name == system) {
-            return Ok(Vec::new());
+            return Ok(None);
         }
+        let (mut executor, mut pids) = (Executor::new(OnSignal::Forward, None)?, Vec::new());
         let threads = available_parallelism()
             .map_or(1, usize::from)
             .div_ceil(RATES.len());
-        let start = |rate| {
+        for rate in RATES {
             let mut command = this_program()?;
             command.args(["simulate", "--json", "--system", system]);
             command.args([format!("--rate={rate}"), format!("--threads={threads}")]);
@@ -85,49 +77,30 @@ impl Simulator {
             if subject != system {
                 command.args(["--mutant", subject]);
             }
-            Self::start(Command::from(command))
-        };
-        RATES.into_iter().map(start).collect()
+            pids.push(executor.start((), command, Priority::Idle)?);
+        }
+        Ok(Some(Self { executor, pids }))
     }
 
-    fn start(mut command: Command) -> Result<Self> {
-        command.process_group(0).kill_on_drop(true);
-        let child = command.spawn();
-        let child = child.map_err(|error| Failure::host(format!("cannot start the simulator: {error}")))?;
-        // At once, since threads that it has already would keep their priority. If this fails, the search is only slower.
-        let pid = child
-            .id()
-            .and_then(|id| i32::try_from(id).ok())
-            .and_then(Pid::from_raw);
-        let _ = setpriority_process(pid, NICE);
-        Ok(Self {
-            pid: child.id(),
-            child: tokio::spawn(child.wait_with_output()),
-        })
+    pub(super) fn is_running(&self) -> bool {
+        self.executor.running() > 0
     }
 
-    /// Whether it has ended. It does when it has found something, or has failed.
-    pub(super) fn has_ended(&self) -> bool {
-        self.child.is_finished()
-    }
-
-    /// What it has found in the end.
+    /// The finding of a simulation that has exited, if there is one.
     ///
     /// # Errors
-    /// What else ended it.
-    pub(super) async fn caught(mut self) -> io::Result<Caught> {
-        let output = (&mut self.child).await??;
-        let finding = parse_json::<Finding>(&output.stdout);
-        finding.and_then(|finding| finding.caught).ok_or_else(|| {
-            let said = String::from_utf8_lossy(&output.stderr);
-            io::Error::other(format!("{}\n{said}", output.status).trim_end())
-        })
-    }
-}
-
-impl Drop for Simulator {
-    fn drop(&mut self) {
-        self.child.abort();
+    /// The output of one that exited for another reason.
+    pub(super) fn poll(&mut self) -> Result<Option<Caught>> {
+        let Some(((), child)) = self.executor.next(Duration::ZERO) else {
+            return Ok(None);
+        };
+        let child = child?;
+        match parse_json::<Finding>(&child.output.stdout).and_then(|finding| finding.caught) {
+            None if !child.was_interrupted => Err(Failure::host(
+                format!("{}\n{}", child.output.status, child.stderr()).trim_end(),
+            )),
+            caught => Ok(caught),
+        }
     }
 }
 
@@ -136,7 +109,6 @@ impl Drop for Simulator {
 /// # Errors
 /// [`Failure::Host`] if it cannot be started.
 pub(super) fn minimise(again: &str, store: &Path) -> Result<()> {
-    let fail = |error: io::Error| Failure::host(format!("cannot start the simulator: {error}"));
     let mut command = this_program()?;
     // `splitbrain simulate …`: none of its words holds a space.
     command
@@ -145,24 +117,16 @@ pub(super) fn minimise(again: &str, store: &Path) -> Result<()> {
         .arg("--store")
         .arg(store);
     command.stdout(Stdio::inherit()).stderr(Stdio::inherit());
-    let runtime = runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .map_err(fail)?;
-    runtime.block_on(async {
-        let interrupts = interrupt::listen().map_err(fail)?;
-        let child = Command::from(command).spawn().map_err(fail)?;
-        wait(child, interrupts).await.0.map(drop).map_err(fail)
-    })
+    Batches::new(OnSignal::Forward, None)?.run(command).map(drop)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    #[tokio::test]
-    async fn only_protocols_are_simulated() {
-        assert!(Simulator::start_all("etcd", None, 1, true).unwrap().is_empty());
+    #[test]
+    fn only_protocols_are_simulated() {
+        assert!(Simulators::start("etcd", None, 1, true).unwrap().is_none());
     }
 
     #[test]

@@ -15,12 +15,12 @@ pub use published::{INSTALLED, KNOWN_BUGS, KnownBug};
 use crate::catalog;
 use crate::config::Speed;
 use crate::config::defaults::STORE_DEFAULT;
+use crate::executor::{Stored, run_alone, run_command};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::fetch;
 use crate::names;
 use crate::output::{self, Table};
-use crate::program::{Stored, stored, this_program};
 
 /// The options of `known-bugs`.
 #[derive(Args, Clone, Debug)]
@@ -172,9 +172,9 @@ fn find(bug: &KnownBug, options: &KnownBugsOptions) -> Result<Found> {
 /// Runs one version, which is `told` something besides, as a person would.
 fn run(bug: &KnownBug, version: &str, told: &[&str], seed: u64, options: &KnownBugsOptions) -> Result<Ran> {
     let store = &options.store;
-    let mut command = this_program()?;
+    let mut command = run_command()?;
     command
-        .args(["run", "--json", &format!("--system={}", bug.system_in(version))])
+        .arg(format!("--system={}", bug.system_in(version)))
         .args(bug.options)
         .args(told)
         .args([format!("--seed={seed}"), format!("--speed={}", options.speed)])
@@ -183,7 +183,7 @@ fn run(bug: &KnownBug, version: &str, told: &[&str], seed: u64, options: &KnownB
     if let Some(faults) = schedule(bug, told) {
         command.arg("--schedule").arg(kept(bug.id, faults, store)?);
     }
-    let Stored { results, folder } = stored(&mut command, &format!("the run of {} {version}", bug.system))?;
+    let Stored { results, folder } = run_alone(command, &format!("the run of {} {version}", bug.system))?;
     let report = folder.join("report.html");
     Ok(Ran {
         seed,

@@ -5,9 +5,9 @@ use std::time::Duration;
 use splitbrain_reports::results::{RunResults, RunVerdict};
 
 use super::options::{Plan, SEEDS_APART, Target};
+use crate::executor::{run_alone, run_command};
 use crate::failure::{Failure, Result};
 use crate::output;
-use crate::program::{results_of, this_program};
 use crate::simulate::{self, SimulateOptions, Watcher};
 use crate::units::Timing;
 
@@ -122,13 +122,13 @@ impl<'a> Hunter<'a> {
 
     /// Runs the program itself, as a person would.
     fn run(&self, target: &Target, seed: u64) -> Result<RunResults> {
-        let mut command = this_program()?;
+        let mut command = run_command()?;
         let timing = match (self.plan.timing, target.nemesis) {
             (Timing::Targeted, Some(nemesis)) if nemesis != "none" => &["--timing", "targeted"][..],
             _ => &[],
         };
         command
-            .args(["run", "--json", "--system", target.system])
+            .args(["--system", target.system])
             .args(["--nemesis", target.nemesis.unwrap_or("none")])
             .args(timing)
             .args([
@@ -143,7 +143,7 @@ impl<'a> Hunter<'a> {
             command.args(["--mutant", &mutant]);
         }
         command.args(target.args());
-        results_of(&mut command, &format!("the run with seed {seed}"))
+        Ok(run_alone(command, &format!("the run with seed {seed}"))?.results)
     }
 }
 

@@ -15,7 +15,7 @@ use std::fmt;
 use splitbrain_reports::results::{Claim, RunResults};
 
 use super::target::{Target, broken};
-use crate::campaign::signature::is_of_updates;
+use crate::blame::is_of_updates;
 
 /// The bug that is looked for.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use super::player::{Stop, remove};
+use super::player::Stop;
 use super::rule::{self, Tally};
 use super::setup::Setup;
 use super::trial::{Best, Trials, empty_step};
+use crate::executor::retention::remove;
 use crate::output;
 
 /// A smaller run that stands, and how often it failed in fresh runs.

@@ -10,8 +10,10 @@ use splitbrain_nemesis::schedule::Schedule;
 use super::setup::Setup;
 use super::stored::Stored;
 use super::timeline::Quiet;
-use crate::hunt::REST_MS;
 use crate::report::scenario::preceding_fault;
+
+/// The time without faults that separates two episodes. `hunt` leaves it before each one.
+pub(crate) const REST_MS: u64 = 250;
 
 /// What to try, in order: which episodes, counted backward from the failure, and how many repetitions. Clients may notice a failure
 /// only during the next episode.

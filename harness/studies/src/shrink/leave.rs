@@ -7,7 +7,7 @@ use super::rule;
 use super::stored::Stored;
 use super::tidy;
 use super::trial::Trials;
-use crate::adopt::{settle, take_over};
+use crate::executor::retention::{move_run, update_paths};
 use crate::failure::Result;
 use crate::output;
 use crate::report::redraw::redraw;
@@ -32,9 +32,9 @@ pub(super) struct Found {
 /// [`Failure::Host`] if it cannot be written.
 pub(super) fn leave(stored: &Stored, folder: &Path, found: &Found) -> Result<Shrunk> {
     let best = &found.trials.best;
-    take_over(&best.folder, folder)?;
+    move_run(&best.folder, folder)?;
     tidy(folder);
-    let (run, test) = settle(folder, Some(stored.path.clone()))?;
+    let (run, test) = update_paths(folder, Some(stored.path.clone()))?;
     let mut results = best.results.clone();
     results.command.clone_from(&test.command);
     let shrunk = record(stored, found, &run, &test);

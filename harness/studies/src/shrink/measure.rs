@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use super::bug::Bug;
-use super::player::{Stop, remove};
+use super::player::Stop;
 use super::record::Step;
 use super::rule::Tally;
 use super::setup::Setup;
 use super::trial::{Bench, Best, Shown, empty_step};
+use crate::executor::retention::remove;
 use crate::failure::Failure;
 
 /// How often the whole is run.

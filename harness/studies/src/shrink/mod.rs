@@ -38,11 +38,11 @@ use clap::Args;
 use splitbrain_nemesis::schedule::Schedule;
 
 use self::bug::Bug;
+pub(crate) use self::episodes::REST_MS;
 use self::leave::{Found, leave};
 use self::measure::Measured;
 use self::player::{Player, Stop};
 use self::progress::Progress;
-pub(crate) use self::progress::live_line;
 use self::record::End;
 use self::setup::Setup;
 use self::stored::Stored;
@@ -337,7 +337,7 @@ fn measure(
         } else {
             Some(whole)
         };
-        unused.inspect(|unused| player::remove(&unused.measured.best.folder));
+        unused.inspect(|unused| crate::executor::retention::remove(&unused.measured.best.folder));
         if is_reliable {
             break;
         }

@@ -1,47 +1,22 @@
 //! What is seen while runs are tried: a live line on a terminal, a line for each smaller run elsewhere.
 
-use std::io::IsTerminal as _;
 use std::time::Duration;
 
-use indicatif::{ProgressBar, ProgressStyle};
-
 use super::record::Step;
-use crate::campaign::roughly;
+use crate::executor::status::{Status, roughly};
 use crate::output;
 
-/// How often the live line moves.
-const TICK: Duration = Duration::from_millis(200);
-
-/// A line that moves, where somebody looks.
-pub(crate) fn live_line() -> Option<ProgressBar> {
-    std::io::stderr().is_terminal().then(|| {
-        let style = ProgressStyle::with_template("{spinner} {wide_msg}");
-        let bar = ProgressBar::new_spinner();
-        bar.enable_steady_tick(TICK);
-        bar.with_style(style.unwrap_or_else(|_| ProgressStyle::default_spinner()))
-    })
-}
-
-pub(super) struct Progress {
-    bar: Option<ProgressBar>,
-    is_silent: bool,
-}
+/// It has no status in tests.
+pub(super) struct Progress(Option<Status>);
 
 impl Progress {
     pub(super) fn start() -> Self {
-        Self {
-            bar: live_line(),
-            is_silent: false,
-        }
+        Self(Some(Status::start(None)))
     }
 
-    /// Where nobody looks.
     #[cfg(test)]
     pub(super) fn silent() -> Self {
-        Self {
-            bar: None,
-            is_silent: true,
-        }
+        Self(None)
     }
 
     /// What is tried now: up to so many runs, each of about so long. How many other things will be tried nobody knows: it
@@ -53,9 +28,8 @@ impl Progress {
             roughly(each),
             roughly(left)
         );
-        match &self.bar {
-            Some(bar) => bar.set_message(text),
-            None => self.say(&text),
+        if let Some(status) = &self.0 {
+            status.show(text, true);
         }
     }
 
@@ -74,17 +48,11 @@ impl Progress {
 
     /// Any other line.
     pub(super) fn say(&self, line: &str) {
-        match &self.bar {
-            Some(bar) => bar.suspend(|| output::note(line)),
-            None if self.is_silent => {}
-            None => output::note(line),
-        }
+        self.0.iter().for_each(|status| status.print(line));
     }
 
     pub(super) fn finish(&self) {
-        if let Some(bar) = &self.bar {
-            bar.finish_and_clear();
-        }
+        self.0.iter().for_each(Status::finish);
     }
 }
 

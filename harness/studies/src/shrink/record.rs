@@ -10,7 +10,7 @@ use splitbrain_reports::results::RunResults;
 
 use super::rule::Tally;
 use super::target::Target;
-use crate::campaign::roughly;
+use crate::executor::status::roughly;
 use crate::output::{self, Table, wrap};
 use crate::store::RunFolder;
 use crate::test_file::Test;

@@ -7,12 +7,13 @@ use std::time::Duration;
 use splitbrain_reports::results::{RunResults, RunVerdict};
 
 use super::bug::Bug;
-use super::player::{Play, Played, Stop, remove};
+use super::player::{Play, Played, Stop};
 use super::progress::Progress;
 use super::record::{Other, Step};
 use super::rule::{self, Tally};
 use super::setup::Setup;
 use super::target::Target;
+use crate::executor::retention::remove;
 
 /// So many fresh runs mostly show whether the smallest stands.
 const FRESH_RUNS: u32 = 8;

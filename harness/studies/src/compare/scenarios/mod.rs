@@ -21,9 +21,10 @@ use splitbrain_reports::results::{ClaimVerdict, RunResults, RunVerdict};
 
 use self::cells::Finished;
 use self::plan::Group;
-use super::launcher::{ChildRun, Launcher};
+use super::child_run::ChildRun;
 use super::plan::PlannedRun;
 use crate::check::RunHistory;
+use crate::executor::{self, Batches};
 use crate::failure::{Failure, Result};
 use crate::output;
 use crate::store::{ComparisonFolder, RunFolder};
@@ -83,7 +84,7 @@ impl Selection {
     pub(super) fn run(
         &self,
         subjects: &[Subject<'_>],
-        launcher: &Launcher,
+        executor: &mut Batches,
         directory: &ComparisonFolder,
     ) -> Result<Vec<Column>> {
         let column = |(scenario, _): &(Scenario, _)| Column {
@@ -98,12 +99,19 @@ impl Selection {
             let label = subject.entrant.label();
             let planned = self.plan(subject, directory, &mut columns)?;
             let (runs, positions): (Vec<_>, Vec<_>) = planned.into_iter().unzip();
-            if !runs.is_empty() && launcher.interrupted().is_none() {
+            if !runs.is_empty() && executor.interrupted().is_none() {
                 let count = output::plural(runs.len() as u64, "run");
                 output::note(&format!("scenarios of {label}: {count}"));
             }
-            let child = launcher.run_all(&runs, &directory.runs(), jobs(subject));
-            for ((run, (position, group)), child) in runs.iter().zip(&positions).zip(child) {
+            let commands: Result<_> = runs.iter().map(|run| run.command(&directory.runs())).collect();
+            let mut finished = executor.run_all(commands?, jobs(subject)).into_iter();
+            for (run, (position, group)) in runs.iter().zip(&positions) {
+                let was_prevented =
+                    |child: &executor::Finished| child.was_interrupted && child.stored().is_none();
+                let child = finished
+                    .next()
+                    .filter(|it| !it.as_ref().is_ok_and(was_prevented))
+                    .map(ChildRun::from);
                 let column = &mut columns[*position];
                 column.is_interrupted |= child.is_none();
                 match child {

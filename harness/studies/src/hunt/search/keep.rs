@@ -8,8 +8,7 @@ use splitbrain_reports::results::{RunResults, SystemError};
 use splitbrain_runner::report::scenario::preceding_fault;
 
 use super::Search;
-use super::outcomes::remove;
-use crate::adopt::{settle, take_over};
+use crate::executor::retention::{move_run, remove, update_paths};
 use crate::failure::Result;
 use crate::hunt::findings::Finding;
 use crate::hunt::record::{Found, beginning};
@@ -31,7 +30,7 @@ impl Search<'_> {
     pub(super) fn keep(&mut self, results: RunResults, run: &Path, strategy: String) {
         let mut found = describe(&results, run, strategy);
         if let Err(failure) = adopt(&mut found, results, run, self.directory) {
-            self.progress.say(&format!("error: {failure}"));
+            self.status.print(&format!("error: {failure}"));
         }
         self.record.found = Some(found);
     }
@@ -47,7 +46,7 @@ impl Search<'_> {
             found: describe(&results, run, trial.strategy.clone()),
             workload: trial.workload().unwrap_or_default().to_owned(),
             faults: Vec::from_iter(earlier.map(|fault| fault.kind.clone()).collect::<BTreeSet<_>>()),
-            after_seconds: self.begun.elapsed().as_secs_f64(),
+            after_seconds: self.executor.elapsed().as_secs_f64(),
             runs: 1,
         };
         if let Some(known) = self.findings.iter_mut().find(|known| known.covers(&finding)) {
@@ -60,10 +59,10 @@ impl Search<'_> {
         }
         let directory = self.directory_of(trial);
         if let Err(failure) = directory.and_then(|to| adopt(&mut finding.found, results, run, &to)) {
-            self.progress.say(&format!("error: {failure}"));
+            self.status.print(&format!("error: {failure}"));
         }
-        self.progress
-            .say(&format!("found: {}", beginning(&finding.found.reason)));
+        self.status
+            .print(&format!("found: {}", beginning(&finding.found.reason)));
         self.record.found.get_or_insert_with(|| finding.found.clone());
         self.findings.push(finding);
     }
@@ -98,13 +97,13 @@ fn describe(results: &RunResults, run: &Path, strategy: String) -> Found {
 
 /// Moves a run to `directory`, and updates its files and `found` accordingly.
 fn adopt(found: &mut Found, mut results: RunResults, run: &Path, directory: &Path) -> Result<()> {
-    take_over(run, directory)?;
+    move_run(run, directory)?;
     found.run = Some(directory.to_owned());
     found.again = repro(&directory.display().to_string());
     if let Some(store) = directory.parent().and_then(Path::parent) {
         point_latest(store, directory)?;
     }
-    let (run, test) = settle(directory, None)?;
+    let (run, test) = update_paths(directory, None)?;
     results.command.clone_from(&test.command);
     store_results(&run, &results)?;
     if let Err(failure) = redraw(&run) {

@@ -4,13 +4,8 @@ mod keep;
 mod outcomes;
 
 use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
-
-use tokio::process::Command;
-use tokio::runtime;
-use tokio::sync::watch;
 
 use super::HuntOptions;
 use super::corpus::Corpus;
@@ -21,18 +16,18 @@ use super::generator::Generator;
 use super::governor::Governor;
 use super::omitted::{Omitted, omitted};
 use super::pacing::Pacing;
-use super::pool::Pool;
-use super::progress::Progress;
 use super::record::{Found, Record, Seen};
-use super::simulator::{Caught, Simulator};
-use super::stalls::Stalls;
+use super::simulator::{Caught, Simulators};
 use super::strategy::Strategy;
 use super::swarm::Starts;
 use super::trial::Trial;
+use crate::executor::capacity::Admission;
+use crate::executor::stalls::Stalls;
+use crate::executor::status::{Status, roughly};
+use crate::executor::{Executor, OnSignal, Priority, Stored, run_command};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
-use crate::program::{Stored, this_program};
-use crate::run::interrupt;
+use crate::output::plural;
 
 /// The temporary store of the runs, in the hunt's directory.
 const TRIED: &str = "tried";
@@ -40,6 +35,8 @@ const TRIED: &str = "tried";
 const BEYOND_LOAD: Duration = Duration::from_secs(3);
 /// How often the hunt checks whether another run can start.
 const POLL: Duration = Duration::from_millis(50);
+/// How often the progress is printed without a terminal.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(30);
 /// The hunt ends after this many consecutive runs that cannot start.
 const REFUSED_MAX: u32 = 5;
 
@@ -90,7 +87,6 @@ pub(super) struct Search<'a> {
     directory: &'a Path,
     /// The arguments of every run.
     arguments: Vec<String>,
-    budget: Duration,
     field: Field,
     pacing: Pacing,
     governor: Governor,
@@ -110,18 +106,20 @@ pub(super) struct Search<'a> {
     only_surveys: bool,
     /// The selected strategies of which no run has injected a fault yet.
     pub(super) untried: Vec<&'static str>,
-    stalls: Stalls,
+    stalls: Stalls<Trial>,
     pub(super) starts: Starts,
     /// The number of runs that were started.
     started: u64,
-    pool: Pool,
+    /// Each run has its trial as it was generated, and as it was fitted to the time scale and the budget.
+    executor: Executor<[Trial; 2]>,
+    admission: Admission,
     /// The system to simulate at the same time, if any.
     simulated: Option<String>,
-    simulators: Vec<Simulator>,
+    simulators: Option<Simulators>,
     /// The value of `--nodes`.
     nodes: Option<u16>,
-    progress: Progress,
-    begun: Instant,
+    status: Status,
+    progress_lines: u64,
     /// The seed of the first run, once it has started.
     first: Option<u64>,
     refused: u32,
@@ -137,7 +135,12 @@ pub(super) struct Search<'a> {
 }
 
 impl<'a> Search<'a> {
-    pub(super) fn new(directory: &'a Path, options: &HuntOptions, plan: Plan, corpus: Corpus) -> Self {
+    pub(super) fn new(
+        directory: &'a Path,
+        options: &HuntOptions,
+        plan: Plan,
+        corpus: Corpus,
+    ) -> Result<Self> {
         let Plan {
             arguments,
             simulated,
@@ -150,10 +153,9 @@ impl<'a> Search<'a> {
         } = plan;
         let selected = turns.iter().filter(|_| !options.strategy.is_empty());
         let untried = selected.map(|strategy| strategy.name()).collect();
-        Self {
+        Ok(Self {
             directory,
             arguments,
-            budget: options.budget.0,
             generator: Generator::new(seed, &field, turns),
             crash_points: CrashPoints::new(&field, seed),
             crash_point_seconds: 0.0,
@@ -163,17 +165,18 @@ impl<'a> Search<'a> {
             starts: Starts::new(&field.varied),
             started: 0,
             top_speed: 1,
-            pool: Pool::new(options.jobs, field.system.is_bundled()),
+            executor: Executor::new(OnSignal::Forward, Some(options.budget.0))?,
+            admission: Admission::new(options.jobs, field.system.is_bundled()),
             field,
             corpus,
             memory,
             crashed: None,
             is_guided: !options.unguided,
             simulated,
-            simulators: Vec::new(),
+            simulators: None,
             nodes: options.nodes,
-            progress: Progress::start(),
-            begun: Instant::now(),
+            status: Status::start(None),
+            progress_lines: 0,
             first: None,
             refused: 0,
             keeps_going: options.keep_going,
@@ -190,7 +193,7 @@ impl<'a> Search<'a> {
             },
             pacing,
             governor,
-        }
+        })
     }
 
     /// The hunt's directory, to which a failing run is moved.
@@ -203,47 +206,37 @@ impl<'a> Search<'a> {
     /// # Errors
     /// [`Failure::Host`] if runs cannot be started, [`Failure::Usage`] if `run` refuses them.
     pub(super) fn run(&mut self) -> Result<Stop> {
-        let runtime = runtime::Builder::new_current_thread().enable_all().build();
-        let runtime = runtime.map_err(|error| Failure::host(format!("starting the runtime: {error}")))?;
-        let ended = runtime.block_on(async {
-            let interrupts = interrupt::listen();
-            let interrupts =
-                interrupts.map_err(|error| Failure::host(format!("listening for signals: {error}")))?;
-            let ended = self.play(&interrupts).await;
-            self.record.simulated = !self.simulators.is_empty();
-            self.simulators.clear();
-            self.pool.dismiss().await;
-            ended
-        });
+        let ended = self.play();
+        self.record.simulated = self.simulators.take().is_some_and(|it| it.is_running());
+        self.executor.cancel();
         if let Some((Stored { results, folder: run }, strategy, _)) =
             self.crashed.take().filter(|_| self.record.found.is_none())
         {
             self.record.failed.retain(|failed| failed.run != run);
             self.keep(results, &run, strategy);
         }
-        self.progress.finish();
-        self.record.seconds = self.begun.elapsed().as_secs_f64();
+        self.status.finish();
+        self.record.seconds = self.executor.elapsed().as_secs_f64();
         ended
     }
 
     /// What a simulator has found, if one has ended. Any other exit is reported, and the hunt continues.
-    async fn caught_in_simulation(&mut self) -> Option<Caught> {
-        let ended = self.simulators.iter().position(Simulator::has_ended)?;
-        let caught = self.simulators.swap_remove(ended).caught().await;
-        let report = |error: &io::Error| {
+    fn caught_in_simulation(&mut self) -> Option<Caught> {
+        let caught = self.simulators.as_mut()?.poll();
+        let report = |error: &Failure| {
             let line =
                 format!("a simulator exited without a finding, and the search continues without it: {error}");
-            self.progress.say(&line);
+            self.status.print(&line);
         };
-        caught.inspect_err(report).ok()
+        caught.inspect_err(report).ok()?
     }
 
-    async fn play(&mut self, interrupts: &watch::Receiver<Option<Exit>>) -> Result<Stop> {
+    fn play(&mut self) -> Result<Stop> {
         if let Some(subject) = &self.simulated {
-            self.simulators = Simulator::start_all(subject, self.nodes, self.record.seed, self.is_guided)?;
+            self.simulators = Simulators::start(subject, self.nodes, self.record.seed, self.is_guided)?;
         }
         loop {
-            if let Some(exit) = *interrupts.borrow() {
+            if let Some(exit) = self.executor.interrupted() {
                 return Ok(Stop::Signal(exit));
             }
             if self
@@ -254,20 +247,19 @@ impl<'a> Search<'a> {
                 return Ok(Stop::Found);
             }
             let start = Duration::from_millis(self.pacing.times().start_ms) / self.governor.speed();
-            let simulators: Vec<u32> = self
-                .simulators
-                .iter()
-                .filter_map(|simulator| simulator.pid)
-                .collect();
+            let simulators = self.simulators.as_ref().map_or(&[][..], |it| &it.pids);
+            let running = self.executor.running();
             let has_room = match self.stalls.is_exclusive() {
-                true => self.pool.len() == 0,
-                false => self.pool.has_room(start, self.governor.speed() > 1, &simulators),
+                true => running == 0,
+                false => self
+                    .admission
+                    .admits(running, start, self.governor.speed() > 1, simulators),
             };
-            if has_room && !self.begin(interrupts)? && self.pool.len() == 0 {
+            if has_room && !self.begin()? && running == 0 {
                 return Ok(Stop::Budget);
             }
-            if let Some(ended) = self.pool.next(POLL).await?
-                && self.take(ended)?
+            if let Some((trials, child)) = self.executor.next(POLL)
+                && self.take(trials, &child?)?
             {
                 return Ok(Stop::Found);
             }
@@ -278,7 +270,7 @@ impl<'a> Search<'a> {
             if self.invalid_options().is_some() {
                 return Ok(Stop::NoStart);
             }
-            if let Some(caught) = self.caught_in_simulation().await {
+            if let Some(caught) = self.caught_in_simulation() {
                 self.record.found = Some(Found {
                     what: caught.anomaly.clone(),
                     reason: caught.what.clone(),
@@ -290,20 +282,31 @@ impl<'a> Search<'a> {
                 });
                 return Ok(Stop::Found);
             }
-            let left = self.budget.saturating_sub(self.begun.elapsed());
-            if self.begun.elapsed() > self.budget + BEYOND_LOAD && !std::mem::replace(&mut self.is_late, true)
-            {
-                self.progress.say(
-                    "note: the budget is spent; waiting for the last runs, which can still find a violation",
-                );
-            }
-            self.progress
-                .show(&self.record, self.corpus.seen.count(), self.pool.len(), left);
+            self.show_progress();
         }
     }
 
+    fn show_progress(&mut self) {
+        if self.executor.overtime() > BEYOND_LOAD && !std::mem::replace(&mut self.is_late, true) {
+            self.status.print(
+                "note: the budget is spent; waiting for the last runs, which can still find a violation",
+            );
+        }
+        let text = format!(
+            "{}, {} in parallel; {}; {} distinct behaviors; {} left",
+            plural(self.record.runs, "run"),
+            self.executor.running(),
+            plural(self.record.faults, "fault"),
+            self.corpus.seen.count(),
+            roughly(self.executor.left())
+        );
+        let lines = self.executor.elapsed().as_secs() / PROGRESS_INTERVAL.as_secs();
+        self.status
+            .show(text, std::mem::replace(&mut self.progress_lines, lines) < lines);
+    }
+
     /// Starts another run, if it would end within the budget.
-    fn begin(&mut self, interrupts: &watch::Receiver<Option<Exit>>) -> Result<bool> {
+    fn begin(&mut self) -> Result<bool> {
         let times = self.pacing.times();
         // A stalled run is repeated to confirm its failed recovery, which counts only at speed 1.
         let speed = if self.stalls.is_exclusive() {
@@ -312,19 +315,20 @@ impl<'a> Search<'a> {
             self.governor.speed()
         };
         let takes = Duration::from_millis(self.generator.next_ms(times)) / speed + BEYOND_LOAD;
-        if self.begun.elapsed() + takes > self.budget {
+        if takes > self.executor.left() {
             if self.first.is_some() {
                 return Ok(false);
             }
             let seconds = takes.as_secs();
-            self.progress.say(&format!(
+            self.status.print(&format!(
                 "note: a run takes about {seconds} s, which is more than --budget; running one anyway"
             ));
         }
         // In the system's time, like all times of a trial.
         let left = self
-            .budget
-            .saturating_sub(self.begun.elapsed() + BEYOND_LOAD)
+            .executor
+            .left()
+            .saturating_sub(BEYOND_LOAD)
             .saturating_mul(speed);
         let probe = self.stalls.next(left).or_else(|| {
             self.pacing
@@ -356,15 +360,9 @@ impl<'a> Search<'a> {
             .system
             .spec()
             .map_or(1, splitbrain_systems::SystemSpec::first_node);
-        let mut command = this_program()?;
+        let mut command = run_command()?;
         command
-            .args([
-                "run",
-                "--json",
-                "--coverage",
-                "--stop-on-violation",
-                &format!("--speed={speed}"),
-            ])
+            .args(["--coverage", "--stop-on-violation", &format!("--speed={speed}")])
             .args(&self.arguments)
             .args(fitted.arguments(&self.faults(&trial), first_node)?)
             .args(
@@ -380,9 +378,9 @@ impl<'a> Search<'a> {
         let has_urgent_runs = (self.field.has_leases() || is_quick && !self.only_surveys)
             && !self.record.only_crash_points
             && !self.stalls.is_exclusive();
-        let yields = has_urgent_runs && !trial.is_urgent;
-        self.pool
-            .begin([trial, fitted], Command::from(command), yields, interrupts)?;
+        let yields = has_urgent_runs && !trial.is_urgent && self.admission.jobs.is_none();
+        let priority = if yields { Priority::Low } else { Priority::Normal };
+        self.executor.start([trial, fitted], command, priority)?;
         Ok(true)
     }
 
@@ -403,8 +401,12 @@ impl<'a> Search<'a> {
         let times = crash_points::affordable(self.pacing.times(), left_ms);
         let needs_ms = crash_points::run_ms(times);
         let fits = self.started == 0 || needs_ms <= left_ms;
-        if !fits && self.record.only_crash_points && self.pool.len() == 0 && self.crash_points.has_more() {
-            self.progress.say(&format!(
+        if !fits
+            && self.record.only_crash_points
+            && self.executor.running() == 0
+            && self.crash_points.has_more()
+        {
+            self.status.print(&format!(
                 "note: the next run needs about {} s, but {} s are left; raise --budget",
                 needs_ms / 1_000,
                 left.as_secs()

@@ -2,35 +2,34 @@
 
 use std::fs;
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use splitbrain_reports::results::{Claim, ClaimVerdict, RunResults, RunVerdict, SystemError};
 
 use super::{REFUSED_MAX, Search, TRIED};
+use crate::executor::child::last_lines;
+use crate::executor::retention::{prune, remove};
+use crate::executor::{Finished, Stored, parse_json};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
-use crate::hunt::pool::Ended;
 use crate::hunt::record::{Failed, alike, beginning};
 use crate::hunt::seen::sights_of;
 use crate::hunt::swarm::with_options;
+use crate::hunt::trial::Trial;
 use crate::output;
-use crate::program::{Stored, last_words, parse_json};
 use crate::store::RunFolder;
 use crate::verdict::acceleration::{Acceleration, FasterRun};
 use splitbrain_runner::{history::read_nemesis, logs};
 
-/// How long nodes may still write after their run was killed.
-const LAST_WRITES: Duration = Duration::from_secs(1);
 /// How many runs with different errors are kept.
 const FAILED_MAX: usize = 5;
 
 impl Search<'_> {
     /// Learns from a finished run. Returns whether it is a finding.
-    pub(super) fn take(&mut self, ended: Ended) -> Result<bool> {
-        let output = ended.output;
-        let output = output.map_err(|error| Failure::host(format!("waiting for a run: {error}")))?;
-        let _ = fs::remove_file(self.faults(&ended.trial));
-        let stored = Stored::parse(&output.stdout);
+    pub(super) fn take(&mut self, [trial, fitted]: [Trial; 2], child: &Finished) -> Result<bool> {
+        let output = &child.output;
+        let _ = fs::remove_file(self.faults(&trial));
+        let stored = child.stored();
         let Speeds {
             acceleration,
             faster_run,
@@ -41,34 +40,33 @@ impl Search<'_> {
             .or(acceleration);
         let speed = self.governor.speed();
         if let Some(run) = &acceleration {
-            self.governor.learn(run, self.pool.len());
+            self.governor.learn(run, self.executor.running());
             if stored.as_ref().is_some_and(|it| is_overloaded(&it.results)) {
                 self.governor.back_off(run);
             }
         }
         // The times of a starved run are too long.
         match acceleration.is_some_and(|run| run.suggested_speed.is_some()) && self.governor.speed() < speed {
-            true => self.pacing.repeat_probe(&ended.trial),
+            true => self.pacing.repeat_probe(&trial),
             false => self
                 .pacing
-                .learn(&ended.trial, stored.as_ref().map(|stored| &stored.results)),
+                .learn(&trial, stored.as_ref().map(|stored| &stored.results)),
         }
         self.governor
             .observe(self.pacing.failover_time().map(|time| time.0));
         let Some(Stored { results, folder: run }) = stored else {
-            self.crash_points.learn(ended.trial.seed, &[], &[], false);
-            if ended.was_cut_short {
+            self.crash_points.learn(trial.seed, &[], &[], false);
+            if child.was_interrupted {
                 return Ok(false);
             }
-            let ended_as = |exit: Exit| output.status.code() == Some(exit.code().into());
             let (is_refused, message) = (
-                ended_as(Exit::Usage),
-                with_options(&ended.trial, &error_of(&output.stderr)),
+                child.exited_with(Exit::Usage),
+                with_options(&trial, &error_of(&output.stderr)),
             );
             // If the very first run cannot start, the user must fix something first.
-            match self.first == Some(ended.trial.seed) {
+            match self.first == Some(trial.seed) {
                 true if is_refused => return Err(Failure::Usage(message)),
-                true if ended_as(Exit::Host) => return Err(Failure::host(message)),
+                true if child.exited_with(Exit::Host) => return Err(Failure::host(message)),
                 _ => self.refuse(&message, is_refused)?,
             }
             if !is_refused {
@@ -79,7 +77,7 @@ impl Search<'_> {
         };
         self.refused = 0;
         if results.ops.ok > 0 || results.is_only_suite() || results.error_of_system().is_some() {
-            self.starts.learn(&ended.trial, results.load_seconds > 0.0);
+            self.starts.learn(&trial, results.load_seconds > 0.0);
         }
         // A run in which no claim was decided has tested nothing.
         let is_decided = |claim: &Claim| claim.verdict != ClaimVerdict::Unknown;
@@ -95,23 +93,23 @@ impl Search<'_> {
         self.incomplete
             .take_if(|_| is_complete)
             .inspect(|run| remove(run));
-        self.stalls.learn(&ended.fitted, &results);
+        self.stalls.learn(&fitted, &results);
         let (coverage, file_events) = RunFolder::open(&run)
             .map(|run| sights_of(&run))
             .unwrap_or_default();
         let faults = if is_checked { &results.faults[..] } else { &[] };
-        if !faults.is_empty() || is_checked && ended.trial.schedule.events.is_empty() {
-            self.untried.retain(|name| *name != ended.trial.strategy);
+        if !faults.is_empty() || is_checked && trial.schedule.events.is_empty() {
+            self.untried.retain(|name| *name != trial.strategy);
         }
         if let Ok(run) = RunFolder::open(&run)
-            && self.pacing.times().has_episodes(&self.field, ended.trial.nodes)
+            && self.pacing.times().has_episodes(&self.field, trial.nodes)
             && !self.record.only_crash_points
         {
             let roles = read_nemesis(&run.nemesis()).unwrap_or_default();
             let lines = logs::timeline(&run, None, &[], std::iter::empty());
             self.generator
                 .pairs
-                .learn((&ended.trial, &self.field), faults, &roles, lines);
+                .learn((&trial, &self.field), faults, &roles, lines);
         }
         if self.field.learn_syncs(faults, &file_events) {
             output::note(
@@ -120,13 +118,13 @@ impl Search<'_> {
         }
         let is_systematic = self
             .crash_points
-            .learn(ended.trial.seed, faults, &file_events, is_complete);
+            .learn(trial.seed, faults, &file_events, is_complete);
         if is_systematic {
             self.crash_point_seconds += results.load_seconds;
             self.field.election_steps = self.crash_points.election_steps();
         }
         if self.is_guided && !is_systematic {
-            self.corpus.learn(&ended.trial, &coverage);
+            self.corpus.learn(&trial, &coverage);
             self.save_corpus();
         } else {
             for point in &coverage {
@@ -139,11 +137,11 @@ impl Search<'_> {
                 .error_of_system()
                 .is_some_and(|it| it != SystemError::NoStart);
         if self.keeps_going && (results.verdict == RunVerdict::Violation || is_finding) {
-            self.keep_if_new(results, &run, &ended.trial);
+            self.keep_if_new(results, &run, &trial);
             return Ok(false);
         }
         if results.verdict == RunVerdict::Violation || is_finding && !self.field.system.is_bundled() {
-            self.keep(results, &run, ended.trial.strategy);
+            self.keep(results, &run, trial.strategy);
             return Ok(true);
         }
         if let Some(FasterRun {
@@ -154,14 +152,10 @@ impl Search<'_> {
             remove(directory);
         }
         match results.verdict {
-            RunVerdict::HarnessError if !ended.was_cut_short => {
-                let is_kept = self.note_failed(&with_options(&ended.trial, &results.reason), &run);
+            RunVerdict::HarnessError if !child.was_interrupted => {
+                let is_kept = self.note_failed(&with_options(&trial, &results.reason), &run);
                 if is_finding && self.crashed.is_none() {
-                    self.crashed = Some((
-                        Stored { results, folder: run },
-                        ended.trial.strategy,
-                        Instant::now(),
-                    ));
+                    self.crashed = Some((Stored { results, folder: run }, trial.strategy, Instant::now()));
                 } else if !is_kept {
                     remove(&run);
                 }
@@ -192,8 +186,8 @@ impl Search<'_> {
                 "no run can be started; the last one printed:\n{message}"
             ))),
             1 if is_refused => {
-                self.progress
-                    .say(&format!("a run could not be started: {message}"));
+                self.status
+                    .print(&format!("a run could not be started: {message}"));
                 Ok(())
             }
             _ => Ok(()),
@@ -216,30 +210,18 @@ impl Search<'_> {
             run: run.to_owned(),
         });
         let (run, reason) = (run.display(), beginning(reason));
-        self.progress
-            .say(&format!("a run ended with an error: {run}: {reason}"));
+        self.status
+            .print(&format!("a run ended with an error: {run}: {reason}"));
         true
     }
 
     /// Removes the temporary files, and the runs that are not kept.
     pub(in crate::hunt) fn tidy(&self) {
-        let tried = self.directory.join(TRIED);
-        // It links to a run, which may be kept.
-        let _ = fs::remove_file(tried.join("latest"));
         let found = self.record.found.iter().filter_map(|found| found.run.as_deref());
         let failed = self.record.failed.iter().map(|failed| failed.run.as_path());
         let found = found.chain(self.findings.iter().filter_map(|it| it.found.run.as_deref()));
         let kept: Vec<&Path> = failed.chain(found).chain(self.incomplete.as_deref()).collect();
-        for family in fs::read_dir(&tried).into_iter().flatten().flatten() {
-            for run in fs::read_dir(family.path()).into_iter().flatten().flatten() {
-                if !kept.contains(&run.path().as_path()) {
-                    remove(&run.path());
-                }
-            }
-            // This succeeds only for an empty directory, a file or a link.
-            let _ = fs::remove_dir(family.path()).or_else(|_| fs::remove_file(family.path()));
-        }
-        let _ = fs::remove_dir(&tried);
+        prune(&self.directory.join(TRIED), &kept);
         let _ = fs::remove_dir(self.directory);
     }
 }
@@ -258,18 +240,10 @@ fn is_overloaded(results: &RunResults) -> bool {
 
 /// Why a run ended without results: its error, or else its last lines of output.
 fn error_of(stderr: &[u8]) -> String {
-    let message = last_words(stderr);
+    let message = last_lines(stderr);
     let error = message.strip_prefix("error: ");
     let error = error.or_else(|| Some(message.split_once("\nerror: ")?.1));
     error.unwrap_or(&message).to_owned()
-}
-
-/// Removes the directory of a run. The nodes of a run that was just killed may still write to it. A failure does not end the hunt.
-pub(super) fn remove(run: &Path) {
-    let begun = Instant::now();
-    while fs::remove_dir_all(run).is_err() && run.exists() && begun.elapsed() < LAST_WRITES {
-        std::thread::sleep(LAST_WRITES / 20);
-    }
 }
 
 #[cfg(test)]

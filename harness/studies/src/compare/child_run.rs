@@ -1,0 +1,72 @@
+//! The command of a run in a comparison, and its entry in the results.
+
+use std::path::Path;
+use std::process::Command;
+
+use splitbrain_reports::comparison::Run;
+use splitbrain_reports::results::RunVerdict;
+
+use super::plan::PlannedRun;
+use crate::executor::{Finished, Stored, test_command};
+use crate::failure::Result;
+use crate::store::{ComparisonFolder, RunFolder};
+use crate::test_file::Test;
+
+/// A finished run.
+#[derive(Debug)]
+pub(super) struct ChildRun {
+    /// Its results and its directory, if it produced any.
+    pub(super) stored: Option<Stored>,
+    /// The last lines of its standard error.
+    pub(super) stderr: String,
+}
+
+impl ChildRun {
+    /// Its entry in `comparison.json`.
+    pub(super) fn summary(&self, contestant: &str, test: &Test, comparison: &ComparisonFolder) -> Run {
+        let mut run = Run {
+            contestant: contestant.to_owned(),
+            voters: test.layout().voters as u64,
+            observers: test.requested_observers() as u64,
+            seed: test.seed,
+            verdict: RunVerdict::HarnessError,
+            reason: format!("the run produced no results; its output: {}", self.stderr),
+            report: None,
+            command: test.command.clone(),
+            ok: 0,
+            faults_scheduled: test.schedule.events.len() as u64,
+            faults_proven: 0,
+        };
+        if let Some(Stored { results, folder }) = &self.stored {
+            run.verdict = results.verdict;
+            run.reason.clone_from(&results.reason);
+            run.report = RunFolder::open(folder).ok().map(|directory| {
+                let report = directory.report();
+                let relative = report.strip_prefix(comparison.path()).unwrap_or(&report);
+                relative.display().to_string()
+            });
+            run.ok = results.ops.ok;
+            run.faults_scheduled = results.faults_scheduled as u64;
+            run.faults_proven = results.faults.iter().filter(|fault| fault.proven).count() as u64;
+        }
+        run
+    }
+}
+
+impl From<Result<Finished>> for ChildRun {
+    fn from(finished: Result<Finished>) -> Self {
+        Self {
+            stored: finished.as_ref().ok().and_then(Finished::stored),
+            stderr: finished.map_or_else(|failure| failure.to_string(), |child| child.stderr()),
+        }
+    }
+}
+
+impl PlannedRun {
+    /// The command that executes it, and keeps it in `store`.
+    pub(super) fn command(&self, store: &Path) -> Result<Command> {
+        let mut test = self.test.clone();
+        store.clone_into(&mut test.store);
+        test_command(&test, self.all_read_modes)
+    }
+}

@@ -1,0 +1,186 @@
+//! Executes the runs of every command that has more than one. Each is a child process, because a run must enter its
+//! sandbox before it has threads.
+
+pub(crate) mod capacity;
+pub(crate) mod child;
+pub(crate) mod retention;
+pub(crate) mod stalls;
+pub(crate) mod status;
+
+use std::io;
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use rustix::process::{Pid, getpriority_process, setpriority_process};
+use tokio::runtime::{self, Runtime};
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+
+pub(crate) use self::child::{Finished, Stored, parse_json, run_command, test_command, this_program};
+use crate::exit::Exit;
+use crate::failure::{Failure, Result};
+use crate::run::interrupt;
+
+/// What SIGINT and SIGTERM do.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum OnSignal {
+    /// The first is forwarded, so that the runs heal their faults and report. The second ends the process.
+    Forward,
+    /// The process ends, and its runs with it.
+    Exit,
+}
+
+/// The priority of a child and its nodes, as an increment of the nice value.
+#[derive(Clone, Copy)]
+pub(crate) enum Priority {
+    Normal = 0,
+    /// It yields to runs that need a low latency.
+    Low = 8,
+    /// It gets only the CPU time that runs leave.
+    Idle = 39,
+}
+
+/// The running children, each with a `T` that identifies it. Dropping the executor kills them.
+pub(crate) struct Executor<T> {
+    running: JoinSet<(T, Result<Finished>)>,
+    runtime: Runtime,
+    interrupts: Option<watch::Receiver<Option<Exit>>>,
+    begun: Instant,
+    budget: Duration,
+}
+
+impl<T: Send + 'static> Executor<T> {
+    /// Starts a thread, so call this after probing the sandbox. The `budget` begins now.
+    pub(crate) fn new(on_signal: OnSignal, budget: Option<Duration>) -> Result<Self> {
+        let failed = |error: io::Error| Failure::host(format!("preparing to start runs: {error}"));
+        // The worker handles signals and drains pipes, also while the caller computes.
+        let runtime = runtime::Builder::new_multi_thread()
+            .worker_threads(1)
+            .enable_all()
+            .build()
+            .map_err(failed)?;
+        let interrupts = runtime.block_on(async { (on_signal == OnSignal::Forward).then(interrupt::listen) });
+        Ok(Self {
+            running: JoinSet::new(),
+            runtime,
+            interrupts: interrupts.transpose().map_err(failed)?,
+            begun: Instant::now(),
+            budget: budget.unwrap_or(Duration::MAX),
+        })
+    }
+
+    /// The exit code of the first signal, if there was one.
+    pub(crate) fn interrupted(&self) -> Option<Exit> {
+        *self.interrupts.as_ref()?.borrow()
+    }
+
+    pub(crate) fn elapsed(&self) -> Duration {
+        self.begun.elapsed()
+    }
+
+    /// The rest of the budget.
+    pub(crate) fn left(&self) -> Duration {
+        self.budget.saturating_sub(self.elapsed())
+    }
+
+    /// By how much the budget has been exceeded.
+    pub(crate) fn overtime(&self) -> Duration {
+        self.elapsed().saturating_sub(self.budget)
+    }
+
+    /// The number of children that [`next`](Self::next) has not returned yet.
+    pub(crate) fn running(&self) -> usize {
+        self.running.len()
+    }
+
+    /// Starts a child, and returns its process ID.
+    pub(crate) fn start(&mut self, tag: T, command: Command, priority: Priority) -> Result<Pid> {
+        let _context = self.runtime.enter();
+        let mut command = tokio::process::Command::from(command);
+        if self.interrupts.is_some() {
+            // In this process group, Ctrl-C would reach the run twice, and the second signal ends it without results.
+            command.process_group(0);
+        }
+        let child = command
+            .kill_on_drop(true)
+            .spawn()
+            .map_err(|error| Failure::Host {
+                problem: format!("cannot start a run: {error}"),
+                mend: (error.kind() == io::ErrorKind::NotFound)
+                    .then(|| "the program was replaced or removed; run the same command again".to_owned()),
+            })?;
+        let pid = child.id().and_then(|id| Pid::from_raw(id.cast_signed()));
+        // If this fails, the other runs are only slower.
+        let _ = getpriority_process(None).and_then(|own| setpriority_process(pid, own + priority as i32));
+        let finished = Finished::wait_for(child, self.interrupts.clone());
+        self.running.spawn(async { (tag, finished.await) });
+        Ok(pid.expect("the child had not been awaited"))
+    }
+
+    /// Waits for the next child to exit. Returns `None` after the `timeout`, or if none is running.
+    pub(crate) fn next(&mut self, timeout: Duration) -> Option<(T, Result<Finished>)> {
+        let next = async { tokio::time::timeout(timeout, self.running.join_next()).await };
+        Some(
+            self.runtime
+                .block_on(next)
+                .ok()??
+                .expect("waiting for a child does not panic"),
+        )
+    }
+
+    /// Kills all children. The kernel destroys their clusters with them.
+    pub(crate) fn cancel(&mut self) {
+        self.runtime.block_on(self.running.shutdown());
+    }
+}
+
+/// An executor whose caller waits for each list of runs.
+pub(crate) type Batches = Executor<usize>;
+
+impl Batches {
+    /// Executes one command.
+    pub(crate) fn run(&mut self, command: Command) -> Result<Finished> {
+        self.start(0, command, Priority::Normal)?;
+        self.next(Duration::MAX).expect("a child is running").1
+    }
+
+    /// Executes the commands, `jobs` at a time, and returns their results in the same order. The list ends before the
+    /// first command that a signal prevented.
+    pub(crate) fn run_all(&mut self, commands: Vec<Command>, jobs: usize) -> Vec<Result<Finished>> {
+        let mut finished = Vec::new();
+        for (index, command) in commands.into_iter().enumerate() {
+            if self.running() >= jobs {
+                finished.extend(self.next(Duration::MAX));
+            }
+            if self.interrupted().is_some() {
+                break;
+            }
+            if let Err(failure) = self.start(index, command, Priority::Normal) {
+                finished.push((index, Err(failure)));
+            }
+        }
+        finished.extend(std::iter::from_fn(|| self.next(Duration::MAX)));
+        finished.sort_by_key(|(index, _)| *index);
+        finished.into_iter().map(|(_, result)| result).collect()
+    }
+}
+
+/// Executes one run for a command that ends at a signal. `what` names the run in an error.
+pub(crate) fn run_alone(command: Command, what: &str) -> Result<Stored> {
+    Batches::new(OnSignal::Exit, None)?.run(command)?.results(what)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_batch_keeps_its_order_and_survives_a_command_that_cannot_start() {
+        let commands = ["false", "/no/such/program", "true"].map(Command::new);
+        let results = Batches::new(OnSignal::Exit, None)
+            .unwrap()
+            .run_all(commands.into(), 2);
+        let codes = results.iter().map(|it| it.as_ref().ok()?.output.status.code());
+        assert_eq!(Vec::from_iter(codes), [Some(1), None, Some(0)]);
+    }
+}

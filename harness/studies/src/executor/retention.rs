@@ -1,0 +1,88 @@
+//! Removes the runs of a temporary store, or moves them to the user's.
+
+use std::fs;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use crate::failure::{Failure, Result};
+use crate::rerun;
+use crate::schedule_file;
+use crate::store::RunFolder;
+use crate::test_file::Test;
+
+/// The faults as they were scheduled. `schedule.toml` names the nodes that they affected instead.
+const SCHEDULED: &str = "faults.toml";
+/// How long nodes may still write after their run was killed.
+const LAST_WRITES: Duration = Duration::from_secs(1);
+
+/// Removes the directory of a run. A failure only wastes space.
+pub(crate) fn remove(run: &Path) {
+    let begun = Instant::now();
+    while fs::remove_dir_all(run).is_err() && run.exists() && begun.elapsed() < LAST_WRITES {
+        std::thread::sleep(LAST_WRITES / 20);
+    }
+}
+
+fn entries(directory: &Path) -> impl Iterator<Item = PathBuf> + use<> {
+    fs::read_dir(directory)
+        .into_iter()
+        .flatten()
+        .flatten()
+        .map(|entry| entry.path())
+}
+
+/// The directories of the runs in a store.
+pub(crate) fn runs_in(store: &Path) -> Vec<PathBuf> {
+    let is_directory = |path: &PathBuf| path.symlink_metadata().is_ok_and(|it| it.is_dir());
+    let names = entries(store).filter(is_directory);
+    names
+        .flat_map(|name| entries(&name))
+        .filter(is_directory)
+        .collect()
+}
+
+/// Removes everything but the `kept` runs from a store, and the store itself if that leaves it empty.
+pub(crate) fn prune(store: &Path, kept: &[&Path]) {
+    // Files and links go first, so that no link is followed.
+    for name in entries(store).filter(|path| fs::remove_file(path).is_err() && !path.is_symlink()) {
+        entries(&name)
+            .filter(|run| !kept.contains(&run.as_path()))
+            .for_each(|run| remove(&run));
+        let _ = fs::remove_dir(name);
+    }
+    let _ = fs::remove_dir(store);
+}
+
+/// Moves the files of a run into a directory on the same file system, which need not be empty.
+pub(crate) fn move_run(run: &Path, directory: &Path) -> Result<()> {
+    let moved = || -> io::Result<()> {
+        for entry in fs::read_dir(run)? {
+            let entry = entry?;
+            fs::rename(entry.path(), directory.join(entry.file_name()))?;
+        }
+        fs::remove_dir(run)
+    };
+    moved().map_err(|error| Failure::not_writable(directory, &error))
+}
+
+/// Updates the paths and the command in the configuration of a run that was moved to `<store>/<name>/<run>`.
+pub(crate) fn update_paths(directory: &Path, shrunk_from: Option<PathBuf>) -> Result<(RunFolder, Test)> {
+    let run = RunFolder::open(directory)?;
+    let mut test = Test::read(&run.test_json())?;
+    test.shrunk_from = shrunk_from;
+    if let Some(store) = directory.parent().and_then(Path::parent) {
+        store.clone_into(&mut test.store);
+    }
+    if test.schedule_file.is_some() {
+        let scheduled = directory.join(SCHEDULED);
+        RunFolder::write(
+            &scheduled,
+            schedule_file::to_toml(&test.schedule, &[], test.first_node()).as_bytes(),
+        )?;
+        test.schedule_file = Some(scheduled);
+    }
+    test.command = rerun::command(&test, test.has_all_read_modes);
+    RunFolder::write(&run.test_json(), test.to_json().as_bytes())?;
+    Ok((run, test))
+}
