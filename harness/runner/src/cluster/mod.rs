@@ -20,7 +20,6 @@ pub(crate) mod moments;
 pub(crate) mod nodes;
 pub(crate) mod reach;
 pub(crate) mod readiness;
-pub(crate) mod reconfiguration;
 pub(crate) mod recovery;
 pub(crate) mod replicas;
 pub(crate) mod restarts;

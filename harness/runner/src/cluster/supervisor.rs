@@ -24,8 +24,8 @@ use splitbrain_consensus::NodeId;
 use splitbrain_systems::{Container, NodePlan, Task, state_dir};
 
 use super::container::{self, Entered};
+use super::membership::orders;
 use super::readiness::{Output, Probe, Timing, cannot_start, failing_check};
-use super::reconfiguration::orders;
 use super::restarts::{self, Attempt};
 use super::{exec, isolation, sdk};
 

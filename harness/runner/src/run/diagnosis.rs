@@ -273,11 +273,8 @@ impl<'a> Stage<'a> {
                 finding(&format!("fault {name}"), checked)
             }));
         }
-        // Drivers may need settings that a node has only in a run with a spare.
-        if let Some(spec) = self.system.spec().filter(|it| it.has_member_commands()) {
-            let changes = self.reconfiguration(spec, &view);
-            cluster.push(finding("membership", changes.check_list().await));
-        }
+        let listed = self.membership(&view).check_list().await;
+        cluster.extend(listed.map(|result| finding("membership", result)));
         let mut sections = vec![("Cluster".to_owned(), cluster)];
         for (index, test) in tests.iter().enumerate().filter(|(_, test)| !test.is_driverless()) {
             self.test = Cow::Borrowed(test);

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use splitbrain_nemesis::membership::Membership;
+use splitbrain_nemesis::membership::{FixedMembers, Membership};
 use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::schedule::{FaultKind, Trigger};
 use splitbrain_reports::results::SystemError;
-use splitbrain_systems::{System, SystemSpec};
+use splitbrain_systems::System;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{self, Instant, MissedTickBehavior};
@@ -20,10 +20,9 @@ use crate::cluster::cpu_demand::{Demand, Meter};
 use crate::cluster::crashes::Symptoms;
 use crate::cluster::external::COMMAND_TIMEOUT;
 use crate::cluster::host_load::CpuWait;
-use crate::cluster::membership::{self, Roster};
+use crate::cluster::membership::{self, Engine};
 use crate::cluster::nodes::Cluster;
 use crate::cluster::reach::Reach;
-use crate::cluster::reconfiguration::Reconfiguration;
 use crate::cluster::recovery::Recovery;
 use crate::cluster::replicas::{Comparison, LastReads};
 use crate::cluster::view::View;
@@ -197,35 +196,15 @@ impl Stage<'_> {
         after
     }
 
-    /// Lets members come and go where faults ask for it: from now on the nodes are asked who they are.
-    fn watch_members(&self, view: &Arc<View>, watchers: &mut JoinSet<()>) -> Arc<Roster> {
-        let is_asked_for = self.test.schedule.spares() > 0;
-        let changes = is_asked_for.then(|| self.system.coming_and_going());
-        let roster = Arc::new(Roster::new(&self.cluster, Arc::clone(view), changes));
-        if changes.is_some() {
-            for at in self.cluster.addrs() {
-                watchers.spawn(membership::ask(*at, Arc::clone(&roster)));
-            }
-            watchers.spawn(membership::administer(
-                Arc::clone(&self.cluster),
-                Arc::clone(&roster),
-            ));
+    pub(super) fn membership(&self, view: &Arc<View>) -> membership::Context {
+        membership::Context {
+            system: self.system,
+            cluster: Arc::clone(&self.cluster),
+            view: Arc::clone(view),
+            clock: self.pen.clock(),
+            op_timeout: self.test.op_timeout.0,
+            start_timeout: self.scale.start_timeout(),
         }
-        roster
-    }
-
-    /// Starts changing the members of a system file's cluster on request, if the schedule has such faults.
-    fn reconfigure(&self, view: &Arc<View>, watchers: &mut JoinSet<()>) -> Option<Arc<Reconfiguration>> {
-        let spec = self.system.spec().filter(|_| self.test.schedule.spares() > 0)?;
-        let changes = Arc::new(self.reconfiguration(spec, view));
-        watchers.spawn(Arc::clone(&changes).run());
-        Some(changes)
-    }
-
-    pub(super) fn reconfiguration(&self, spec: &'static SystemSpec, view: &Arc<View>) -> Reconfiguration {
-        let (cluster, view) = (Arc::clone(&self.cluster), Arc::clone(view));
-        let timeouts = (self.test.op_timeout.0, self.scale.start_timeout());
-        Reconfiguration::new(cluster, spec, view, timeouts, self.pen.clock())
     }
 
     async fn load(
@@ -234,10 +213,11 @@ impl Stage<'_> {
         watchers: &mut JoinSet<()>,
         after: &mut Aftermath,
     ) -> Result<()> {
-        let changes = self.reconfigure(view, watchers);
+        let changes =
+            (self.test.schedule.spares() > 0).then(|| Engine::start(&self.membership(view), watchers));
         let membership: Arc<dyn Membership + Send> = match changes.clone() {
             Some(changes) => changes,
-            None => self.watch_members(view, watchers),
+            None => Arc::new(FixedMembers),
         };
         if !self.run_first_commands().await? {
             return Ok(());
@@ -307,7 +287,7 @@ impl Stage<'_> {
         let is_ended_by_suite = self.is_ended_by_suite();
         after.troubles.extend(changes.as_ref().and_then(|it| it.error()));
         // A cluster in the middle of a change need not recover, and may lack a node that has clients.
-        let has_members = changes.is_none_or(|it| it.has_what_is_wanted());
+        let has_members = changes.is_none_or(|it| !it.is_replacing_servers());
         let is_whole = |after: &Aftermath| {
             let is_decided = is_ended_by_suite || after.broken.is_some() || load.malformed.get().is_some();
             played.is_ok()
@@ -412,7 +392,7 @@ impl Stage<'_> {
         view: &View,
         clients: &mut Clients,
         nemesis: &Nemesis,
-        changes: Option<&Reconfiguration>,
+        changes: Option<&Engine>,
     ) -> Result<()> {
         let started = Instant::now();
         let era = self.system.era();
@@ -435,10 +415,7 @@ impl Stage<'_> {
                     adapted.as_secs()
                 ));
             }
-            // Each node gets as long to join or leave as the cluster had to start, however late the previous one was.
-            let changing = changes.map_or(Duration::ZERO, |it| {
-                it.progressed().duration_since(started + time_limit) + self.scale.start_timeout()
-            });
+            let changing = changes.map_or(Duration::ZERO, |it| it.overtime(started + time_limit));
             if started.elapsed() >= load_lasts(time_limit, postponed + waits + changing, faults_ended) {
                 return Ok(());
             }
@@ -489,9 +466,9 @@ impl Stage<'_> {
 }
 
 /// The faults for the status line. The log has a membership fault only once its change is complete.
-fn active_faults(log: &NemesisLog, changes: Option<&Reconfiguration>) -> Vec<String> {
+fn active_faults(log: &NemesisLog, changes: Option<&Engine>) -> Vec<String> {
     let mut faults = log.active();
-    let is_changing = changes.is_some_and(|it| !it.has_what_is_wanted());
+    let is_changing = changes.is_some_and(Engine::is_replacing_servers);
     if is_changing
         && !faults
             .iter()

@@ -8,7 +8,7 @@ use super::capture;
 use super::examine::Examined;
 use super::record::Recorded;
 use crate::cluster::container;
-use crate::cluster::reconfiguration::orders;
+use crate::cluster::membership::orders;
 use crate::config::test_file::Test;
 use crate::faults::actions;
 use crate::verdict::evidence;

@@ -20,7 +20,7 @@ use super::{Cluster, DISKS};
 use crate::cluster::clocks::{self, CLOCKS};
 use crate::cluster::external::External;
 use crate::cluster::{
-    certificates, container, exec, host_names, maelstrom, reach, reconfiguration, sdk, supervisor,
+    certificates, container, exec, host_names, maelstrom, membership, reach, sdk, supervisor,
 };
 use crate::config::catalog;
 use crate::config::minority::corruptible_nodes;
@@ -110,7 +110,7 @@ impl Cluster {
                 .into_iter()
                 .filter(|_| test.schedule.spares() > 0)
             {
-                reconfiguration::prepare(node, test.is_spare(node.index()), exit_status)
+                membership::prepare(node, test.is_spare(node.index()), exit_status)
                     .map_err(|error| host("preparing a node", &error))?;
             }
         }
