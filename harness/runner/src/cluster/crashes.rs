@@ -44,7 +44,7 @@ impl Symptoms {
             .processes()
             .nodes()
             .into_iter()
-            .filter(|_| cluster.external().is_none());
+            .filter(|_| cluster.kind.is_sandboxed);
         let mut all: Vec<Self> = nodes.map(of).collect();
         let statuses = view.nodes();
         let responding = all

@@ -8,6 +8,7 @@ pub(crate) mod convergence;
 pub(crate) mod corrupted;
 pub(crate) mod cpu_demand;
 pub(crate) mod crashes;
+pub(crate) mod deployment;
 pub(crate) mod exec;
 pub(crate) mod external;
 mod fifo;

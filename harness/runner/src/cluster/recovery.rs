@@ -13,6 +13,7 @@ use tokio::task::spawn_blocking;
 use super::host_load::Strain;
 use super::nodes::Cluster;
 use super::view::{View, ask};
+use crate::config::profile::Profile;
 use crate::config::time_scale::TimeScale;
 
 /// After this time a bundled system counts as never recovering. Its elections take less than a second.
@@ -54,7 +55,7 @@ impl Limits {
     /// The limits for a cluster that took `start_up` to start, after a `load` of that duration.
     pub(crate) fn new(system: &dyn System, scale: &TimeScale, start_up: Duration, load: Duration) -> Self {
         let timeout = scale.recovery_timeout(start_up);
-        let (timeout, never) = match system.is_bundled() {
+        let (timeout, never) = match Profile::of(system).has_known_speed {
             true => (timeout, NEVER.max(3 * timeout)),
             false => (
                 timeout.max(UNKNOWN_SPEED.min(load)),
@@ -118,7 +119,7 @@ pub(crate) async fn recover(
         return undecided(Some(doubt));
     }
     // The load of other machines, and the network between here and there, are unknown.
-    if !is_certain() || cluster.external().is_some() {
+    if !is_certain() || !cluster.kind.is_sandboxed {
         return undecided(None);
     }
     let mut strain = match Strain::begin(cluster.processes(), cluster.directory()) {

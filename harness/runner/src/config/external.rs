@@ -113,3 +113,17 @@ impl Test {
         self.spec().is_some_and(SystemSpec::is_external)
     }
 }
+
+/// The options with which a first run injects faults.
+pub(crate) fn suggested_faults(test: &Test) -> String {
+    let mut faults = vec!["partition", "kill", "pause"];
+    faults.retain(|fault| *fault != "partition" || test.all_nodes().len() > 1);
+    let Some(spec) = test.spec().filter(|_| test.is_external()) else {
+        return format!(" --nemesis {}", faults.join(","));
+    };
+    faults.retain(|fault| spec.fault_names().any(|name| name == *fault));
+    match faults.is_empty() {
+        true => " --allow-external".to_owned(),
+        false => format!(" --nemesis {} --allow-external", faults.join(",")),
+    }
+}

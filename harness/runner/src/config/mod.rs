@@ -21,6 +21,8 @@ pub(crate) mod minority;
 mod node_names;
 pub mod options;
 mod own_workload;
+mod placement;
+pub(crate) mod profile;
 mod read_modes;
 pub mod registry;
 pub mod rerun;

@@ -1,11 +1,11 @@
-//! From options to a test: names are looked up, gaps filled, contradictions refused.
+//! Derives a test from its options: it resolves names, applies defaults and rejects contradictions.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path;
 
 use splitbrain_nemesis::network::NODES_MAX;
-use splitbrain_nemesis::schedule::FaultKind;
-use splitbrain_systems::{PROGRAM, System, SystemSpec};
+use splitbrain_nemesis::schedule::{FaultKind, Schedule};
+use splitbrain_systems::{PROGRAM, ReadModeInfo, System, SystemSpec};
 
 use super::byzantine::nodes_can_lie;
 use super::disks::disks_can_fail;
@@ -13,7 +13,7 @@ use super::external;
 use super::faults::faults;
 
 use super::byzantine::without_trust_in_nodes;
-use super::catalog::{self, ChosenFaults};
+use super::catalog::{self};
 use super::claims;
 use super::clients::{concurrency, every_mode_is_read, mix, pace, rate_max, usual_op_timeout, usual_rate};
 use super::defaults::{CHECK_TIME_LIMIT_DEFAULT, STORE_DEFAULT, TIME_LIMIT_DEFAULT, default_name};
@@ -29,12 +29,16 @@ use crate::host::HostFacts;
 use crate::output;
 use crate::units::Span;
 use crate::utc::Utc;
-use crate::workload::Layout;
+use crate::workload::{Mix, Spacing, Workload};
 
 /// The test that the options describe.
 ///
 /// # Errors
 /// [`Failure::Usage`], which names what is unknown or contradictory.
+#[expect(
+    clippy::needless_pass_by_value,
+    reason = "callers build the options for this call"
+)]
 pub fn configure(options: TestOptions) -> Result<Test> {
     let system = catalog::system(catalog::asked_for(
         options.system.as_deref(),
@@ -42,205 +46,247 @@ pub fn configure(options: TestOptions) -> Result<Test> {
     ))?;
     external::check_consent(system, options.allow_external)?;
     let workload = catalog::workload_of(system, options.workload.as_deref())?;
-    let observers = options.observers.unwrap_or(0);
-    let voters = node_count(
+    let request = Request {
+        options: &options,
         system,
-        options.nodes.unwrap_or(system.properties().default_size.voters),
-        observers,
-    )?;
-    // The nodes of a file's groups have no clients, like observers without a read mode.
-    let file = system.spec();
-    let observers = observers + file.map_or(0, |file| file.group_nodes(true));
-    let first_node = file.map_or(1, SystemSpec::first_node);
-    let default = options
-        .control
-        .map_or(TIME_LIMIT_DEFAULT, |_| super::control::TIME_LIMIT);
-    let time_limit = positive("time limit", options.time_limit.unwrap_or(default))?;
-    let seed = options.seed.unwrap_or_else(draw_seed);
-    let (
-        ChosenFaults {
-            kinds: nemesis,
-            variants,
-        },
-        schedule,
-    ) = faults(
-        &options,
-        options.control,
-        system,
-        seed,
-        time_limit,
-        (voters + observers, first_node),
-    )?;
-    external::check_faults(system, &nemesis)?;
-    nodes_can_lie(system, &nemesis)?;
-    let mut modes = read_modes(system, &options.read_mode, observers)?;
-    if options.read_mode.is_empty() {
-        claims::keep_usable(system, &mut modes, workload);
-    }
-    let mut modes = one_level(system, modes, !options.read_mode.is_empty())?;
-    if options.claim.is_none() && voids_trust_in_clocks(system, &nemesis, &options.option) {
-        modes = without_trust_in_clocks(modes, !options.read_mode.is_empty())?;
-    }
-    if options.claim.is_none() && nemesis.contains(&FaultKind::Traitor) {
-        modes = without_trust_in_nodes(system, modes, !options.read_mode.is_empty())?;
-    }
-    let mutant = options
-        .mutant
-        .as_deref()
-        .map(|text| catalog::mutant(system, text))
-        .transpose()?;
-    let is_maelstrom = file.and_then(SystemSpec::as_maelstrom).is_some();
-    let has_mix_options =
-        options.keys.is_some() || options.ops_per_key.is_some() || options.writers.is_some();
-    if has_mix_options && file.is_some_and(SystemSpec::has_workload) {
-        output::note_once(
-            "note: --keys, --ops-per-key and --writers have no effect: the workload generates its own operations",
-        );
-    }
-    let hidden = mutant.and_then(|mutant| hidden(mutant, workload.name));
-    for note in super::unused::notes(&options, workload, is_maelstrom)
-        .into_iter()
-        .chain(hidden)
-    {
-        output::note_once(&format!("note: {note}"));
-    }
-    let system_options = system_options(system, &options.option)?;
-    let notes = system.check_cluster(voters, &system_options).map_err(|problem| {
-        if file.is_some() {
-            Failure::Usage(problem)
-        } else {
-            contradiction(problem)
-        }
-    })?;
-    notes
-        .iter()
-        .for_each(|note| output::note(&format!("note: {note}")));
-    let mix = mix(&options, system, workload)?;
-    if options.writes_avoid_faults == Some(true) && workload.ops.is_some() {
-        return Err(contradiction(format!(
-            "--writes-avoid-faults applies only to the workload register, not to {}; omit it",
-            workload.name
-        )));
-    }
-    let (claim, was_asked_for) = (options.claim.as_deref(), !options.read_mode.is_empty());
-    let read_modes = claims::judged(system, workload, &modes, was_asked_for, claim)?;
-    let per_connection = (modes.iter())
-        .filter(|mode| claims::is_per_connection(mode, claim))
-        .filter(|mode| read_modes.iter().any(|checked| checked.name == mode.name))
-        .map(|mode| mode.name.to_owned())
-        .collect();
-    let layout = Layout {
-        voters: voters.into(),
-        observers: observers.into(),
-        on_observers: read_modes.iter().map(|mode| mode.on_observers).collect(),
+        workload,
     };
-    // A third round of clients lets some move to the spare node, and leaves each node its writer and its reader.
-    let has_spare = file.is_some() && schedule.spares() > 0 && workload.ops.is_none();
-    let rounds = system.properties().default_size.clients;
-    let usual = if has_spare { rounds.max(3) } else { rounds } * layout.pairs();
-    let concurrency = concurrency(options.concurrency, voters + observers, usual)?;
-    let move_every = options
-        .move_every
-        .map(|every| positive("client switch interval", every))
-        .transpose()?;
-    let rate = options.rate.or(usual_rate(system, workload, Some(time_limit)));
-    let (rate, arrivals) = pace(rate, options.arrivals)?;
-    if let Some(max) = rate_max(workload, time_limit).filter(|max| rate > Some(*max)) {
-        output::note_once(&format!(
-            "note: the set may grow too large to be read, which gives `unknown`; for a load of {time_limit}, use --rate {max} or less"
-        ));
-    }
-    let op_timeout = positive(
-        "op timeout",
-        options.op_timeout.unwrap_or(usual_op_timeout(system)?),
-    )?;
-    let check_time_limit = positive(
-        "check time limit",
-        options.check_time_limit.unwrap_or(CHECK_TIME_LIMIT_DEFAULT),
-    )?;
-    let nodes = node_names((voters + observers).into(), first_node);
-    let placements = mix.place(&layout, concurrency);
-    every_mode_is_read(&placements, mix.weights, &read_modes)?;
-    let mut test = Test {
-        splitbrain: env!("CARGO_PKG_VERSION").to_owned(),
-        name: name(
-            options.name,
-            system.name(),
-            if file.is_some_and(SystemSpec::is_driverless) {
-                SUITE
-            } else {
-                workload.name
-            },
-        )?,
-        started: Utc::now().readable(),
-        command: String::new(),
-        seed,
-        system: system.name().to_owned(),
-        own_system: None,
-        system_extensions: Default::default(),
-        mutant: mutant.map(|mutant| mutant.name.to_owned()),
-        options: system_options,
-        threads: Test::name_threads(&placements, &nodes, &read_modes),
-        nodes,
-        observers: observers.into(),
-        has_all_read_modes: read_modes.len() == all_read_modes(system, observers).count(),
-        read_modes,
-        per_connection,
-        availability: options.availability,
-        workload: workload.name.to_owned(),
-        workload_reads: BTreeSet::new(),
-        key_prefix: String::new(),
-        allows_external: false,
-        mix,
-        concurrency,
-        rate,
-        arrivals,
-        move_every,
-        writes_avoid_faults: options.writes_avoid_faults.unwrap_or_default(),
-        op_timeout,
-        time_limit,
-        has_derived_time_limit: false,
-        failover_time: (options.failover_time.map(|time| positive("failover time", time))).transpose()?,
-        measured_failover_time: None,
-        stop_on_violation: options.stop_on_violation.unwrap_or_default(),
-        check_time_limit,
-        nemesis,
-        fault_variants: variants,
-        fault_time: options.fault_time,
-        fault_gap: options.fault_gap,
-        fault_weights: options.fault_weights,
-        fault_overlap: options.fault_overlap,
-        timing: options.timing.unwrap_or_default(),
-        upgrade_to: options.upgrade_to,
-        schedule_file: options.schedule,
-        control: options.control,
-        speed: options.speed.unwrap_or_default(),
-        schedule,
-        sights: options.sights,
-        shrunk_from: None,
-        store: options.store.unwrap_or_else(|| STORE_DEFAULT.into()),
-        host: HostFacts::gather(),
-        shown_logs: ShownLogs::default(),
-        resolved: Resolved {
-            system: system.into(),
-            workload: workload.into(),
-            program: None,
-        },
-    };
-    test.set_spec(file.cloned());
-    if test.is_driverless() {
-        (test.read_modes, test.threads, test.concurrency, test.rate) = (Vec::new(), Vec::new(), 0, None);
-    }
-    disks_can_fail(system, &test)?;
-    super::suite::Settings::of(&test)?;
-    external::complete(&mut test, options.allow_external)?;
-    super::faults::complete(&mut test, options.time_limit)?;
-    super::upgrade::upgraded(&test)?;
-    super::minority::corruptible_nodes(&test)?;
-    super::membership::check(system, &test.schedule, voters, observers)?;
-    super::membership::place_clients(&mut test);
+    let mut test = request.initial_test()?;
+    request.choose_faults(&mut test)?;
+    let modes = request.usable_read_modes(&test)?;
+    request.configure_system(&mut test)?;
+    request.choose_claims(&mut test, &modes)?;
+    request.configure_clients(&mut test)?;
+    request.complete_faults(&mut test)?;
     test.command = rerun::command(&test, test.has_all_read_modes);
     Ok(test)
+}
+
+/// The options, with the system and the workload that they name.
+#[derive(Clone, Copy)]
+struct Request<'a> {
+    options: &'a TestOptions,
+    system: &'static dyn System,
+    workload: &'static Workload,
+}
+
+impl Request<'_> {
+    /// The test with its nodes, and the settings that depend on no other.
+    fn initial_test(self) -> Result<Test> {
+        let (options, system, spec) = (self.options.clone(), self.system, self.system.spec());
+        let observers = options.observers.unwrap_or(0);
+        let voters = options.nodes.unwrap_or(system.properties().default_size.voters);
+        check_size(system, voters, observers)?;
+        // The nodes of a file's groups have no clients, like observers without a read mode.
+        let observers = observers + spec.map_or(0, |spec| spec.group_nodes(true));
+        let time_limit = options
+            .control
+            .map_or(TIME_LIMIT_DEFAULT, |_| super::control::TIME_LIMIT);
+        let load = if spec.is_some_and(SystemSpec::is_driverless) {
+            SUITE
+        } else {
+            self.workload.name
+        };
+        let optional = |what, span: Option<Span>| span.map(|span| positive(what, span)).transpose();
+        let mut test = Test {
+            splitbrain: env!("CARGO_PKG_VERSION").to_owned(),
+            name: plain_name(
+                "run",
+                options.name.unwrap_or_else(|| default_name(system.name(), load)),
+            )?,
+            started: Utc::now().readable(),
+            seed: options.seed.unwrap_or_else(draw_seed),
+            system: system.name().to_owned(),
+            nodes: node_names(
+                (voters + observers).into(),
+                spec.map_or(1, SystemSpec::first_node),
+            ),
+            observers: observers.into(),
+            availability: options.availability,
+            workload: self.workload.name.to_owned(),
+            move_every: optional("client switch interval", options.move_every)?,
+            writes_avoid_faults: options.writes_avoid_faults.unwrap_or_default(),
+            op_timeout: positive(
+                "op timeout",
+                options.op_timeout.unwrap_or(usual_op_timeout(system)?),
+            )?,
+            time_limit: positive("time limit", options.time_limit.unwrap_or(time_limit))?,
+            failover_time: optional("failover time", options.failover_time)?,
+            check_time_limit: positive(
+                "check time limit",
+                options.check_time_limit.unwrap_or(CHECK_TIME_LIMIT_DEFAULT),
+            )?,
+            stop_on_violation: options.stop_on_violation.unwrap_or_default(),
+            fault_time: options.fault_time,
+            fault_gap: options.fault_gap,
+            fault_weights: options.fault_weights,
+            fault_overlap: options.fault_overlap,
+            timing: options.timing.unwrap_or_default(),
+            upgrade_to: options.upgrade_to,
+            schedule_file: options.schedule,
+            control: options.control,
+            speed: options.speed.unwrap_or_default(),
+            sights: options.sights,
+            store: options.store.unwrap_or_else(|| STORE_DEFAULT.into()),
+            host: HostFacts::gather(),
+            resolved: Resolved {
+                system: system.into(),
+                workload: self.workload.into(),
+                program: None,
+            },
+            // Later steps set the rest.
+            command: String::new(),
+            own_system: None,
+            system_extensions: Default::default(),
+            mutant: None,
+            options: BTreeMap::new(),
+            read_modes: Vec::new(),
+            has_all_read_modes: false,
+            per_connection: Vec::new(),
+            workload_reads: BTreeSet::new(),
+            key_prefix: String::new(),
+            allows_external: false,
+            mix: Mix::default(),
+            concurrency: 0,
+            rate: None,
+            arrivals: Spacing::Poisson,
+            threads: Vec::new(),
+            has_derived_time_limit: false,
+            measured_failover_time: None,
+            nemesis: Vec::new(),
+            fault_variants: BTreeSet::new(),
+            schedule: Schedule::default(),
+            shrunk_from: None,
+            shown_logs: ShownLogs::default(),
+        };
+        test.set_spec(spec.cloned());
+        Ok(test)
+    }
+
+    fn choose_faults(self, test: &mut Test) -> Result<()> {
+        let nodes = (test.nodes.len() as u16, test.first_node());
+        let (chosen, schedule) = faults(
+            self.options,
+            test.control,
+            self.system,
+            test.seed,
+            test.time_limit,
+            nodes,
+        )?;
+        (test.nemesis, test.fault_variants, test.schedule) = (chosen.kinds, chosen.variants, schedule);
+        external::check_faults(self.system, &test.nemesis)?;
+        nodes_can_lie(self.system, &test.nemesis)
+    }
+
+    /// The requested read modes, or all whose claims apply to the workload and the faults.
+    fn usable_read_modes(self, test: &Test) -> Result<Vec<&'static ReadModeInfo>> {
+        let Self { options, system, .. } = self;
+        let are_named = !options.read_mode.is_empty();
+        let mut modes = read_modes(system, &options.read_mode, test.observers as u16)?;
+        if !are_named {
+            claims::keep_usable(system, &mut modes, self.workload);
+        }
+        modes = one_level(system, modes, are_named)?;
+        if options.claim.is_none() && voids_trust_in_clocks(system, &test.nemesis, &options.option) {
+            modes = without_trust_in_clocks(modes, are_named)?;
+        }
+        if options.claim.is_none() && test.nemesis.contains(&FaultKind::Traitor) {
+            modes = without_trust_in_nodes(system, modes, are_named)?;
+        }
+        Ok(modes)
+    }
+
+    /// Sets the mutant and the options of the system, and prints the notes about them.
+    fn configure_system(self, test: &mut Test) -> Result<()> {
+        let Self { options, system, .. } = self;
+        let mut notes = super::unused::notes(options, self.workload, system.spec());
+        if let Some(name) = &options.mutant {
+            let mutant = catalog::mutant(system, name)?;
+            notes.extend(hidden(mutant, self.workload.name));
+            test.mutant = Some(mutant.name.to_owned());
+        }
+        for note in notes {
+            output::note_once(&format!("note: {note}"));
+        }
+        test.options = system_options(system, &options.option)?;
+        let invalid = if system.spec().is_some() {
+            Failure::Usage
+        } else {
+            contradiction
+        };
+        for note in system
+            .check_cluster(test.layout().voters as u16, &test.options)
+            .map_err(invalid)?
+        {
+            output::note(&format!("note: {note}"));
+        }
+        Ok(())
+    }
+
+    fn choose_claims(self, test: &mut Test, modes: &[&'static ReadModeInfo]) -> Result<()> {
+        let (claim, are_named) = (self.options.claim.as_deref(), !self.options.read_mode.is_empty());
+        test.read_modes = claims::judged(self.system, self.workload, modes, are_named, claim)?;
+        test.has_all_read_modes =
+            test.read_modes.len() == all_read_modes(self.system, test.observers as u16).count();
+        test.per_connection = (modes.iter())
+            .filter(|mode| claims::is_per_connection(mode, claim))
+            .filter(|mode| test.read_modes.iter().any(|checked| checked.name == mode.name))
+            .map(|mode| mode.name.to_owned())
+            .collect();
+        Ok(())
+    }
+
+    fn configure_clients(self, test: &mut Test) -> Result<()> {
+        let Self {
+            options,
+            system,
+            workload,
+        } = self;
+        let (layout, time_limit) = (test.layout(), test.time_limit);
+        test.mix = mix(options, system, workload)?;
+        if test.writes_avoid_faults && workload.ops.is_some() {
+            return Err(contradiction(format!(
+                "--writes-avoid-faults applies only to the workload register, not to {}; omit it",
+                workload.name
+            )));
+        }
+        // A third round of clients lets some move to the spare node, and leaves each node its writer and its reader.
+        let rounds_min = if test.has_clients_at_spare() { 3 } else { 0 };
+        let usual = system.properties().default_size.clients.max(rounds_min) * layout.pairs();
+        test.concurrency = concurrency(options.concurrency, test.nodes.len() as u16, usual)?;
+        let rate = options.rate.or(usual_rate(system, workload, Some(time_limit)));
+        (test.rate, test.arrivals) = pace(rate, options.arrivals)?;
+        if let Some(max) = rate_max(workload, time_limit).filter(|max| test.rate > Some(*max)) {
+            output::note_once(&format!(
+                "note: the set may grow too large to be read, which gives `unknown`; for a load of {time_limit}, use --rate {max} or less"
+            ));
+        }
+        let placements = test.mix.place(&layout, test.concurrency);
+        every_mode_is_read(&placements, test.mix.weights, &test.read_modes)?;
+        test.threads = Test::name_threads(&placements, &test.nodes, &test.read_modes);
+        if test.is_driverless() {
+            (test.read_modes, test.threads, test.concurrency, test.rate) = (Vec::new(), Vec::new(), 0, None);
+        }
+        Ok(())
+    }
+
+    /// Generates the final schedule, and checks that the cluster allows it.
+    fn complete_faults(self, test: &mut Test) -> Result<()> {
+        disks_can_fail(self.system, test)?;
+        super::suite::Settings::of(test)?;
+        external::complete(test, self.options.allow_external)?;
+        super::faults::complete(test, self.options.time_limit)?;
+        super::upgrade::upgraded(test)?;
+        super::minority::corruptible_nodes(test)?;
+        super::membership::check(
+            self.system,
+            &test.schedule,
+            test.layout().voters as u16,
+            test.observers as u16,
+        )?;
+        super::membership::place_clients(test);
+        Ok(())
+    }
 }
 
 /// The settings of the system, each once; a later one replaces an earlier.
@@ -253,7 +299,7 @@ pub(super) fn system_options(system: &dyn System, wanted: &[String]) -> Result<B
             )));
         };
         system.check_option(name, value).map_err(Failure::Usage)?;
-        // Nodes run in folders of their own, and a bare name is looked for in the `PATH`.
+        // Each node has its own working directory, and a bare name would be searched in the `PATH`.
         let program = (name == PROGRAM && system.spec().is_none_or(SystemSpec::has_server))
             .then(|| path::absolute(value).ok());
         let value = match program.flatten() {
@@ -265,8 +311,7 @@ pub(super) fn system_options(system: &dyn System, wanted: &[String]) -> Result<B
     Ok(options)
 }
 
-/// The voters, of whom there must be some, and with the observers not too many.
-fn node_count(system: &dyn System, voters: u16, observers: u16) -> Result<u16> {
+fn check_size(system: &dyn System, voters: u16, observers: u16) -> Result<()> {
     if observers > 0 && !system.has_observers() {
         return Err(contradiction(format!(
             "{} does not support observers; omit --observers",
@@ -278,7 +323,7 @@ fn node_count(system: &dyn System, voters: u16, observers: u16) -> Result<u16> {
         (_, n) if n > NODES_MAX => Err(contradiction(format!(
             "a cluster of {n} nodes; at most {NODES_MAX} are supported"
         ))),
-        (voters, _) => Ok(voters),
+        _ => Ok(()),
     }
 }
 
@@ -288,10 +333,6 @@ fn positive(what: &str, span: Span) -> Result<Span> {
     } else {
         Ok(span)
     }
-}
-
-fn name(wanted: Option<String>, system: &str, workload: &str) -> Result<String> {
-    plain_name("run", wanted.unwrap_or_else(|| default_name(system, workload)))
 }
 
 /// The name of `what` in the store, if it can be one.
@@ -353,7 +394,7 @@ mod tests {
     }
 
     #[test]
-    fn a_program_of_the_users_own_is_the_same_from_every_folder() {
+    fn the_path_of_a_program_is_made_absolute() {
         let test = test("splitbrain run --system etcd --option binary=Cargo.toml");
         let program = test.program().unwrap();
         assert!(
@@ -377,7 +418,7 @@ mod tests {
     }
 
     #[test]
-    fn a_read_mode_that_nobody_would_read_by_is_refused() {
+    fn a_read_mode_without_readers_is_rejected() {
         for (line, expected) in [
             ("splitbrain run --concurrency 1", "without a client"),
             (
@@ -394,7 +435,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mode_that_trusts_clocks_is_not_judged_where_they_are_broken() {
+    fn a_mode_that_trusts_clocks_is_omitted_under_clock_faults() {
         let lease = |line: &str| {
             configure(TestOptions::from_command(line).unwrap())
                 .map(|test| test.read_modes.iter().any(|mode| mode.name == "lease"))
@@ -437,8 +478,8 @@ mod tests {
 
     #[test]
     fn a_test_survives_its_file() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("test.json");
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("test.json");
         let test = test("splitbrain run --nemesis partition --rate 10 --claim linearizable");
         std::fs::write(&path, test.to_json()).unwrap();
         assert_eq!(Test::read(&path).unwrap(), test);

@@ -24,7 +24,7 @@ use crate::failure::{Failure, Result};
 use crate::host::HostFacts;
 use crate::units::{Span, SpanRange, Timing};
 use crate::user_workload::{self, Program};
-use crate::workload::{Layout, Mix, OpGenerator, Operations, Placement, Spacing, Weights, Workload, ops};
+use crate::workload::{Mix, OpGenerator, Operations, Spacing, Weights, Workload, ops};
 
 /// The configuration of one run, everything looked up and nothing left to default.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -369,16 +369,6 @@ impl Test {
         }
     }
 
-    /// The nodes and read modes among which the client threads are placed.
-    #[must_use]
-    pub fn layout(&self) -> Layout {
-        Layout {
-            voters: self.nodes.len().saturating_sub(self.observers),
-            observers: self.observers,
-            on_observers: self.read_modes.iter().map(|mode| mode.on_observers).collect(),
-        }
-    }
-
     /// The names of its read modes. A history gives them by their places.
     #[must_use]
     pub fn read_mode_names(&self) -> Vec<String> {
@@ -445,51 +435,6 @@ impl Test {
         }
     }
 
-    /// The place of each client thread.
-    #[must_use]
-    pub fn placements(&self) -> Vec<Placement> {
-        let layout = self.layout();
-        let mut places = self.mix.place(&layout, self.concurrency);
-        // The observers of a database are standbys, which take no writes.
-        if self
-            .system()
-            .is_ok_and(|system| system.properties().driver.has_isolation_levels())
-        {
-            for place in &mut places {
-                place.reader |= layout.on_observers[place.read_mode];
-            }
-        }
-        if self.has_clients_at_spare() {
-            move_to_spare(&mut places, self.nodes.len());
-        }
-        places
-    }
-
-    /// Whether the node with this index is a spare, which is a member only after a membership change.
-    pub(crate) fn is_spare(&self, index: usize) -> bool {
-        index >= self.nodes.len()
-    }
-
-    /// Whether some clients wait for the spare node to join. Other workloads need every client for their final operations.
-    fn has_clients_at_spare(&self) -> bool {
-        self.spec().is_some() && self.schedule.spares() > 0 && self.ops().is_none()
-    }
-
-    /// Names for the placements of the threads.
-    #[must_use]
-    pub fn name_threads(
-        placements: &[Placement],
-        nodes: &[String],
-        modes: &[JudgedMode],
-    ) -> Vec<ThreadPlace> {
-        let named = placements.iter().enumerate().map(|(thread, place)| ThreadPlace {
-            thread,
-            node: nodes[place.node].clone(),
-            read_mode: modes[place.read_mode].name.clone(),
-        });
-        named.collect()
-    }
-
     /// Leaves its faults to their schedule alone, which comes from a file: nothing is drawn by what else was said.
     pub fn forget_how_faults_were_drawn(&mut self) {
         (self.fault_time, self.fault_gap, self.timing) = (None, None, Timing::default());
@@ -497,16 +442,6 @@ impl Test {
         self.fault_variants.clear();
         self.failover_time = self.measured_failover_time.take().or(self.failover_time);
         self.has_derived_time_limit = false;
-    }
-}
-
-/// Moves one client of each read mode to the spare node, if an equal client stays at its node.
-fn move_to_spare(places: &mut [Placement], spare: usize) {
-    let mut moved = BTreeSet::new();
-    for index in (0..places.len()).rev() {
-        if places[..index].contains(&places[index]) && moved.insert(places[index].read_mode) {
-            places[index].node = spare;
-        }
     }
 }
 

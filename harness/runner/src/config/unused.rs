@@ -2,13 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use splitbrain_systems::MutantInfo;
+use splitbrain_systems::{MutantInfo, SystemSpec};
 
 use super::options::TestOptions;
 use crate::workload::Workload;
 
 /// Of each option that changes nothing with this workload, why, in a sentence.
-pub(super) fn notes(options: &TestOptions, workload: &Workload, is_maelstrom: bool) -> Vec<String> {
+pub(super) fn notes(options: &TestOptions, workload: &Workload, spec: Option<&SystemSpec>) -> Vec<String> {
+    let is_maelstrom = spec.and_then(SystemSpec::as_maelstrom).is_some();
+    let is_own = spec.is_some_and(SystemSpec::has_workload);
     let name = workload.name;
     let ops = workload.ops;
     let has_keys = ops.is_none_or(|ops| ops.model.has_keys());
@@ -20,6 +22,11 @@ pub(super) fn notes(options: &TestOptions, workload: &Workload, is_maelstrom: bo
         false => "has no keys",
     };
     let given = [
+        (
+            "keys, --ops-per-key or --writers",
+            is_own && (options.keys.is_some() || options.ops_per_key.is_some() || options.writers.is_some()),
+            "generates its own operations",
+        ),
         ("keys", options.keys.is_some() && !has_keys, "has no keys"),
         (
             "ops-per-key",
@@ -83,7 +90,7 @@ mod tests {
     fn notes_on(line: &str) -> Vec<String> {
         let options = TestOptions::from_command(&format!("splitbrain run {line}")).unwrap();
         let workload = catalog::workload(options.workload.as_deref().unwrap_or("register")).unwrap();
-        notes(&options, workload, false)
+        notes(&options, workload, None)
     }
 
     #[test]

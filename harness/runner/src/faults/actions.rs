@@ -73,7 +73,7 @@ impl Administrator {
 
 impl Actions for Administrator {
     fn commands(&self) -> Option<&dyn FaultCommands> {
-        Some(self.cluster.external()?)
+        self.cluster.deployment.fault_commands()
     }
 
     fn targets(&self, name: &str) -> (Selector, Vec<Node>) {

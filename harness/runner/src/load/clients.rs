@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use splitbrain_checker::history::VersionScope;
+use splitbrain_systems::System;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time;
@@ -13,6 +14,7 @@ use super::{Client, Load, Movement, NodeSession, Pace, SessionSetup};
 use crate::cluster::nodes::Cluster;
 use crate::cluster::view::View;
 use crate::config::catalog;
+use crate::config::profile::Profile;
 use crate::config::test_file::Test;
 use crate::failure::{Failure, Result};
 use crate::history::Pen;
@@ -25,7 +27,6 @@ const DRAIN_GRACE: Duration = Duration::from_secs(1);
 
 /// Clients at work.
 pub(crate) struct Clients {
-    load: Arc<Load>,
     stop: watch::Sender<bool>,
     tasks: JoinSet<io::Result<Client>>,
     op_timeout: Duration,
@@ -33,6 +34,32 @@ pub(crate) struct Clients {
 
 fn name(thread: usize) -> String {
     format!("c{thread}")
+}
+
+impl Load {
+    /// The state that the clients of a test share. Its pace begins now.
+    pub(crate) fn of(test: &Test, view: &Arc<View>, pen: Pen) -> Result<Arc<Self>> {
+        let pace = match test.rate {
+            Some(rate) => Pace::open(Arrivals::new(rate, test.arrivals, test.seed), pen.clock()),
+            None => Pace::Closed {
+                reader_interval: test.mix.reader_interval.0,
+            },
+        };
+        let generator = test.generator()?;
+        let (nodes, read_modes) = (test.all_nodes(), test.read_modes.len());
+        let load = Arc::new(Self::new(
+            generator,
+            pen,
+            pace,
+            nodes,
+            read_modes,
+            test.concurrency,
+        ));
+        if test.schedule.spares() > 0 {
+            load.view.get_or_init(|| Arc::clone(view));
+        }
+        Ok(load)
+    }
 }
 
 impl Clients {
@@ -53,32 +80,9 @@ impl Clients {
     }
 
     /// Starts all clients of `test`. Must be called within a runtime.
-    ///
-    /// # Errors
-    /// [`Failure::Usage`] if there is no such workload.
-    pub(crate) fn start(test: &Test, cluster: &Cluster, view: &Arc<View>, pen: Pen) -> Result<Self> {
-        let pace = match test.rate {
-            Some(rate) => Pace::open(Arrivals::new(rate, test.arrivals, test.seed), pen.clock()),
-            None => Pace::Closed {
-                reader_interval: test.mix.reader_interval.0,
-            },
-        };
-        let generator = test.generator()?;
-        let (nodes, read_modes) = (test.all_nodes(), test.read_modes.len());
-        let load = Arc::new(Load::new(
-            generator,
-            pen,
-            pace,
-            nodes,
-            read_modes,
-            test.concurrency,
-        ));
-        if test.schedule.spares() > 0 {
-            load.view.get_or_init(|| Arc::clone(view));
-        }
+    pub(crate) fn start(test: &Test, system: &dyn System, cluster: &Cluster, load: &Arc<Load>) -> Self {
         let (stop, stopped) = watch::channel(false);
         let mut tasks = JoinSet::new();
-        let system = test.system()?;
         for (thread, place) in test.placements().into_iter().enumerate() {
             let asked = test.layout().nodes_asked(place.read_mode);
             let mode = &test.read_modes[place.read_mode];
@@ -104,32 +108,22 @@ impl Clients {
                 greeting: test.greeting(),
             })
             .per_connection(test.is_per_connection(mode))
-            .multiplexed(system.is_bundled() || test.maelstrom().is_some());
-            let client = Client::new(Thread(thread), place, session, Arc::clone(&load));
+            .multiplexed(Profile::of(system).multiplexes || test.maelstrom().is_some());
+            let client = Client::new(Thread(thread), place, session, Arc::clone(load));
             tasks.spawn(client.run(stopped.clone()));
         }
-        Ok(Self {
-            load,
+        Self {
             stop,
             tasks,
             op_timeout: test.op_timeout.0,
-        })
+        }
     }
 
-    /// What the clients share.
-    #[must_use]
-    pub(crate) fn load(&self) -> &Arc<Load> {
-        &self.load
-    }
-
-    /// Waits until a client ends before it is told to, which only a failure makes it do.
-    pub(crate) async fn failed(&mut self) -> Failure {
-        match self.tasks.join_next().await {
-            Some(ended) => client(ended)
-                .err()
-                .unwrap_or_else(|| Failure::host("a client exited early")),
-            // A run has at least one client, and this is only awaited while all of them run.
-            None => std::future::pending().await,
+    /// Fails if a client has ended before it was stopped.
+    pub(crate) fn check(&mut self) -> Result<()> {
+        match self.tasks.try_join_next() {
+            Some(ended) => client(ended).and(Err(Failure::host("a client exited early"))),
+            None => Ok(()),
         }
     }
 

@@ -19,6 +19,7 @@ use super::preflight::{Exchange, describe};
 use super::start_up::statuses;
 use super::{enter_sandbox, no_sandbox, preflight, record, used};
 use crate::cluster::crashes::{self, Symptoms};
+use crate::cluster::deployment::Kind;
 use crate::cluster::view::View;
 pub use crate::compat::run_options::{diagnose, diagnose_with, tests};
 use crate::config::options::TestOptions;
@@ -80,7 +81,7 @@ pub fn doctor(options: &TestOptions, json: bool) -> Result<ExitCode> {
     let tests = workload_tests(options, &store)?;
     preflight(&tests[0])?;
     let tests: Vec<Test> = tests.iter().map(Test::with_program).collect::<Result<_>>()?;
-    if tests[0].is_external() {
+    if !Kind::of(&tests[0]).is_sandboxed {
         return inside(&tests, json).map(ExitCode::from);
     }
     match enter_sandbox(&tests[0], &used(&tests[0])?).map_err(|error| no_sandbox(&error))? {
@@ -108,7 +109,7 @@ fn inside(tests: &[Test], json: bool) -> Result<Exit> {
             _ = interrupted.wait_for(Option::is_some) => Ok(Vec::new()),
         };
         stage.progress.finish();
-        stage.cluster.kill().1?;
+        stage.cluster.deployment.stop(&stage.cluster).1?;
         let mut sections = sections?;
         if let Some(spec) = test.spec().filter(|it| it.path().is_some()) {
             let rendered = super::rendered::describe(stage.cluster.plans(), &spec.to_toml());
@@ -154,7 +155,7 @@ fn inside(tests: &[Test], json: bool) -> Result<Exit> {
     } else {
         output::print(&render(&sections, output::width()));
         let system = test.spec().map_or(test.system.clone(), |file| file.reference());
-        let faults = suggested_faults(test);
+        let faults = config::external::suggested_faults(test);
         output::print(&match logs {
             Some(logs) => format!(
                 "✗ Correct the problems above. The logs of the nodes are in\n  {}\n",
@@ -167,20 +168,6 @@ fn inside(tests: &[Test], json: bool) -> Result<Exit> {
         });
     }
     Ok(if is_healthy { Exit::Pass } else { Exit::Missing })
-}
-
-/// The options with which a first run injects faults.
-fn suggested_faults(test: &Test) -> String {
-    let mut faults = vec!["partition", "kill", "pause"];
-    faults.retain(|fault| *fault != "partition" || test.all_nodes().len() > 1);
-    let Some(spec) = test.spec().filter(|_| test.is_external()) else {
-        return format!(" --nemesis {}", faults.join(","));
-    };
-    faults.retain(|fault| spec.fault_names().any(|name| name == *fault));
-    match faults.is_empty() {
-        true => " --allow-external".to_owned(),
-        false => format!(" --nemesis {} --allow-external", faults.join(",")),
-    }
 }
 
 fn render(sections: &[Section], width: usize) -> String {
@@ -264,15 +251,8 @@ impl<'a> Stage<'a> {
             });
             cluster.push(finding(&id.to_string(), role.map_err(|error| error.to_string())));
         }
-        if let Some((external, spec)) = self.cluster.external().zip(self.system.spec()) {
-            cluster.push(finding("key prefix", Ok(self.test.key_prefix.clone())));
-            cluster.extend(spec.fault_names().map(|name| {
-                let checked = external
-                    .check_with_heal(name)
-                    .map(|()| "`confirm` and `heal` work".to_owned());
-                finding(&format!("fault {name}"), checked)
-            }));
-        }
+        let checks = self.cluster.deployment.diagnose().into_iter();
+        cluster.extend(checks.map(|(what, result)| finding(&what, result)));
         let listed = self.membership(&view).check_list().await;
         cluster.extend(listed.map(|result| finding("membership", result)));
         let mut sections = vec![("Cluster".to_owned(), cluster)];

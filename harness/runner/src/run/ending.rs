@@ -6,7 +6,7 @@ use std::time::Duration;
 use splitbrain_checker::history::VersionScope;
 use tokio::time::{self, Instant};
 
-use super::live::{AFTERWARDS, Aftermath, Stage, TICK, UNTOLD, ticks};
+use super::live::{AFTERWARDS, Aftermath, SILENT_WAIT, Stage, TICK, ticks};
 use crate::cluster::corrupted::recover_without_corrupted;
 use crate::cluster::nodes::Cluster;
 use crate::cluster::recovery::{Limits, Recovery, recover};
@@ -84,7 +84,7 @@ impl Stage<'_> {
             recovery
         };
         let (mut interrupted, mut checks) = (self.interrupted.clone(), ticks());
-        let silence = time::sleep(UNTOLD);
+        let silence = time::sleep(SILENT_WAIT);
         tokio::pin!(recovered, silence);
         loop {
             tokio::select! {

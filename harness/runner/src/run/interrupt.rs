@@ -18,11 +18,11 @@ pub fn listen() -> io::Result<watch::Receiver<Option<Exit>>> {
     listen_in_run(false)
 }
 
-/// Like [`listen`]. The faults of an existing cluster would outlive a closed terminal, so there SIGHUP counts as a first
+/// Like [`listen`]. If the end of the process `leaves_faults` in effect, SIGHUP counts as a first
 /// SIGTERM, unless it is ignored, as under nohup(1).
-pub(super) fn listen_in_run(is_external: bool) -> io::Result<watch::Receiver<Option<Exit>>> {
+pub(super) fn listen_in_run(leaves_faults: bool) -> io::Result<watch::Receiver<Option<Exit>>> {
     let status = || procfs::process::Process::myself()?.status();
-    let is_wanted = is_external && status().is_ok_and(|status| status.sigign & 1 == 0);
+    let is_wanted = leaves_faults && status().is_ok_and(|status| status.sigign & 1 == 0);
     let mut hangup = is_wanted.then(|| signal(SignalKind::hangup())).transpose()?;
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;
@@ -34,7 +34,7 @@ pub(super) fn listen_in_run(is_external: bool) -> io::Result<watch::Receiver<Opt
         };
         first.send_replace(Some(exit));
         let exit = next(&mut interrupt, &mut terminate).await;
-        if is_external {
+        if leaves_faults {
             crate::output::note(
                 "faults may still be in effect; heal them with `splitbrain heal RUN --allow-external`",
             );

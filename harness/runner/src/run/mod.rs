@@ -16,16 +16,18 @@ pub mod progress;
 
 mod capture;
 mod conclude;
+mod conditions;
 mod ending;
 mod live;
+mod monitor;
 mod notes;
 mod preflight;
 mod record;
 mod rendered;
 mod set_up;
 mod shown_logs;
+mod sources;
 mod start_up;
-mod testing;
 mod traced;
 
 use std::path::{Path, PathBuf};
@@ -40,6 +42,7 @@ use splitbrain_systems::{Clocks, Missing};
 use tokio::runtime;
 
 use crate::cluster::container;
+use crate::cluster::deployment::Kind;
 use crate::config::test_file::{Test, node_names};
 use crate::config::upgrade::upgraded;
 use crate::exit::Exit;
@@ -76,12 +79,8 @@ pub fn run(test: &Test, json: bool, junit: Option<&Path>) -> Result<ExitCode> {
         junit: junit.as_ref(),
         faster_run: None,
     };
-    if test.is_external() {
-        let note = format!(
-            "the run's data remains in the cluster, under names that begin with {}",
-            test.key_prefix
-        );
-        return Ok(inside(test, &create_directory(test)?, Some(note), Some(reporting))?.into());
+    if !Kind::of(test).is_sandboxed {
+        return Ok(inside(test, &create_directory(test)?, None, Some(reporting))?.into());
     }
     traced::run(test, &paths, reporting)
 }
@@ -209,7 +208,7 @@ fn preflight(test: &Test) -> Result<()> {
         .into_iter()
         .map(|(event, facility)| (format!("trigger {event}"), facility));
     let needs: Vec<(String, Facility)> = of_faults.chain(of_triggers).collect();
-    if needs.is_empty() || test.is_external() {
+    if needs.is_empty() || !Kind::of(test).is_sandboxed {
         return Ok(());
     }
     let facilities: Vec<Facility> = needs.iter().map(|(_, facility)| *facility).collect();
@@ -318,18 +317,7 @@ fn abandoned(test: &Test, failure: &Failure) -> RunResults {
     RunResults {
         verdict: RunVerdict::HarnessError,
         reason: failure.to_string(),
-        seed: test.seed,
-        command: test.command.clone(),
-        system: test.system.clone(),
-        era: test
-            .system()
-            .map_or_else(|_| String::new(), |system| system.era().to_owned()),
-        nodes: test.nodes.clone(),
-        observers: test.observers,
-        spares: test.schedule.spares(),
-        faults_scheduled: test.schedule.events.len(),
-        revision: RunResults::REVISION,
-        ..RunResults::default()
+        ..conclude::initial_results(test)
     }
 }
 

@@ -77,7 +77,7 @@ pub(super) fn notes(
         ..
     } = recorded;
     let mut notes = Vec::new();
-    if examined.shortage.is_none() && !test.is_driverless() {
+    if examined.covers_clients(test) {
         notes.push(evidence::describe_quiet_ops(
             examined.counts.ok,
             examined.quiet_ops,

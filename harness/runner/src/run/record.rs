@@ -14,6 +14,7 @@ use splitbrain_nemesis::process::{Death, Nodes as _};
 use super::live::{Aftermath, Stage};
 use super::progress::Progress;
 use super::{capture, interrupt};
+use crate::cluster::deployment::Kind;
 use crate::cluster::nodes::Cluster;
 use crate::cluster::supervisor;
 use crate::config::test_file::Test;
@@ -52,7 +53,8 @@ pub(super) struct Recorded {
 
 /// Creates the logs and the cluster of a run, without starting anything.
 pub(super) fn stage<'a>(test: &'a Test, folder: &RunFolder) -> Result<(Stage<'a>, Recorder)> {
-    let interrupted = interrupt::listen_in_run(test.is_external())
+    let kind = Kind::of(test);
+    let interrupted = interrupt::listen_in_run(!kind.is_sandboxed)
         .map_err(|error| crate::failure::host("listening for signals", &error))?;
     let system = test.system()?;
     let cannot_write = |path: &Path, error: std::io::Error| Failure::not_writable(path, &error);
@@ -64,7 +66,7 @@ pub(super) fn stage<'a>(test: &'a Test, folder: &RunFolder) -> Result<(Stage<'a>
     let recorder = recorder.map_err(|error| cannot_write(&folder.history(), error))?;
     let log =
         NemesisLog::create(&folder.nemesis()).map_err(|error| cannot_write(&folder.nemesis(), error))?;
-    let (cluster, quiet) = (Arc::new(Cluster::build(test, system, folder)?), Arc::default());
+    let (cluster, quiet) = (Arc::new((kind.build)(test, system, folder)?), Arc::default());
     let stage = Stage {
         test: Cow::Borrowed(test),
         system,
@@ -100,7 +102,7 @@ pub(super) async fn record(test: &Test, folder: &RunFolder) -> Result<Recorded> 
         .filter(|file| !file.command.is_empty() && test.maelstrom().is_none())
         .map(|_| cluster.watch_closely())
         .transpose()?;
-    let mut after = stage.play().await;
+    let mut after = stage.execute().await;
     drop(watcher);
     after.notes.extend(
         cluster
@@ -108,12 +110,13 @@ pub(super) async fn record(test: &Test, folder: &RunFolder) -> Result<Recorded> 
             .iter()
             .flat_map(|node| supervisor::notes(NodeId(node.0))),
     );
+    after.notes.extend(cluster.deployment.note());
     let heard = ear.map(capture::end);
     let tally = recorder_tally(recorder, &mut after);
     // From here on, times and limits are real.
     splitbrain_clock::decelerate();
     let teardown = Instant::now();
-    let (deaths, killed) = cluster.kill();
+    let (deaths, killed) = cluster.deployment.stop(&cluster);
     let teardown = teardown.elapsed();
     if let Err(error) = logs.finish() {
         after.notes.push(format!(
@@ -121,18 +124,14 @@ pub(super) async fn record(test: &Test, folder: &RunFolder) -> Result<Recorded> 
         ));
     }
     if let Some(node) = cluster.out_of_space() {
-        // No fault did this, so a crash or a failed recovery is not the system's error.
         after.is_out_of_space = true;
-        after
-            .recovery
-            .iter_mut()
-            .for_each(|recovery| recovery.failure = None);
+
         after.troubles.push(format!(
             "{node} filled its fault-injecting disk of 4 GiB or a million files; write less, or make the server preallocate less"
         ));
     }
     let unhealed = match killed.and_then(|()| cluster.keep_data()) {
-        Err(failure) if test.is_external() => {
+        Err(failure) if !cluster.kind.is_sandboxed => {
             output::note(&format!("error: {failure}"));
             // The other errors usually repeat this one, and would bury its command.
             after.notes.append(&mut after.troubles);

@@ -13,8 +13,8 @@ use splitbrain_systems::{System, Task};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::live::{Stage, UNTOLD, ticks};
-use super::start_up::{REJECTION_LIMIT, check_driver, more_time};
+use super::live::{SILENT_WAIT, Stage, ticks};
+use super::start_up::{REJECTION_LIMIT, driver_advice, more_time};
 use crate::cluster::command::Logged;
 use crate::cluster::nodes::Cluster;
 use crate::cluster::supervisor;
@@ -40,7 +40,7 @@ impl Stage<'_> {
             limit: self.scale.start_timeout(),
             obstacle: Mutex::new(None),
         };
-        let mut report_at = Instant::now() + real(UNTOLD);
+        let mut report_at = Instant::now() + real(SILENT_WAIT);
         let formed = set_up.run(&self.test);
         tokio::pin!(formed);
         loop {
@@ -192,7 +192,7 @@ impl SetUp<'_> {
                     self.system.name(),
                     self.limit.as_secs(),
                     node.id,
-                    check_driver(self.system),
+                    driver_advice(self.system, self.cluster),
                     more_time(self.system)
                 )));
             }

@@ -11,12 +11,11 @@ use splitbrain_systems::System;
 use tokio::task::JoinSet;
 use tokio::time;
 
-use super::live::{Aftermath, Stage, UNTOLD, ticks};
+use super::live::{Aftermath, SILENT_WAIT, Stage, ticks};
 use crate::cluster::crashes::Symptoms;
 use crate::cluster::maelstrom;
 use crate::cluster::nodes::Cluster;
 use crate::cluster::view::{View, ask, watch};
-use crate::config::external;
 use crate::failure::{Failure, Result};
 use crate::output;
 use crate::suite::Step;
@@ -52,15 +51,11 @@ impl Stage<'_> {
     /// Starts the processes.
     pub(super) async fn launch(&mut self, watchers: &mut JoinSet<()>) -> Result<()> {
         let nodes = output::plural(self.test.nodes.len() as u64, "node");
-        let verb = if self.test.is_external() {
-            "connecting to"
-        } else {
-            "starting"
-        };
+        let verb = self.cluster.kind.starting;
         self.progress
             .phase(&format!("{verb} {nodes} of {}", self.test.system));
         maelstrom::prepare(&self.test, &self.cluster, self.pen.clock(), watchers).await?;
-        self.cluster.start()
+        self.cluster.deployment.start(&self.cluster)
     }
 
     /// Waits until the cluster can serve. Returns `false` if a node crashed or a signal came first.
@@ -83,7 +78,7 @@ impl Stage<'_> {
             watchers.spawn(watch(cluster, system, *at, view, log, self.pen.clock()));
         }
         let (mut interrupted, mut looks) = (self.interrupted.clone(), ticks());
-        let (deadline, untold) = (time::sleep(self.scale.start_timeout()), time::sleep(UNTOLD));
+        let (deadline, untold) = (time::sleep(self.scale.start_timeout()), time::sleep(SILENT_WAIT));
         let cluster = Arc::clone(&self.cluster);
         let members = self.test.nodes.len();
         let ready = async {
@@ -155,11 +150,11 @@ impl Stage<'_> {
                 Err(error) => format!("; {id} did not respond to the status request: {error}"),
             };
         }
-        if !self.test.is_external() {
+        if self.cluster.kind.is_sandboxed {
             problem += ". Check the last log lines for the cause";
         }
         problem += &format!(". {}", more_time(system));
-        problem += &check_driver(system);
+        problem += &driver_advice(system, &self.cluster);
         if has_leader && system.spec().is_some() {
             problem +=
                 "; set `leader = false` only if every node accepts writes and replicates them to the others";
@@ -182,25 +177,17 @@ pub(super) async fn statuses(
     statuses
 }
 
-/// The advice to check the driver, as a clause, if the system's file selects one.
-pub(super) fn check_driver(system: &dyn System) -> String {
-    let client = system.spec().and_then(|file| file.client.as_ref());
-    client.map_or_else(String::new, |client| {
-        if external::spec(system).is_some() {
-            return format!("; check that `addresses` lists every node of a working cluster, for the driver `{}`", client.driver());
-        }
-        format!(
-            "; if the nodes are running, check that they listen on {{{{ ip }}}}, and that the driver `{}` and its `port` match \
-             the server",
-            client.driver()
-        )
-    })
-}
-
 /// How to raise the start-up timeout.
 pub(super) fn more_time(system: &dyn System) -> &'static str {
     match system.spec() {
         Some(_) => "If the system needs more time, set `start-timeout` in its file",
         None => "If the system needs more time, give --failover-time: the timeout is six times that",
     }
+}
+
+/// The advice to check the driver, as a clause, if the system's file selects one.
+pub(super) fn driver_advice(system: &dyn System, cluster: &Cluster) -> String {
+    let client = system.spec().and_then(|spec| spec.client.as_ref());
+    let advice = client.map(|client| (cluster.kind.driver_advice)(client.driver()));
+    advice.map_or_else(String::new, |advice| format!("; {advice}"))
 }

@@ -15,6 +15,7 @@ use splitbrain_reports::results::RunVerdict;
 
 use super::{Reporting, create_directory, enter_sandbox, inside, no_sandbox};
 use crate::cluster::clocks::CLOCKS;
+use crate::config::profile::Profile;
 use crate::config::test_file::{ShownLogs, Test};
 use crate::config::{Speed, rerun};
 use crate::exit::Exit;
@@ -24,9 +25,6 @@ use crate::output;
 use crate::report::redraw;
 use crate::store::RunFolder;
 use crate::verdict::acceleration::{Acceleration, FasterRun};
-
-/// The speed that `auto` tries first. The bundled systems fail over within a second, and gain nothing.
-const FIRST_SPEED: u32 = 10;
 
 /// What the resumed run needs, besides its directory.
 #[derive(Serialize, Deserialize)]
@@ -40,11 +38,7 @@ struct Handover {
 /// clocks is not traced.
 pub(super) fn run(test: &Test, used: &[PathBuf], reporting: Reporting<'_>) -> Result<ExitCode> {
     let is_auto = test.speed == Speed::Auto;
-    let mut speed = test.speed.resolve(if test.system()?.is_bundled() {
-        1
-    } else {
-        FIRST_SPEED
-    })?;
+    let mut speed = test.speed.resolve(Profile::of(test.system()?).first_speed)?;
     let mut faster_run: Option<FasterRun> = None;
     loop {
         let note = faster_run.as_ref().map(FasterRun::note);

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_reports::results::{Condition, NemesisEvent};
 
+use crate::config::profile::Profile;
 use crate::config::test_file::Test;
 
 /// Status responses that contradict election safety.
@@ -21,9 +22,10 @@ pub(crate) fn irregularities(test: &Test, nemesis: &[NemesisEvent]) -> Vec<Irreg
     let Ok(system) = test.system() else {
         return Vec::new();
     };
-    let properties = system.properties();
+    let (properties, profile) = (system.properties(), Profile::of(system));
     // Other numbers, such as ballots or the term of the last applied entry, need not identify a leader.
-    if !properties.driver.reports_election_terms() || system.is_bundled() && !system.has_election_safety() {
+    if !properties.driver.reports_election_terms() || profile.has_known_terms && !system.has_election_safety()
+    {
         return Vec::new();
     }
     let has = |kind| test.schedule.kinds().contains(&kind);
@@ -33,14 +35,14 @@ pub(crate) fn irregularities(test: &Test, nemesis: &[NemesisEvent]) -> Vec<Irreg
         && !has(FaultKind::Traitor);
     // A sole voter can report its election before that is durable, and a new member starts without a term. The action of a system
     // file may replace a member.
-    let may_replace = has(FaultKind::Membership) || has(FaultKind::Action) && !system.is_bundled();
+    let may_replace = has(FaultKind::Membership) || has(FaultKind::Action) && profile.erases_members;
     let is_durable = test.layout().voters > 1 && !may_replace;
     find(
         nemesis,
         properties.era,
         is_claimed,
         is_durable,
-        !system.is_bundled(),
+        profile.erases_members,
     )
 }
 
@@ -48,7 +50,7 @@ pub(crate) fn irregularities(test: &Test, nemesis: &[NemesisEvent]) -> Vec<Irreg
 pub(crate) fn condition(test: &Test, nemesis: &[NemesisEvent]) -> Option<Condition> {
     test.system()
         .ok()
-        .filter(|system| system.has_election_safety() && !system.is_bundled())?;
+        .filter(|system| system.has_election_safety() && !Profile::of(*system).has_known_terms)?;
     let has_term = |event: &NemesisEvent| matches!(event, NemesisEvent::Node { role, term: 1.., .. } if role == "leader");
     let problem = (!nemesis.iter().any(has_term))
         .then(|| "no leader reported a term, so election safety is untested".to_owned());

@@ -4,6 +4,7 @@
 //! stays there until its healing is confirmed.
 
 mod command;
+mod heal;
 mod pending;
 
 use std::io;
@@ -12,29 +13,48 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use splitbrain_consensus::NodeId;
 use splitbrain_drivers::Configured;
 use splitbrain_drivers::secrets::redact;
 use splitbrain_drivers::settings::Hosts;
 use splitbrain_nemesis::commands::{FaultCommands, Target};
 use splitbrain_nemesis::node::Node;
+use splitbrain_nemesis::process::Death;
 use splitbrain_nemesis::schedule::{FaultKind, FaultVariant};
-use splitbrain_systems::{Address, FaultTasks, Injection, Placement, Site, SystemSpec, Task};
+use splitbrain_systems::{
+    Address, FaultTasks, Injection, NodeAddrs, Placement, Site, System, SystemSpec, Task,
+};
 
-pub(crate) use self::command::TIMEOUT as COMMAND_TIMEOUT;
+pub use self::heal::heal;
 use self::pending::Pending;
+use super::deployment::{Deployment, Kind};
+use super::nodes::Cluster;
 use crate::config::test_file::Test;
 use crate::config::{catalog, rerun};
-use crate::exit::Exit;
 use crate::failure::{Failure, MEND, Result};
-use crate::store::{RunFolder, secrets};
+use crate::store::RunFolder;
 use crate::{fetch, output};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// What `expires` allows for the commands themselves, beyond the time for which the schedule may keep a fault.
 const EXPIRY_MARGIN: Duration = Duration::from_secs(60);
 
+pub(super) const EXISTING: Kind = Kind {
+    build: External::connect,
+    is_sandboxed: false,
+    // Each fault is injected, confirmed, healed and confirmed again.
+    fault_timeout: Some(command::TIMEOUT.saturating_mul(4)),
+    starting: "connecting to",
+    driver_advice: |driver| {
+        format!("check that `addresses` lists every node of a working cluster, for the driver `{driver}`")
+    },
+    fault_advice: Some(
+        "check `inject` and `confirm` of the [[fault]]; the run's faults.log has their output",
+    ),
+};
+
 #[derive(Debug)]
-pub(crate) struct External {
+struct External {
     spec: &'static SystemSpec,
     hosts: Hosts,
     directory: PathBuf,
@@ -56,8 +76,7 @@ fn reach(address: &Address, default_port: u16) -> io::Result<SocketAddr> {
 
 impl External {
     /// Resolves the addresses, and checks that each accepts a connection.
-    pub(super) fn connect(test: &Test, directory: &Path) -> Result<(Self, Configured)> {
-        let system = test.system()?;
+    fn connect(test: &Test, system: &dyn System, run: &RunFolder) -> Result<Cluster> {
         let (port, addresses) = (
             system.properties().driver.port(),
             system.spec().map_or(&[][..], SystemSpec::addresses),
@@ -92,11 +111,24 @@ impl External {
                 "{name} and {other} both resolve to {ip}, so their nodes cannot be told apart; list one name with several ports, or each node's own address"
             )));
         }
+        let at = |(id, &client): (u16, &SocketAddr)| NodeAddrs {
+            client,
+            ..NodeAddrs::at(NodeId(id), client.ip())
+        };
+        let nodes = (1..).zip(&addrs).map(at).collect();
         let placement = Placement {
             addrs,
             key_prefix: test.key_prefix.clone(),
         };
-        Self::new(test, directory, Pending::new(placement))
+        let (external, driver) = Self::new(test, run.path(), Pending::new(placement))?;
+        let driver = Box::leak(Box::new(driver));
+        Ok(Cluster::new(
+            &EXISTING,
+            Box::new(external),
+            driver,
+            nodes,
+            run.path(),
+        ))
     }
 
     fn new(test: &Test, directory: &Path, pending: Pending) -> Result<(Self, Configured)> {
@@ -135,24 +167,6 @@ impl External {
         self.pending.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn addrs(&self) -> Vec<SocketAddr> {
-        self.pending().placement.addrs.clone()
-    }
-
-    /// Checks the faults of the schedule before any is injected, and says how to heal them after a crash.
-    pub(super) fn prepare(&self) -> Result<()> {
-        for name in &self.scheduled {
-            self.check(name).map_err(Failure::host)?;
-        }
-        if !self.scheduled.is_empty() {
-            output::note(&format!(
-                "note: if this run is killed, its faults stay in effect\n  {MEND}{}",
-                self.heal_command()
-            ));
-        }
-        Ok(())
-    }
-
     /// A fault that is never injected.
     fn sample(&self, name: &str, node: Node) -> Injection {
         let others = (1..=self.hosts.0.len() as u16)
@@ -176,13 +190,6 @@ impl External {
             }
         }
         Ok(())
-    }
-
-    /// Checks the same, and that `heal` succeeds while the fault is not in effect.
-    pub(crate) fn check_with_heal(&self, name: &str) -> std::result::Result<(), String> {
-        self.check(name)?;
-        self.run(&self.tasks(&self.sample(name, Node(1)))?.heal, &[0])
-            .map(drop)
     }
 
     /// It fits into the name of an iptables chain, which has at most 28 characters.
@@ -255,7 +262,7 @@ impl External {
     }
 
     /// Heals every fault that may still be in effect, the latest first. It continues after a failure.
-    pub(super) fn heal_all(&self) -> Result<()> {
+    fn heal_all(&self) -> Result<()> {
         let injections = self.pending().injections();
         let failure = |injection: &Injection| {
             let error = self.heal_one(injection).err()?;
@@ -273,6 +280,56 @@ impl External {
             problem: failures.join("; "),
             mend: Some(self.heal_command()),
         })
+    }
+}
+
+impl Deployment for External {
+    /// Checks the faults of the schedule before any is injected, and says how to heal them after a crash.
+    fn start(&self, _cluster: &Cluster) -> Result<()> {
+        for name in &self.scheduled {
+            self.check(name).map_err(Failure::host)?;
+        }
+        if !self.scheduled.is_empty() {
+            output::note(&format!(
+                "note: if this run is killed, its faults stay in effect\n  {MEND}{}",
+                self.heal_command()
+            ));
+        }
+        Ok(())
+    }
+
+    fn stop(&self, _cluster: &Cluster) -> (Vec<Death>, Result<()>) {
+        (Vec::new(), self.heal_all())
+    }
+
+    fn fault_commands(&self) -> Option<&dyn FaultCommands> {
+        Some(self)
+    }
+
+    fn note(&self) -> Option<String> {
+        let prefix = &self.pending().placement.key_prefix;
+        Some(format!(
+            "the run's data remains in the cluster, under names that begin with {prefix}"
+        ))
+    }
+
+    /// Checks `confirm`, and that `heal` succeeds while its fault is not in effect.
+    fn diagnose(&self) -> Vec<(String, std::result::Result<String, String>)> {
+        let check = |name| {
+            self.check(name)?;
+            self.run(&self.tasks(&self.sample(name, Node(1)))?.heal, &[0])?;
+            Ok("`confirm` and `heal` work".to_owned())
+        };
+        let mut checks = vec![(
+            "key prefix".to_owned(),
+            Ok(self.pending().placement.key_prefix.clone()),
+        )];
+        checks.extend(
+            self.spec
+                .fault_names()
+                .map(|name| (format!("fault {name}"), check(name))),
+        );
+        checks
     }
 }
 
@@ -306,39 +363,4 @@ impl FaultCommands for External {
             .iter()
             .any(|it| it.node == node.0 && stops.contains(&&*it.name))
     }
-}
-
-/// Heals the faults that a run left in an existing cluster. Without `is_allowed`, it only shows the commands.
-///
-/// # Errors
-/// [`Failure::Usage`] if there are any and `is_allowed` is false, and [`Failure::Host`] if one fails.
-pub fn heal(run: &Path, is_allowed: bool) -> Result<Exit> {
-    let run = RunFolder::open(run)?;
-    let Some(pending) = Pending::read(run.path())? else {
-        output::print("the run left no fault to heal\n");
-        return Ok(Exit::Pass);
-    };
-    let injections = pending.injections();
-    let (external, _) = External::new(&Test::read(&run.test_json())?, run.path(), pending)?;
-    for injection in injections.iter().rev() {
-        let tasks = external.tasks(injection).map_err(Failure::Usage)?;
-        let commands = [tasks.heal, tasks.confirm]
-            .map(|task| external.script(&task))
-            .join("\n  ");
-        output::print(&format!(
-            "the {} of {}:\n  {commands}\n",
-            injection.name,
-            Node(injection.node)
-        ));
-    }
-    if !is_allowed {
-        return Err(Failure::Usage(
-            "these commands come from the run's directory; to run them, add --allow-external".to_owned(),
-        ));
-    }
-    let healed = external.heal_all();
-    secrets::erase(&run).map_err(|error| crate::failure::host("removing secrets from the logs", &error))?;
-    healed?;
-    output::print("all faults are healed\n");
-    Ok(Exit::Pass)
 }

@@ -1,6 +1,6 @@
 //! The cluster of a run: its network and its processes.
 
-mod build;
+mod managed;
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError, mpsc};
@@ -17,19 +17,22 @@ use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::process::{Death, NodeProcesses, NodeState, Nodes as _};
 use splitbrain_systems::{NodeAddrs, NodePlan, Phase, System, SystemSpec, Task};
 
-use super::external::External;
+use super::deployment::{Deployment, Kind};
 use super::{container, restarts, supervisor};
+use crate::config::profile::Profile;
 use crate::failure::{Result, host};
-pub(super) use build::render;
+pub(super) use managed::{MANAGED, render};
 
 /// Where fault-injecting disks are mounted. It is in the sandbox's own `/run`, so the host does not see them.
 pub(super) const DISKS: &str = "/run/disks";
 /// The interval of [`Cluster::watch_closely`].
 const CLOSELY: Duration = Duration::from_millis(10);
 
-/// All nodes of a run, each in a network namespace of its own.
+/// All nodes of a run.
 #[derive(Debug)]
 pub(crate) struct Cluster {
+    pub(crate) kind: &'static Kind,
+    pub(crate) deployment: Box<dyn Deployment>,
     network: Network,
     processes: NodeProcesses,
     /// The nodes that are exempt from faults. They are in none of the other fields.
@@ -39,9 +42,7 @@ pub(crate) struct Cluster {
     set_up: Option<Vec<Task>>,
     /// How long the timing of health checks may delay the start.
     pub(crate) health_wait: Duration,
-    /// The variables of the templates of a system file.
-    hosts: Option<Hosts>,
-    /// The definition and those variables, and the same for the new version of an upgrade.
+    /// The system file with the variables of its templates, and the same for the new version of an upgrade.
     versions: Vec<(&'static SystemSpec, Hosts)>,
     /// The plans of the supervised nodes, and the test commands.
     plans: Vec<NodePlan>,
@@ -58,13 +59,37 @@ pub(crate) struct Cluster {
     observers: Vec<NodeId>,
     /// The run's directory.
     directory: PathBuf,
-    /// Set if the nodes run outside the sandbox.
-    external: Option<External>,
 }
 
 impl Cluster {
-    pub(crate) fn external(&self) -> Option<&External> {
-        self.external.as_ref()
+    /// A cluster of voters at these addresses. It has no processes, disks or plans yet.
+    pub(super) fn new(
+        kind: &'static Kind,
+        deployment: Box<dyn Deployment>,
+        driver: &'static dyn Driver,
+        addrs: Vec<NodeAddrs>,
+        directory: &Path,
+    ) -> Self {
+        Self {
+            kind,
+            deployment,
+            network: Network::external(addrs.len() as u16),
+            processes: NodeProcesses::external(addrs.len() as u16),
+            exempt: NodeProcesses::new(Vec::new()),
+            driver,
+            set_up: Some(Vec::new()),
+            health_wait: Duration::ZERO,
+            versions: Vec::new(),
+            plans: Vec::new(),
+            tests: Vec::new(),
+            with_clients: addrs.len(),
+            disks: Mutex::default(),
+            data: Vec::new(),
+            voters: addrs.iter().map(|at| at.id).collect(),
+            observers: Vec::new(),
+            addrs,
+            directory: directory.to_owned(),
+        }
     }
 
     /// Makes what an external system wrote at its first start durable, as it would be on a machine that was set up long ago.
@@ -80,7 +105,7 @@ impl Cluster {
                     .map_err(|error| host("watching a container", &error))?;
             }
         }
-        let mut disks = disks.iter().filter(|_| !system.is_bundled());
+        let mut disks = disks.iter().filter(|_| !Profile::of(system).syncs_first_start);
         disks
             .try_for_each(|(mount, _)| mount.disk().settle())
             .map_err(|error| host("syncing a disk", &error))
@@ -98,35 +123,6 @@ impl Cluster {
             supervisor::prepare_later(id, &plan, generation, is_upgraded)?;
         }
         Ok(())
-    }
-
-    /// Starts every node.
-    ///
-    /// # Errors
-    /// [`Failure::Host`](crate::failure::Failure::Host) if one cannot be started.
-    pub(crate) fn start(&self) -> Result<()> {
-        if let Some(external) = &self.external {
-            return external.prepare();
-        }
-        (self.exempt.start_all())
-            .and_then(|()| self.processes.start_all())
-            .map_err(|error| host("starting the nodes", &error))
-    }
-
-    /// Kills all running nodes. Returns the nodes that had crashed, and an error if one cannot be killed.
-    /// An existing cluster is healed instead.
-    pub(crate) fn kill(&self) -> (Vec<Death>, Result<()>) {
-        if let Some(external) = &self.external {
-            return (Vec::new(), external.heal_all());
-        }
-        let ((deaths, killed), (of_exempt, also_killed)) =
-            (self.processes.kill_all(), self.exempt.kill_all());
-        (
-            [deaths, of_exempt].concat(),
-            killed
-                .and(also_killed)
-                .map_err(|error| host("killing the nodes", &error)),
-        )
     }
 
     /// Kills the nodes that are subject to faults.
@@ -209,13 +205,13 @@ impl Cluster {
 
     /// The variables of the templates of a system file.
     pub(crate) fn hosts(&self) -> Option<&Hosts> {
-        self.hosts.as_ref()
+        self.versions.first().map(|(_, hosts)| hosts)
     }
 
     /// The supervised nodes that are not ready, and what each waits for.
     pub(crate) fn pending(&self) -> Vec<(Node, String)> {
         (self.all_nodes().into_iter())
-            .filter(|node| self.external.is_none() && !self.is_corrupted(*node))
+            .filter(|node| self.kind.is_sandboxed && !self.is_corrupted(*node))
             .filter_map(|node| Some((node, supervisor::pending(NodeId(node.0))?)))
             .collect()
     }

@@ -15,6 +15,7 @@ use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_reports::results::{Condition, FaultRecord};
 
 use super::corruption::corrupts_minority;
+use crate::cluster::deployment::Kind;
 pub use crate::compat::results::{note, quiet_ops};
 use crate::config::time_scale::{FAILOVER_WAIT, Failover};
 use crate::units::Span;
@@ -155,9 +156,8 @@ impl Observed<'_> {
             {
                 "check [membership] against the run's membership.log; if the change was only slow, raise `start-timeout`"
                     .to_owned()
-            } else if self.test.is_external() && injected == scheduled {
-                "check `inject` and `confirm` of the [[fault]]; the run's faults.log has their output"
-                    .to_owned()
+            } else if let Some(advice) = Kind::of(self.test).fault_advice.filter(|_| injected == scheduled) {
+                advice.to_owned()
             } else if self.test.schedule_file.is_some() {
                 "change the schedule so that these faults overlap no others, and last longer".to_owned()
             } else if injected < scheduled || unverified.any(overlaps) {

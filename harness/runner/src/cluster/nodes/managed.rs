@@ -1,0 +1,338 @@
+//! A cluster that Splitbrain starts in the sandbox: its network, disks and processes.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::Mutex;
+
+use splitbrain_consensus::NodeId;
+use splitbrain_drivers::Driver as _;
+use splitbrain_nemesis::data::DataDirectory;
+use splitbrain_nemesis::disk::Mount;
+use splitbrain_nemesis::facility::Facility;
+use splitbrain_nemesis::network::{Network, address};
+use splitbrain_nemesis::node::Node;
+use splitbrain_nemesis::process::{Death, LogFiles, NodeProcess, NodeProcesses};
+use splitbrain_nemesis::schedule::FaultKind;
+use splitbrain_systems::{CLIENT_PORT, Clocks, NodeAddrs, NodeSpec, Plan, Site, System, SystemSpec};
+
+use super::{Cluster, DISKS};
+use crate::cluster::clocks::{self, CLOCKS};
+use crate::cluster::deployment::{Deployment, Kind};
+use crate::cluster::{
+    certificates, container, exec, host_names, maelstrom, membership, reach, sdk, supervisor,
+};
+use crate::config::catalog;
+use crate::config::minority::corruptible_nodes;
+use crate::config::profile::Profile;
+use crate::config::test_file::Test;
+use crate::config::upgrade::{check_programs, upgraded};
+use crate::failure::{Failure, Result, host};
+use crate::fetch;
+use crate::store::RunFolder;
+
+/// The running program, even if its file has been replaced.
+const THIS_PROGRAM: &str = "/proc/self/exe";
+/// The name of a node's data directory.
+const DATA: &str = "data";
+/// The log level of bundled nodes. It explains a crash, and omits single requests.
+const NODE_LOG: &str = "info";
+
+pub(in crate::cluster) const MANAGED: Kind = Kind {
+    build,
+    is_sandboxed: true,
+    fault_timeout: None,
+    starting: "starting",
+    driver_advice: |driver| {
+        format!(
+            "if the nodes are running, check that they listen on {{{{ ip }}}}, and that the driver `{driver}` and its \
+             `port` match the server"
+        )
+    },
+    fault_advice: None,
+};
+
+#[derive(Debug)]
+struct Managed;
+
+impl Deployment for Managed {
+    fn start(&self, cluster: &Cluster) -> Result<()> {
+        let started = cluster
+            .exempt
+            .start_all()
+            .and_then(|()| cluster.processes.start_all());
+        started.map_err(|error| host("starting the nodes", &error))
+    }
+
+    fn stop(&self, cluster: &Cluster) -> (Vec<Death>, Result<()>) {
+        let (deaths, killed) = cluster.processes.kill_all();
+        let (of_exempt, also_killed) = cluster.exempt.kill_all();
+        let killed = killed
+            .and(also_killed)
+            .map_err(|error| host("killing the nodes", &error));
+        ([deaths, of_exempt].concat(), killed)
+    }
+}
+
+fn build(test: &Test, system: &'static dyn System, run: &RunFolder) -> Result<Cluster> {
+    // This process runs no other cluster.
+    Node::display_from(test.first_node());
+    let count = u16::try_from(test.all_nodes().len()).unwrap_or(u16::MAX);
+    let exempt = system.spec().map_or(0, |spec| spec.group_nodes(false));
+    let builder = Builder {
+        test,
+        system,
+        run,
+        count,
+        all: Node::range(count + exempt),
+        upgrade: upgraded(test)?,
+        corruptible: corruptible_nodes(test)?,
+    };
+    let mut cluster = builder.create_network()?;
+    if let Some(spec) = system.spec() {
+        builder.prepare_suite(&mut cluster, spec)?;
+        builder.prepare_supervisors(&mut cluster, spec)?;
+        builder.prepare_upgrade(&mut cluster)?;
+    }
+    builder.prepare_processes(&mut cluster)?;
+    Ok(cluster)
+}
+
+struct Builder<'a> {
+    test: &'a Test,
+    system: &'static dyn System,
+    run: &'a RunFolder,
+    /// How many of `all` nodes, the first ones, are subject to faults.
+    count: u16,
+    all: Vec<Node>,
+    upgrade: Option<Test>,
+    corruptible: BTreeSet<Node>,
+}
+
+fn unprepared(error: impl std::error::Error + 'static) -> Failure {
+    host("preparing a node", &error)
+}
+
+impl Builder<'_> {
+    /// A FUSE disk is slow, so the nodes use the host's file system unless a fault needs one.
+    fn has_disk(&self, node: Node) -> bool {
+        node.0 <= self.count && self.test.schedule.needs(Facility::Disks)
+    }
+
+    fn data(&self, node: Node) -> PathBuf {
+        let name = node.to_string();
+        match self.has_disk(node) {
+            true => Path::new(DISKS).join(name).join(DATA),
+            false if self.system.spec().is_some_and(SystemSpec::has_containers) => {
+                Path::new(container::DATA).join(name)
+            }
+            false => self.run.node(&name).join(DATA),
+        }
+    }
+
+    /// Renders the templates of a system file for this run.
+    fn plan(&self, spec: &SystemSpec, test: &Test) -> Result<Plan> {
+        let prefix = fetch::packages::prefix(spec);
+        let site = Site {
+            nodes: 0,
+            options: &Vec::from_iter(test.options.clone()),
+            seed: test.seed,
+            ip: |id| address(Node(id.0)).into(),
+            data: &|id| self.data(Node(id.0)),
+            logs: self.run.path(),
+            prefix: prefix.as_deref(),
+        };
+        render(spec, test, site)
+    }
+
+    /// Returns the cluster with only its network and addresses.
+    fn create_network(&self) -> Result<Cluster> {
+        let (test, count, spec) = (self.test, self.count, self.system.spec());
+        let driver = self.system.properties().driver;
+        let network = Network::with_exempt(count, self.all.len() as u16 - count);
+        let network = network.map_err(|error| host("creating the network", &error))?;
+        let workloads = spec.map_or(Ok(Vec::new()), |spec| {
+            let nodes = spec.workload_nodes(count, &Vec::from_iter(test.options.clone()));
+            nodes.map_err(|error| Failure::Usage(spec.explain(&error)))
+        });
+        let network = network.with_workloads(workloads?.into_iter().map(Node).collect());
+        let polled = match test.is_driverless() {
+            true => Vec::new(),
+            false => Node::range(count - spec.map_or(0, |spec| spec.group_nodes(true))),
+        };
+        let at = |node: &Node| NodeAddrs::at(NodeId(node.0), network.address(*node).into());
+        let addrs: Vec<NodeAddrs> = network.nodes().iter().map(at).collect();
+        let mut ids = addrs.iter().map(|at| at.id);
+        Ok(Cluster {
+            network: network.with_clients(
+                &reach::nodes_with_clients(test, driver.connects_to_leader()),
+                &polled,
+            ),
+            set_up: None,
+            with_clients: polled.len(),
+            data: Node::range(count)
+                .into_iter()
+                .map(|node| self.data(node))
+                .collect(),
+            voters: ids.by_ref().take(test.layout().voters).collect(),
+            observers: ids.take(test.observers).collect(),
+            ..Cluster::new(&MANAGED, Box::new(Managed), driver, addrs, self.run.path())
+        })
+    }
+
+    fn prepare_suite(&self, cluster: &mut Cluster, spec: &SystemSpec) -> Result<()> {
+        if spec.has_suite() {
+            cluster.tests = self.plan(spec, self.test)?.tests;
+            for node in self.all.iter().map(|node| Some(node.0)).chain([None]) {
+                sdk::create(&exec::state_of(node)).map_err(unprepared)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Stores the plan of each node, and configures the driver.
+    fn prepare_supervisors(&self, cluster: &mut Cluster, spec: &'static SystemSpec) -> Result<()> {
+        if spec.client.is_none() && spec.processes.is_empty() {
+            return Ok(());
+        }
+        let mut plan = self.plan(spec, self.test)?;
+        cluster.health_wait = container::prepare(&mut plan.nodes, self.count.into(), false)?;
+        container::connect(&plan.nodes, &cluster.network)?;
+        host_names::publish(&self.all, &plan.nodes).map_err(|error| host("mounting /etc/hosts", &error))?;
+        for (id, node) in (1..).map(NodeId).zip(&plan.nodes) {
+            supervisor::prepare(id, node).map_err(unprepared)?;
+        }
+        certificates::create(&plan.nodes).map_err(|error| host("creating certificates", &error))?;
+        if self.test.schedule.spares() > 0 {
+            for node in Node::range(self.count) {
+                membership::prepare(node, self.test.is_spare(node.index()), spec.member_exit_status())
+                    .map_err(unprepared)?;
+            }
+        }
+        cluster.set_up = (!plan.nodes.is_empty()).then_some(plan.after_start);
+        let port = match cluster.set_up {
+            Some(_) => plan.driver.port(),
+            None => plan.driver.stated_port().unwrap_or(CLIENT_PORT),
+        };
+        cluster.addrs.iter_mut().for_each(|at| at.client.set_port(port));
+        // Clients use it until this process exits.
+        cluster.driver = Box::leak(Box::new(plan.driver));
+        (cluster.plans, cluster.versions) = (plan.nodes, vec![(spec, plan.hosts)]);
+        Ok(())
+    }
+
+    /// Stores the plans of the new version.
+    fn prepare_upgrade(&self, cluster: &mut Cluster) -> Result<()> {
+        let Some((new, spec)) = self.upgrade.as_ref().and_then(|new| Some((new, new.spec()?))) else {
+            return Ok(());
+        };
+        let Plan { mut nodes, hosts, .. } = self.plan(spec, new)?;
+        if !cluster.versions.is_empty() {
+            cluster.versions.push((spec, hosts));
+        }
+        container::prepare(&mut nodes, self.count.into(), true)?;
+        for (id, node) in (1..).map(NodeId).zip(&nodes) {
+            check_programs(node)?;
+            supervisor::prepare_later(id, node, 0, true).map_err(unprepared)?;
+        }
+        Ok(())
+    }
+
+    fn prepare_processes(&self, cluster: &mut Cluster) -> Result<()> {
+        std::fs::create_dir_all(CLOCKS).map_err(|error| host("creating a directory", &error))?;
+        let (mut processes, mut disks) = (Vec::new(), Vec::new());
+        for node in self.all.iter().copied() {
+            let mount = self.has_disk(node).then(|| self.mount(node)).transpose()?;
+            processes.push(self.process(cluster, node, mount.as_ref())?);
+            disks.extend(mount.map(|mount| (mount, self.run.node(&node.to_string()).join(DATA))));
+        }
+        cluster.disks = Mutex::new(disks);
+        cluster.exempt = NodeProcesses::new(processes.split_off(self.count.into()));
+        // Without a driver, nothing shows that the node that exited was not the server, so faults do not avoid it.
+        cluster.processes = NodeProcesses::new(processes).with_completion(match self.test.is_driverless() {
+            true => |_| false,
+            false => |node| supervisor::has_completed(NodeId(node.0)),
+        });
+        Ok(())
+    }
+
+    fn mount(&self, node: Node) -> Result<Mount> {
+        let mount = Mount::new(
+            &Path::new(DISKS).join(node.to_string()),
+            Profile::of(self.system).disk_model,
+        );
+        let mount = mount.map_err(|error| host("mounting a disk", &error))?;
+        assert_eq!(
+            mount.disk().data(),
+            self.data(node),
+            "templates refer to this directory"
+        );
+        Ok(mount)
+    }
+
+    /// The command that starts a node with the system and the options of `test`.
+    fn command(&self, cluster: &Cluster, node: Node, test: &Test) -> Result<Command> {
+        let clock = Path::new(CLOCKS).join(node.to_string());
+        let mut command = test.system()?.node_command(&NodeSpec {
+            binary: Path::new(THIS_PROGRAM),
+            id: NodeId(node.0),
+            nodes: &cluster.addrs,
+            members: &cluster.voters,
+            observers: &cluster.observers,
+            data: &self.data(node),
+            seed: test.seed,
+            mutant: test.mutant.as_deref(),
+            options: &Vec::from_iter(test.options.clone()),
+            log: NODE_LOG,
+            clock_control: (self.system.properties().clocks == Clocks::Orders).then_some(&clock),
+            services: self.test.maelstrom().map(|_| maelstrom::SERVICES),
+            program: test.program(),
+        });
+        sdk::set_variables(&mut command, &exec::state_of(Some(node.0)), "process-0");
+        Ok(command)
+    }
+
+    fn process(&self, cluster: &Cluster, node: Node, mount: Option<&Mount>) -> Result<NodeProcess> {
+        let (test, name, namespace) = (self.test, node.to_string(), cluster.network.namespace(node));
+        let logs = LogFiles {
+            stdout: self.run.node(&name).join("stdout.log"),
+            stderr: self.run.node(&name).join("stderr.log"),
+        };
+        let (is_supervised, plan) = (cluster.set_up.is_some(), cluster.plans.get(node.index()));
+        let mut process = NodeProcess::new(node, self.command(cluster, node, test)?, logs, namespace)
+            .map_err(unprepared)?
+            .with_disk(mount.map(|mount| mount.disk().clone()))
+            .with_data(
+                self.corruptible
+                    .get(&node)
+                    .map(|_| DataDirectory::new(self.data(node))),
+            )
+            .supervising(is_supervised)
+            .forwarding_termination(plan.is_some_and(|plan| plan.container.is_some()))
+            // The host of a Maelstrom program reports its exit, and watching many nodes would slow them down.
+            .watching_descendants(
+                self.system.spec().is_some() && !is_supervised && test.maelstrom().is_none(),
+            );
+        let is_skewed =
+            node.0 <= self.count && test.schedule.kinds().into_iter().any(FaultKind::strikes_clocks);
+        if let Some(clock) = clocks::prepare(test, Path::new(CLOCKS).join(name), namespace, is_skewed)? {
+            process = process.with_clock(clock);
+        }
+        let Some(new) = &self.upgrade else {
+            return Ok(process);
+        };
+        let mut command = self.command(cluster, node, new)?;
+        command.envs(is_supervised.then_some((supervisor::UPGRADED, "1")));
+        process.with_upgrade(command, namespace).map_err(unprepared)
+    }
+}
+
+/// Renders the templates of a system file at a site, for the number of nodes of the test.
+pub(in crate::cluster) fn render(file: &SystemSpec, test: &Test, site: Site<'_>) -> Result<Plan> {
+    let count = |nodes: usize| u16::try_from(nodes).unwrap_or(u16::MAX);
+    let observers = count(test.requested_observers());
+    let nodes = count(test.layout().voters).saturating_add(observers);
+    let spares = count(test.schedule.spares());
+    file.plan(catalog::driver(file)?, &Site { nodes, ..site }, observers, spares)
+        .map_err(|error| Failure::Usage(file.explain(&error)))
+}

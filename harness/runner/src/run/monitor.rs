@@ -1,0 +1,168 @@
+//! Watches the load until it must end, and shows its progress.
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use splitbrain_nemesis::schedule::{FaultKind, Trigger};
+use tokio::time::{self, Instant};
+
+use super::live::{AFTERWARDS, Stage, TICK, ticks};
+use super::progress::Snapshot;
+use super::sources::Sources;
+use crate::cluster::deployment::Kind;
+use crate::cluster::membership::Engine;
+use crate::cluster::view::View;
+use crate::config::profile::Profile;
+use crate::config::test_file::Test;
+use crate::failure::Result;
+use crate::faults::actions::ACTION_TIMEOUT;
+use crate::faults::nemesis::Nemesis;
+use crate::history::NemesisLog;
+use crate::load::Load;
+
+/// How long the load may exceed its time limit for late faults, such as a membership change that waits for a quorum.
+const LATE_FAULTS: Duration = Duration::from_secs(10);
+
+impl Stage<'_> {
+    /// Whether different digests of one version end the load.
+    pub(super) fn has_diverged(&self, view: &View) -> bool {
+        self.early.is_active() && view.compared().difference.is_some()
+    }
+
+    /// Whether a source of load ends the run.
+    pub(super) fn poll(&self, sources: &mut Sources) -> Result<bool> {
+        sources
+            .iter_mut()
+            .try_fold(false, |ends, source| Ok(source.poll(self)? || ends))
+    }
+
+    /// Whether more load would show nothing. The conclusion reports the cause.
+    fn is_over(&self, view: &View, load: &Load, nemesis: &Nemesis) -> Result<bool> {
+        let stops_at_crash = self.early.is_active() && Profile::of(self.system).stops_at_crash;
+        Ok(self.has_diverged(view)
+            || stops_at_crash && !self.log.state().crashed.is_empty()
+            || nemesis.has_failed()
+            || load.malformed.get().is_some()
+            || nemesis.is_finished() && self.cluster.deaths()?.len() >= self.cluster.addrs().len())
+    }
+
+    /// Returns when the load and the faults are complete, or after a signal, a finding or an error.
+    pub(super) async fn monitor(
+        &mut self,
+        view: &View,
+        load: &Load,
+        sources: &mut Sources,
+        nemesis: &Nemesis,
+        changes: Option<&Engine>,
+    ) -> Result<()> {
+        let started = Instant::now();
+        let era = self.system.era();
+        let mut interrupted = self.interrupted.clone();
+        let mut ticks = ticks();
+        let mut ok_before = 0;
+        let mut tick_before = started;
+        let mut faults_ended = None;
+        let mut time_limit = self.test.time_limit.0;
+        let waits = longest_waits(&self.test);
+        loop {
+            if faults_ended.is_none() && nemesis.is_finished() {
+                faults_ended = Some(started.elapsed());
+            }
+            let (adapted, postponed) = self.log.timeline();
+            if let Some(adapted) = adapted.filter(|adapted| *adapted != time_limit) {
+                time_limit = adapted;
+                self.progress.phase(&format!(
+                    "faults were rescheduled; the load now lasts {} s",
+                    adapted.as_secs()
+                ));
+            }
+            let changing = changes.map_or(Duration::ZERO, |it| it.overtime(started + time_limit));
+            if started.elapsed() >= load_lasts(time_limit, postponed + waits + changing, faults_ended) {
+                return Ok(());
+            }
+            tokio::select! {
+                _ = interrupted.wait_for(Option::is_some) => return Ok(()),
+                () = self.early.violation() => return Ok(()),
+                () = time::sleep_until(started + time_limit), if started.elapsed() < time_limit => {}
+                now = ticks.tick() => {
+                    let tally = self.pen.tally();
+                    // The first tick is immediate, which would give an infinite rate.
+                    let seconds = now.duration_since(tick_before).max(TICK).as_secs_f64();
+                    let elapsed = started.elapsed();
+                    self.progress.show(&Snapshot {
+                        elapsed,
+                        left: time_limit.saturating_sub(elapsed),
+                        ok_per_second: (tally.ok - ok_before) as f64 / seconds,
+                        is_driverless: self.test.concurrency == 0,
+                        ok: tally.ok,
+                        info: tally.info,
+                        leaders: view.has_leader.then(|| view.leaders()),
+                        era,
+                        faults: active_faults(&self.log, changes),
+                    });
+                    (ok_before, tick_before) = (tally.ok, now);
+                    if self.log.faults().is_empty() {
+                        view.fell_silent.store(view.is_silent(), Ordering::Relaxed);
+                    }
+                    let cannot_change = changes.is_some_and(|it| it.error().is_some());
+                    if self.poll(sources)? || cannot_change || self.is_over(view, load, nemesis)? {
+                        return Ok(());
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// The faults for the status line. The log has a membership fault only once its change is complete.
+fn active_faults(log: &NemesisLog, changes: Option<&Engine>) -> Vec<String> {
+    let mut faults = log.active();
+    let is_changing = changes.is_some_and(Engine::is_replacing_servers);
+    if is_changing
+        && !faults
+            .iter()
+            .any(|it| it.starts_with(FaultKind::Membership.name()))
+    {
+        faults.push("membership change".to_owned());
+    }
+    faults
+}
+
+/// The duration of the load: its time limit, extended within a bound until the faults have ended. The time by which all
+/// faults were `postponed` does not count against that bound.
+fn load_lasts(time_limit: Duration, postponed: Duration, faults_ended: Option<Duration>) -> Duration {
+    let latest = time_limit + postponed + splitbrain_clock::real(LATE_FAULTS);
+    let end = faults_ended.map_or(latest, |after| after + AFTERWARDS);
+    end.clamp(time_limit, latest)
+}
+
+/// How long the schedule may wait for its triggers, actions and commands in total.
+fn longest_waits(test: &Test) -> Duration {
+    let schedule = &test.schedule;
+    if let Some(timeout) = Kind::of(test).fault_timeout {
+        return timeout * schedule.events.len() as u32;
+    }
+    let actions = schedule
+        .events
+        .iter()
+        .filter(|fault| fault.variant.kind() == FaultKind::Action);
+    Duration::from_millis(schedule.triggers().map(Trigger::wait_ms).sum())
+        + ACTION_TIMEOUT * 2 * actions.count() as u32
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn faults_that_waited_for_the_load_have_as_much_time_as_others() {
+        let seconds = Duration::from_secs;
+        let lasts =
+            |postponed, ended: Option<u64>| load_lasts(seconds(20), seconds(postponed), ended.map(seconds));
+        assert_eq!(lasts(0, Some(15)), seconds(20));
+        assert_eq!(lasts(0, Some(24)), seconds(26));
+        assert_eq!(lasts(0, None), seconds(30));
+        assert_eq!(lasts(7, Some(34)), seconds(36));
+        assert_eq!(lasts(7, None), seconds(37));
+    }
+}

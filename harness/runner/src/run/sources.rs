@@ -1,0 +1,178 @@
+//! The sources of load: the clients of a driver or a workload program, and a test suite.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use tokio::time::{Instant, sleep};
+
+use super::live::{Aftermath, Ending, SILENT_WAIT, Stage};
+use crate::cluster::recovery::Recovery;
+use crate::failure::{Failure, Result};
+use crate::load::clients::Clients;
+use crate::load::final_keys::FinalKeys;
+use crate::load::{Client, Load};
+use crate::suite::{Step, Suite};
+
+const POLL: Duration = Duration::from_millis(20);
+
+/// A source of load. A run calls the methods in this order, and verifies its sources in reverse.
+#[async_trait(?Send)]
+pub(super) trait Source {
+    /// Does what must precede the load. Returns whether the load is to begin.
+    async fn prepare(&mut self, stage: &mut Stage<'_>) -> Result<bool>;
+
+    fn start(&mut self, stage: &Stage<'_>, load: &Arc<Load>);
+
+    /// Whether it has found something that ends the run.
+    fn poll(&mut self, stage: &Stage<'_>) -> Result<bool>;
+
+    /// Waits for the operations in progress, unless [`verify`](Self::verify) ends them.
+    async fn stop(&mut self, _stage: &mut Stage<'_>) -> Result<()> {
+        Ok(())
+    }
+
+    /// Examines the final state of the cluster.
+    async fn verify(
+        &mut self,
+        stage: &mut Stage<'_>,
+        ending: &Ending<'_>,
+        after: &mut Aftermath,
+    ) -> Result<()>;
+}
+
+pub(super) type Sources = Vec<Box<dyn Source>>;
+
+impl Stage<'_> {
+    pub(super) fn sources(&self) -> Sources {
+        let mut sources = Sources::new();
+        if self.suite.is_some() {
+            sources.push(Box::new(TestCommands));
+        }
+        if !self.test.is_driverless() {
+            sources.push(Box::<DriverClients>::default());
+        }
+        sources
+    }
+
+    /// Executes a step of the suite, if there is one. Returns `false` if a node crashed or a signal came first.
+    pub(super) async fn suite_step(&mut self, step: Step, what: &str) -> Result<bool> {
+        let Some(suite) = &self.suite else {
+            return Ok(true);
+        };
+        suite.order(step);
+        let mut silent_until = Some(Instant::now() + SILENT_WAIT);
+        while !suite.has_completed(step) {
+            if let Some(error) = suite.error() {
+                return Err(Failure::host(error));
+            }
+            if self.interrupted.borrow().is_some() || !self.cluster.deaths()?.is_empty() {
+                return Ok(false);
+            }
+            if silent_until.take_if(|until| Instant::now() >= *until).is_some() {
+                self.progress.phase(&format!("waiting for {what}"));
+            }
+            sleep(POLL).await;
+        }
+        Ok(true)
+    }
+}
+
+struct TestCommands;
+
+#[async_trait(?Send)]
+impl Source for TestCommands {
+    async fn prepare(&mut self, stage: &mut Stage<'_>) -> Result<bool> {
+        let has_run = stage.suite_step(Step::First, "the first test commands").await?;
+        Ok(has_run && !stage.suite.as_ref().is_some_and(Suite::has_violation))
+    }
+
+    fn start(&mut self, stage: &Stage<'_>, _load: &Arc<Load>) {
+        stage.suite.iter().for_each(|suite| suite.order(Step::Load));
+    }
+
+    fn poll(&mut self, stage: &Stage<'_>) -> Result<bool> {
+        let ends =
+            |suite: &Suite| suite.error().is_some() || stage.test.stop_on_violation && suite.has_violation();
+        Ok(stage.suite.as_ref().is_some_and(ends))
+    }
+
+    async fn verify(
+        &mut self,
+        stage: &mut Stage<'_>,
+        ending: &Ending<'_>,
+        after: &mut Aftermath,
+    ) -> Result<()> {
+        // A cluster that has not recovered is what these commands are meant to find.
+        if ending.needs_evidence(after) && after.recovery.is_some() {
+            stage.suite_step(Step::Last, "the last test commands").await?;
+        }
+        Ok(())
+    }
+}
+
+/// A workload program is a generator and a driver like any other.
+#[derive(Default)]
+struct DriverClients {
+    running: Option<Clients>,
+    /// Set if they have stopped without an error.
+    stopped: Option<Vec<Client>>,
+}
+
+#[async_trait(?Send)]
+impl Source for DriverClients {
+    async fn prepare(&mut self, stage: &mut Stage<'_>) -> Result<bool> {
+        Clients::start_programs(&stage.test, &stage.cluster, stage.scale.start_timeout() / 4).await;
+        Ok(true)
+    }
+
+    fn start(&mut self, stage: &Stage<'_>, load: &Arc<Load>) {
+        self.running = Some(Clients::start(&stage.test, stage.system, &stage.cluster, load));
+    }
+
+    fn poll(&mut self, _stage: &Stage<'_>) -> Result<bool> {
+        self.running
+            .iter_mut()
+            .try_for_each(Clients::check)
+            .map(|()| false)
+    }
+
+    async fn stop(&mut self, stage: &mut Stage<'_>) -> Result<()> {
+        stage.progress.phase("waiting for the last responses");
+        let (clients, drained) = self.running.take().expect("they were started").drain().await;
+        drained.map(|()| self.stopped = Some(clients))
+    }
+
+    async fn verify(
+        &mut self,
+        stage: &mut Stage<'_>,
+        ending: &Ending<'_>,
+        after: &mut Aftermath,
+    ) -> Result<()> {
+        let Some(mut clients) = self.stopped.take() else {
+            return Ok(());
+        };
+        let (view, load, test) = (ending.view, ending.load, &stage.test);
+        clients.retain(|client| !view.is_outside(client.node()));
+        if ending.needs_evidence(after) && after.recovery == Some(Recovery::default()) {
+            let keys = FinalKeys::new(&**load.generator(), test.all_nodes().len(), &test.read_modes);
+            let result = stage.final_reads(view, clients, keys, after).await;
+            after.unread = load.generator().unread();
+            // The final reads may have stalled while they waited for these writes.
+            if let Some(missing) = after.final_reads.as_mut().filter(|missing| !missing.is_empty()) {
+                missing.extend(after.unread.clone());
+            }
+            return result;
+        }
+        if after.broken.is_some()
+            && ending.is_healed(after)
+            && test.ops().is_none()
+            && let Some(error) = stage.read_after_violation(view, clients, load).await
+        {
+            after
+                .notes
+                .push(format!("the reads after the violation failed: {error}"));
+        }
+        Ok(())
+    }
+}
