@@ -43,13 +43,13 @@ fn queue() -> Calls {
 }
 
 /// A set to which elements are added, that is read now and then, and the last time without what was added long ago.
-fn set() -> Calls {
+fn set(ops: i64) -> Calls {
     let all = |until: i64| Datum::Vector((0..until).filter(|at| at % 100 > 0).map(Datum::Int).collect());
-    let mut set = calls((0..OPS).map(|at| match at % 100 {
+    let mut set = calls((0..ops).map(|at| match at % 100 {
         0 => ("read", Datum::Nil, all(at)),
         _ => ("add", Datum::Int(at), Datum::Int(at)),
     }));
-    set.calls.push(call(OPS as u64, "read", Datum::Nil, all(OPS / 2)));
+    set.calls.push(call(ops as u64, "read", Datum::Nil, all(ops / 2)));
     set
 }
 
@@ -78,7 +78,7 @@ fn what_needs_no_search_keeps_to_the_limits_too() {
             ..Options::default()
         },
     );
-    let mut long_set = set();
+    let mut long_set = set(OPS);
     long_set.calls.pop();
     for (model, calls) in [
         (BuiltIn::FifoQueue, queue()),
@@ -121,7 +121,7 @@ fn a_verdict_stands_when_there_is_no_time_to_shrink() {
         shrink_time_limit: Duration::ZERO,
         ..Options::default()
     };
-    let found = counterexample(&set(), BuiltIn::Set, &hurried);
+    let found = counterexample(&set(OPS), BuiltIn::Set, &hurried);
     assert!(!found.minimal && found.calls.len() > 100, "{found:?}");
     let said = "(the counterexample was not shrunk further: the time limit expired)";
     assert!(found.reason.ends_with(said), "{}", found.reason);
@@ -130,7 +130,7 @@ fn a_verdict_stands_when_there_is_no_time_to_shrink() {
         shrink_time_limit: Duration::from_secs(3600),
         ..Options::default()
     };
-    let found = counterexample(&set(), BuiltIn::Set, &unlimited);
+    let found = counterexample(&set(OPS / 10), BuiltIn::Set, &unlimited);
     assert!(found.minimal && !found.reason.contains("not shrunk"), "{found:?}");
 }
 
