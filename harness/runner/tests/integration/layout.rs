@@ -1,36 +1,76 @@
-//! The order of the phases, as ARCHITECTURE.md states it.
+//! The dependencies between modules, as ARCHITECTURE.md states them.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 const PHASES: [&str; 14] = [
     "output", "fetch", "config", "store", "history", "logs", "cluster", "load", "faults", "suite", "check",
     "verdict", "report", "run",
 ];
 
-fn assert_imports_none(dir: &Path, later: &[&str]) {
-    for entry in fs::read_dir(dir).unwrap() {
-        let path = entry.unwrap().path();
-        if path.is_dir() {
-            assert_imports_none(&path, later);
-            continue;
-        }
-        let text = fs::read_to_string(&path).unwrap();
-        let paths = text.split("crate::").skip(1);
-        for module in paths.filter_map(|rest| rest.split(|c: char| !c.is_alphanumeric()).next()) {
-            assert!(
-                !later.contains(&module),
-                "{} uses `{module}`, a later phase",
-                path.display()
-            );
+/// The path and the text of each file below a directory.
+fn sources(directory: &Path) -> Vec<(PathBuf, String)> {
+    let paths = fs::read_dir(directory)
+        .unwrap()
+        .map(|entry| entry.unwrap().path());
+    let read = |path: PathBuf| match path.is_dir() {
+        true => sources(&path),
+        false => vec![(path.clone(), fs::read_to_string(path).unwrap())],
+    };
+    paths.flat_map(read).collect()
+}
+
+fn words(text: &str) -> impl Iterator<Item = &str> {
+    text.split(|c: char| !c.is_alphanumeric() && c != '_')
+}
+
+fn assert_order(directory: &str, modules: &[&str]) {
+    for (index, module) in modules.iter().enumerate() {
+        for (path, text) in sources(&Path::new(directory).join(module)) {
+            let mut imported = text
+                .split("crate::")
+                .skip(1)
+                .filter_map(|rest| words(rest).next());
+            let later = imported.find(|name| modules[index + 1..].contains(name));
+            assert_eq!(later, None, "{} imports a later module", path.display());
         }
     }
 }
 
 #[test]
 fn each_phase_imports_only_earlier_ones() {
-    let src = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
-    for (index, phase) in PHASES.iter().enumerate() {
-        assert_imports_none(&src.join(phase), &PHASES[index + 1..]);
+    assert_order("src", &PHASES);
+}
+
+#[test]
+fn the_studies_have_no_cycle() {
+    assert_order("../studies/src", &["executor", "shrink", "hunt", "campaign"]);
+}
+
+#[test]
+fn only_compat_uses_the_adapters() {
+    let adapters = [
+        "CompareOptions",
+        "Definition",
+        "ExtraRunOptions",
+        "RunReport",
+        "ScenarioOptions",
+        "compare_with",
+        "diagnose_with",
+        "resolve_with",
+        "run_page_with",
+        "summary_with",
+    ];
+    for (path, text) in ["src", "../studies/src", "../src"]
+        .into_iter()
+        .flat_map(|it| sources(it.as_ref()))
+    {
+        let lines = text.lines().filter(|line| !line.starts_with("pub use"));
+        let used = lines.flat_map(words).find(|word| adapters.contains(word));
+        assert!(
+            used.is_none() || path.iter().any(|it| it == "compat"),
+            "{} uses {used:?}",
+            path.display()
+        );
     }
 }
