@@ -346,10 +346,7 @@ impl<'a> Case<'a> {
                 .pairs()
                 .find(|(c, d)| precedes(c, d) && block(c) == block(b) && block(d) == block(a));
             let Some((c, d)) = back else { continue };
-            let noun = |op: &KeyOp| match self.teller.op(op.op).outcome {
-                Outcome::Fail => format!("the failed {}", self.teller.noun(op.op)),
-                _ => self.teller.noun(op.op),
-            };
+            let noun = |op: &KeyOp| self.teller.noun(op.op);
             let reason = format!(
                 "{} returned {} before {} began, and {} returned {} before {} began: so the values of {} and {} \
                  would each have to come before the other",

@@ -48,6 +48,7 @@ impl<'a> Teller<'a> {
         let op = self.op(position);
         match (op.action, op.observed) {
             (Action::Read, Some(value)) => format!("the read of {} by process {}", Shown(value), op.process),
+            (action @ Action::Cas { .. }, _) if op.outcome == Outcome::Fail => format!("the failed {action}"),
             (action, _) => action.to_string(),
         }
     }

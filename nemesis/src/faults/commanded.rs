@@ -47,10 +47,7 @@ impl Commanded {
         let (scheduled, commands) = (&self.scheduled, commands(arena)?);
         let target = |node, others| Target {
             fault: scheduled.id,
-            name: match scheduled.variant {
-                FaultVariant::Action(name) => name,
-                variant => variant.kind().name(),
-            },
+            name: scheduled.variant.command_name(),
             node,
             others,
             duration: scheduled.duration(),

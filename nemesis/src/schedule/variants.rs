@@ -208,6 +208,15 @@ impl FaultVariant {
         }
     }
 
+    /// The name of the [commands](crate::commands) that inject it into an existing cluster.
+    #[must_use]
+    pub fn command_name(self) -> &'static str {
+        match self {
+            Self::Action(name) => name,
+            _ => self.kind().name(),
+        }
+    }
+
     /// Whether it is a power failure that uses the [strict disk model](crate::disk::Model::Strict) for every system.
     #[must_use]
     pub fn is_strict(self) -> bool {

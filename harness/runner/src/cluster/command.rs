@@ -52,10 +52,7 @@ impl Logged<'_> {
             }
         };
         let last = last_lines(self.log, skipped, LAST_LINES);
-        Ok(Err(match last.is_empty() {
-            true => format!("`{program}` {how}, and printed nothing"),
-            false => format!("`{program}` {how}, and last printed: {}", last.join(" / ")),
-        }))
+        Ok(Err(describe_failure(program, &how, &last.join(" / "))))
     }
 
     /// Returns `None` if the deadline came first.
@@ -72,5 +69,13 @@ impl Logged<'_> {
                 return Ok(end);
             }
         }
+    }
+}
+
+/// The error for a command, with the end of its `output`.
+pub(super) fn describe_failure(command: &str, how: &str, output: &str) -> String {
+    match output {
+        "" => format!("`{command}` {how}, and printed nothing"),
+        _ => format!("`{command}` {how}, and last printed: {output}"),
     }
 }

@@ -20,6 +20,16 @@ impl Test {
         !self.has_own_workload() && self.ops().is_none_or(|ops| ops.model.has_keys())
     }
 
+    /// Renders templates outside the sandbox, where the nodes have placeholders for addresses and directories.
+    pub(crate) fn at_sample_site<T>(&self, render: impl FnOnce(Site<'_>) -> T) -> T {
+        let options = Vec::from_iter(self.options.clone());
+        let prefix = self.spec().and_then(fetch::packages::prefix);
+        render(Site {
+            seed: self.seed,
+            ..Site::sample(self.layout().voters as u16, &options, prefix.as_deref())
+        })
+    }
+
     /// The same test, with the program of its workload if it has one. This executes the program, so it is only for a run
     /// that is about to start.
     pub(crate) fn with_program(&self) -> Result<Self> {
@@ -27,13 +37,8 @@ impl Test {
         let Some(file) = self.spec().filter(|_| self.has_own_workload()) else {
             return Ok(test);
         };
-        let options = Vec::from_iter(self.options.clone());
-        let prefix = fetch::packages::prefix(file);
-        let site = Site {
-            seed: self.seed,
-            ..Site::sample(self.layout().voters as u16, &options, prefix.as_deref())
-        };
-        let plan = file.plan(catalog::driver(file)?, &site, 0, 0);
+        let driver = catalog::driver(file)?;
+        let plan = self.at_sample_site(|site| file.plan(driver, &site, 0, 0));
         let task = plan.and_then(|plan| file.workload_task(&plan.hosts.0[0]));
         if let Some(task) = task.map_err(|error| Failure::Usage(file.explain(&error)))? {
             let program = Program::load(&self.workload, task, file.folder.clone())?;

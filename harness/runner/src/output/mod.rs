@@ -24,7 +24,7 @@ pub use prose::{breaks, broken, counterexample};
 pub use style::{claim_badge, claim_glyph, results_badge, run_badge};
 pub use summary::run_summary;
 pub use table::Table;
-pub use wrap::{paragraph, wrap};
+pub use wrap::{paragraph, shortened, wrap};
 
 use crate::exit::Exit;
 use crate::failure::MEND;

@@ -21,6 +21,16 @@ pub fn paragraph(text: &str, indent: usize, width: usize) -> String {
     format!("{}{}\n", " ".repeat(indent), lines.replace('\n', &rest))
 }
 
+/// The text, cut off after three lines' worth of characters.
+#[must_use]
+pub fn shortened(text: &str) -> String {
+    const CHARS_MAX: usize = 240;
+    match text.char_indices().nth(CHARS_MAX) {
+        Some((end, _)) => format!("{}…", &text[..end]),
+        None => text.to_owned(),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

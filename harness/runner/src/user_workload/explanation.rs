@@ -8,6 +8,7 @@ use serde_json::Value;
 use splitbrain_checker::model::{Model as _, Stuck};
 
 use super::search::Search;
+use crate::output::shortened;
 use crate::workload::checker::{Violation, describe};
 
 /// How far back a counterexample may begin: in operations, and in changes of the expected result.
@@ -17,7 +18,6 @@ const CHANGES_MAX: usize = 6;
 const CONCURRENT_MAX: usize = 3;
 /// The limit on the states that a nondeterministic model may be in after one order.
 const STATES_MAX: usize = 1000;
-const SHOWN_CHARS_MAX: usize = 240;
 
 impl Search<'_> {
     pub(super) fn explain(&self, stuck: &Stuck<u32>) -> Violation {
@@ -168,12 +168,5 @@ impl Search<'_> {
             }
         }
         (kept, last)
-    }
-}
-
-fn shortened(text: &str) -> String {
-    match text.char_indices().nth(SHOWN_CHARS_MAX) {
-        Some((end, _)) => format!("{}…", &text[..end]),
-        None => text.to_owned(),
     }
 }

@@ -178,29 +178,19 @@ impl Field {
         swarm
     }
 
-    /// A workload: mostly registers, else any other.
+    /// Mostly registers, and otherwise any other workload.
     pub(super) fn workload(&self, random: &mut Random) -> &'static Workload {
-        let (registers, others): (Vec<_>, Vec<_>) = self
-            .workloads
-            .iter()
-            .copied()
-            .partition(|workload| workload.ops.is_none());
-        match (registers.is_empty(), others.is_empty()) {
-            (true, _) => random.choose(&others),
-            (false, true) => random.choose(&registers),
-            _ if random.below(10) < MAIN_WORKLOAD_OF_TEN => random.choose(&registers),
-            _ => random.choose(&others),
-        }
+        let (registers, others): (Vec<_>, Vec<_>) =
+            self.workloads.iter().copied().partition(|it| it.ops.is_none());
+        let takes_registers = !registers.is_empty() && (others.is_empty() || prefers_main(random));
+        random.choose(if takes_registers { &registers } else { &others })
     }
 
     /// Registers if the hunt has them, and otherwise mostly the first workload.
     pub(super) fn registers_or_any(&self, random: &mut Random) -> &'static Workload {
-        let registers = self.workloads.iter().find(|workload| workload.ops.is_none());
-        match registers {
-            Some(registers) => registers,
-            None if random.below(10) < MAIN_WORKLOAD_OF_TEN => self.workloads[0],
-            None => self.workload(random),
-        }
+        let registers = self.workloads.iter().find(|it| it.ops.is_none());
+        let main = registers.or_else(|| self.workloads.first().filter(|_| prefers_main(random)));
+        main.copied().unwrap_or_else(|| random.choose(&self.workloads))
     }
 
     /// Whether only a test suite sends requests.
@@ -333,4 +323,8 @@ impl Field {
             sees_files: true,
         }
     }
+}
+
+fn prefers_main(random: &mut Random) -> bool {
+    random.below(10) < MAIN_WORKLOAD_OF_TEN
 }

@@ -97,6 +97,8 @@ impl Generator {
         }
         Trial {
             strategy: strategy.name().to_owned(),
+            // Crashes follow the time that a cluster takes to start.
+            is_paced: matches!(strategy, Strategy::Crashes),
             seed: self.random.below(u64::from(u32::MAX)),
             ..trial
         }

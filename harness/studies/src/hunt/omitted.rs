@@ -23,8 +23,6 @@ pub(super) fn omitted(field: &Field, times: Times) -> Vec<Omitted> {
     let has_episodes = times.has_episodes(field, field.sizes[0]);
     let has_leader = has_episodes && properties.has_leader;
     let can_drift = field.has_kind(FaultKind::Drift) && !field.breaks_leases(&[FaultKind::Drift]);
-    let is_own_protocol =
-        ["json-lines", "command"].contains(&properties.driver.name()) && file.as_maelstrom().is_none();
     let changes = [FaultKind::Membership, FaultKind::Action, FaultKind::Upgrade];
     let all = [
         (
@@ -43,7 +41,7 @@ pub(super) fn omitted(field: &Field, times: Times) -> Vec<Omitted> {
             "`clock-drift-option`, with a bound of at least 80000 ppm, and the fault drift",
         ),
         (
-            has_leader && is_own_protocol && !system.has_sessions(),
+            has_leader && file.can_have_sessions() && !system.has_sessions(),
             "deposed-leader with moving sessions",
             "`sessions = true`",
         ),

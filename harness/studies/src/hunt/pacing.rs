@@ -9,10 +9,8 @@ use splitbrain_nemesis::node::NodeSet;
 use splitbrain_nemesis::schedule::FaultVariant;
 use splitbrain_reports::results::RunResults;
 
-use super::crash_points;
 use super::field::Field;
 use super::loads::Load;
-use super::strategy::Strategy;
 use super::trial::Trial;
 use crate::calibrate;
 use crate::time_scale::{self, FAILOVER_WAIT, Failover, TimeScale, stretch_for, stretched_ms};
@@ -163,7 +161,7 @@ impl Pacing {
             schedule: calibrate::schedule(variant, wait.min(left / 3)),
             seed: *self.probing.insert(random.below(u64::from(u32::MAX))),
             strategy: "failover".to_owned(),
-            is_urgent: false,
+            ..Trial::default()
         })
     }
 
@@ -173,7 +171,7 @@ impl Pacing {
             insert_sorted(&mut self.starts_ms, ms);
         }
         // Crash points wait for rare operations, unlike episodes.
-        let episodes = results.filter(|_| trial.strategy != crash_points::STRATEGY);
+        let episodes = results.filter(|_| !trial.is_paced);
         if let Some(ms) = episodes.and_then(|results| trial.mean_wait_ms(&results.faults)) {
             insert_sorted(&mut self.waits_ms, ms);
         }
@@ -194,8 +192,7 @@ impl Pacing {
     /// The trial as it is to run, if `left` is the time that remains for its load and its recovery.
     pub(super) fn fit(&mut self, trial: &Trial, left: Duration) -> Trial {
         let mut trial = trial.clone();
-        // Crashes are already paced by the time that a cluster takes to start.
-        if trial.has_triggers() || trial.strategy == Strategy::Crashes.name() {
+        if trial.has_triggers() || trial.is_paced {
             trial.limit_waits(Span(left).as_millis());
             return trial;
         }
@@ -317,7 +314,7 @@ mod tests {
         );
         assert!(cut.schedule.events.iter().all(|fault| fault.stop_ms < 50_000));
         let crashes = Trial {
-            strategy: Strategy::Crashes.name().to_owned(),
+            is_paced: true,
             ..trial
         };
         assert_eq!(pacing.fit(&crashes, Duration::from_secs(600)), crashes);

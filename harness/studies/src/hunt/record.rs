@@ -200,7 +200,7 @@ impl Record {
             let runs = output::plural(failed.times.into(), "run");
             format!(
                 "error in {runs}: {}: {}",
-                beginning(&failed.reason),
+                output::shortened(&failed.reason),
                 failed.run.display()
             )
         })
@@ -280,15 +280,6 @@ pub(super) fn alike(a: &str, b: &str) -> bool {
             .collect()
     };
     words(a) == words(b)
-}
-
-/// The beginning of why a run failed: the last words of a node may fill a screen.
-pub(super) fn beginning(reason: &str) -> String {
-    const CHARS_MAX: usize = 200;
-    match reason.char_indices().nth(CHARS_MAX) {
-        Some((end, _)) => format!("{} ...", &reason[..end]),
-        None => reason.to_owned(),
-    }
 }
 
 impl Seen {

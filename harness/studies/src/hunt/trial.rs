@@ -31,6 +31,9 @@ pub(super) struct Trial {
     /// Whether it needs a low latency, so that other runs must yield the CPU to it.
     #[serde(skip)]
     pub(super) is_urgent: bool,
+    /// Whether its schedule already fits the time scale of the system.
+    #[serde(skip)]
+    pub(super) is_paced: bool,
 }
 
 impl Trial {

@@ -1,5 +1,7 @@
 //! The `[[action]]` tables of a system file: administrative commands that are injected as faults.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 use splitbrain_consensus::{NodeId, Role};
 use splitbrain_drivers::settings::{Hosts, SettingError};
@@ -28,36 +30,44 @@ pub struct FileAction {
     pub on_node: bool,
 }
 
-impl FileAction {
-    fn role(&self) -> Option<Role> {
-        [Role::Leader, Role::Follower]
-            .into_iter()
-            .find(|role| self.on.as_deref() == Some(role.name()))
+/// The role that the key `on` of an action or a fault selects.
+pub(super) fn role(on: Option<&str>) -> Option<Role> {
+    [Role::Leader, Role::Follower]
+        .into_iter()
+        .find(|role| on == Some(role.name()))
+}
+
+/// Checks the keys `name` and `on` of each `[[table]]`.
+pub(super) fn check_targets<'a>(
+    table: &str,
+    keys: impl Iterator<Item = (&'a str, Option<&'a str>)>,
+    has_leader: bool,
+) -> Result<(), SettingError> {
+    let mut taken = BTreeSet::from(["any"]);
+    for (index, (name, on)) in keys.enumerate() {
+        let position = index.to_string();
+        let path = |key| [table, &position, key];
+        check_plain_name(name, &path("name"))?;
+        require(
+            taken.insert(name),
+            &path("name"),
+            "this name is taken; choose another",
+        )?;
+        if on.is_some_and(|on| on != "any") {
+            let message = "`on` must be \"leader\", \"follower\" or \"any\"";
+            require(role(on).is_some(), &path("on"), message)?;
+            let message = "the leader is unknown; add a `status` with `leader` to [client], or remove `on`";
+            require(has_leader, &path("on"), message)?;
+        }
     }
+    Ok(())
 }
 
 impl SystemSpec {
     pub(super) fn check_actions(&self, hosts: &Hosts, has_leader: bool) -> Result<(), SettingError> {
-        for (index, action) in self.actions.iter().enumerate() {
-            let position = index.to_string();
-            let (name, on) = (["action", &position, "name"], ["action", &position, "on"]);
-            check_plain_name(&action.name, &name)?;
-            let is_free = action.name != "any"
-                && self.actions[..index]
-                    .iter()
-                    .all(|other| other.name != action.name);
-            require(is_free, &name, "this name is taken; choose another")?;
-            let is_any = action.on.as_deref().is_none_or(|on| on == "any");
-            require(
-                is_any || action.role().is_some(),
-                &on,
-                "`on` must be \"leader\", \"follower\" or \"any\"",
-            )?;
-            require(
-                is_any || has_leader,
-                &on,
-                "the leader is unknown; add a `status` with `leader` to [client], or remove `on`",
-            )?;
+        let keys = self.actions.iter().map(|it| (&*it.name, it.on.as_deref()));
+        check_targets("action", keys, has_leader)?;
+        for action in &self.actions {
             for host in hosts.with_clients() {
                 self.action_tasks(hosts, &action.name, (host.id, host.id))?;
             }
@@ -97,7 +107,7 @@ impl SystemSpec {
     pub(super) fn all_actions(&'static self, driver: &dyn Driver) -> Vec<Action> {
         let own = self.actions.iter().map(|action| Action {
             name: &action.name,
-            on: action.role(),
+            on: role(action.on.as_deref()),
         });
         let is_kept = |action: &&Action| self.actions.iter().all(|own| own.name != action.name);
         own.chain(driver.actions().iter().filter(is_kept).copied())

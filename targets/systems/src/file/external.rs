@@ -4,11 +4,12 @@ use std::net::{IpAddr, SocketAddr};
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use splitbrain_consensus::{NodeId, Role};
+use splitbrain_consensus::NodeId;
 use splitbrain_drivers::settings::{Hosts, SettingError};
 use splitbrain_drivers::{Action, Driver};
 
-use super::check::{check_plain_name, require};
+use super::actions::{check_targets, role};
+use super::check::require;
 use super::plan::{Cluster, NODE_FIELDS};
 use super::system::RATE_DEFAULT;
 use super::{Plan, Protocol, Site, SystemSpec, Task};
@@ -78,14 +79,6 @@ pub(crate) struct FileFault {
     heal: Vec<String>,
 }
 
-impl FileFault {
-    fn role(&self) -> Option<Role> {
-        [Role::Leader, Role::Follower]
-            .into_iter()
-            .find(|role| self.on.as_deref() == Some(role.name()))
-    }
-}
-
 /// The resolved addresses and the key prefix of a run on an existing cluster.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Placement {
@@ -142,7 +135,7 @@ impl SystemSpec {
             .filter(|fault| !BUILT_IN.contains(&&*fault.name));
         own.map(|fault| Action {
             name: &fault.name,
-            on: fault.role(),
+            on: role(fault.on.as_deref()),
         })
         .collect()
     }
@@ -192,20 +185,16 @@ impl SystemSpec {
             )?;
         }
         for (index, fault) in self.faults.iter().enumerate() {
-            let position = index.to_string();
-            let (name, on) = (["fault", &position, "name"], ["fault", &position, "on"]);
-            check_plain_name(&fault.name, &name)?;
-            let is_free = fault.name != "any" && self.faults[..index].iter().all(|it| it.name != fault.name);
-            require(is_free, &name, "this name is taken; choose another")?;
             let message = "the variant of this fault chooses its nodes, as in kill:primaries; remove `on`";
             require(
                 fault.on.is_none() || !BUILT_IN.contains(&&*fault.name),
-                &on,
+                &["fault", &index.to_string(), "on"],
                 message,
             )?;
-            let is_known = fault.on.as_deref().is_none_or(|on| on == "any") || fault.role().is_some();
-            require(is_known, &on, "`on` must be \"leader\", \"follower\" or \"any\"")?;
         }
+        let keys = self.faults.iter().map(|it| (&*it.name, it.on.as_deref()));
+        // Released files may select a role without a `status`.
+        check_targets("fault", keys, true)?;
         self.check_common()
     }
 

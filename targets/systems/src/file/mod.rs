@@ -310,6 +310,13 @@ impl SystemSpec {
         self.logs.iter().map(path).collect()
     }
 
+    /// Whether its driver takes the key `sessions`.
+    #[must_use]
+    pub fn can_have_sessions(&self) -> bool {
+        let driver = self.client.as_ref().map(FileClient::driver);
+        matches!(driver, None | Some("json-lines" | "command")) && self.as_maelstrom().is_none()
+    }
+
     /// How it is run, if it is a Maelstrom program.
     #[must_use]
     pub fn as_maelstrom(&self) -> Option<Maelstrom> {

@@ -60,16 +60,8 @@ impl SystemSpec {
             self.validate_managed()?;
         }
         self.name = name;
-        let speaks_protocol = self
-            .client
-            .as_ref()
-            .is_none_or(|client| ["json-lines", "command"].contains(&client.driver()));
         let message = "only the drivers json-lines and command take this key; remove it";
-        require(
-            !self.sessions || speaks_protocol && self.as_maelstrom().is_none(),
-            &["sessions"],
-            message,
-        )?;
+        require(!self.sessions || self.can_have_sessions(), &["sessions"], message)?;
         let has_programs = self.server.is_some() || !self.requires.is_empty();
         let mut modes = self.read_modes.iter();
         for (is_wrong, key, message) in [

@@ -18,15 +18,10 @@ pub(crate) struct Swarm {
 }
 
 fn texts(list: &Value) -> Option<Vec<String>> {
-    let text = |value: &Value| match value {
-        Value::String(text) => Some(text.clone()),
-        Value::Array(_) | Value::Object(_) => None,
-        other => Some(other.to_string()),
-    };
     list.as_array()
         .filter(|list| !list.is_empty())?
         .iter()
-        .map(text)
+        .map(super::tables::scalar)
         .collect()
 }
 

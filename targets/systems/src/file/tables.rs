@@ -33,14 +33,22 @@ impl Deref for Strings {
     }
 }
 
+/// The text of a string, a number or a boolean.
+pub(super) fn scalar(value: &Value) -> Option<String> {
+    match value {
+        Value::String(text) => Some(text.clone()),
+        Value::Array(_) | Value::Object(_) => None,
+        other => Some(other.to_string()),
+    }
+}
+
 impl<'de> Deserialize<'de> for Strings {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let text = |(name, value): (String, Value)| match value {
-            Value::String(text) => Ok((name, text)),
-            Value::Array(_) | Value::Object(_) => Err(D::Error::custom(format!(
+        let text = |(name, value): (String, Value)| match scalar(&value) {
+            Some(text) => Ok((name, text)),
+            None => Err(D::Error::custom(format!(
                 "`{name}` must be a string, a number or a boolean; put a name that contains dots in quotes"
             ))),
-            other => Ok((name, other.to_string())),
         };
         Map::deserialize(deserializer)?
             .into_iter()

@@ -34,14 +34,8 @@ fn sample(test: &Test) -> Result<Vec<NodePlan>> {
     let Some(file) = test.spec().filter(|file| file.has_containers()) else {
         return Ok(Vec::new());
     };
-    let options: Vec<_> = test.options.clone().into_iter().collect();
-    let prefix = crate::fetch::packages::prefix(file);
-    let site = Site {
-        seed: test.seed,
-        data: &|node| Path::new(DATA).join(node.to_string()),
-        ..Site::sample(0, &options, prefix.as_deref())
-    };
-    Ok(render(file, test, site)?.nodes)
+    let data = &|node: NodeId| Path::new(DATA).join(node.to_string());
+    test.at_sample_site(|site| Ok(render(file, test, Site { data, ..site })?.nodes))
 }
 
 fn image_of(node: &NodePlan, container: &Container) -> Result<&'static Image> {

@@ -14,6 +14,7 @@ use nix::unistd::Pid;
 use splitbrain_drivers::secrets::redact;
 use splitbrain_systems::Task;
 
+use crate::cluster::command::describe_failure;
 use crate::config::rerun::quoted;
 use crate::utc::Utc;
 
@@ -49,10 +50,8 @@ pub(super) fn run(task: &Task, dir: &Path, logs: &Path, expected: &[i32]) -> Res
         .filter(|code| expected.contains(code))
         .ok_or_else(|| {
             let lines: Vec<&str> = output.lines().filter(|line| !line.trim().is_empty()).collect();
-            match &lines[lines.len().saturating_sub(LAST_LINES)..] {
-                [] => format!("`{line}` failed ({how}), and printed nothing"),
-                last => format!("`{line}` failed ({how}), and last printed: {}", last.join(" / ")),
-            }
+            let last = &lines[lines.len().saturating_sub(LAST_LINES)..];
+            describe_failure(&line, &format!("failed ({how})"), &last.join(" / "))
         })
 }
 

@@ -20,7 +20,7 @@ use splitbrain_drivers::settings::Hosts;
 use splitbrain_nemesis::commands::{FaultCommands, Target};
 use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::process::Death;
-use splitbrain_nemesis::schedule::{FaultKind, FaultVariant};
+use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_systems::{
     Address, FaultTasks, Injection, NodeAddrs, Placement, Site, System, SystemSpec, Task,
 };
@@ -32,8 +32,8 @@ use super::nodes::Cluster;
 use crate::config::test_file::Test;
 use crate::config::{catalog, rerun};
 use crate::failure::{Failure, MEND, Result};
+use crate::output;
 use crate::store::RunFolder;
-use crate::{fetch, output};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// What `expires` allows for the commands themselves, beyond the time for which the schedule may keep a fault.
@@ -135,20 +135,12 @@ impl External {
         let spec = test.spec().filter(|_| test.is_external());
         let spec =
             spec.ok_or_else(|| Failure::Usage("the run did not test an existing cluster".to_owned()))?;
-        let options = Vec::from_iter(test.options.clone());
-        let prefix = fetch::packages::prefix(spec);
-        let site = Site {
-            seed: test.seed,
-            logs: directory,
-            ..Site::sample(spec.addresses().len() as u16, &options, prefix.as_deref())
-        };
-        let plan = spec.plan_external(catalog::driver(spec)?, &site, &pending.placement);
+        let (driver, logs) = (catalog::driver(spec)?, directory);
+        let plan = test
+            .at_sample_site(|site| spec.plan_external(driver, &Site { logs, ..site }, &pending.placement));
         let plan = plan.map_err(|error| Failure::Usage(spec.explain(&error)))?;
         let mut scheduled: Vec<&str> = (test.schedule.events.iter())
-            .map(|fault| match fault.variant {
-                FaultVariant::Action(name) => name,
-                variant => variant.kind().name(),
-            })
+            .map(|fault| fault.variant.command_name())
             .collect();
         scheduled.sort_unstable();
         scheduled.dedup();

@@ -24,6 +24,14 @@ use crate::workload::Random;
 
 /// The name of this strategy.
 pub(super) const STRATEGY: &str = "crash-points";
+/// Every so many runs test crash points, while any remain. A hunt of an external system completes far fewer runs.
+const EVERY_BUNDLED: u64 = 12;
+const EVERY: u64 = 4;
+/// A system that starts within this time gets its first such run as late as a bundled one. That run saturates the CPUs,
+/// which would delay the first turn of all other strategies.
+pub(super) const QUICK_START_MS: u64 = 1_500;
+/// Crash points lose their turn while they have had more than this share of all load. Their runs are long if nodes start slowly.
+const SHARE_MAX: f64 = 1.0 / 3.0;
 const STEADY: &str = "steady";
 const ELECTION: &str = "election";
 const SNAPSHOT: &str = "snapshot";
@@ -88,12 +96,22 @@ pub(super) struct CrashPoints {
     /// The crashes in progress, each with the seed of its run and the ids of its faults.
     running: Vec<(u64, std::ops::Range<usize>, Crash)>,
     random: Random,
+    /// Every so many runs are theirs.
+    every: u64,
+    /// The total duration of the load of those runs.
+    pub(super) load_seconds: f64,
 }
 
 impl CrashPoints {
     pub(super) fn new(field: &Field, seed: u64) -> Self {
         Self {
             phases: Phase::all(field),
+            every: if field.system.is_bundled() {
+                EVERY_BUNDLED
+            } else {
+                EVERY
+            },
+            load_seconds: 0.0,
             points: Vec::new(),
             coincidences: BTreeSet::new(),
             surveys: 0,
@@ -144,6 +162,15 @@ impl CrashPoints {
     /// Whether points remain to be recorded or tested.
     pub(super) fn has_more(&self) -> bool {
         !self.waiting.is_empty() || self.points.is_empty() && self.surveys < ATTEMPTS_MAX
+    }
+
+    /// Whether it is their turn, after a hunt has `started` so many runs with this total load. If they `can_wait`, their
+    /// first turn is as late as for a bundled system.
+    pub(super) fn is_due(&self, started: u64, load_seconds: f64, can_wait: bool) -> bool {
+        let turn = started + 1;
+        turn.is_multiple_of(self.every)
+            && (turn >= EVERY_BUNDLED || !can_wait)
+            && self.load_seconds <= SHARE_MAX * load_seconds
     }
 
     /// The next run; `None` if there is none now.
@@ -209,6 +236,7 @@ impl CrashPoints {
             seed,
             strategy: STRATEGY.to_owned(),
             is_urgent: false,
+            is_paced: true,
         };
         // All runs need the same options, or the recorded operations would not recur.
         field.varied.choose_first(&mut trial);

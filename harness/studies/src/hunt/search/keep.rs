@@ -11,7 +11,7 @@ use super::Search;
 use crate::executor::retention::{move_run, remove, update_paths};
 use crate::failure::Result;
 use crate::hunt::findings::Finding;
-use crate::hunt::record::{Found, beginning};
+use crate::hunt::record::Found;
 use crate::hunt::trial::Trial;
 use crate::output;
 use crate::report::redraw::redraw;
@@ -62,7 +62,7 @@ impl Search<'_> {
             self.status.print(&format!("error: {failure}"));
         }
         self.status
-            .print(&format!("found: {}", beginning(&finding.found.reason)));
+            .print(&format!("found: {}", output::shortened(&finding.found.reason)));
         self.record.found.get_or_insert_with(|| finding.found.clone());
         self.findings.push(finding);
     }

@@ -43,14 +43,6 @@ const REFUSED_MAX: u32 = 5;
 /// A system that fails over more slowly has no election that a delay of the scheduler would decide.
 const QUICK_FAILOVER: Duration = Duration::from_millis(500);
 
-/// Every so many runs test crash points, while any remain. A hunt of an external system completes far fewer runs.
-const CRASH_POINTS_EVERY_BUNDLED: u64 = 12;
-const CRASH_POINTS_EVERY: u64 = 4;
-/// A system that starts within this time gets its first such run as late as a bundled one. That run saturates the CPUs,
-/// which would delay the first turn of all other strategies.
-const LATE_SURVEY_START_MS: u64 = 1_500;
-/// Crash points lose their turn while they have had more than this share of all load. Their runs are long if nodes start slowly.
-const CRASH_POINTS_SHARE_MAX: f64 = 1.0 / 3.0;
 /// How long the search for a violation continues after a node of a bundled system has crashed.
 const AFTER_CRASH: Duration = Duration::from_secs(15);
 
@@ -100,8 +92,6 @@ pub(super) struct Search<'a> {
     is_guided: bool,
     generator: Generator,
     crash_points: CrashPoints,
-    /// How long the load of their runs has lasted.
-    crash_point_seconds: f64,
     /// Whether the crash points are only recorded, because the user has selected other strategies.
     only_surveys: bool,
     /// The selected strategies of which no run has injected a fault yet.
@@ -158,7 +148,6 @@ impl<'a> Search<'a> {
             arguments,
             generator: Generator::new(seed, &field, turns),
             crash_points: CrashPoints::new(&field, seed),
-            crash_point_seconds: 0.0,
             only_surveys: !options.strategy.is_empty(),
             untried,
             stalls: Stalls::default(),
@@ -389,14 +378,11 @@ impl<'a> Search<'a> {
         if self.only_surveys && !self.crash_points.points().is_empty() {
             return None;
         }
-        let is_early =
-            self.started < CRASH_POINTS_EVERY_BUNDLED && self.pacing.times().start_ms < LATE_SURVEY_START_MS;
-        let every = match self.field.system.is_bundled() || is_early && !self.only_surveys {
-            true => CRASH_POINTS_EVERY_BUNDLED,
-            false => CRASH_POINTS_EVERY,
-        };
-        let is_within_share = self.crash_point_seconds <= CRASH_POINTS_SHARE_MAX * self.record.load_seconds;
-        let is_due = self.record.only_crash_points || is_within_share && self.started % every == every - 1;
+        let can_wait = self.pacing.times().start_ms < crash_points::QUICK_START_MS && !self.only_surveys;
+        let is_due = self.record.only_crash_points
+            || self
+                .crash_points
+                .is_due(self.started, self.record.load_seconds, can_wait);
         let left_ms = left.as_millis() as u64;
         let times = crash_points::affordable(self.pacing.times(), left_ms);
         let needs_ms = crash_points::run_ms(times);

@@ -12,7 +12,7 @@ use crate::executor::retention::{prune, remove};
 use crate::executor::{Finished, Stored, parse_json};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
-use crate::hunt::record::{Failed, alike, beginning};
+use crate::hunt::record::{Failed, alike};
 use crate::hunt::seen::sights_of;
 use crate::hunt::swarm::with_options;
 use crate::hunt::trial::Trial;
@@ -120,7 +120,7 @@ impl Search<'_> {
             .crash_points
             .learn(trial.seed, faults, &file_events, is_complete);
         if is_systematic {
-            self.crash_point_seconds += results.load_seconds;
+            self.crash_points.load_seconds += results.load_seconds;
             self.field.election_steps = self.crash_points.election_steps();
         }
         if self.is_guided && !is_systematic {
@@ -209,7 +209,7 @@ impl Search<'_> {
             times: 1,
             run: run.to_owned(),
         });
-        let (run, reason) = (run.display(), beginning(reason));
+        let (run, reason) = (run.display(), output::shortened(reason));
         self.status
             .print(&format!("a run ended with an error: {run}: {reason}"));
         true
