@@ -254,6 +254,7 @@ mod tests {
     use crate::codec::edn::Reader;
     use crate::codec::fields::Fields;
     use crate::codec::json;
+    use crate::testing::{cases, coverage};
 
     const EDN: [&str; 6] = [
         "{:type :invoke, :f :write, :value [0 -3], :time 1000, :process 0, :index 0}",
@@ -315,7 +316,7 @@ mod tests {
         };
         let mut names = Names::default();
         let (mut plain, mut others) = (0, 0);
-        for round in 0..200_000 {
+        for round in 0..cases(200_000) {
             let (texts, notation) = match round % 2 {
                 0 => (&EDN[..], Notation::Edn),
                 _ => (&JSON[..], Notation::Json),
@@ -343,7 +344,7 @@ mod tests {
             }
         }
         assert!(
-            plain > 20_000 && others > 20_000,
+            plain > coverage(20_000) && others > coverage(20_000),
             "{plain} plain, {others} others"
         );
     }

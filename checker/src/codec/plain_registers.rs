@@ -253,6 +253,7 @@ mod tests {
     use super::read_registers;
     use crate::codec::{Format, read_bytes};
     use crate::testing::generate::Choices;
+    use crate::testing::{cases, coverage};
 
     const HISTORIES: [&str; 2] = [
         "{:index 0, :time 5, :type :invoke, :process 0, :f :write, :value [1 -3]}
@@ -301,7 +302,7 @@ mod tests {
                 .all(|text| read_registers(text.as_bytes()).is_some())
         );
         let (mut choices, mut understood) = (Choices::new(1), 0);
-        for round in 0..60_000 {
+        for round in 0..cases(60_000) as usize {
             let mut text = HISTORIES[round % 2].to_owned();
             for _ in 0..choices.below(3) {
                 let at = choices.below(text.len() as u64) as usize;
@@ -315,6 +316,6 @@ mod tests {
                 understood += u32::from(text != HISTORIES[round % 2]);
             }
         }
-        assert!(understood > 500, "{understood}");
+        assert!(understood > coverage(500), "{understood}");
     }
 }
