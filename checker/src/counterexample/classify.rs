@@ -234,7 +234,7 @@ impl<'a> Case<'a> {
             None => format!("{what}, but {write} had returned {gap} before {short} began"),
         };
         if matches!(self.culprit.effect, Effect::Cas { .. }) || self.left_no_trace(overwrite) {
-            return Some((AnomalyClass::LostWrite, format!("{stale}: {write} was lost")));
+            return Some((AnomalyClass::LostWrite, format!("{write} was lost: {stale}")));
         }
         Some((AnomalyClass::StaleRead, stale))
     }

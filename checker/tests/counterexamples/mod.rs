@@ -283,8 +283,8 @@ fn a_cas_that_succeeds_on_an_overwritten_value_loses_the_write() {
     assert_eq!(c.class, AnomalyClass::LostWrite);
     assert_eq!(
         c.reason,
-        "process 3's cas 1 -> 4 succeeded, but 1 was overwritten by write 2, which returned 2.0 ms before the cas \
-         began: write 2 was lost"
+        "write 2 was lost: process 3's cas 1 -> 4 succeeded, but 1 was overwritten by write 2, which returned 2.0 ms before the cas \
+         began"
     );
 }
 
