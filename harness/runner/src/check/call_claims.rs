@@ -164,7 +164,14 @@ impl ClaimChecker for CallClaims<'_> {
         match claim.verdict {
             ClaimVerdict::Valid => claim.strongest_model = Some(claim.claim.clone()),
             ClaimVerdict::Invalid => {
-                let strongest = |model| isolation::strongest_held(&self.part(modes).0, model, limits);
+                let strongest = |model| {
+                    let calls = self.part(modes).0;
+                    isolation::strongest_held(
+                        &calls,
+                        model,
+                        &isolation::limits_of_description(limits, &calls),
+                    )
+                };
                 claim.strongest_model = self.ops.model.built_in().and_then(strongest);
             }
             ClaimVerdict::Unknown if has_enough_reads => advise_lower_rate(claim, self.ops.model),

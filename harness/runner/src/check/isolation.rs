@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::time::Duration;
 
 use serde::Serialize;
 use splitbrain_checker::call::Calls;
@@ -71,11 +72,11 @@ pub fn has_transactions(model: BuiltIn) -> bool {
 }
 
 /// The strongest isolation levels that transactions kept; `None` where they kept none, or it is not known.
-pub(crate) fn strongest_held(calls: &Calls, model: BuiltIn, options: &JudgeOptions) -> Option<String> {
+pub(crate) fn strongest_held(calls: &Calls, model: BuiltIn, limits: &Options) -> Option<String> {
     if !has_transactions(model) {
         return None;
     }
-    let report = check_levels(calls, &limits(options)).ok()?;
+    let report = check_levels(calls, limits).ok()?;
     strongest(&report.strongest_held())
 }
 
@@ -92,6 +93,19 @@ pub fn limits(options: &JudgeOptions) -> Options {
     Options {
         time_limit: options.time_limit,
         memory_limit_bytes: Some(options.memory_limit_bytes),
+    }
+}
+
+/// The limits for describing a violation by the levels that held. No verdict depends on that search, and a few hundred
+/// transactions can make it exponential.
+pub(super) fn limits_of_description(options: &JudgeOptions, calls: &Calls) -> Options {
+    let (limits, time) = (
+        limits(options),
+        Duration::from_millis(5_000 + 2 * calls.calls.len() as u64),
+    );
+    Options {
+        time_limit: Some(limits.time_limit.map_or(time, |limit| limit.min(time))),
+        ..limits
     }
 }
 

@@ -5,7 +5,7 @@ use splitbrain_reports::results::ClaimVerdict;
 use super::{Streamed, WINDOW_OPS};
 use crate::check::claim_checker::{ClaimChecker, Finding};
 use crate::check::claims::context;
-use crate::check::isolation::strongest_held;
+use crate::check::isolation::{self, strongest_held};
 use crate::check::{JudgeOptions, RunHistory};
 use crate::config::options::TestOptions;
 use crate::config::test_file::Test;
@@ -297,7 +297,11 @@ fn compare(workload: &str, claims: &[&str], count: u64) -> Coverage {
             } else if streamed.cuts.is_empty() {
                 assert_eq!(found.anomaly, expected.anomaly, "{case}");
             } else if found.verdict != ClaimVerdict::Valid && modes.len() == 2 {
-                let strongest = strongest_held(whole.calls().unwrap(), streamed.model, &limits);
+                let strongest = strongest_held(
+                    whole.calls().unwrap(),
+                    streamed.model,
+                    &isolation::limits(&limits),
+                );
                 assert_eq!(streamed.strongest_held(modes, &limits), strongest, "{case}");
             }
             coverage.invalid += u64::from(found.verdict == ClaimVerdict::Invalid);
