@@ -125,9 +125,9 @@ fn execute(control: Option<Control>, test: &Test, options: &TestOptions, store: 
         ..options.clone()
     };
     let resolved = config::configure(options)?;
-    let command = test_command(&resolved, true)?;
+    let mut command = test_command(&resolved, true)?;
     let run = control.map_or("baseline".to_owned(), |control| format!("{control} control"));
-    run_alone(command, &format!("the {run} of {}", workload(test)))
+    run_alone(&mut command, &format!("the {run} of {}", workload(test)))
 }
 
 fn apply(

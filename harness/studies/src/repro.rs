@@ -126,7 +126,7 @@ pub fn repro(options: &ReproOptions) -> Result<Exit> {
     };
     let mut exit = Exit::Pass;
     for number in 1..=options.times {
-        let results = run_alone(test_command(&test, all_read_modes)?, "the run")?.results;
+        let results = run_alone(&mut test_command(&test, all_read_modes)?, "the run")?.results;
         exit = exit.worst(run::exit(results.verdict));
         match results.verdict {
             RunVerdict::Violation => found.violations += 1,

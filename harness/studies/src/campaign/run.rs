@@ -15,7 +15,7 @@ use super::progress::Progress;
 use super::record::{Circumstances, Record};
 use super::search;
 use crate::executor::status::roughly;
-use crate::executor::{Executor, Finished, OnSignal, Priority, this_program};
+use crate::executor::{Executor, Finished, Priority, this_program};
 use crate::exit::Exit;
 use crate::failure::Result;
 use crate::output;
@@ -104,7 +104,7 @@ impl<'a> Campaign<'a> {
             retries_harness_errors: options.retries_harness_errors,
             progress: Progress::start(places.len(), places.len() - queue.len()),
             queue,
-            executor: Executor::new(OnSignal::Forward, budget)?,
+            executor: Executor::new(budget)?,
             since: BTreeMap::new(),
             estimate,
         })

@@ -36,7 +36,7 @@ use self::contestants::Entrant;
 use self::plan::{Plan, PlannedRun, Shape};
 use self::pool::Pool;
 use self::scenarios::{Column, Selection, Subject};
-use crate::executor::{Batches, OnSignal, Stored};
+use crate::executor::{Batches, Stored};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output;
@@ -56,7 +56,7 @@ pub fn run_comparison(options: &ComparisonOptions) -> Result<Exit> {
     let started = Utc::now();
     let folder = ComparisonFolder::create(&plan.store, &plan.name, &started.compact(), plan.seed)?;
     let selection = Selection::probe(&plan.scenarios)?;
-    let mut executor = Batches::new(OnSignal::Forward, None)?;
+    let mut executor = Batches::new(None)?;
     if let Some(time) = pacing::slowest(&plan, &mut executor, &folder)? {
         output::note(&format!("faults are scaled to a failover time of {time}"));
         let options = ComparisonOptions {
@@ -76,7 +76,7 @@ pub fn run_comparison(options: &ComparisonOptions) -> Result<Exit> {
             plan.runs.len(),
             field.describe(planned)
         ));
-        let child = ChildRun::from(executor.run(planned.command(&folder.runs())?));
+        let child = ChildRun::from(Ok(executor.run(planned.command(&folder.runs())?)?));
         field.take(planned, &child)?;
     }
     // The results of the runs so far must survive an error in the scenarios.

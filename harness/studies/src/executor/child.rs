@@ -121,15 +121,9 @@ pub(crate) struct Stored {
 }
 
 impl Finished {
-    pub(super) async fn wait_for(
-        child: Child,
-        interrupts: Option<watch::Receiver<Option<Exit>>>,
-    ) -> Result<Self> {
+    pub(super) async fn wait_for(child: Child, interrupts: watch::Receiver<Option<Exit>>) -> Result<Self> {
         let begun = Instant::now();
-        let (output, was_interrupted) = match interrupts {
-            Some(interrupts) => wait(child, interrupts).await,
-            None => (child.wait_with_output().await, false),
-        };
+        let (output, was_interrupted) = wait(child, interrupts).await;
         let output = output.map_err(|error| Failure::host(format!("waiting for a run: {error}")))?;
         Ok(Self {
             output,

@@ -21,15 +21,6 @@ use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::run::interrupt;
 
-/// What SIGINT and SIGTERM do.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum OnSignal {
-    /// The first is forwarded, so that the runs heal their faults and report. The second ends the process.
-    Forward,
-    /// The process ends, and its runs with it.
-    Exit,
-}
-
 /// The priority of a child and its nodes, as an increment of the nice value.
 #[derive(Clone, Copy)]
 pub(crate) enum Priority {
@@ -41,17 +32,21 @@ pub(crate) enum Priority {
 }
 
 /// The running children, each with a `T` that identifies it. Dropping the executor kills them.
+///
+/// The first SIGINT or SIGTERM is forwarded, so that the runs heal their faults and report. The second ends the process.
 pub(crate) struct Executor<T> {
     running: JoinSet<(T, Result<Finished>)>,
     runtime: Runtime,
-    interrupts: Option<watch::Receiver<Option<Exit>>>,
+    interrupts: watch::Receiver<Option<Exit>>,
+    /// Whether the children write to the terminal, and so must stay in its foreground process group.
+    pub(crate) shares_terminal: bool,
     begun: Instant,
     budget: Duration,
 }
 
 impl<T: Send + 'static> Executor<T> {
     /// Starts a thread, so call this after probing the sandbox. The `budget` begins now.
-    pub(crate) fn new(on_signal: OnSignal, budget: Option<Duration>) -> Result<Self> {
+    pub(crate) fn new(budget: Option<Duration>) -> Result<Self> {
         let failed = |error: io::Error| Failure::host(format!("preparing to start runs: {error}"));
         // The worker handles signals and drains pipes, also while the caller computes.
         let runtime = runtime::Builder::new_multi_thread()
@@ -59,11 +54,12 @@ impl<T: Send + 'static> Executor<T> {
             .enable_all()
             .build()
             .map_err(failed)?;
-        let interrupts = runtime.block_on(async { (on_signal == OnSignal::Forward).then(interrupt::listen) });
+        let interrupts = runtime.block_on(async { interrupt::listen() });
         Ok(Self {
             running: JoinSet::new(),
             runtime,
-            interrupts: interrupts.transpose().map_err(failed)?,
+            shares_terminal: false,
+            interrupts: interrupts.map_err(failed)?,
             begun: Instant::now(),
             budget: budget.unwrap_or(Duration::MAX),
         })
@@ -71,7 +67,7 @@ impl<T: Send + 'static> Executor<T> {
 
     /// The exit code of the first signal, if there was one.
     pub(crate) fn interrupted(&self) -> Option<Exit> {
-        *self.interrupts.as_ref()?.borrow()
+        *self.interrupts.borrow()
     }
 
     pub(crate) fn elapsed(&self) -> Duration {
@@ -97,18 +93,14 @@ impl<T: Send + 'static> Executor<T> {
     pub(crate) fn start(&mut self, tag: T, command: Command, priority: Priority) -> Result<Pid> {
         let _context = self.runtime.enter();
         let mut command = tokio::process::Command::from(command);
-        if self.interrupts.is_some() {
+        if !self.shares_terminal {
             // In this process group, Ctrl-C would reach the run twice, and the second signal ends it without results.
             command.process_group(0);
         }
         let child = command
             .kill_on_drop(true)
             .spawn()
-            .map_err(|error| Failure::Host {
-                problem: format!("cannot start a run: {error}"),
-                mend: (error.kind() == io::ErrorKind::NotFound)
-                    .then(|| "the program was replaced or removed; run the same command again".to_owned()),
-            })?;
+            .map_err(|error| cannot_start(&error))?;
         let pid = child.id().and_then(|id| Pid::from_raw(id.cast_signed()));
         // If this fails, the other runs are only slower.
         let _ = getpriority_process(None).and_then(|own| setpriority_process(pid, own + priority as i32));
@@ -165,9 +157,25 @@ impl Batches {
     }
 }
 
-/// Executes one run for a command that ends at a signal. `what` names the run in an error.
-pub(crate) fn run_alone(command: Command, what: &str) -> Result<Stored> {
-    Batches::new(OnSignal::Exit, None)?.run(command)?.results(what)
+/// Executes one run for a command that has no partial results, and so ends with its run at a signal. `what` names the run
+/// in an error. Unlike an [`Executor`], this also works within an asynchronous runtime.
+pub(crate) fn run_alone(command: &mut Command, what: &str) -> Result<Stored> {
+    let begun = Instant::now();
+    let output = command.output().map_err(|error| cannot_start(&error))?;
+    Finished {
+        output,
+        duration: begun.elapsed(),
+        was_interrupted: false,
+    }
+    .results(what)
+}
+
+fn cannot_start(error: &io::Error) -> Failure {
+    let fix = "the program was replaced or removed; run the same command again";
+    Failure::Host {
+        problem: format!("cannot start a run: {error}"),
+        mend: (error.kind() == io::ErrorKind::NotFound).then(|| fix.to_owned()),
+    }
 }
 
 #[cfg(test)]
@@ -177,9 +185,7 @@ mod tests {
     #[test]
     fn a_batch_keeps_its_order_and_survives_a_command_that_cannot_start() {
         let commands = ["false", "/no/such/program", "true"].map(Command::new);
-        let results = Batches::new(OnSignal::Exit, None)
-            .unwrap()
-            .run_all(commands.into(), 2);
+        let results = Batches::new(None).unwrap().run_all(commands.into(), 2);
         let codes = results.iter().map(|it| it.as_ref().ok()?.output.status.code());
         assert_eq!(Vec::from_iter(codes), [Some(1), None, Some(0)]);
     }

@@ -274,7 +274,7 @@ pub fn hunt(options: &HuntOptions) -> Result<Exit> {
         }
         ended => ended.inspect_err(|_| search.tidy())?,
     };
-    finish(options, &search, subject, stop)
+    finish(options, search, subject, stop)
 }
 
 /// Rejects faults and budgets that no hunt can have.
@@ -347,7 +347,7 @@ fn print_gaps(options: &HuntOptions, search: &Search<'_>, omitted: &[omitted::Om
 }
 
 /// Reports the results, and shrinks the finding.
-fn finish(options: &HuntOptions, search: &Search<'_>, subject: String, stop: Stop) -> Result<Exit> {
+fn finish(options: &HuntOptions, search: Search<'_>, subject: String, stop: Stop) -> Result<Exit> {
     let record = search.record(subject);
     let saved = Saved {
         record: &record,
@@ -373,7 +373,7 @@ fn finish(options: &HuntOptions, search: &Search<'_>, subject: String, stop: Sto
         false => findings::text(&record, &search.findings, output::width()),
     });
     if !options.json && record.found.is_none() {
-        print_gaps(options, search, &saved.omitted);
+        print_gaps(options, &search, &saved.omitted);
     }
     if saved.top_speed > 1 {
         let note = format!(
@@ -395,6 +395,8 @@ fn finish(options: &HuntOptions, search: &Search<'_>, subject: String, stop: Sto
             search.untried.join(" or ")
         )));
     }
+    // Its executor may have counted a signal, and would end the process at the next.
+    drop(search);
     let Some(found) = &record.found else {
         return Ok(match stop {
             Stop::Signal(exit) => exit,

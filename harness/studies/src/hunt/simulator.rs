@@ -11,7 +11,7 @@ use std::time::Duration;
 use rustix::process::Pid;
 use serde::Deserialize;
 
-use crate::executor::{Batches, Executor, OnSignal, Priority, parse_json, this_program};
+use crate::executor::{Batches, Executor, Priority, parse_json, this_program};
 use crate::failure::{Failure, Result};
 use crate::simulate::{RATE_DEFAULT, simulated_systems};
 
@@ -63,7 +63,7 @@ impl Simulators {
         if !simulated_systems().any(|name| name == system) {
             return Ok(None);
         }
-        let (mut executor, mut pids) = (Executor::new(OnSignal::Forward, None)?, Vec::new());
+        let (mut executor, mut pids) = (Executor::new(None)?, Vec::new());
         let threads = available_parallelism()
             .map_or(1, usize::from)
             .div_ceil(RATES.len());
@@ -117,7 +117,9 @@ pub(super) fn minimise(again: &str, store: &Path) -> Result<()> {
         .arg("--store")
         .arg(store);
     command.stdout(Stdio::inherit()).stderr(Stdio::inherit());
-    Batches::new(OnSignal::Forward, None)?.run(command).map(drop)
+    let mut executor = Batches::new(None)?;
+    executor.shares_terminal = true;
+    executor.run(command).map(drop)
 }
 
 #[cfg(test)]

@@ -143,7 +143,7 @@ impl<'a> Hunter<'a> {
             command.args(["--mutant", &mutant]);
         }
         command.args(target.args());
-        Ok(run_alone(command, &format!("the run with seed {seed}"))?.results)
+        Ok(run_alone(&mut command, &format!("the run with seed {seed}"))?.results)
     }
 }
 

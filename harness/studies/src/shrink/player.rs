@@ -9,7 +9,7 @@ use splitbrain_reports::results::RunResults;
 use super::setup::Setup;
 use crate::executor::capacity::{batch_size, children_cpu_seconds};
 use crate::executor::retention::{remove, runs_in};
-use crate::executor::{Batches, Finished, OnSignal, Stored, run_command};
+use crate::executor::{Batches, Finished, Stored, run_command};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::rerun;
@@ -94,7 +94,7 @@ impl Player {
     pub(super) fn new(store: &Path, budget: Duration) -> Result<Self> {
         fs::create_dir_all(store).map_err(|error| Failure::not_writable(store, &error))?;
         Ok(Self {
-            executor: Batches::new(OnSignal::Forward, Some(budget))?,
+            executor: Batches::new(Some(budget))?,
             store: store.to_owned(),
             beyond_load: Duration::ZERO,
             runs: 0,

@@ -24,7 +24,7 @@ use super::trial::Trial;
 use crate::executor::capacity::Admission;
 use crate::executor::stalls::Stalls;
 use crate::executor::status::{Status, roughly};
-use crate::executor::{Executor, OnSignal, Priority, Stored, run_command};
+use crate::executor::{Executor, Priority, Stored, run_command};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output::plural;
@@ -154,7 +154,7 @@ impl<'a> Search<'a> {
             starts: Starts::new(&field.varied),
             started: 0,
             top_speed: 1,
-            executor: Executor::new(OnSignal::Forward, Some(options.budget.0))?,
+            executor: Executor::new(Some(options.budget.0))?,
             admission: Admission::new(options.jobs, field.system.is_bundled()),
             field,
             corpus,
