@@ -155,7 +155,7 @@ impl Evidence {
 }
 
 /// The facts about a fault that later steps depend on. Its [`Evidence`] describes them for users.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Effects {
     /// Why the system rejected an action.

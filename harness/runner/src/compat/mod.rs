@@ -1,5 +1,4 @@
-//! Released items that the program no longer uses, as adapters to their replacements. The modules that had them
-//! re-export them.
+//! Adapters between released items and their replacements. The modules that had those items re-export them.
 
 pub mod encoded;
 mod option_macro;

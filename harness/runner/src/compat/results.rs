@@ -29,6 +29,12 @@ fn records(faults: &[Fault]) -> Vec<FaultRecord> {
     faults.iter().cloned().map(FaultRecord::from).collect()
 }
 
+/// Derives the effects of a fault from its evidence, for a source that has nothing else: a released custom fault, or
+/// `nemesis.jsonl`.
+pub(crate) fn with_effects(fault: FaultRecord) -> FaultRecord {
+    Fault::from(fault).into()
+}
+
 /// See [`output::results_badge`].
 pub fn badge(results: &Results) -> String {
     output::results_badge(&full(results))

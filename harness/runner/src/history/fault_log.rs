@@ -9,9 +9,12 @@ use std::time::Duration;
 
 use splitbrain_nemesis::conductor::Event;
 use splitbrain_nemesis::events::Events;
+use splitbrain_nemesis::faults::Effects;
 use splitbrain_nemesis::node::Node;
+use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_reports::results::{FaultRecord, NemesisEvent};
 
+use crate::compat::results::with_effects;
 use crate::failure::{Failure, Result};
 
 /// `nemesis.jsonl`, and the faults so far.
@@ -130,6 +133,7 @@ impl NemesisLog {
                 evidence,
             } => {
                 let effects = events.take_effects(id);
+                let has_effects = effects != Effects::default();
                 self.state().active.remove(&id);
                 if let Some(fault) = self.state().faults.get_mut(&id) {
                     (fault.stop_asked_ns, fault.stop_ns) = (Some(stop_asked_ns), Some(stop_ns));
@@ -139,6 +143,9 @@ impl NemesisLog {
                     fault.unsynced_nodes = effects.unsynced_nodes.iter().map(Node::to_string).collect();
                     let losses = effects.data_losses.into_iter();
                     fault.data_losses = losses.map(|(node, text)| (node.to_string(), text)).collect();
+                    if !has_effects && matches!(fault.kind.parse(), Ok(FaultKind::Custom(_))) {
+                        *fault = with_effects(std::mem::take(fault));
+                    }
                 }
                 self.write(&NemesisEvent::Stop {
                     time: stop_ns,

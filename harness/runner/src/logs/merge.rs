@@ -8,10 +8,11 @@ use std::iter;
 use std::path::Path;
 
 use splitbrain_reports::event_log::Entry;
-use splitbrain_reports::results::{CounterexampleOp, NemesisEvent, RunResults};
+use splitbrain_reports::results::{CounterexampleOp, FaultRecord, NemesisEvent, RunResults};
 
 use super::follower::clean;
 use super::source;
+use crate::compat::results::with_effects;
 use crate::store::RunFolder;
 
 /// No stored line is longer, even if every character is escaped.
@@ -172,7 +173,13 @@ fn of_harness(results: Option<&RunResults>, nemesis: &[NemesisEvent]) -> Vec<Ent
                     continue;
                 };
                 let record = results.and_then(|results| results.faults.iter().find(|it| it.id == *id));
-                let losses = || record.iter().flat_map(|it| &it.data_losses).map(|(_, text)| text);
+                let record = record.cloned().unwrap_or_else(|| {
+                    with_effects(FaultRecord {
+                        evidence: evidence.clone(),
+                        ..FaultRecord::default()
+                    })
+                });
+                let losses = || record.data_losses.iter().map(|(_, text)| text);
                 entries.extend(losses().map(|text| fault(*start_ns, text.clone())));
                 let mut others = evidence.clone();
                 others.retain(|sentence| !losses().any(|text| sentence.ends_with(text)));
