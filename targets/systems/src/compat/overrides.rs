@@ -95,6 +95,11 @@ impl System for Overridden {
             .or_else(|| super::spec_of(self.definition(), self.inner.own()))
     }
 
+    fn has_sessions(&self) -> bool {
+        let (driver, declared) = (self.properties().driver, self.inner.properties().driver);
+        self.inner.has_sessions() || driver.has_sessions() && !declared.has_sessions()
+    }
+
     forward! {
         fn name() -> &'static str;
         fn summary() -> &'static str;
@@ -108,7 +113,6 @@ impl System for Overridden {
         fn has_observers() -> bool;
         fn has_election_safety() -> bool;
         fn coming_and_going() -> MembershipChanges;
-        fn has_sessions() -> bool;
         fn is_bundled() -> bool;
         fn traitors_borne(voters: usize) -> usize;
         fn isolation(mode: &ReadModeInfo) -> Option<&'static str>;
