@@ -48,7 +48,7 @@ pub(super) fn check(system: &dyn System, schedule: &Schedule, voters: u16, obser
 
 /// Records which clients use the spare node, and prints a note if none does.
 pub(super) fn place_clients(test: &mut Test) {
-    if test.spec().is_none() || test.schedule.spares() == 0 || test.is_driverless() {
+    if !test.has_idle_spare() || test.is_driverless() {
         return;
     }
     let places = test.placements();

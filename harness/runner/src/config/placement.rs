@@ -41,9 +41,14 @@ impl Test {
         index >= self.nodes.len()
     }
 
+    /// Whether it has a spare node that runs no server until it joins.
+    pub(super) fn has_idle_spare(&self) -> bool {
+        self.schedule.spares() > 0 && self.spec().is_some()
+    }
+
     /// Whether some clients wait for the spare node to join. Other workloads need every client for their final operations.
     pub(super) fn has_clients_at_spare(&self) -> bool {
-        self.spec().is_some() && self.schedule.spares() > 0 && self.ops().is_none()
+        self.has_idle_spare() && self.ops().is_none()
     }
 
     /// Names for the placements of the threads.

@@ -120,6 +120,7 @@ impl<'a> Conclusion<'a> {
         let is_complete =
             self.errors.is_empty() && self.recorded.deaths.is_empty() && !self.results.interrupted;
         let required = test.availability.filter(|_| is_complete);
+        // No fault filled the disk, so a failed recovery is then not the system's error.
         let recovery = after.recovery.as_ref().filter(|_| !after.is_out_of_space);
         let mut elections = elections::irregularities(test, &self.nemesis).into_iter();
         for (rule, reason) in [

@@ -30,7 +30,7 @@ pub(super) struct Examined {
     pub(super) load_seconds: f64,
     pub(super) counts: OpCounts,
     pub(super) served: Served,
-    /// See [`evidence::quiet_ops`].
+    /// See [`evidence::count_quiet_ops`].
     pub(super) quiet_ops: [u64; 2],
     /// Acknowledged writes of registers that were lost, if they were counted.
     lost: Option<u64>,

@@ -130,7 +130,7 @@ fn find(folder: &Path, depth: usize, found: &mut Vec<(SystemTime, PathBuf)>) -> 
     Ok(())
 }
 
-/// When the run passed, if it did. RunResults that cannot be read are no pass.
+/// When the run passed, if it did. Results that cannot be read are no pass.
 pub(crate) fn passed_at(run: &RunFolder) -> Option<SystemTime> {
     #[derive(Deserialize)]
     struct Verdict {

@@ -1,7 +1,7 @@
 //! What a hunt cannot try with a system, and the setting that would enable it.
 
 use serde::Serialize;
-use splitbrain_nemesis::schedule::FaultKind;
+use splitbrain_nemesis::schedule::{DRIFT_PPM, FaultKind};
 
 use super::field::Field;
 use super::pacing::Times;
@@ -10,7 +10,7 @@ use super::pacing::Times;
 #[derive(Debug, PartialEq, Eq, Serialize)]
 pub(super) struct Omitted {
     pub(super) strategies: &'static str,
-    pub(super) enabled_by: &'static str,
+    pub(super) enabled_by: String,
 }
 
 pub(super) fn omitted(field: &Field, times: Times) -> Vec<Omitted> {
@@ -24,6 +24,8 @@ pub(super) fn omitted(field: &Field, times: Times) -> Vec<Omitted> {
     let has_leader = has_episodes && properties.has_leader;
     let can_drift = field.has_kind(FaultKind::Drift) && !field.breaks_leases(&[FaultKind::Drift]);
     let changes = [FaultKind::Membership, FaultKind::Action, FaultKind::Upgrade];
+    let drift =
+        format!("`clock-drift-option`, with a bound of at least {DRIFT_PPM} ppm, and the fault drift");
     let all = [
         (
             !has_episodes,
@@ -38,7 +40,7 @@ pub(super) fn omitted(field: &Field, times: Times) -> Vec<Omitted> {
         (
             has_leader && field.has_leases() && !can_drift,
             "lease-race",
-            "`clock-drift-option`, with a bound of at least 80000 ppm, and the fault drift",
+            &drift,
         ),
         (
             has_leader && file.can_have_sessions() && !system.has_sessions(),
@@ -69,7 +71,7 @@ pub(super) fn omitted(field: &Field, times: Times) -> Vec<Omitted> {
     omitted
         .map(|(_, strategies, enabled_by)| Omitted {
             strategies,
-            enabled_by,
+            enabled_by: enabled_by.to_owned(),
         })
         .collect()
 }
@@ -81,9 +83,9 @@ mod tests {
     #[test]
     fn a_strategy_is_listed_with_the_setting_that_enables_it() {
         let times = Times::FAST;
-        let of = |system: &str| -> Vec<&str> {
+        let of = |system: &str| -> Vec<String> {
             omitted(&Field::unrestricted(system), times)
-                .iter()
+                .into_iter()
                 .map(|it| it.enabled_by)
                 .collect()
         };

@@ -94,7 +94,7 @@ impl SystemSpec {
             return Ok(Vec::new());
         };
         let mut host = hosts.get(node).clone();
-        host.variables.set("leader", &node_fields(hosts.get(leader)));
+        host.variables.set("leader", &node_fields(hosts.get(leader), &[]));
         let renderer = self.renderer(&host, "action", index).placed(action.on_node);
         let mut tasks = vec![renderer.task("command", &action.command, false)?];
         if !action.undo.is_empty() {

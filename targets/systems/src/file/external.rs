@@ -10,7 +10,7 @@ use splitbrain_drivers::{Action, Driver};
 
 use super::actions::{check_targets, role};
 use super::check::require;
-use super::plan::{Cluster, NODE_FIELDS};
+use super::plan::{Cluster, node_fields};
 use super::system::RATE_DEFAULT;
 use super::{Plan, Protocol, Site, SystemSpec, Task};
 
@@ -256,15 +256,10 @@ impl SystemSpec {
             )
         })?;
         let mut host = hosts.get(NodeId(injection.node)).clone();
-        let fields = NODE_FIELDS
-            .into_iter()
-            .chain([("host", "host"), ("port", "port")]);
-        let describe = |node: &u16| -> Value {
-            let variables = &hosts.get(NodeId(*node)).variables;
-            let field = |(variable, field)| Some((field, variables.evaluate(variable).ok()??));
-            fields.clone().filter_map(field).collect()
-        };
-        let others = injection.others.iter().map(describe);
+        let others = injection
+            .others
+            .iter()
+            .map(|node| node_fields(hosts.get(NodeId(*node)), &["host", "port"]));
         host.variables.set("others", &others.collect::<Value>());
         host.variables.set("token", &json!(injection.token));
         host.variables.set("expires", &json!(injection.expires));

@@ -57,7 +57,7 @@ pub(super) fn set_generation(host: &mut Host, generation: u32) {
 /// The nodes that `is_wanted` accepts, as a list for templates.
 fn nodes(hosts: &Hosts, is_wanted: impl Fn(NodeId) -> bool) -> Value {
     let wanted = hosts.0.iter().filter(|host| is_wanted(host.id));
-    wanted.map(node_fields).collect()
+    wanted.map(|host| node_fields(host, &[])).collect()
 }
 
 impl SystemSpec {
@@ -94,7 +94,7 @@ impl SystemSpec {
             return Ok(None);
         };
         let mut host = hosts.get(at).clone();
-        host.variables.set("member", &node_fields(hosts.get(member)));
+        host.variables.set("member", &node_fields(hosts.get(member), &[]));
         let renderer = self.table_renderer(&host, TABLE).placed(table.on_node);
         let add = (!table.add.is_empty()).then(|| renderer.task("add", &table.add, false));
         Ok(Some(MemberCommands {

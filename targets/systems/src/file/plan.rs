@@ -22,7 +22,7 @@ const VARIABLES: [&str; 16] = [
 ];
 
 /// The variables that describe a node, each with its field in the lists of nodes.
-pub(super) const NODE_FIELDS: [(&str, &str); 5] = [
+const NODE_FIELDS: [(&str, &str); 5] = [
     ("node", "name"),
     ("ip", "ip"),
     ("id", "id"),
@@ -30,10 +30,14 @@ pub(super) const NODE_FIELDS: [(&str, &str); 5] = [
     ("data", "data"),
 ];
 
-/// A node as an element of those lists.
-pub(super) fn node_fields(host: &Host) -> Value {
+/// A node as an element of those lists, with `more` of its variables.
+pub(super) fn node_fields(host: &Host, more: &[&str]) -> Value {
     let field = |(variable, field)| Some((field, host.variables.evaluate(variable).ok()??));
-    NODE_FIELDS.into_iter().filter_map(field).collect()
+    NODE_FIELDS
+        .into_iter()
+        .chain(more.iter().map(|name| (*name, *name)))
+        .filter_map(field)
+        .collect()
 }
 
 /// The directory in which the harness and the supervisor of a node exchange its plan and its state. The sandbox has its own `/run`.

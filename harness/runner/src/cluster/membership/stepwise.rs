@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use splitbrain_clock::real;
 use splitbrain_consensus::NodeId;
-use splitbrain_nemesis::membership::Membership;
 use splitbrain_nemesis::node::{Node, names};
 use splitbrain_systems::state_dir;
 use tokio::task::JoinSet;

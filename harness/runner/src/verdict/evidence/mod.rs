@@ -241,7 +241,8 @@ impl Observed<'_> {
         // Unless the run was complete and the system served it, there may have been nothing to read.
         self.final_reads.filter(|missing| missing.is_empty())?;
         let ok = || self.history.ops.iter().filter(|op| op.outcome == Outcome::Ok);
-        ok().find(|op| op.action != Action::Read || self.test.has_own_workload())?;
+        let is_own = self.test.has_own_workload();
+        ok().find(|op| op.action != Action::Read || is_own)?;
         let problems: Vec<String> = match self.test.ops() {
             Some(_) => self.unread.cloned().into_iter().collect(),
             None => {

@@ -121,7 +121,7 @@ pub(crate) fn count_quiet_ops(history: &History, faults: &[FaultRecord]) -> [u64
     })
 }
 
-/// The numbers of `all` ok ops and of the [`quiet_ops`], for the notes of a run.
+/// The numbers of `all` ok ops and of the [`count_quiet_ops`], for the notes of a run.
 #[must_use]
 pub(crate) fn describe_quiet_ops(all: u64, [before, after]: [u64; 2], faults: &[FaultRecord]) -> String {
     if faults.is_empty() {
