@@ -13,7 +13,7 @@ const EXTENSION: &str = "x-splitbrain";
 /// Where Antithesis looks for test templates.
 const TEMPLATES: &str = "/opt/antithesis/test/v1";
 /// The keys of a system file that the services determine.
-const DERIVED: [&str; 8] = [
+const DERIVED: [&str; 9] = [
     "image",
     "container",
     "process",
@@ -22,6 +22,7 @@ const DERIVED: [&str; 8] = [
     "file",
     "files",
     "install",
+    "addresses",
 ];
 
 /// Returns whether an image has this directory, or `None` if the image is unavailable. Its arguments are the image, the command that builds it, and the directory.
@@ -137,7 +138,16 @@ impl Project {
             let added = self.add_node(&mut file, node, &nodes, has_driver);
             added.map_err(|error| format!("service {}: {error}", node.service))?;
         }
-        file.validate().map_err(|error| error.message)?;
+        file.validate().map_err(|error| {
+            match error
+                .path
+                .first()
+                .filter(|key| fields(&model[EXTENSION]).contains_key(*key))
+            {
+                Some(key) => format!("`{EXTENSION}.{key}`: {}", error.message),
+                None => error.message,
+            }
+        })?;
         Ok(file)
     }
 

@@ -322,3 +322,15 @@ fn aliases_cannot_expand_without_limit() {
             .contains("too large")
     );
 }
+
+#[test]
+fn every_key_of_a_system_file_is_validated() {
+    let with = |keys: &str| {
+        system(&format!(
+            "services: {{ db: {{ image: tester }}, other: {{ image: db }} }}\nx-splitbrain: {{ {keys} }}"
+        ))
+    };
+    assert!(with("majority: true").unwrap().0.majority);
+    let error = with("swarm: { nodes: [3] }").unwrap_err();
+    assert!(error.starts_with("`x-splitbrain.swarm`: "), "{error}");
+}
