@@ -212,7 +212,12 @@ fn tables<'a>(table: &'a toml::Table, name: &str) -> impl Iterator<Item = &'a to
 /// The first unknown key, wherever it is.
 fn unknown_key(table: &toml::Table) -> Option<Failure> {
     let thresholds = table.get("thresholds").and_then(toml::Value::as_table);
-    let elsewhere: Vec<&str> = ELSEWHERE.iter().map(|(name, _)| *name).collect();
+    // `control` is a hidden option.
+    let elsewhere: Vec<&str> = ELSEWHERE
+        .iter()
+        .map(|(name, _)| *name)
+        .chain(["control"])
+        .collect();
     let in_matrix = |matrix: &toml::Table| {
         let run = matrix
             .get("run")
