@@ -154,7 +154,7 @@ fn kind(claim: &Claim) -> &str {
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_reports::results::{CounterexampleOp, Counterexample, LatencyMs, StalenessFigures};
+    use splitbrain_reports::results::{Counterexample, CounterexampleOp, LatencyMs, StalenessFigures};
 
     use super::*;
 
