@@ -113,11 +113,16 @@ impl Cell {
     /// Whether its anomaly is a read of an outdated value.
     #[must_use]
     pub fn is_stale(&self) -> bool {
-        self.goes_back()
-            || matches!(
-                self.class(),
-                Some(AnomalyClass::StaleRead | AnomalyClass::NonMonotonicReads)
-            )
+        match self.class() {
+            Some(AnomalyClass::StaleRead | AnomalyClass::NonMonotonicReads) => true,
+            // This model differs from linearizability only in that reads may be stale.
+            Some(AnomalyClass::ConflictingOrder)
+                if self.model.as_deref() == Some(Consistency::OrderedSequential.name()) =>
+            {
+                true
+            }
+            _ => self.goes_back(),
+        }
     }
 }
 
@@ -137,4 +142,22 @@ pub fn model_held(model: &str, clients_moved: bool) -> String {
 /// `non-monotonic reads` for `non-monotonic-reads`.
 fn anomaly_in_words(name: &str) -> String {
     name.replace('-', " ").replace("non ", "non-")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_conflicting_order_is_stale_if_the_writes_are_ordered() {
+        let cell = |model: &str| Cell {
+            outcome: Outcome::Allowed,
+            model: Some(model.to_owned()),
+            refuted: Some("linearizable".to_owned()),
+            anomaly: Some("conflicting-order".to_owned()),
+            ..Cell::not_tested("zab", "local", "")
+        };
+        assert!(cell("ordered-sequential").is_stale());
+        assert!(!cell("session").is_stale());
+    }
 }
