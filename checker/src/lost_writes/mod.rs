@@ -96,11 +96,19 @@ impl<'a> LostWrites<'a> {
         matches!(class, A::StaleRead | A::NonMonotonicReads | A::ConflictingOrder)
     }
 
-    /// Reclassifies a counterexample from a part of the history, if the write that it misses was lost.
+    /// Reclassifies a counterexample from a part of the history, if the write that it misses was lost. If that write
+    /// was never acknowledged, only the reason changes.
     pub fn classify(&self, found: &mut Counterexample) {
-        if let Some(write) = self.missed_by(found).filter(|_| Self::can_explain(found.class)) {
-            found.reason = format!("{} was lost: {}", write.action, found.reason);
-            found.class = AnomalyClass::LostWrite;
+        match self.missed_by(found).filter(|_| Self::can_explain(found.class)) {
+            Some(write) if write.outcome == Outcome::Ok => {
+                found.reason = format!("{} was lost: {}", write.action, found.reason);
+                found.class = AnomalyClass::LostWrite;
+            }
+            Some(write) => {
+                let what = "was never acknowledged, but its value was read and then vanished";
+                found.reason = format!("{} {what}: {}", write.action, found.reason);
+            }
+            None => {}
         }
     }
 

@@ -234,7 +234,7 @@ fn a_lost_write_is_distinguished_from_a_stale_read() {
 }
 
 #[test]
-fn a_write_that_was_only_read_can_be_lost_too() {
+fn a_write_that_was_only_read_vanishes_but_is_not_lost() {
     let unknown = Op {
         outcome: Outcome::Info,
         ..of(1, write(2, (20, 30)))
@@ -247,6 +247,7 @@ fn a_write_that_was_only_read_can_be_lost_too() {
         of(1, read(1, (70, 80))),
         of(2, read(1, (70, 80))),
     ]);
-    assert_eq!(class, AnomalyClass::LostWrite);
-    assert!(reason.starts_with("write 2 was lost: process "), "{reason}");
+    assert_eq!(class, AnomalyClass::NonMonotonicReads);
+    let start = "write 2 was never acknowledged, but its value was read and then vanished: process ";
+    assert!(reason.starts_with(start), "{reason}");
 }
