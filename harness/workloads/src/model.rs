@@ -150,9 +150,15 @@ impl Model {
         self.built_in().is_some() && calls.iter().all(|call| &*call.f == "read")
     }
 
+    /// Whether its calls request leases of a duration.
+    #[must_use]
+    pub fn has_leases(self) -> bool {
+        self.is_one_of(&[BuiltIn::LeasedLock, BuiltIn::LeaseExpiry])
+    }
+
     /// Removes the requested lease durations from the calls, because they are meaningless once clocks have been skewed.
     pub fn ignore_durations(self, calls: &mut [Call]) {
-        if self.is_one_of(&[BuiltIn::LeasedLock, BuiltIn::LeaseExpiry]) {
+        if self.has_leases() {
             let leases = calls
                 .iter_mut()
                 .filter(|call| matches!(&*call.f, "acquire" | "grant"));

@@ -1,5 +1,6 @@
 //! Leases, one per key. `grant ms` completes with `{:ttl ms :term n}`: the TTL that the server chose, which may be
-//! longer, and the term of its leader. `renew` and `read` complete with whether the lease is still held.
+//! longer, and the term of its leader. `renew` and `read` complete with whether the lease is still held. A `renew`
+//! that succeeded while clocks were skewed may complete with `:untimed`: it may extend its lease, but need not.
 //!
 //! A lease begins no earlier than the invocation of its grant or renewal, which gives an exact lower bound for its
 //! expiry. There is no such upper bound, because an unavailable system revokes nothing and a new leader restarts every
@@ -72,6 +73,7 @@ fn is_held(call: &Call) -> Result<Option<bool>, String> {
     match answer(call) {
         None => Ok(None),
         Some(Datum::Bool(is_held)) => Ok(Some(*is_held)),
+        Some(Datum::Keyword(name)) if &**name == "untimed" && &*call.f == "renew" => Ok(None),
         Some(other) => Err(wrong_value(call, "true or false", other)),
     }
 }
