@@ -9,8 +9,11 @@ use std::time::Duration;
 
 use splitbrain_service::wire::{ErrorCode, Outcome, Reply, ReplyBody, RequestBody, Served, outcome_of};
 
-use crate::client::UNAUTHORIZED;
+use crate::client::{MALFORMED, UNAUTHORIZED};
 use crate::secrets::redact;
+
+/// The error of a call whose client failed, as opposed to the server. It ends the run with an error.
+pub const CLIENT_FAILED: ErrorCode = ErrorCode(u16::MAX - 4);
 
 /// One request and its time limit.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -52,7 +55,7 @@ pub struct Completion {
     pub error: Option<ErrorCode>,
     /// The error message; empty if the operation is ok.
     pub text: String,
-    /// Whether the response was malformed. That ends the run with an error.
+    /// Whether the response was malformed. That ends the run.
     pub is_unreadable: bool,
 }
 
@@ -70,20 +73,21 @@ impl Completion {
     /// The completion of a call without a response.
     #[must_use]
     pub fn without_reply(code: ErrorCode, is_read: bool, text: String) -> Self {
-        let code = if code == UNAUTHORIZED {
-            ErrorCode::ABORT
-        } else {
-            code
+        let is_unreadable = matches!(code, MALFORMED | CLIENT_FAILED);
+        let code = match code {
+            UNAUTHORIZED => ErrorCode::ABORT,
+            MALFORMED => ErrorCode::CRASH,
+            _ => code,
         };
         Self {
-            outcome: outcome_of(code, is_read),
+            outcome: outcome_of(if is_unreadable { ErrorCode::CRASH } else { code }, is_read),
             reply: None,
             error: Some(code),
             text: match redact(&text) {
                 Cow::Borrowed(_) => text,
                 Cow::Owned(redacted) => redacted,
             },
-            is_unreadable: false,
+            is_unreadable,
         }
     }
 

@@ -19,7 +19,7 @@ use crate::optimistic::{Lost, without_effect};
 use crate::status::StatusError;
 use crate::stream::Stream;
 
-/// Marks a response that does not follow the protocol. It ends the run with an error, and never reaches a history.
+/// Marks a response or a stored value that cannot be decoded. It is a finding that ends the run, and never reaches a history.
 pub(crate) const MALFORMED: ErrorCode = ErrorCode(u16::MAX - 1);
 /// Marks credentials or TLS settings that the server does not accept.
 pub(crate) const UNAUTHORIZED: ErrorCode = ErrorCode(u16::MAX - 2);
@@ -222,10 +222,7 @@ impl Connection for Calls {
                 };
                 Completion::of(reply, call.body.is_read())
             }
-            Err((MALFORMED, text)) => Completion {
-                is_unreadable: true,
-                ..call.error(ErrorCode::CRASH, text)
-            },
+
             Err((code, text)) => call.error(code, text),
         }
     }

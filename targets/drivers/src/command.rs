@@ -22,10 +22,11 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::process::{Child, ChildStdin, ChildStdout};
 use tokio::time::{Instant, timeout, timeout_at};
 
-use crate::call::{Call, Completion};
-use crate::client::RESPONSE_BYTES_MAX;
-use crate::driver::{Connection, Driver, Endpoint, not_configured};
+use crate::call::{CLIENT_FAILED, Call, Completion};
+use crate::client::{MALFORMED, RESPONSE_BYTES_MAX};
+use crate::driver::{Connection, Driver, Endpoint, LateResponse, not_configured};
 use crate::json_lines::{self, decode_response};
+use crate::late::Late;
 use crate::settings::{External, Program, SettingError, Settings};
 use crate::status::{NodeStatus, StatusError};
 use crate::transcript;
@@ -65,6 +66,7 @@ struct Process {
     last_msg_id: u64,
     /// Whether the last request has no response yet.
     is_busy: bool,
+    late: Late,
 }
 
 impl Pool {
@@ -100,6 +102,7 @@ impl Pool {
             unsent: Vec::new(),
             last_msg_id: 0,
             is_busy: false,
+            late: Late::default(),
         };
         let nodes: Vec<String> = self.programs.iter().map(|(id, _)| id.to_string()).collect();
         let body = [
@@ -179,6 +182,7 @@ impl Process {
             while let Some(line) = self.received.next_line() {
                 let line = line.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
                 transcript::received(|| transcript::excerpt(line));
+                self.late.deliver(line);
                 if let Some(reply) = decode_response(line, body, self.last_msg_id)? {
                     self.is_busy = false;
                     return Ok(reply);
@@ -247,17 +251,24 @@ impl Connection for Lease {
             return call.error(ErrorCode::NODE_NOT_FOUND, "the client program has exited");
         };
         let result = process.call(&self.client, call).await;
+        let is_initialized = process.last_msg_id > 1;
         result.unwrap_or_else(|error| {
             self.process = None;
-            Completion {
-                is_unreadable: true,
-                ..call.error(ErrorCode::CRASH, self.pool.failure(&error))
-            }
+            // A response that cannot be decoded may hold a value from the server.
+            let is_response = error.kind() == io::ErrorKind::InvalidData && is_initialized;
+            let code = if is_response { MALFORMED } else { CLIENT_FAILED };
+            call.error(code, self.pool.failure(&error))
         })
     }
 
     fn is_usable(&self) -> bool {
         self.process.is_some()
+    }
+
+    fn late_response(&mut self) -> Option<LateResponse> {
+        self.process
+            .as_mut()
+            .map(|process| process.late.expect(process.last_msg_id))
     }
 }
 
@@ -280,6 +291,14 @@ impl Driver for ClientProgram {
 
     fn versions(&self) -> Option<&'static str> {
         Some("none")
+    }
+
+    fn reports_election_terms(&self) -> bool {
+        true
+    }
+
+    fn starts_programs(&self) -> bool {
+        true
     }
 
     fn configure(&self, settings: &Settings<'_>) -> Result<Option<Box<dyn Driver>>, SettingError> {

@@ -10,7 +10,7 @@ use splitbrain_consensus::{NodeId, Role};
 
 use crate::call::{Call, Completion};
 use crate::command::ClientProgram;
-use crate::driver::{Action, Connection, Driver, Endpoint, ReadMode};
+use crate::driver::{Action, Connection, Driver, Endpoint, LateResponse, ReadMode};
 use crate::membership::Membership;
 use crate::settings::{Host, Program, SettingError, Settings};
 use crate::status::{NodeStatus, StatusError};
@@ -284,6 +284,10 @@ impl Driver for Configured {
         self.leaders.is_some() || self.protocol().routes_requests()
     }
 
+    fn starts_programs(&self) -> bool {
+        self.clients().starts_programs()
+    }
+
     fn connects_to_leader(&self) -> bool {
         self.leaders.is_some()
     }
@@ -348,5 +352,13 @@ impl Connection for ToLeader {
 
     fn is_usable(&self) -> bool {
         self.connection.is_usable() && self.leaders.of(self.node) == Some(self.leader)
+    }
+
+    fn late_response(&mut self) -> Option<LateResponse> {
+        self.connection.late_response()
+    }
+
+    fn close(self: Box<Self>) {
+        self.connection.close();
     }
 }

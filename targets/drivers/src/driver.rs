@@ -3,6 +3,7 @@
 use std::fmt;
 use std::io;
 use std::net::SocketAddr;
+use std::pin::Pin;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -203,6 +204,12 @@ pub trait Driver: Send + Sync {
         false
     }
 
+    /// Whether each client is a program, which `connect` starts and keeps for later connections. A run then connects once
+    /// before its load.
+    fn starts_programs(&self) -> bool {
+        false
+    }
+
     /// Whether the first call on each connection must be `Connect`, which opens or resumes a session.
     fn has_sessions(&self) -> bool {
         false
@@ -247,4 +254,15 @@ pub trait Connection: Send {
 
     /// Whether another call may be made. If not, the client reconnects.
     fn is_usable(&self) -> bool;
+
+    /// The response to the call that has just timed out, if the protocol can still deliver it.
+    fn late_response(&mut self) -> Option<LateResponse> {
+        None
+    }
+
+    /// Ends the connection. It may keep waiting for a late response in the background.
+    fn close(self: Box<Self>) {}
 }
+
+/// A response that arrives after its timeout; `None` if it never does.
+pub type LateResponse = Pin<Box<dyn Future<Output = Option<Completion>> + Send>>;

@@ -13,12 +13,14 @@ use splitbrain_service::wire::{
     ErrorCode, LineBuffer, Outcome, Reply, ReplyBody, Request, RequestBody, decode_other_reply, decode_reply,
     encode_request,
 };
-use tokio::io::AsyncReadExt as _;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::call::{Call, Completion};
 use crate::connector::{Connector, rejected};
-use crate::driver::{Action, Connection, Driver, Endpoint};
+use crate::driver::{Action, Connection, Driver, Endpoint, LateResponse};
+use crate::late::Late;
 use crate::membership::Membership;
 use crate::settings::{SettingError, Settings};
 use crate::status::{NodeStatus, StatusError};
@@ -30,6 +32,9 @@ const ANSWER_BYTES_MAX: usize = 16 << 20;
 
 /// How much of a malformed response an error quotes.
 const SHOWN_BYTES_MAX: usize = 200;
+/// How long a closed connection waits for a late response, and how many connections may do so at a time.
+const LINGER: Duration = Duration::from_secs(10);
+static LINGERING: Semaphore = Semaphore::const_new(64);
 
 /// The action of a system that implements the request `transfer_leadership`.
 pub const TRANSFER_LEADERSHIP: Action = Action {
@@ -218,7 +223,7 @@ pub(crate) fn decode_response(line: &[u8], body: &RequestBody<'_>, msg_id: u64) 
 }
 
 /// A connection to one node, with one call in progress at a time. The late response to a call that timed out is
-/// recognized by its ID, and skipped.
+/// recognized by its ID.
 #[derive(Debug)]
 pub struct ClientConn {
     stream: Stream,
@@ -228,6 +233,7 @@ pub struct ClientConn {
     line: Vec<u8>,
     received: LineBuffer,
     usable: bool,
+    late: Late,
 }
 
 impl ClientConn {
@@ -258,6 +264,7 @@ impl ClientConn {
             last_msg_id: 0,
             line: Vec::with_capacity(256),
             received: LineBuffer::new(ANSWER_BYTES_MAX),
+            late: Late::default(),
             usable: true,
         })
     }
@@ -273,6 +280,17 @@ impl ClientConn {
             }
             end => end.is_some(),
         }
+    }
+
+    /// Closes the sending half, so that the server can release the connection, and reads the late responses.
+    async fn linger(mut self: Box<Self>) -> io::Result<()> {
+        self.stream.shutdown().await?;
+        while !self.late.is_empty() && self.stream.read_buf(self.received.spare()).await? > 0 {
+            while let Some(line) = self.received.next_line() {
+                self.late.deliver(line.map_err(invalid)?);
+            }
+        }
+        Ok(())
     }
 
     async fn send(&mut self, body: &RequestBody<'_>) -> io::Result<()> {
@@ -295,6 +313,7 @@ impl ClientConn {
             while let Some(line) = self.received.next_line() {
                 let line = line.map_err(invalid)?;
                 transcript::received(|| transcript::excerpt(line));
+                self.late.deliver(line);
                 if let Some(reply) = decode_response(line, body, self.last_msg_id)? {
                     return Ok(reply);
                 }
@@ -357,6 +376,18 @@ impl Connection for ClientConn {
 
     fn is_usable(&self) -> bool {
         self.usable
+    }
+
+    fn late_response(&mut self) -> Option<LateResponse> {
+        self.usable.then(|| self.late.expect(self.last_msg_id))
+    }
+
+    fn close(self: Box<Self>) {
+        if !self.late.is_empty()
+            && let Ok(permit) = LINGERING.try_acquire()
+        {
+            tokio::spawn(async move { (timeout(LINGER, self.linger()).await, permit) });
+        }
     }
 }
 

@@ -10,7 +10,7 @@ use splitbrain_service::objects::{Content, Object, Objects, Step};
 use splitbrain_service::wire::{ErrorCode, ReplyBody};
 use tokio::time::Instant;
 
-use crate::client::{MALFORMED, UNAUTHORIZED};
+use crate::client::{MALFORMED, UNAUTHORIZED, malformed};
 
 /// Why there is no answer, and what that says of the request.
 pub(crate) type Lost = (ErrorCode, String);
@@ -67,8 +67,8 @@ pub(crate) async fn serve(
         let mut objects: Objects = touched.iter().cloned().zip(contents).collect();
         // The store has versions of its own.
         let Ok(brought) = objects.execute(Version(0), steps) else {
-            let text = "an object does not have the type that the request expects";
-            return Ok(ReplyBody::error(ErrorCode::PRECONDITION_FAILED, text));
+            // Every workload stores one type in each of its objects.
+            return Err(malformed("an object does not have the type that was written"));
         };
         let is_done = steps.iter().all(Step::is_read) || {
             let after = objects.answer(&reads).expect("every object can be read");
@@ -137,10 +137,7 @@ pub(crate) fn decode(text: &[u8]) -> Result<Content, Lost> {
     });
     told.ok_or_else(|| {
         let text = String::from_utf8_lossy(text);
-        (
-            ErrorCode::CRASH,
-            format!("{text:?} is not a value that was written"),
-        )
+        malformed(format!("{text:?} is not a value that was written"))
     })
 }
 

@@ -155,6 +155,11 @@ impl Hosts {
             .or_else(|| self.0.iter().find(has_alias))
     }
 
+    /// Whether they are an existing cluster, which also holds other data.
+    pub(crate) fn is_external(&self) -> bool {
+        self.0.first().and_then(Host::external).is_some()
+    }
+
     /// What the names of the run's keys and tables begin with. It is empty in the sandbox.
     pub(crate) fn key_prefix(&self) -> String {
         self.0

@@ -22,6 +22,7 @@ pub(super) struct Access {
     pub(super) login: Option<(String, String)>,
     tokens: Arc<Mutex<BTreeMap<NodeId, Token>>>,
     pub(super) namespace: Namespace,
+    pub(super) is_external: bool,
     /// On an existing cluster, a revision before the run's first write. Watches skip the history up to it, which may be
     /// compacted.
     pub(super) first_revision: Arc<AtomicU64>,
@@ -43,17 +44,18 @@ impl Access {
             "progress-requests",
             VALUE_BYTES_MAX,
         ])?;
-        let key_prefix = settings.hosts.key_prefix();
+        let is_external = settings.hosts.is_external();
         Ok(Self {
             padding: Padding::read(settings)?,
             omits_deletes: settings.table.flag("deletes")? == Some(false),
             // A compaction would also discard the history of an existing cluster's other keys.
-            omits_compaction: settings.table.flag("compaction")? == Some(false) || !key_prefix.is_empty(),
+            omits_compaction: settings.table.flag("compaction")? == Some(false) || is_external,
+            is_external,
             omits_progress_requests: settings.table.flag("progress-requests")? == Some(false),
             connector: Connector::new(settings)?,
             login: settings.table.login()?,
             tokens: Arc::default(),
-            namespace: Namespace(key_prefix),
+            namespace: Namespace(settings.hosts.key_prefix()),
             first_revision: Arc::default(),
         })
     }

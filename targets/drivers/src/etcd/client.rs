@@ -16,9 +16,10 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use super::access::{Access, Token};
 use super::gateway::{self, Answer, EXPIRED, Post};
+use super::lease::KEEP_ALIVE;
 use super::watch::Watch;
 use crate::call::{Call, Completion};
-use crate::client::{UNAUTHORIZED, failure, no_status};
+use crate::client::{UNAUTHORIZED, failure, malformed, no_status};
 use crate::driver::{Connection, Endpoint};
 use crate::http_client::{check_tls, open};
 use crate::optimistic::{Lost, without_effect};
@@ -104,7 +105,7 @@ impl EtcdConn {
         };
         let mut answer = self.ask(post).await?;
         answer.strip(self.access.padding);
-        answer.reply(body).map_err(|text| (ErrorCode::CRASH, text))
+        answer.reply(body).map_err(malformed)
     }
 
     /// Sends a request, and logs in if necessary. A member forgets its tokens when it restarts. It checks the token before it proposes
@@ -158,11 +159,15 @@ impl EtcdConn {
             check_tls(status.as_u16(), &String::from_utf8_lossy(&body))?;
             return Err(gateway::failure(status.as_u16(), &body));
         }
-        let answer: Answer = self
-            .access
-            .namespace
-            .decode(&body)
-            .map_err(|error| (ErrorCode::CRASH, format!("malformed response: {error}")))?;
+        let answer: Answer =
+            self.access
+                .namespace
+                .decode(&body)
+                .map_err(|error| match post.path == KEEP_ALIVE {
+                    // A stream may end early, or with an error after its message.
+                    true => (ErrorCode::CRASH, format!("the keep-alive stream failed: {error}")),
+                    false => malformed(error.to_string()),
+                })?;
         self.term = answer.result.as_deref().unwrap_or(&answer).header.raft_term;
         Ok(answer)
     }
@@ -224,7 +229,7 @@ pub(super) async fn check_access(access: &Access, at: Endpoint) -> Result<(), St
         .await
         .map_err(no_status)
     };
-    let is_external = !access.namespace.0.is_empty();
+    let is_external = access.is_external;
     match read.await {
         Ok(answer) if is_external => {
             access

@@ -9,6 +9,8 @@ use super::client::{EtcdConn, reply};
 use super::gateway::{Post, put, text};
 use crate::optimistic::{Lost, without_effect};
 
+pub(super) const KEEP_ALIVE: &str = "/v3/lease/keepalive";
+
 fn key(body: &Map<String, Value>) -> Result<String, Lost> {
     Ok(format!("leased/{}", integer(body, "key")?))
 }
@@ -41,7 +43,7 @@ impl EtcdConn {
 
     pub(super) async fn renew(&mut self, body: &Map<String, Value>) -> Result<ReplyBody, Lost> {
         let renew = Post {
-            path: "/v3/lease/keepalive",
+            path: KEEP_ALIVE,
             body: json!({ "ID": body.get("lease") }),
         };
         // The response is a stream, so it can fail after its status line.

@@ -7,6 +7,7 @@ use splitbrain_service::wire::{ErrorCode, ReplyBody};
 
 use super::client::EtcdConn;
 use super::gateway::{KeyValue, Post, is_of, put, text, txn};
+use crate::client::malformed;
 use crate::optimistic::{Lost, without_effect};
 
 /// How many messages of each log a poll brings.
@@ -70,10 +71,7 @@ impl EtcdConn {
         });
         let polled: serde_json::Map<String, Value> = polled.collect::<Result<_, Lost>>()?;
         if polled.len() != logs.len() {
-            return Err((
-                ErrorCode::CRASH,
-                "the response lacks some of the requested logs".to_owned(),
-            ));
+            return Err(malformed("the response lacks some of the requested logs"));
         }
         let answer = [
             ("type".to_owned(), "poll_ok".into()),
@@ -85,6 +83,6 @@ impl EtcdConn {
 
 /// A message with its offset.
 fn told(message: &KeyValue) -> Result<Value, Lost> {
-    let value = message.integer().map_err(|text| (ErrorCode::CRASH, text))?;
+    let value = message.integer().map_err(malformed)?;
     Ok(json!([message.create_revision, value]))
 }

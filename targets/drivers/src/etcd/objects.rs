@@ -12,6 +12,7 @@ use splitbrain_service::wire::{ErrorCode, ReplyBody};
 use super::SERIALIZABLE;
 use super::client::EtcdConn;
 use super::gateway::{KeyValue, Post, is_of, put, text, txn};
+use crate::client::malformed;
 use crate::key_access::KeyAccess;
 use crate::optimistic::{self, Held, Lost, Store, decode, encode, name, without_effect};
 
@@ -86,7 +87,7 @@ impl EtcdConn {
         let mut response = self.ask(Post { path, body }).await?;
         response.strip(padding);
         let found = response.kvs.first().map(KeyValue::integer).transpose();
-        Ok(access.reply(found.map_err(|text| (ErrorCode::CRASH, text))?))
+        Ok(access.reply(found.map_err(malformed)?))
     }
 
     async fn transact(&mut self, asked: &forms::Asked, is_serializable: bool) -> Result<ReplyBody, Lost> {
@@ -117,12 +118,7 @@ impl EtcdConn {
                 .ok()
         };
         let elements: Option<Vec<i64>> = found.iter().map(element).collect();
-        let strange = || {
-            (
-                ErrorCode::CRASH,
-                "the set contains an element that no client adds".to_owned(),
-            )
-        };
+        let strange = || malformed("the set contains an element that no client adds");
         elements.map(Content::List).ok_or_else(strange)
     }
 
@@ -153,12 +149,7 @@ impl EtcdConn {
         let look = txn(&[], slice::from_ref(&find), &[]);
         let mut answer = self.ask(look).await.map_err(without_effect)?;
         loop {
-            let strange = || {
-                (
-                    ErrorCode::CRASH,
-                    "the response lacks the contents of the queue".to_owned(),
-                )
-            };
+            let strange = || malformed("the response lacks the contents of the queue");
             let found = answer.ranges().next().ok_or_else(strange)?;
             if found.is_empty() {
                 return Ok(Content::Nothing);
@@ -166,7 +157,7 @@ impl EtcdConn {
             answer = self.ask(take_first(&found, &find)).await?;
             for key in &found {
                 if answer.succeeded {
-                    let value = key.integer().map_err(|text| (ErrorCode::CRASH, text))?;
+                    let value = key.integer().map_err(malformed)?;
                     return Ok(Content::Number(value));
                 }
                 answer = answer.instead();
@@ -223,10 +214,7 @@ impl Store for Keys<'_> {
             .map(|held| held.map(|(content, version)| Held { content, version }))
             .collect::<Result<_, Lost>>()?;
         if held.len() != objects.len() {
-            return Err((
-                ErrorCode::CRASH,
-                "the response lacks some of the requested keys".to_owned(),
-            ));
+            return Err(malformed("the response lacks some of the requested keys"));
         }
         Ok(held)
     }

@@ -17,6 +17,7 @@ use super::access::Access;
 use super::client::{ANSWER_BYTES_MAX, EtcdConn, reply};
 use super::gateway::{Header, KeyValue, Post, number, text};
 use super::namespace::Namespace;
+use crate::client::malformed;
 use crate::http_client::open;
 use crate::optimistic::Lost;
 
@@ -230,10 +231,10 @@ impl Response {
             let key = str::from_utf8(&kv.key)
                 .ok()
                 .and_then(|key| key.strip_prefix(WATCHED[0])?.parse::<i64>().ok());
-            let key = key.ok_or_else(|| failed("it reported a key that no client writes"))?;
+            let key = key.ok_or_else(|| malformed("the watch reported a key that no client writes"))?;
             let value = match is_mvcc && kind == "DELETE" {
                 true => None,
-                false => Some(kv.integer().map_err(failed)?),
+                false => Some(kv.integer().map_err(malformed)?),
             };
             *next = kv.mod_revision.saturating_add(1);
             Ok(json!([kv.mod_revision, key, value]))

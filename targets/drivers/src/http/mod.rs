@@ -187,7 +187,7 @@ impl Driver for Http {
                 let has_prefix = table
                     .raw(key)
                     .is_some_and(|raw| raw.to_string().contains("key_prefix"));
-                if !has_prefix && !settings.hosts.key_prefix().is_empty() {
+                if !has_prefix && settings.hosts.is_external() {
                     let message = format!(
                         "on an existing cluster, each run needs keys of its own; use {{{{ key_prefix }}}} in `{key}`"
                     );

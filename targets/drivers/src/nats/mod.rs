@@ -43,6 +43,7 @@ pub struct Nats {
     token: Option<String>,
     /// The beginning of the names of the stream and its subjects, on an existing cluster.
     key_prefix: String,
+    is_external: bool,
     padding: Padding,
 }
 
@@ -56,6 +57,7 @@ pub static NATS: Nats = Nats {
     system_login: None,
     token: None,
     key_prefix: String::new(),
+    is_external: false,
     padding: Padding::NONE,
 };
 
@@ -115,6 +117,7 @@ impl Driver for Nats {
             system_login: table.text("system-user")?.map(|user| (user, system_password)),
             token: table.text("token")?,
             key_prefix: settings.hosts.key_prefix(),
+            is_external: settings.hosts.is_external(),
             monitor_port: table.number("monitor-port")?.unwrap_or(8222),
             replicas: Some(table.number("replicas")?.map_or(all, usize::from)),
             login: table.text("user")?.map(|user| (user, password)),

@@ -69,7 +69,7 @@ impl Group {
 /// Asks a server where it stands.
 pub(crate) async fn status(driver: &Nats, of: Endpoint) -> Result<NodeStatus, StatusError> {
     // An existing cluster has other streams too, and the endpoint does not say which group belongs to which.
-    if !driver.key_prefix.is_empty() {
+    if driver.is_external {
         return without_group(driver, of, false).await;
     }
     let told = timeout(

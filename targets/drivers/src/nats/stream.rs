@@ -13,6 +13,7 @@ use tokio::time::Instant;
 
 use super::Nats;
 use super::client::NatsConn;
+use crate::client::malformed;
 use crate::driver::Endpoint;
 use crate::optimistic::{Lost, without_effect};
 use crate::padding::Padding;
@@ -204,7 +205,7 @@ pub(crate) async fn prepare(driver: &Nats, at: Endpoint) -> Result<(), StatusErr
 fn read<T: DeserializeOwned>(answer: &[u8]) -> Result<T, Lost> {
     serde_json::from_slice(answer).map_err(|error| {
         let text = String::from_utf8_lossy(answer);
-        (ErrorCode::CRASH, format!("malformed response {text:?}: {error}"))
+        malformed(format!("{error} in {text:?}"))
     })
 }
 

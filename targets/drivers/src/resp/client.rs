@@ -173,9 +173,7 @@ fn command_of(tag: &str, step: &Step) -> Result<Command, Lost> {
 fn content_of(step: &Step, frame: Frame) -> Result<Content, Lost> {
     Ok(match (step, accepted(frame)?) {
         (Step::Write(..), Frame::Text(_)) | (Step::Read(_) | Step::Take(_), Frame::Nil) => Content::Nothing,
-        (Step::Read(_) | Step::Take(_), Frame::Text(text)) => {
-            decode(text.as_bytes()).map_err(|(_, text)| malformed(text))?
-        }
+        (Step::Read(_) | Step::Take(_), Frame::Text(text)) => decode(text.as_bytes())?,
         (Step::Read(_) | Step::ReadFrom(..), Frame::Array(elements)) => {
             let element = |frame| value(frame, Padding::NONE)?.ok_or_else(|| unexpected(&Frame::Nil));
             Content::List(elements.into_iter().map(element).collect::<Result<_, _>>()?)

@@ -127,7 +127,7 @@ impl S3Client {
 
     pub(super) async fn create_bucket(&mut self) -> Result<(), Lost> {
         // On an existing service, the run creates only what has its prefix.
-        if self.config.key_prefix.is_empty() && self.check_bucket().await.is_err() {
+        if !self.config.is_external && self.check_bucket().await.is_err() {
             accepted(self.send(Method::PUT, "", None, String::new()).await?)?;
         }
         self.list().await?;

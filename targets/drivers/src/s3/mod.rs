@@ -32,6 +32,7 @@ struct Config {
     connector: Connector,
     bucket: String,
     key_prefix: String,
+    is_external: bool,
     padding: Padding,
     credentials: Option<Credentials>,
     /// Whether the store implements conditional PUT, which is probed when the cluster is prepared.
@@ -136,6 +137,7 @@ impl Driver for S3 {
             connector: Connector::new(settings)?,
             bucket,
             key_prefix: settings.hosts.key_prefix(),
+            is_external: settings.hosts.is_external(),
             credentials,
             padding: Padding::read(settings)?,
             has_conditions: AtomicBool::new(true),

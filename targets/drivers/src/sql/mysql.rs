@@ -2,6 +2,7 @@
 
 mod replication;
 
+use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 
@@ -181,7 +182,8 @@ impl Driver for MySql {
 #[derive(Debug)]
 pub(super) struct MariaDbConn {
     conn: Conn,
-    table: String,
+    /// Each statement for the run's table.
+    statements: BTreeMap<&'static str, String>,
     /// The level that the session has, by the server's name of it.
     level: Option<&'static str>,
     /// Whether its server first catches up with the others of its cluster.
@@ -260,7 +262,9 @@ impl MariaDbConn {
     async fn connect(account: &Account, to: Endpoint) -> io::Result<Self> {
         Ok(Self {
             conn: timeout(to.timeout, open(account, true, to.addr)).await??,
-            table: account.table.to_string(),
+            statements: [READ, WRITE, APPEND, IS_THERE]
+                .map(|sql| (sql, in_table(&account.table, sql)))
+                .into(),
             level: None,
             is_synced: false,
             prepares_each: false,
@@ -289,7 +293,7 @@ impl MariaDbConn {
 
     /// Whether the server has its cluster still: only one that has caught up knows.
     async fn has_cluster(&mut self) -> bool {
-        self.sync(true).await.is_ok() && self.order(&in_table(&self.table, IS_THERE)).await.is_ok()
+        self.sync(true).await.is_ok() && self.order(&self.statements[IS_THERE].clone()).await.is_ok()
     }
 
     /// Prepares what the connection has not prepared yet. Galera does not tell of a transaction that it undoes while a statement is being
@@ -297,7 +301,7 @@ impl MariaDbConn {
     async fn prepare_all(&mut self) -> Result<(), Trouble> {
         for statement in [READ, WRITE, APPEND] {
             self.conn
-                .prep(in_table(&self.table, statement))
+                .prep(self.statements[statement].as_str())
                 .await
                 .map_err(|error| trouble(&error))?;
         }
@@ -306,7 +310,7 @@ impl MariaDbConn {
 
     /// Executes a statement, and returns the first column of its first row. The library caches prepared statements.
     async fn execute(&mut self, sql: &'static str, values: Params) -> Result<Option<String>, Trouble> {
-        let sql = in_table(&self.table, sql);
+        let sql = self.statements[sql].as_str();
         transcript::sent(|| format!("{sql} with {values:?}"));
         let done = async {
             let statement = self.conn.prep(sql).await?;

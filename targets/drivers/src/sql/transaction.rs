@@ -13,6 +13,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::SINGLE_ROW;
 use crate::call::{Call, Completion};
+use crate::client::MALFORMED;
 use crate::client::register_name;
 use crate::optimistic::{decode, encode, name};
 use crate::padding::Padding;
@@ -59,8 +60,6 @@ struct Unserved {
     text: String,
     /// Whether a transaction may still be open: then the session cannot be used again.
     is_open: bool,
-    /// Whether the database answered something that nobody had written.
-    is_unreadable: bool,
 }
 
 impl Unserved {
@@ -69,7 +68,6 @@ impl Unserved {
             code,
             text: text.into(),
             is_open: false,
-            is_unreadable: false,
         }
     }
 
@@ -115,18 +113,7 @@ pub(super) async fn complete(
             };
             (Completion::of(reply, is_read), true)
         }
-        Err(Unserved {
-            code,
-            text,
-            is_open,
-            is_unreadable,
-        }) => {
-            let completion = Completion {
-                is_unreadable,
-                ..Completion::without_reply(code, is_read, text)
-            };
-            (completion, !is_open)
-        }
+        Err(Unserved { code, text, is_open }) => (Completion::without_reply(code, is_read, text), !is_open),
     }
 }
 
@@ -266,7 +253,10 @@ async fn take(session: &mut impl Session, step: &Step) -> Result<Content, Unserv
             let mut objects = Objects::from_iter([(object.clone(), held(session, object).await?)]);
             let results = objects.execute(Version(0), &[step.clone(), Step::Read(object.clone())]);
             let Ok(Ok([result, after])) = results.map(<[Content; 2]>::try_from) else {
-                return Err(Unserved::new(ErrorCode::ABORT, "the row has the wrong type"));
+                return Err(Unserved::new(
+                    MALFORMED,
+                    "a row does not have the type that was written",
+                ));
             };
             if !step.is_read() {
                 session
@@ -303,10 +293,7 @@ async fn held(session: &mut impl Session, object: &Object) -> Result<Content, Un
         true => &text,
         false => padding_of(session, object).strip_text(&text),
     };
-    decode(text.as_bytes()).map_err(|(code, text)| Unserved {
-        is_unreadable: true,
-        ..Unserved::new(code, text)
-    })
+    decode(text.as_bytes()).map_err(|(code, text)| Unserved::new(code, text))
 }
 
 #[cfg(test)]

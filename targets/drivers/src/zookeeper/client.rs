@@ -21,10 +21,11 @@ use super::jute::{
 use super::status::epoch;
 use super::{Access, QUORUM, SESSION_TIMEOUT_MS, SYNC_LOCAL};
 use crate::call::{Call, Completion};
-use crate::client::UNAUTHORIZED;
+use crate::client::{UNAUTHORIZED, malformed};
 use crate::driver::{Connection, Endpoint};
 use crate::optimistic::{Lost, without_effect};
 use crate::stream::Stream;
+use crate::transcript::excerpt;
 
 /// The longest answer that is read. That of a register takes some hundred bytes, that of a set may be long.
 const ANSWER_BYTES_MAX: i32 = 16 << 20;
@@ -55,7 +56,7 @@ pub(super) struct Answer {
 impl Answer {
     /// The part of the record that `read` reads.
     pub(super) fn read<T>(&self, read: impl FnOnce(&mut Reader<'_>) -> Option<T>) -> Result<T, Lost> {
-        read(&mut Reader(&self.record)).ok_or_else(|| broke("truncated response"))
+        read(&mut Reader(&self.record)).ok_or_else(|| malformed("truncated response"))
     }
 
     /// A refusal that is not foreseen. A server sends one instead of an effect, but which it may send after a proposal
@@ -86,7 +87,7 @@ fn late() -> Lost {
 /// A register's value.
 fn value(data: &[u8]) -> Result<i64, Lost> {
     let value = str::from_utf8(data).ok().and_then(|text| text.parse().ok());
-    value.ok_or_else(|| broke(format!("{data:?} is not an integer")))
+    value.ok_or_else(|| malformed(format!("`{}` is not a value that was written", excerpt(data))))
 }
 
 impl ZooKeeperConn {
@@ -279,10 +280,10 @@ impl ZooKeeperConn {
         let mut reader = Reader(&frame);
         let header = (reader.int(), reader.long(), reader.int());
         let (Some(answered), Some(zxid), Some(error)) = header else {
-            return Err(broke("truncated response"));
+            return Err(malformed("truncated response"));
         };
         if answered != xid {
-            return Err(broke(format!(
+            return Err(malformed(format!(
                 "received a response to request {answered}, expected {xid}"
             )));
         }

@@ -9,6 +9,7 @@ use tokio::time::Instant;
 
 use super::client::{ZooKeeperConn, broke};
 use super::jute::{CLOSE_SESSION, EPHEMERAL_SEQUENTIAL};
+use crate::client::malformed;
 use crate::driver::Endpoint;
 use crate::optimistic::{Lost, without_effect};
 
@@ -39,12 +40,12 @@ impl ZooKeeperConn {
         let number = made
             .strip_prefix(lock.as_str())
             .and_then(|name| name.strip_prefix('/'));
-        let number = number.ok_or_else(|| broke("the server created a znode with an unexpected name"))?;
+        let number = number.ok_or_else(|| malformed("the server created a znode with an unexpected name"))?;
         let all = session.children(&lock).await?;
         if all.iter().map(String::as_str).min() == Some(number) {
             let token = number
                 .parse()
-                .map_err(|_| broke(format!("{number:?} is not a number")))?;
+                .map_err(|_| malformed(format!("{number:?} is not a number")))?;
             let form = Form::Field("acquire_ok", "token");
             return Ok(ReplyBody::Other(form.answer(vec![Content::Number(token)])));
         }

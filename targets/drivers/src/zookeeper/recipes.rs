@@ -3,10 +3,11 @@
 
 use splitbrain_service::objects::Content;
 
-use super::client::{ZooKeeperConn, broke};
+use super::client::ZooKeeperConn;
 use super::jute::{
     ANY_VERSION, CREATE2, DELETE, GET_CHILDREN, NO_NODE, NODE_EXISTS, PERSISTENT, PERSISTENT_SEQUENTIAL,
 };
+use crate::client::malformed;
 use crate::optimistic::{Lost, without_effect};
 
 const SET: &str = "set";
@@ -24,7 +25,7 @@ impl ZooKeeperConn {
     pub(super) async fn elements(&mut self) -> Result<Content, Lost> {
         let elements = self.children(&self.path(SET)).await?;
         let elements = elements.iter().map(|element| element.parse().ok());
-        let strange = || broke("the set contains an element that no client adds");
+        let strange = || malformed("the set contains an element that no client adds");
         elements
             .collect::<Option<_>>()
             .map(Content::List)
@@ -58,7 +59,7 @@ impl ZooKeeperConn {
                 };
                 let value = str::from_utf8(&data).ok().and_then(|text| text.parse().ok());
                 let value = value.ok_or_else(|| {
-                    without_effect(broke("the queue contains an element that no client enqueues"))
+                    without_effect(malformed("the queue contains an element that no client enqueues"))
                 })?;
                 if self.delete(&path).await? {
                     return Ok(Content::Number(value));

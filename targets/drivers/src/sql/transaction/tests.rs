@@ -149,7 +149,7 @@ async fn what_nobody_wrote_is_told_as_it_came() {
         .await
         .unwrap_err();
     assert!(
-        unserved.is_unreadable && unserved.text.contains("7,x,"),
+        unserved.code == MALFORMED && unserved.text.contains("7,x,"),
         "{unserved:?}"
     );
 }
