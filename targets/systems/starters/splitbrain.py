@@ -5,7 +5,7 @@ your own (docs/guides/your-own-workload.md) uses `Op`, `Violation` and `UNKNOWN`
 
 An exception makes the outcome of a write unknown, which is always safe. Raise `Rejected` only if the request had no
 effect and never will. Turn off the client library's retries of writes: a write that is applied twice looks like a bug
-of the server.
+of the server. If a stored value cannot be decoded, return it as text instead of raising: that is a finding.
 """
 
 from __future__ import annotations
@@ -30,6 +30,10 @@ class Rejected(Exception):
     """The request certainly had no effect."""
 
 
+class ClientError(Exception):
+    """The client itself is wrong. That ends the run with an error."""
+
+
 class Unsupported(Exception):
     """The store does not implement the request."""
 
@@ -39,7 +43,8 @@ class Status:
     """The role of a node: "leader", "follower", or "candidate" if it knows no leader."""
 
     role: str
-    term: int = 1
+    term: int = 0
+    """Its election term, or 0 if it has none. Two leaders of one term are reported."""
 
 
 class Node(str):
@@ -174,6 +179,8 @@ def _serve_lines(connect: Callable[[Node], Store], lines: Iterable[bytes], send:
             response = _error(UNAVAILABLE, str(error))
         except Unsupported as error:
             response = _error(NOT_SUPPORTED, f"`{error}` is not implemented")
+        except ClientError:
+            raise
         except Exception as error:  # noqa: BLE001 - any failure leaves the outcome unknown
             # A late response could still arrive on the store's connection.
             store = None
@@ -202,7 +209,7 @@ def _dispatch(store: Store, request: Message) -> Message:
     if kind == "cas":
         was_set = store.cas(request["key"], request["from"], request["to"])
         if not isinstance(was_set, bool):
-            raise TypeError("cas must return True or False")
+            raise ClientError("cas must return True or False")
         return {} if was_set else _error(PRECONDITION_FAILED, "the register holds another value")
     if kind == "status":
         status = store.status()

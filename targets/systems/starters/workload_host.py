@@ -255,8 +255,12 @@ class Client(splitbrain.Store):
             # These are usually mistakes in the client, which its error message alone does not locate.
             print(explain(error), file=sys.stderr)
             raise
-        check_integers(result)
-        return {"value": json.loads(json.dumps(result, default=to_json, allow_nan=False))}
+        try:
+            check_integers(result)
+            return {"value": json.loads(json.dumps(result, default=to_json, allow_nan=False))}
+        except Exception as error:
+            # As a failed operation, the result would never be checked.
+            raise splitbrain.ClientError(f"the result of `{request['f']}` cannot be recorded: {error}") from error
 
 
 def main() -> None:
