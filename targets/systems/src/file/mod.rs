@@ -8,6 +8,7 @@ mod certificates;
 mod check;
 mod containers;
 mod external;
+mod limits;
 mod location;
 mod maelstrom;
 mod membership;
@@ -90,6 +91,12 @@ pub struct SystemSpec {
     /// How long the cluster may take to start, such as `90s`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start_timeout: Option<String>,
+    /// How long a healed cluster may refuse its clients before that is a finding, such as `30s`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recovery_time: Option<String>,
+    /// Whether each node measures leases with its own monotonic clock, so that no offset or jump shortens them.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub monotonic_leases: bool,
     /// The default of `--op-timeout`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub op_timeout: Option<String>,
@@ -201,6 +208,8 @@ pub struct SystemSpec {
     pub(crate) unsupported: Unsupported,
     #[serde(rename = "precondition", default, skip_serializing_if = "is_default")]
     pub(crate) preconditions: Vec<Precondition>,
+    #[serde(rename = "limit", default, skip_serializing_if = "is_default")]
+    pub(crate) limits: Vec<limits::Setting>,
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) server: Option<Server>,
     #[serde(default, skip_serializing_if = "is_default")]

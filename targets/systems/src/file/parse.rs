@@ -122,6 +122,7 @@ impl SystemSpec {
             .as_ref()
             .map_or(Ok(()), super::server::Server::check)?;
         self.check_swarm()?;
+        self.check_limits()?;
         self.validate_membership()
     }
 
