@@ -9,6 +9,7 @@
 //! data travel as JSON and as base64, and the scripts write text nodes only.
 
 pub mod assertions;
+pub mod assessment;
 mod assets;
 pub mod campaign;
 pub mod check;

@@ -5,6 +5,7 @@ use std::ops::Range;
 use serde::{Deserialize, Serialize};
 
 use crate::assertions::{Assertion, SATISFIED};
+use crate::assessment::Assessment;
 pub use crate::compat::{Fault, Results};
 use crate::messages::MessageStats;
 pub use crate::nemesis_event::NemesisEvent;
@@ -360,6 +361,9 @@ pub struct RunResults {
     pub verdict: RunVerdict,
     /// Why, in a sentence or two.
     pub reason: String,
+    /// The observations from which the verdict is derived.
+    #[serde(flatten)]
+    pub assessment: Assessment,
     /// The seed of the run.
     pub seed: u64,
     /// The command that runs it again.
@@ -512,7 +516,7 @@ pub struct EndedNode {
 
 impl RunResults {
     /// The revision that this release writes. A revision only adds fields.
-    pub const REVISION: u32 = 1;
+    pub const REVISION: u32 = 2;
 
     /// Parses the `results.json` of any release, and derives the fields that an earlier revision lacks.
     ///

@@ -99,9 +99,13 @@ fn fatal_line(lines: &[impl AsRef<str>]) -> Option<usize> {
 /// The panic or exception among the last lines of a process, or else the very last line.
 #[must_use]
 pub fn reason_for_exit(lines: &[String]) -> Option<String> {
-    let Some(at) = fatal_line(lines) else {
-        return lines.last().cloned();
-    };
+    fatal_message(lines).or_else(|| lines.last().cloned())
+}
+
+/// The panic or exception among the last lines of a process.
+#[must_use]
+pub fn fatal_message(lines: &[String]) -> Option<String> {
+    let at = fatal_line(lines)?;
     // Rust and C++ write the message on the next line.
     let continues = lines[at].ends_with(':') || lines[at].starts_with("terminate called");
     Some(match lines.get(at + 1).filter(|_| continues) {

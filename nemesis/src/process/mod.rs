@@ -34,7 +34,7 @@ pub use candor::Candor;
 pub use clock::{Bounds, ClockClaim, ClockControl, ClockOrder, ClockReading};
 pub use death::Death;
 pub use descendants::Exited;
-pub use log_tail::{last_lines, reason_for_exit};
+pub use log_tail::{fatal_message, last_lines, reason_for_exit};
 pub use memory::Memory;
 pub use nodes::{NodeProcesses, Nodes};
 pub use preload::find_faketime;

@@ -8,6 +8,7 @@ use serde_json::Value;
 
 use super::results::{Comparison, Row, Setting};
 use super::scenarios::Scenario;
+use crate::assessment::Assessment;
 
 /// All of `comparison.json`. It is one object, in which each row includes its [`RowDetails`].
 #[derive(Clone, Debug, PartialEq)]
@@ -16,6 +17,8 @@ pub struct DetailedComparison {
     pub base: Comparison,
     /// The matrix of read modes by scenarios, column by column. It is empty if no scenario was selected.
     pub scenarios: Vec<Scenario>,
+    /// By contestant, what its runs observed.
+    pub assessments: BTreeMap<String, Assessment>,
     rows: BTreeMap<RowKey, RowDetails>,
 }
 
@@ -61,6 +64,7 @@ impl DetailedComparison {
         let keys = settings.flat_map(|setting| setting.rows.iter().map(|row| key(setting, row)));
         Self {
             rows: keys.zip(details).collect(),
+            assessments: BTreeMap::new(),
             base,
             scenarios,
         }
@@ -76,6 +80,9 @@ impl DetailedComparison {
         let mut json = serde_json::to_value(&self.base)?;
         if !self.scenarios.is_empty() {
             json["scenarios"] = serde_json::to_value(&self.scenarios)?;
+        }
+        if !self.assessments.is_empty() {
+            json["assessments"] = serde_json::to_value(&self.assessments)?;
         }
         for (i, setting) in self.settings.iter().enumerate() {
             for (j, row) in setting.rows.iter().enumerate() {
@@ -96,7 +103,10 @@ impl DetailedComparison {
             .filter_map(|setting| setting["rows"].as_array())
             .flatten();
         let details = rows.map(RowDetails::deserialize).collect::<Result<_, _>>()?;
-        Ok(Self::new(base, scenarios, details))
+        Ok(Self {
+            assessments: Option::deserialize(&json["assessments"])?.unwrap_or_default(),
+            ..Self::new(base, scenarios, details)
+        })
     }
 }
 

@@ -1,5 +1,6 @@
 //! Released items that the program no longer uses, as adapters to their replacements.
 
+mod assessment;
 mod report;
 mod results;
 mod sentences;

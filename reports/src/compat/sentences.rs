@@ -3,10 +3,17 @@
 use crate::results::{FaultRecord, RunResults};
 
 pub(crate) fn upgrade(mut results: RunResults) -> RunResults {
-    if results.revision > 0 {
-        return results;
+    if results.revision < 1 {
+        results = decode_sentences(results);
     }
-    results.revision = RunResults::REVISION;
+    if results.revision < 2 {
+        results.assessment = super::assessment::derive(&results);
+        results.revision = RunResults::REVISION;
+    }
+    results
+}
+
+fn decode_sentences(mut results: RunResults) -> RunResults {
     results.interrupted = results.reason.contains("the run was interrupted");
     let mut unmet = results.evidence.iter().filter(|condition| !condition.met);
     results.stalled_on_busy_host = unmet.any(|it| it.detail.contains("the host may be overloaded"));
