@@ -12,6 +12,7 @@ use splitbrain_checker::history::{History, Op, ReadModeId};
 use splitbrain_reports::results::{Claim, ClaimVerdict, CounterexampleOp};
 
 use super::claim_checker::{ClaimChecker, Context, Finding};
+use super::leases::Tolerance;
 use super::{JudgeOptions, JudgedCalls, isolation, judge_calls, run_history};
 use crate::failure::Result;
 use crate::output;
@@ -96,6 +97,7 @@ pub(super) struct CallClaims<'a> {
     /// The name of the history in error messages.
     pub(super) file: &'a Path,
     pub(super) context: Context<'a>,
+    pub(super) leases: Option<Tolerance>,
 }
 
 impl CallClaims<'_> {
@@ -111,7 +113,7 @@ impl CallClaims<'_> {
         if let Some(whole) = whole
             && indices.len() == self.calls.len()
             && whole.has_times
-            && !self.context.has_clock_faults
+            && self.leases.is_none()
             && self.ops.initial.is_none()
         {
             return (Cow::Borrowed(whole), indices);
@@ -120,8 +122,8 @@ impl CallClaims<'_> {
             .iter()
             .map(|at| self.calls[*at as usize].clone())
             .collect();
-        if self.context.has_clock_faults {
-            self.ops.model.ignore_durations(&mut calls);
+        if let Some(tolerance) = &self.leases {
+            calls.iter_mut().for_each(|call| tolerance.apply(call));
         }
         let part = Calls {
             calls,
@@ -172,7 +174,11 @@ impl ClaimChecker for CallClaims<'_> {
                         &isolation::limits_of_description(limits, &calls),
                     )
                 };
-                claim.strongest_model = self.ops.model.built_in().and_then(strongest);
+                let (held, is_complete) = self.ops.model.built_in().map_or((None, true), strongest);
+                claim.strongest_model = held;
+                claim
+                    .reason
+                    .extend((!is_complete).then_some(isolation::SEARCH_CUT_SHORT));
             }
             ClaimVerdict::Unknown if has_enough_reads => advise_lower_rate(claim, self.ops.model),
             ClaimVerdict::Unknown => {}

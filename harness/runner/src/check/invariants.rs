@@ -43,6 +43,13 @@ pub(crate) const RECOVERY: Rule = Rule {
     anomaly: "never-recovered",
 };
 
+/// After recovery, clients are served wherever they were before.
+pub(crate) const SERVICE: Rule = Rule {
+    promise: "after all faults are healed, each operation succeeds again wherever it did before",
+    anomaly: "lost-service",
+    ..RECOVERY
+};
+
 /// Enough requests succeed, if the user requires that.
 pub(crate) const AVAILABILITY: Rule = Rule {
     of: "availability",
@@ -63,6 +70,11 @@ pub const ELECTION: Rule = Rule {
 pub const RULES: [Rule; 4] = [NUMBERING, REPLICATION, RECOVERY, AVAILABILITY];
 
 impl Rule {
+    /// Whether a claim is this rule. A read mode may have the same name.
+    pub(crate) fn is_subject_of(&self, claim: &Claim) -> bool {
+        claim.read_mode == self.of && claim.claim == self.claim
+    }
+
     /// The claim, broken for this reason.
     pub(crate) fn broken(&self, system: &str, reason: String, shown_by: Vec<CounterexampleOp>) -> Claim {
         Claim {

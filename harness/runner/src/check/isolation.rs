@@ -72,13 +72,16 @@ pub fn has_transactions(model: BuiltIn) -> bool {
 }
 
 /// The strongest isolation levels that transactions kept; `None` where they kept none, or it is not known.
-pub(crate) fn strongest_held(calls: &Calls, model: BuiltIn, limits: &Options) -> Option<String> {
-    if !has_transactions(model) {
-        return None;
-    }
-    let report = check_levels(calls, limits).ok()?;
-    strongest(&report.strongest_held())
+pub(crate) fn strongest_held(calls: &Calls, model: BuiltIn, limits: &Options) -> (Option<String>, bool) {
+    let Some(Ok(report)) = has_transactions(model).then(|| check_levels(calls, limits)) else {
+        return (None, true);
+    };
+    let is_complete = Level::all().all(|level| report.standing(level) != Some(Standing::Undecided));
+    (strongest(&report.strongest_held()), is_complete)
 }
+
+/// Ends the reason of a violated claim for which some levels were not decided.
+pub(super) const SEARCH_CUT_SHORT: &str = " (some weaker levels were not decided, and may have held)";
 
 /// The names of those of these levels that no other implies.
 pub(super) fn strongest(held: &[Level]) -> Option<String> {

@@ -11,6 +11,7 @@ pub mod explanation;
 pub mod flat;
 pub mod invariants;
 pub mod isolation;
+pub(crate) mod leases;
 pub mod long;
 pub mod memory;
 mod observations;

@@ -15,6 +15,7 @@ use splitbrain_reports::ReadStaleness;
 
 use super::call_claims::CallClaims;
 use super::claim_checker::{ClaimChecker, Context};
+use super::leases::Tolerance;
 use super::memory::WithinRoom;
 use super::register_claims::RegisterClaims;
 use crate::config::test_file::Test;
@@ -42,6 +43,8 @@ pub struct RunHistory<'a> {
     pub(super) sample_texts: Vec<String>,
     /// If `history` is a sample of registers, what the check of its parts omitted.
     pub(super) omitted: Omitted,
+    /// How clock faults may have shortened its leases.
+    leases: Option<Tolerance>,
 }
 
 /// What the check of a long history of registers omitted.
@@ -85,7 +88,10 @@ impl<'a> RunHistory<'a> {
     #[must_use]
     pub fn of_run(imported: Cow<'a, Imported>, test: &Test, ops: &'static Operations, file: &Path) -> Self {
         let places: Vec<Place> = calls(&imported).iter().map(|call| place(call, test)).collect();
-        Self::of_calls(imported, ops, test.header(), &places, file)
+        Self {
+            leases: Tolerance::of_run(test, file),
+            ..Self::of_calls(imported, ops, test.header(), &places, file)
+        }
     }
 
     /// Operations with JSON values, which were invoked at these places.
@@ -110,6 +116,7 @@ impl<'a> RunHistory<'a> {
             sample_texts: Vec::new(),
             stale_reads: None,
             omitted: Omitted::default(),
+            leases: None,
         }
     }
 
@@ -148,6 +155,11 @@ impl<'a> RunHistory<'a> {
                 history: &self.history,
                 ops,
                 file,
+                leases: self
+                    .leases
+                    .clone()
+                    .or_else(|| context.has_clock_faults.then(Tolerance::unlimited))
+                    .filter(|_| ops.model.has_leases()),
                 context,
             }),
         }

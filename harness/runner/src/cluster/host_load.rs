@@ -44,12 +44,8 @@ impl Strain {
     /// # Errors
     /// If nothing can be written.
     pub(crate) fn probe_disk(&mut self) -> io::Result<()> {
-        let began = Instant::now();
-        let mut file = File::create(&self.probe)?;
-        file.write_all(b"probe")?;
-        file.sync_all()?;
-        self.slowest_sync = self.slowest_sync.max(began.elapsed());
-        fs::remove_file(&self.probe)
+        self.slowest_sync = self.slowest_sync.max(time_sync(&self.probe)?);
+        Ok(())
     }
 
     /// What kept the nodes from working, in a sentence; `None` if nothing did.
@@ -79,6 +75,16 @@ impl Strain {
                 .then(|| format!("{name} waited for a CPU for {percent} % of the time"))
         })
     }
+}
+
+/// How long it takes to write and sync a small file at this path.
+pub(super) fn time_sync(probe: &Path) -> io::Result<Duration> {
+    let began = Instant::now();
+    let mut file = File::create(probe)?;
+    file.write_all(b"probe")?;
+    file.sync_all()?;
+    let elapsed = began.elapsed();
+    fs::remove_file(probe).map(|()| elapsed)
 }
 
 /// Measures how long the threads of the harness wait for a CPU.

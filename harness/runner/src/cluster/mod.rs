@@ -19,6 +19,7 @@ pub(crate) mod maelstrom;
 pub(crate) mod membership;
 pub(crate) mod moments;
 pub(crate) mod nodes;
+pub(crate) mod overload;
 pub(crate) mod reach;
 pub(crate) mod readiness;
 pub(crate) mod recovery;

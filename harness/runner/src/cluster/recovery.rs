@@ -36,6 +36,8 @@ pub(crate) struct Recovery {
     pub(crate) failure: Option<String>,
     /// Whether only the load of the host prevents that conclusion.
     pub(crate) is_host_busy: bool,
+    /// Whether the driver or the system file may be at fault, so that failed requests show nothing about the system.
+    pub(crate) is_misconfigured: bool,
 }
 
 /// How long a cluster is awaited.
@@ -45,8 +47,8 @@ pub(crate) struct Limits {
     pub(crate) timeout: Duration,
     /// In total, if it is certainly not recovered at the timeout.
     total: Duration,
-    /// Whether that is long enough to conclude that it never recovers.
-    is_final: bool,
+    /// After which it counts as never recovering; none if it is kept down on purpose.
+    pub(crate) recovery_time: Option<Duration>,
     /// Whether it may pass after the timeout. Only of a bundled system is it known how long it should take.
     may_be_late: bool,
 }
@@ -62,6 +64,8 @@ impl Limits {
                 NEVER_FOREIGN.max(2 * timeout),
             ),
         };
+        let never = scale.recovery_time.unwrap_or(never);
+        let timeout = timeout.min(never);
         let total = match has_exact_status(system) {
             false => load.saturating_mul(LOADS_MAX).clamp(timeout, never),
             true => never,
@@ -69,7 +73,7 @@ impl Limits {
         Self {
             timeout,
             total,
-            is_final: total == never,
+            recovery_time: Some(never),
             may_be_late: !scale.is_base,
         }
     }
@@ -78,7 +82,7 @@ impl Limits {
     pub(crate) const KEPT_DOWN: Self = Self {
         timeout: Duration::from_secs(2),
         total: Duration::from_secs(2),
-        is_final: false,
+        recovery_time: None,
         may_be_late: false,
     };
 }
@@ -109,14 +113,22 @@ pub(crate) async fn recover(
         doubts: [late.clone()].into_iter().chain(reason).collect(),
         ..Recovery::default()
     };
+    let misconfigured = |reason: String| Recovery {
+        is_misconfigured: true,
+        ..undecided(Some(reason))
+    };
     // A user's system may count its progress in its own way. It has certainly not recovered only if it has no leader, or, if it is
     // leaderless, if no node responds.
     let is_certain = || has_exact_status(system) || view.is_lost();
     if !has_exact_status(system) && view.fell_silent.load(Ordering::Relaxed) {
-        return undecided(Some(SILENT.to_owned()));
+        return misconfigured(SILENT.to_owned());
     }
-    if let Some(doubt) = doubt(view, cluster, system).await {
-        return undecided(Some(doubt));
+    if let Some((doubt, is_rejection)) = doubt(view, cluster, system).await {
+        return if is_rejection {
+            misconfigured(doubt)
+        } else {
+            undecided(Some(doubt))
+        };
     }
     // The load of other machines, and the network between here and there, are unknown.
     if !is_certain() || !cluster.kind.is_sandboxed {
@@ -143,10 +155,14 @@ pub(crate) async fn recover(
         if began.elapsed() < limits.total {
             continue;
         }
-        if let Some(doubt) = doubt(view, cluster, system).await {
-            return undecided(Some(doubt));
+        if let Some((doubt, is_rejection)) = doubt(view, cluster, system).await {
+            return if is_rejection {
+                misconfigured(doubt)
+            } else {
+                undecided(Some(doubt))
+            };
         }
-        if !limits.is_final || !is_certain() {
+        if limits.recovery_time != Some(limits.total) || !is_certain() {
             return undecided(Some(format!(
                 "the run stopped waiting after {} s",
                 limits.total.as_secs()
@@ -166,15 +182,18 @@ pub(crate) async fn recover(
 }
 
 /// A node that rejects the driver, for example its login, is running, and may well serve other clients. So may a leader that is too slow
-/// for the regular status requests.
-async fn doubt(view: &View, cluster: &Cluster, system: &dyn System) -> Option<String> {
+/// for the regular status requests. The second value is set for a rejection.
+async fn doubt(view: &View, cluster: &Cluster, system: &dyn System) -> Option<(String, bool)> {
     for at in cluster.initial_members() {
         match ask(cluster.driver(), view.has_leader, *at, PROBE_INTERVAL).await {
             Err(StatusError::Rejected(why)) => {
-                return Some(format!("the driver cannot use {}: {why}", at.id));
+                return Some((format!("the driver cannot use {}: {why}", at.id), true));
             }
             Ok(status) if status.role == Role::Leader && view.is_lost() && !has_exact_status(system) => {
-                return Some(format!("{} leads, but responds slowly to status requests", at.id));
+                return Some((
+                    format!("{} leads, but responds slowly to status requests", at.id),
+                    false,
+                ));
             }
             _ => {}
         }
@@ -213,7 +232,7 @@ mod tests {
         (
             limits.timeout.as_secs(),
             limits.total.as_secs(),
-            limits.is_final,
+            limits.recovery_time == Some(limits.total),
             limits.may_be_late,
         )
     }
@@ -229,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn a_short_run_of_a_users_own_system_is_not_followed_by_minutes_of_waiting() {
+    fn a_short_run_does_not_wait_for_minutes_on_statuses_alone() {
         let own = "--system ../../examples/primary-copy/system.toml --time-limit";
         assert_eq!(limits(&format!("{own} 1s")), (10, 10, false, true));
         assert_eq!(limits(&format!("{own} 4s")), (10, 20, false, true));

@@ -187,6 +187,16 @@ impl View {
         leading.into_iter().map(|(_, number)| Node(number)).collect()
     }
 
+    /// Whether a node is a leader; none if it reports no settled role, or the system has no leader.
+    pub(crate) fn is_leader(&self, index: usize) -> Option<bool> {
+        match self.nodes()[index].standing {
+            _ if !self.has_leader => None,
+            Standing::Role(Role::Leader) => Some(true),
+            Standing::Role(Role::Follower | Role::Observer) => Some(false),
+            _ => None,
+        }
+    }
+
     /// The node that leads the latest term known, or believes so.
     #[must_use]
     pub(crate) fn latest_leader(&self) -> Option<Node> {

@@ -6,6 +6,7 @@ pub(crate) mod results;
 pub(crate) mod rules;
 pub(crate) mod run_options;
 pub(crate) mod system_file;
+pub(crate) mod verdict;
 
 /// Defines the paths that modules of `config` had in release 3574462.
 macro_rules! moved_to_config {

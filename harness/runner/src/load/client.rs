@@ -1,19 +1,22 @@
 //! A client: a closed or open loop that invokes operations at one node and records them.
 
 use std::io;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use splitbrain_checker::history::{Action, Outcome, ProcessId};
-use splitbrain_drivers::Completion;
+use splitbrain_drivers::{CLIENT_FAILED, Completion};
 use splitbrain_nemesis::events::Events;
 use splitbrain_nemesis::node::Node;
+use splitbrain_reports::assessment::Finding;
 use splitbrain_service::wire::ErrorCode;
 use tokio::sync::watch;
 use tokio::time;
 
-use super::errors::Errors;
+use super::errors::{Errors, Request};
 use super::response::{interpret, perform};
+use super::service::{Attempt, Operation, Service};
 use super::{Latencies, NodeSession, Pace, Served};
 use crate::cluster::view::View;
 use crate::failure::Failure;
@@ -26,6 +29,9 @@ use crate::workload::{Placement, Thread};
 const PAUSE_MIN: Duration = Duration::from_millis(25);
 /// Pauses double up to this, so that a recovered node is noticed soon.
 const PAUSE_MAX: Duration = Duration::from_millis(200);
+
+/// The interval between the requests of a throttled client.
+const THROTTLED_INTERVAL: Duration = Duration::from_millis(100);
 
 /// What all clients of a run share.
 pub struct Load {
@@ -42,7 +48,10 @@ pub struct Load {
     pub served: Served,
     /// The first malformed response, described in a sentence.
     pub malformed: OnceLock<String>,
-    pub(crate) errors: Errors,
+    pub(crate) errors: Arc<Errors>,
+    pub(crate) service: Service,
+    /// The roles of the nodes.
+    pub(super) roles: OnceLock<Arc<View>>,
     /// Where acknowledgements are reported to triggers.
     pub(crate) events: OnceLock<Events>,
     /// The faults, if writes avoid their nodes.
@@ -68,7 +77,9 @@ impl Load {
             latencies: Mutex::new(Latencies::new(read_modes)),
             served: Served::new(read_modes, nodes.len()),
             malformed: OnceLock::new(),
-            errors: Errors::default(),
+            errors: Arc::default(),
+            service: Service::new(nodes.len()),
+            roles: OnceLock::new(),
             events: OnceLock::new(),
             avoided: OnceLock::new(),
             view: OnceLock::new(),
@@ -145,10 +156,10 @@ impl Client {
             match &self.load.pace {
                 Pace::Closed { .. } if is_stopped(&mut stop) => return Ok(self),
                 Pace::Closed { reader_interval } => {
-                    resume_at = self
-                        .placement
-                        .reader
-                        .then(|| time::Instant::now() + *reader_interval);
+                    let is_throttled = self.load.service.is_throttled.load(Ordering::Relaxed);
+                    let interval = self.placement.reader.then_some(*reader_interval);
+                    let interval = interval.max(is_throttled.then_some(THROTTLED_INTERVAL));
+                    resume_at = interval.map(|interval| time::Instant::now() + interval);
                 }
                 open @ Pace::Open(_) => tokio::select! {
                     biased;
@@ -204,24 +215,81 @@ impl Client {
         self.session.node()
     }
 
-    fn log_error(&self, op: &Op, node: usize, completion: &Completion) {
+    /// Records the error of a request, and whether its node served it.
+    fn account_for(&mut self, op: &Op, (node, invoked_ns): (usize, u64), completion: &Completion) {
+        let load = &*self.load;
         // A failed comparison is an ordinary result.
         let is_result = matches!(
             completion.error,
             Some(ErrorCode::PRECONDITION_FAILED | ErrorCode::KEY_DOES_NOT_EXIST)
         );
-        if let Some(Some(log)) = self.load.errors.log.get().filter(|_| !is_result) {
-            let key = match op.mark {
+        // So is a lost race, which some drivers report for a compare-and-set as an abort.
+        let is_conflict = completion.error == Some(ErrorCode::TXN_CONFLICT)
+            || completion.error == Some(ErrorCode::ABORT)
+                && completion.reply.is_some()
+                && matches!(op.action(), Action::Cas { .. });
+        let is_refused = completion.error.is_some() && !is_result && !is_conflict;
+        load.service.record(&Attempt {
+            node,
+            operation: Operation {
+                name: op.f,
+                read_mode: (op.effect == Effect::Reads).then_some(self.placement.read_mode),
+            },
+            invoked_ns,
+            is_leader: load.roles.get().and_then(|view| view.is_leader(node)),
+            error: is_refused.then_some(&completion.text),
+            is_definite: completion.reply.is_some() && completion.error.is_some_and(ErrorCode::is_definite),
+        });
+        if !completion.text.is_empty() {
+            load.errors.count(&completion.text);
+        }
+        if completion.error.is_none() || is_result {
+            return;
+        }
+        let request = Request {
+            process: self.process.0,
+            invoked_ns,
+            f: op.f,
+            is_update: op.effect != Effect::Reads,
+            key: match op.mark {
                 Some(Mark::Of(key)) => Some(key),
                 _ => op.as_register().map(|request| request.key.0),
-            };
-            let text = format!("process {}: {}: {}", self.process, op.f, completion.text);
-            let node = self
-                .session
-                .receiver(node)
-                .map(|node| self.load.nodes[node].as_str());
-            log.report(self.load.pen.clock().now_ns(), node, key, text);
-        }
+            },
+            node: self.session.receiver(node).map(|node| load.nodes[node].clone()),
+        };
+        load.errors
+            .report(&request, load.pen.clock().now_ns(), completion);
+        let (errors, clock) = (Arc::clone(&load.errors), load.pen.clock());
+        self.session
+            .on_late_response(move |late| errors.report_late(&request, clock.now_ns(), &late));
+    }
+
+    /// Records a response that ends the run: a finding, unless the client program has failed.
+    fn report_malformed(
+        &self,
+        op: &Op,
+        (node, time_ns): (usize, u64),
+        problem: &str,
+        failure: Option<String>,
+    ) {
+        let (load, node) = (
+            &*self.load,
+            &self.load.nodes[self.session.receiver(node).unwrap_or(node)],
+        );
+        let sentence = match failure {
+            Some(text) => load
+                .errors
+                .client_failure
+                .get_or_init(|| format!("`{}` at {node} failed: {text}", op.f)),
+            None => {
+                let mut finding =
+                    Finding::corrupt_response(format!("{node}'s response to `{}` {problem}", op.f));
+                (finding.node, finding.time_ns) = (Some(node.clone()), Some(time_ns));
+                finding.operation = Some(op.f.to_owned());
+                &load.errors.corrupt_response.get_or_init(|| finding).summary
+            }
+        };
+        load.malformed.get_or_init(|| sentence.clone());
     }
 
     /// Invokes and records one operation. In an open loop, its latency counts from `due_ns`.
@@ -232,7 +300,7 @@ impl Client {
         {
             return Err(io::Error::other(Failure::host(error)));
         }
-        let (load, node, read_mode) = (&*self.load, self.node(), self.placement.read_mode);
+        let (load, node, read_mode) = (Arc::clone(&self.load), self.node(), self.placement.read_mode);
         let event = Event {
             process: self.process,
             op,
@@ -252,11 +320,12 @@ impl Client {
         let (refused, session_over) = exchanged
             .as_ref()
             .map_or((false, false), |it| (it.refused, it.session_over));
-        if let Some(exchanged) = exchanged.as_ref().filter(|it| !it.completion.text.is_empty()) {
-            load.errors.count(&exchanged.completion.text);
-            self.log_error(op, node, &exchanged.completion);
-        }
+        let completion = exchanged.as_ref().map(|it| &it.completion);
+        let failure = completion
+            .filter(|it| it.error == Some(CLIENT_FAILED))
+            .map(|it| it.text.clone());
         if let Some(exchanged) = &exchanged {
+            self.account_for(op, (node, invoked_ns), &exchanged.completion);
             self.is_unanswered = super::final_reads::is_unanswered(exchanged.completion.error);
         }
         let mut generator = load.generator();
@@ -274,8 +343,7 @@ impl Client {
         response.answer.version = self.session.note_version(response.answer.version);
         let completed_ns = load.pen.record(&event.completed(&response))?;
         if let Some(problem) = malformed {
-            let sentence = || format!("{}'s response to `{}` {problem}", load.nodes[node], op.f);
-            load.malformed.get_or_init(sentence);
+            self.report_malformed(op, (node, completed_ns), &problem, failure);
         }
         if response.outcome == Outcome::Ok && !op.is_local() {
             load.served.count(op.action(), read_mode, node, invoked_ns);

@@ -55,6 +55,7 @@ impl Load {
             read_modes,
             test.concurrency,
         ));
+        load.roles.get_or_init(|| Arc::clone(view));
         if test.schedule.spares() > 0 {
             load.view.get_or_init(|| Arc::clone(view));
         }
@@ -63,15 +64,15 @@ impl Load {
 }
 
 impl Clients {
-    /// Starts the client programs of a file's own workload, so that their start-up does not count as latency. The driver keeps
-    /// them for the load, which reports any error.
+    /// Starts the client programs, if the driver has any, so that the load begins when they are ready. The driver keeps them
+    /// for the load, which reports any error.
     pub(crate) async fn start_programs(test: &Test, cluster: &Cluster, limit: Duration) {
         let (mut starts, driver) = (JoinSet::new(), cluster.driver());
         for (thread, place) in test
             .placements()
             .into_iter()
             .enumerate()
-            .filter(|_| test.has_own_workload())
+            .filter(|_| driver.starts_programs())
         {
             let to = cluster.addrs()[place.node].endpoint(limit);
             starts.spawn(async move { driver.connect(to, &name(thread)).await.map(drop) });

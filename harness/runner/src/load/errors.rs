@@ -4,6 +4,11 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::{Mutex, OnceLock, PoisonError};
 
+use splitbrain_drivers::Completion;
+use splitbrain_reports::assessment::Finding;
+use splitbrain_reports::results::CounterexampleOp;
+
+use super::final_reads::is_unanswered;
 use crate::logs::capture::ClientErrors;
 
 /// How many different messages are counted. Later ones are dropped.
@@ -11,6 +16,10 @@ const KINDS_MAX: usize = 200;
 /// How many of them are reported.
 const REPORTED_MAX: usize = 20;
 const MESSAGE_CHARS_MAX: usize = 300;
+/// How many errors of updates are kept. Later ones are only in the event log.
+const UPDATES_MAX: usize = 200_000;
+/// How many of them a finding quotes.
+const QUOTED_MAX: usize = 4;
 
 #[derive(Default)]
 pub(crate) struct Errors {
@@ -18,9 +27,81 @@ pub(crate) struct Errors {
     kinds: Mutex<BTreeMap<String, (u64, String)>>,
     /// The event log, which gets every message.
     pub(crate) log: OnceLock<Option<ClientErrors>>,
+    of_updates: Mutex<UpdateErrors>,
+    /// The first response that cannot be decoded.
+    pub(crate) corrupt_response: OnceLock<Finding>,
+    /// The first failure of a client program.
+    pub(crate) client_failure: OnceLock<String>,
+}
+
+/// A request that has failed.
+pub(super) struct Request {
+    pub(super) process: u64,
+    pub(super) invoked_ns: u64,
+    pub(super) f: &'static str,
+    pub(super) is_update: bool,
+    pub(super) key: Option<u64>,
+    /// The node that received it, if that is known.
+    pub(super) node: Option<String>,
+}
+
+/// What became of each failed update, by its process and invocation time. A failed read is never part of a counterexample.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct UpdateErrors(BTreeMap<(u64, u64), String>);
+
+impl UpdateErrors {
+    /// A sentence for each of these operations that got an error or a late response.
+    pub(crate) fn quote(&self, ops: &[CounterexampleOp]) -> Vec<String> {
+        let quote = |op: &CounterexampleOp| {
+            let what = self.0.get(&(op.process, op.start_ns))?;
+            Some(format!("{} by process {} {what}", op.shown(), op.process))
+        };
+        ops.iter().filter_map(quote).take(QUOTED_MAX).collect()
+    }
 }
 
 impl Errors {
+    /// Records the error of a request.
+    pub(super) fn report(&self, request: &Request, now_ns: u64, completion: &Completion) {
+        self.log(request, now_ns, &completion.text);
+        // These are the words of the driver, not of the server.
+        if !is_unanswered(completion.error) {
+            self.keep(request, || {
+                format!("failed with `{:.MESSAGE_CHARS_MAX$}`", completion.text)
+            });
+        }
+    }
+
+    /// Records the response to a request that had timed out. The outcome in the history remains unknown.
+    pub(super) fn report_late(&self, request: &Request, now_ns: u64, completion: &Completion) {
+        let response = match completion.error {
+            None => "a success".to_owned(),
+            Some(_) => format!("`{:.MESSAGE_CHARS_MAX$}`", completion.text),
+        };
+        self.log(request, now_ns, &format!("late response: {response}"));
+        self.keep(request, || {
+            format!("timed out, and its late response was {response}")
+        });
+    }
+
+    fn log(&self, request: &Request, now_ns: u64, text: &str) {
+        if let Some(Some(log)) = self.log.get() {
+            let text = format!("process {}: {}: {text}", request.process, request.f);
+            log.report(now_ns, request.node.as_deref(), request.key, text);
+        }
+    }
+
+    fn keep(&self, request: &Request, text: impl FnOnce() -> String) {
+        let mut kept = self.of_updates.lock().unwrap_or_else(PoisonError::into_inner);
+        if request.is_update && kept.0.len() < UPDATES_MAX {
+            kept.0.insert((request.process, request.invoked_ns), text());
+        }
+    }
+
+    pub(crate) fn take_of_updates(&self) -> UpdateErrors {
+        std::mem::take(&mut self.of_updates.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
     pub(crate) fn count(&self, message: &str) {
         let chars = || message.chars().take(MESSAGE_CHARS_MAX);
         // Messages of one kind often differ in keys, addresses and request IDs.

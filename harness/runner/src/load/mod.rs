@@ -2,7 +2,7 @@
 
 mod client;
 pub(crate) mod clients;
-mod errors;
+pub(crate) mod errors;
 pub(crate) mod final_keys;
 pub(crate) mod final_reads;
 mod large_reads;
@@ -10,6 +10,7 @@ mod latency;
 mod pace;
 pub mod response;
 mod served;
+pub(crate) mod service;
 mod session;
 
 pub use client::{Client, Load};

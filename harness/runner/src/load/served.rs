@@ -66,13 +66,6 @@ impl Served {
         self.reads[read_mode].load(Ordering::Relaxed)
     }
 
-    /// Stops expecting service from a node that has left the cluster.
-    pub(crate) fn forget(&self, node: usize) {
-        self.latest_ns[node]
-            .iter()
-            .for_each(|ns| ns.store(0, Ordering::Relaxed));
-    }
-
     /// Whether every node serves again what it served before the last restart.
     #[must_use]
     pub fn has_resumed(&self) -> bool {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde_json::{Map, Value as Json};
 use splitbrain_checker::history::{Action, Version};
 use splitbrain_consensus::{NodeId, Version as WireVersion};
-use splitbrain_drivers::{Call, Completion, Connection, Driver, Endpoint};
+use splitbrain_drivers::{Call, Completion, Connection, Driver, Endpoint, LateResponse};
 use splitbrain_service::wire::{self, ErrorCode, RequestBody};
 use tokio::time::Instant;
 
@@ -82,6 +82,8 @@ pub struct NodeSession {
     is_multiplexed: bool,
     /// The node that sent the last response, if the driver routes requests.
     routed_to: Option<usize>,
+    /// The slot for the late response to the last request, if that timed out.
+    late: Option<LateResponse>,
 }
 
 impl NodeSession {
@@ -96,6 +98,7 @@ impl NodeSession {
             keeps_identity: setup.has_sessions || setup.movement.is_some(),
             is_multiplexed: false,
             routed_to: None,
+            late: None,
             setup,
         }
     }
@@ -152,6 +155,13 @@ impl NodeSession {
         Some(version)
     }
 
+    /// Calls `receive` if the last request timed out and still gets a response.
+    pub(super) fn on_late_response(&mut self, receive: impl FnOnce(Completion) + Send + 'static) {
+        if let Some(late) = self.late.take() {
+            tokio::spawn(async { late.await.map(receive) });
+        }
+    }
+
     /// Sends the request of `op`. Then drops a broken connection, and moves to another node if that is due.
     pub async fn call(&mut self, op: &Op) -> Exchanged {
         // Only registers have session models. The state of other workloads, such as a watch, belongs to a connection.
@@ -161,6 +171,11 @@ impl NodeSession {
             let server = completion.reply.as_ref().and_then(|reply| reply.served.node);
             self.routed_to = self.setup.nodes.iter().position(|(id, _)| Some(*id) == server);
         }
+        let timed_out = self
+            .conn
+            .as_mut()
+            .filter(|_| completion.error == Some(ErrorCode::TIMEOUT));
+        self.late = timed_out.and_then(|conn| conn.late_response());
         let out = self.conn.is_none();
         let refused = out || completion.error.is_some_and(|code| REFUSALS.contains(&code));
         let lost = self.give_up(&completion);
@@ -231,7 +246,10 @@ impl NodeSession {
         // The next request would wait behind one without a response, and time out too, long after the node has recovered.
         let has_timed_out = completion.error == Some(ErrorCode::TIMEOUT) && !self.is_multiplexed;
         let is_stuck = completion.reply.is_none() && (has_timed_out || self.setup.has_sessions);
-        self.conn.take_if(|conn| !conn.is_usable() || is_stuck).is_some()
+        self.conn
+            .take_if(|conn| !conn.is_usable() || is_stuck)
+            .map(Connection::close)
+            .is_some()
     }
 
     /// Moves on to the next node, if it is time or the present one is of no use. Returns whether it did.

@@ -1,6 +1,7 @@
 //! What people see in the terminal: data on stdout, progress on stderr.
 
 mod assertions;
+mod assessment;
 mod cause;
 mod escape;
 mod prose;
@@ -17,6 +18,7 @@ use std::sync::{Mutex, PoisonError};
 use splitbrain_drivers::secrets::redact;
 
 pub use crate::compat::results::{badge, rejection, summary, summary_with};
+pub use assessment::{findings, limits};
 pub use cause::events;
 pub(crate) use escape::is_unprintable;
 pub use escape::{markdown_block, markdown_code, markdown_text, printable};

@@ -18,11 +18,18 @@ pub fn run_summary(results: &RunResults, cause: &Cause, folder: &Path, width: us
         title(results),
         wrap(&results.reason, width)
     )];
+    let findings = super::findings(&results.assessment, &results.reason, width);
+    // Runs of earlier releases have their warnings only in the cause.
+    let warnings = cause
+        .warnings
+        .iter()
+        .filter(|it| !results.assessment.mentions(it));
+    let warnings = warnings.map(|warning| paragraph(&format!("warning: {warning}"), 0, width));
     parts.extend(
-        cause
-            .warnings
-            .iter()
-            .map(|warning| paragraph(&format!("warning: {warning}"), 0, width)),
+        Some(findings)
+            .filter(|text| !text.is_empty())
+            .into_iter()
+            .chain(warnings),
     );
     parts.extend(super::cause::cause(cause, width));
     parts.extend(advice(results, width));
@@ -39,7 +46,7 @@ pub fn run_summary(results: &RunResults, cause: &Cause, folder: &Path, width: us
             (!of_history.is_empty()).then(|| claims(&of_history, has_staleness).render(width) + &legend),
         );
         parts.extend(super::assertions::assertions(&results.assertions, width));
-        parts.push(load(results, width));
+        parts.push(load(results, width) + &super::limits(&results.assessment, width));
     } else {
         // Which container a node is, and why it may have failed.
         let notes = results.hints.iter();
@@ -64,10 +71,11 @@ pub fn run_summary(results: &RunResults, cause: &Cause, folder: &Path, width: us
     parts.join("\n")
 }
 
-/// How to meet the conditions that the run missed. A violation or an error needs no more evidence.
+/// How to close the gaps of the run. A violation or an error needs no more evidence.
 fn advice(results: &RunResults, width: usize) -> Option<String> {
     let mut all: Vec<&String> = results
-        .evidence
+        .assessment
+        .gaps
         .iter()
         .filter_map(|it| it.advice.as_ref())
         .collect();

@@ -78,6 +78,16 @@ fn report(results: &RunResults) -> Report {
         };
         suite.add_test_case(TestCase::new(printable(&assertion.title()), status));
     }
+    // Crashes, corrupt responses and the findings of a faster run have no claim.
+    for finding in &results.assessment.findings {
+        if finding.run.is_some() || !results.claims.iter().any(|claim| finding.is_about(claim)) {
+            let status = not_passed(NonSuccessKind::Error, "finding", &finding.sentence());
+            suite.add_test_case(TestCase::new(
+                printable(&format!("{} is {}", finding.subject, finding.rule)),
+                status,
+            ));
+        }
+    }
     let doubt = match results.verdict {
         RunVerdict::Pass => Some(TestCaseStatus::success()),
         RunVerdict::Unknown => Some(not_passed(NonSuccessKind::Error, "unknown", &results.reason)),

@@ -1,7 +1,9 @@
-//! From what a run recorded to its verdict and its files.
+//! From what a run recorded to its assessment, its verdict and its files.
 
 use splitbrain_checker::consistency::Consistency;
+use splitbrain_checker::history::Action;
 use splitbrain_checker::versions::Writes;
+use splitbrain_reports::assessment::{Gap, Limit};
 use splitbrain_reports::results::{
     ClaimVerdict, EndedNode, NemesisEvent, RunResults, RunVerdict, SystemError,
 };
@@ -9,13 +11,13 @@ use splitbrain_systems::System;
 
 use super::examine::{Examined, examine};
 use super::record::Recorded;
+use super::rules::{ClusterRules, OUT_OF_SPACE};
 use super::{capture, conditions, notes};
-use crate::check::invariants::{AVAILABILITY, ELECTION, RECOVERY, REPLICATION};
+use crate::check::leases::Tolerance;
 use crate::check::results::latency_ms;
 use crate::check::sessions;
 use crate::cluster::clocks;
 use crate::cluster::crashes::{self, Symptoms};
-use crate::cluster::deployment::Kind;
 use crate::cluster::replicas::Comparison;
 use crate::config::schedule_file;
 use crate::config::test_file::Test;
@@ -30,27 +32,30 @@ use crate::report::responders::Scene;
 use crate::report::scenario::describe_faults;
 use crate::report::write;
 use crate::store::{RunFolder, secrets};
-use crate::verdict::acceleration::{Acceleration, under_virtual_clocks};
+use crate::verdict::acceleration::{Acceleration, FasterRun};
 use crate::verdict::decision::{self, Stakes};
-use crate::verdict::evidence::{CLIENTS_MOVED, FAILOVER};
-use crate::verdict::{corruption, elections, suite};
+use crate::verdict::service::Unserved;
+use crate::verdict::{corruption, findings, limits, suite};
 
 /// Checks what was recorded and writes the files of the run. Errors in writing are returned beside the results: they keep a run
-/// from passing, but hide no violation. `more_notes` are added to its notes.
+/// from passing, but hide no violation. `faster_run` is the run that this one repeats.
 pub(super) fn conclude(
     test: &Test,
     directory: &RunFolder,
     recorded: &Recorded,
-    more_notes: Vec<String>,
+    (faster_run, more_notes): (Option<&FasterRun>, Vec<String>),
 ) -> Result<(RunResults, Vec<String>)> {
     let mut conclusion = Conclusion::check_history(test, directory, recorded)?;
     conclusion.check_cluster();
     conclusion.check_suite();
-    conclusion.collect_evidence()?;
-    conclusion.decide()?;
+    conclusion.add_system_errors();
+    conclusion.add_evidence()?;
+    conclusion.add_gaps()?;
+    conclusion.add_limits();
     conclusion.qualify();
+    conclusion.decide(faster_run);
     conclusion.add_measurements();
-    conclusion.add_notes(more_notes);
+    conclusion.add_notes(faster_run.map(FasterRun::note).into_iter().chain(more_notes));
     conclusion.explain();
     Ok(conclusion.store())
 }
@@ -66,10 +71,7 @@ struct Conclusion<'a> {
     nemesis: Vec<NemesisEvent>,
     messages: Option<Summary>,
     acceleration: Option<Acceleration>,
-    /// The errors of the harness, the host or the system.
-    errors: Vec<String>,
-    /// The evidence that a pass lacks.
-    shortfalls: Vec<String>,
+    leases: Option<Tolerance>,
     /// The errors in reading and writing the run's files.
     file_errors: Vec<String>,
     results: RunResults,
@@ -77,17 +79,21 @@ struct Conclusion<'a> {
 
 impl<'a> Conclusion<'a> {
     fn check_history(test: &'a Test, directory: &'a RunFolder, recorded: &'a Recorded) -> Result<Self> {
-        if test.concurrency > 0 {
+        if !test.is_driverless() {
             output::note("checking the history");
         }
         let (after, speed) = (&recorded.after, test.speed.factor());
-        let mut errors = after.troubles.clone();
-        let mut examined = examine(test, directory, recorded, &mut errors);
+        let mut results = initial_results(test);
+        let assessment = &mut results.assessment;
+        assessment.errors.clone_from(&after.troubles);
+        let mut examined = examine(test, directory, recorded, &mut assessment.errors);
         let mut checked = std::mem::take(&mut examined.checked);
         sessions::qualify(&mut checked.claims, test);
+        assessment.findings = findings::of_claims(&checked.claims);
         // Diverged replicas become a claim of the cluster.
         if let (Some(broken), None) = (&after.broken, &after.replicas.difference) {
-            errors.extend(broken.unconfirmed_by(&checked.claims));
+            assessment.errors.extend(broken.unconfirmed_by(&checked.claims));
+            assessment.findings.extend(broken.undecided_by(&checked.claims));
         }
         let nemesis = read_nemesis(&directory.nemesis());
         Ok(Self {
@@ -100,47 +106,34 @@ impl<'a> Conclusion<'a> {
             file_errors: Vec::from_iter(nemesis.as_ref().err().map(ToString::to_string)),
             nemesis: nemesis.unwrap_or_default(),
             messages: None,
+            leases: Tolerance::of_run(test, directory.path()),
             acceleration: (speed > 1).then(|| Acceleration::new(speed, after.demand.unwrap_or_default())),
-            errors,
-            shortfalls: Vec::new(),
             results: RunResults {
                 claims: checked.claims,
                 counterexample: checked.counterexample,
                 faults: recorded.log.faults(),
                 interrupted: after.interrupted.is_some(),
-                ..initial_results(test)
+                ..results
             },
         })
     }
 
-    /// Adds the violated claims about the cluster as a whole.
     fn check_cluster(&mut self) {
-        let (test, after) = (self.test, &self.recorded.after);
-        // A crash or an error of the harness is the better explanation for failed requests.
-        let is_complete =
-            self.errors.is_empty() && self.recorded.deaths.is_empty() && !self.results.interrupted;
-        let required = test.availability.filter(|_| is_complete);
-        // No fault filled the disk, so a failed recovery is then not the system's error.
-        let recovery = after.recovery.as_ref().filter(|_| !after.is_out_of_space);
-        let mut elections = elections::irregularities(test, &self.nemesis).into_iter();
-        for (rule, reason) in [
-            (REPLICATION, self.replicas.difference.clone()),
-            (RECOVERY, recovery.and_then(|it| it.failure.clone())),
-            (
-                AVAILABILITY,
-                required.and_then(|it| self.examined.served.shortfall(it)),
-            ),
-            (
-                ELECTION,
-                elections.find(|it| it.is_violation).map(|it| it.sentence),
-            ),
-        ] {
-            let claim = reason.map(|reason| rule.broken(&test.system, reason, Vec::new()));
-            self.results.claims.extend(claim);
-        }
-        match test.maelstrom().map(|_| self.summarize_messages()).transpose() {
+        let rules = ClusterRules {
+            test: self.test,
+            recorded: self.recorded,
+            assessment: &mut self.results.assessment,
+            claims: &mut self.results.claims,
+        };
+        rules.check(&self.examined, &self.replicas, &self.nemesis);
+        match self
+            .test
+            .maelstrom()
+            .map(|_| self.summarize_messages())
+            .transpose()
+        {
             Ok(messages) => self.messages = messages,
-            Err(failure) => self.errors.push(failure.to_string()),
+            Err(failure) => self.results.assessment.errors.push(failure.to_string()),
         }
     }
 
@@ -156,14 +149,98 @@ impl<'a> Conclusion<'a> {
     fn check_suite(&mut self) {
         let (outcome, results) = (&self.recorded.after.suite, &mut self.results);
         results.assertions = suite::assertions(outcome, &results.faults);
-        results
-            .claims
-            .extend(suite::claims(&self.test.system, &results.assertions));
-        let error = outcome.error.clone().filter(|it| !self.errors.contains(it));
-        self.errors.extend(error);
+        let claims = suite::claims(&self.test.system, &results.assertions);
+        let violations = results.assertions.iter().filter_map(|it| it.violation.as_ref());
+        for (mut finding, violation) in findings::of_claims(&claims).into_iter().zip(violations) {
+            finding.time_ns = Some(violation.at_ns);
+            finding.node = self
+                .test
+                .all_nodes()
+                .into_iter()
+                .find(|node| *node == violation.place);
+            results.assessment.findings.push(finding);
+        }
+        results.claims.extend(claims);
+        let errors = &mut results.assessment.errors;
+        errors.extend(outcome.error.clone().filter(|it| !errors.contains(it)));
     }
 
-    fn collect_evidence(&mut self) -> Result<()> {
+    /// Adds the crashes, a corrupt response, and the nodes that did not start.
+    fn add_system_errors(&mut self) {
+        let (after, results) = (&self.recorded.after, &mut self.results);
+        results.ended = crashed(self.recorded);
+        for mut finding in findings::of_crashes(&results.ended) {
+            finding.time_ns = finding
+                .node
+                .as_ref()
+                .and_then(|node| cause::exit_ns(node, &self.nemesis));
+            if after.is_out_of_space {
+                finding.mark_unconfirmed(OUT_OF_SPACE);
+            }
+            results.assessment.findings.push(finding);
+        }
+        results.assessment.findings.extend(after.corrupt_response.clone());
+        results.system_error = match (results.ended.is_empty(), &after.corrupt_response) {
+            (false, _) => Some(SystemError::Crash),
+            (true, Some(_)) => Some(SystemError::MalformedResponse),
+            (true, None) => after.system_error,
+        };
+        if results.system_error == Some(SystemError::NoStart) {
+            let exits = after.symptoms.iter().filter_map(Symptoms::exit);
+            results.assessment.errors.splice(0..0, exits);
+            results.ended = after.symptoms.iter().map(Symptoms::as_unready).collect();
+        }
+    }
+
+    /// Adds the node, the server's errors and the number of lost writes to the findings about the history.
+    fn add_evidence(&mut self) -> Result<()> {
+        let (results, history) = (&mut self.results, &self.examined.run.history);
+        if let (Some(found), None) = (&mut results.counterexample, self.test.ops()) {
+            found.answered =
+                Scene::new(self.test, &results.era, history, &results.faults, &self.nemesis).describe(found);
+        }
+        for finding in &mut results.assessment.findings {
+            let Some(claim) = results.claims.iter().find(|claim| finding.is_about(claim)) else {
+                continue;
+            };
+            finding
+                .evidence
+                .extend(self.recorded.after.update_errors.quote(&claim.shown_by));
+            if self.leases.is_some() && !claim.shown_by.is_empty() {
+                finding
+                    .evidence
+                    .push("the durations shown are reduced by what the clock faults excuse".to_owned());
+            }
+            if let Some(culprit) = claim.shown_by.iter().find(|op| op.culprit) {
+                let op = history.position(culprit.index).and_then(|at| history.ops.get(at));
+                finding.operation = op
+                    .filter(|_| self.test.ops().is_none())
+                    .map(|op| register_operation(op.action).to_owned());
+                let is_routed = self.system.properties().driver.routes_requests();
+                let node = op.and_then(|op| op.served_by.or(op.node.filter(|_| !is_routed)));
+                finding.node = node.and_then(|node| history.nodes.get(usize::from(node.0)).cloned());
+            }
+        }
+        // If a linearizable read mode holds, a reused version shows wrong numbers and no loss.
+        let mut valid = results
+            .claims
+            .iter()
+            .filter(|it| it.verdict == ClaimVerdict::Valid);
+        let has_all_writes = valid.any(|it| it.claim == Consistency::Linearizable.name());
+        let mut violations = results.assessment.findings.iter_mut();
+        if let Some(first) = violations.find(|it| it.verdict() == RunVerdict::Violation)
+            && self.test.ops().is_none()
+            && !has_all_writes
+        {
+            first
+                .summary
+                .insert_str(0, &self.examined.lost_writes(self.test)?);
+        }
+        Ok(())
+    }
+
+    /// Adds the undecided claims and the conditions that were not met.
+    fn add_gaps(&mut self) -> Result<()> {
         let (after, results) = (&self.recorded.after, &mut self.results);
         let mut evidence = conditions::collect(
             self.test,
@@ -172,83 +249,111 @@ impl<'a> Conclusion<'a> {
             &results.faults,
             &self.nemesis,
         )?;
-        if let Some(acceleration) = &mut self.acceleration {
-            evidence.extend(after.demand.map(|_| acceleration.condition()));
-            acceleration.withhold(self.test, &mut results.claims);
-        }
-        let unmet = evidence.iter().filter(|condition| condition.prevents_pass());
-        self.shortfalls = unmet.map(|condition| condition.detail.clone()).collect();
-        if let Some(acceleration) = &self.acceleration
-            && let Some(starved) = acceleration.explain_starvation(&mut evidence)
-        {
-            self.shortfalls = vec![starved];
-        }
-        let undecided = after
-            .broken
-            .as_ref()
-            .and_then(|it| it.undecided_by(&results.claims));
-        self.shortfalls.extend(undecided);
-        results.evidence = evidence;
-        Ok(())
-    }
-
-    /// Derives the verdict from the claims, the errors and the evidence.
-    fn decide(&mut self) -> Result<()> {
-        let results = &mut self.results;
-        (results.system_error, results.ended) = system_error(self.recorded, &mut self.errors);
-        let effective = results.faults.iter().filter(|it| it.rejection.is_none()).count();
-        let stakes = Stakes::of(self.system, effective);
-        let (verdict, mut reason) = decision::run_verdict(
-            &results.claims,
-            &self.errors,
-            &self.shortfalls,
-            stakes,
-            results.interrupted,
+        let acceleration = self.acceleration.as_ref();
+        evidence.extend(
+            acceleration
+                .filter(|_| after.demand.is_some())
+                .map(Acceleration::condition),
         );
-        let unmet = |name: &str| results.evidence.iter().find(|it| it.name == name && !it.met);
-        // If a linearizable read mode holds, a reused version shows wrong numbers and no loss.
-        let mut valid = results
-            .claims
-            .iter()
-            .filter(|it| it.verdict == ClaimVerdict::Valid);
-        let has_all_writes = valid.any(|it| it.claim == Consistency::Linearizable.name());
-        match verdict {
-            RunVerdict::Unknown => reason = self.examined.shortage.clone().unwrap_or(reason),
-            RunVerdict::Pass => {
-                reason.extend(unmet(FAILOVER).map(|_| "; but no failover happened, so failover is untested"));
-                reason.extend(unmet(CLIENTS_MOVED).map(|it| format!("; but {}", it.detail)));
+        let mut gaps = std::mem::take(&mut results.assessment.gaps);
+        for unmet in evidence.iter().filter(|it| !it.met) {
+            let (name, detail, advice) = (&unmet.name, &unmet.detail, unmet.advice.clone());
+            match unmet.required {
+                true => gaps.push(Gap::new(name, detail, advice)),
+                false => results
+                    .assessment
+                    .limits
+                    .push(Limit::of_run(name, detail, advice)),
             }
-            RunVerdict::Violation if self.test.ops().is_none() && !has_all_writes => {
-                reason.insert_str(0, &self.examined.lost_writes(self.test)?);
-            }
-            RunVerdict::Violation | RunVerdict::HarnessError => {}
         }
-        (results.verdict, results.reason) = (verdict, reason);
+        if let Some(starved) = acceleration.and_then(|it| it.explain_starvation(&mut evidence)) {
+            gaps = vec![starved];
+        }
+        let mut gaps = findings::gaps(&results.claims, gaps, results.interrupted);
+        // That the history was not read explains every other gap.
+        if let Some(shortage) = &self.examined.shortage {
+            gaps = vec![Gap::new("history-checked", shortage, None)];
+        }
+        (results.assessment.gaps, results.evidence) = (gaps, evidence);
         Ok(())
     }
 
-    /// Withdraws what the system is not responsible for, and puts faults that remain in effect first.
+    fn add_limits(&mut self) {
+        let (test, all) = (self.test, &mut self.results.assessment.limits);
+        all.splice(0..0, limits::of_test(test));
+        all.extend(self.leases.as_ref().and_then(|it| it.limit(test)));
+        if self.recorded.after.weights != test.weights() {
+            all.push(Limit::of_configuration(
+                "cas",
+                "the system has no cas, so none was sent",
+                None,
+            ));
+        }
+    }
+
+    /// Marks the findings for which the system may not be responsible as unconfirmed.
     fn qualify(&mut self) {
-        let (recorded, results) = (self.recorded, &mut self.results);
-        let mut decided = (results.verdict, std::mem::take(&mut results.reason));
+        let RunResults {
+            assessment,
+            claims,
+            faults,
+            system_error,
+            ended,
+            ..
+        } = &mut self.results;
         let excuse = unpromised(
             self.system,
-            decision::liars(&results.faults),
+            decision::byzantine_nodes(faults),
             self.test.layout().voters,
         );
         if let Some(why) = excuse.or_else(|| self.messages.as_ref()?.misnamed()) {
-            decision::excuse(&mut results.claims, &why);
-            decided = decision::without_promise(decided.0, &decided.1, &why, !recorded.deaths.is_empty());
+            let why = format!("no guarantee applies: {why}");
+            assessment
+                .findings
+                .iter_mut()
+                .for_each(|it| it.mark_unconfirmed(&why));
+            // A crash can make the nemesis fail too.
+            if !self.recorded.deaths.is_empty() {
+                let gaps = assessment
+                    .errors
+                    .drain(..)
+                    .map(|error| Gap::new("no-guarantee", error, None));
+                assessment.gaps.extend(gaps);
+            }
+            assessment.limits.push(Limit::of_run("no-guarantee", why, None));
         }
-        let bypassed = clocks::bypassed();
-        if bypassed.is_some() || recorded.after.is_out_of_space {
+        if let Some(problem) = clocks::bypassed() {
+            assessment
+                .findings
+                .iter_mut()
+                .for_each(|it| it.mark_unconfirmed(&problem));
+            assessment
+                .errors
+                .insert(0, format!("{problem}; use --speed 1 without clock faults"));
+            self.acceleration
+                .iter_mut()
+                .for_each(|it| it.note_bypass(problem.clone()));
+            (*system_error, *ended) = (None, Vec::new());
+        } else if let Some(acceleration) = &mut self.acceleration {
+            acceleration.qualify(assessment, claims);
+        }
+        decision::withhold_claims(assessment, claims);
+    }
+
+    /// Derives the verdict and its reason. Faults that remain in effect come first in it.
+    fn decide(&mut self, faster_run: Option<&FasterRun>) {
+        let (recorded, results) = (self.recorded, &mut self.results);
+        faster_run.inspect(|run| run.carry_over(&mut results.assessment));
+        let effective = results.faults.iter().filter(|it| it.rejection.is_none()).count();
+        let stakes = Stakes::of(self.system, effective);
+        (results.verdict, results.reason) =
+            decision::decide(&results.assessment, results.claims.len(), stakes);
+        if recorded.after.is_out_of_space {
             (results.system_error, results.ended) = (None, Vec::new());
         }
-        (results.verdict, results.reason) =
-            under_virtual_clocks(decided, self.acceleration.as_mut(), bypassed, &mut results.claims);
-        if results.verdict != RunVerdict::HarnessError {
-            results.system_error = None;
-        }
+        results
+            .system_error
+            .take_if(|_| results.verdict != RunVerdict::HarnessError);
         if let Some(unhealed) = &recorded.unhealed
             && !results.reason.starts_with(unhealed)
         {
@@ -269,7 +374,8 @@ impl<'a> Conclusion<'a> {
         results.latency_ms = latency_ms(after.latencies.all());
         results.availability = examined.served.fraction();
         results.messages = self.messages.as_ref().map(|messages| messages.stats);
-        results.stalled_on_busy_host = after.recovery.as_ref().is_some_and(|it| it.is_host_busy);
+        results.stalled_on_busy_host = after.recovery.as_ref().is_some_and(|it| it.is_host_busy)
+            || after.unserved.as_ref().is_some_and(Unserved::is_host_busy);
         if let Some(changes) = &after.failovers {
             results.failovers = Some(changes.len() as u64);
             results.failover_ms = failovers::median_ms(changes, &results.faults);
@@ -284,36 +390,33 @@ impl<'a> Conclusion<'a> {
         }
     }
 
-    fn add_notes(&mut self, more: Vec<String>) {
+    fn add_notes(&mut self, more: impl Iterator<Item = String>) {
         let (test, recorded, results) = (self.test, self.recorded, &mut self.results);
-        let mut notes = notes::notes(test, recorded, &self.examined, self.replicas.compared);
+        results.hints = notes::hints(test, recorded);
+        let mut notes = notes::notes(
+            test,
+            recorded,
+            &self.examined,
+            self.replicas.compared,
+            &results.hints,
+        );
         notes.extend(self.acceleration.iter().map(|it| it.note(results.load_seconds)));
-        if results.verdict == RunVerdict::Violation && !Kind::of(test).is_sandboxed {
-            // A command that failed may have had an effect, which no recorded fault shows.
-            notes.append(&mut self.errors);
-        }
+
         notes.extend(describe_faults(results, &test.schedule).map(|it| format!("events: {it}")));
         if results.verdict == RunVerdict::Unknown && !results.interrupted {
             notes.extend(recorded.after.symptoms.iter().filter_map(Symptoms::exit));
-            let is_undecided = results
-                .claims
-                .iter()
-                .any(|it| it.verdict == ClaimVerdict::Unknown);
-            if is_undecided && self.shortfalls.is_empty() && self.examined.shortage.is_none() {
+            let gaps = &results.assessment.gaps;
+            if !gaps.is_empty() && gaps.iter().all(|gap| gap.name == findings::UNDECIDED) {
                 notes.push(notes::undecided());
             }
         }
         notes.extend(self.messages.iter().flat_map(Summary::notes).chain(more));
-        (results.notes, results.hints) = (notes, notes::hints(test, recorded));
+        results.notes = notes;
     }
 
-    /// Names the nodes and faults that are involved in a violation.
+    /// Names the corrupted nodes that may be involved in a finding.
     fn explain(&mut self) {
-        let (results, history) = (&mut self.results, &self.examined.run.history);
-        if let (Some(found), None) = (&mut results.counterexample, self.test.ops()) {
-            found.answered =
-                Scene::new(self.test, &results.era, history, &results.faults, &self.nemesis).describe(found);
-        }
+        let results = &mut self.results;
         let anomaly_ns = cause::first_anomaly_ns(results, &self.nemesis);
         corruption::attribute(results, &self.recorded.corrupted, anomaly_ns);
     }
@@ -348,10 +451,10 @@ impl<'a> Conclusion<'a> {
                 .filter_map(|written| Some(written.err()?.to_string())),
         );
         // Last, so that the file lists what else could not be written.
-        decision::take_late_failures(&mut results, &self.file_errors);
+        decision::add_late_errors(&mut results, &self.file_errors);
         if let Err(failure) = write::store_results(directory, &results) {
             let failure = failure.to_string();
-            decision::take_late_failures(&mut results, std::slice::from_ref(&failure));
+            decision::add_late_errors(&mut results, std::slice::from_ref(&failure));
             self.file_errors.push(failure);
         }
         (results, self.file_errors)
@@ -392,23 +495,23 @@ fn compare_replicas(test: &Test, recorded: &Recorded, examined: &Examined) -> Co
     })
 }
 
-/// The error of the tested system, if any, and the nodes concerned. Crashes go to the front of `troubles`, because whatever else
-/// went wrong may follow from them. A server that exited cleanly counts as crashed only if the cluster then stopped serving.
-fn system_error(recorded: &Recorded, troubles: &mut Vec<String>) -> (Option<SystemError>, Vec<EndedNode>) {
-    let (after, symptoms) = (&recorded.after, recorded.after.symptoms.iter());
-    let mut crashed = crashes::ended(&recorded.deaths);
+fn register_operation(action: Action) -> &'static str {
+    match action {
+        Action::Read => "read",
+        Action::Write { .. } => "write",
+        Action::Cas { .. } => "cas",
+    }
+}
+
+/// The nodes that crashed. A server that exited cleanly counts only if the cluster then stopped serving.
+fn crashed(recorded: &Recorded) -> Vec<EndedNode> {
+    let (after, mut crashed) = (&recorded.after, crashes::ended(&recorded.deaths));
     let doubts = after.recovery.iter().flat_map(|recovery| &recovery.doubts);
-    if crashed.is_empty() && doubts.chain(after.final_reads.iter().flatten()).next().is_some() {
-        crashed.extend(symptoms.clone().filter_map(Symptoms::as_crash));
+    let has_stopped = doubts.chain(after.final_reads.iter().flatten()).next().is_some()
+        || after.unserved.as_ref().is_some_and(Unserved::has_refusals);
+    if crashed.is_empty() && has_stopped {
+        crashed.extend(after.symptoms.iter().filter_map(Symptoms::as_crash));
         crashed.retain(|ended| !recorded.corrupted.contains(&ended.node));
     }
-    if !crashed.is_empty() {
-        troubles.insert(0, crashes::in_short(&crashed));
-        return (Some(SystemError::Crash), crashed);
-    }
-    if after.system_error != Some(SystemError::NoStart) {
-        return (after.system_error, Vec::new());
-    }
-    troubles.splice(0..0, symptoms.clone().filter_map(Symptoms::exit));
-    (after.system_error, symptoms.map(Symptoms::as_unready).collect())
+    crashed
 }

@@ -7,6 +7,7 @@ use splitbrain_checker::history::VersionScope;
 use tokio::time::{self, Instant};
 
 use super::live::{AFTERWARDS, Aftermath, SILENT_WAIT, Stage, TICK, ticks};
+use super::resumption::Resumption;
 use crate::cluster::corrupted::recover_without_corrupted;
 use crate::cluster::nodes::Cluster;
 use crate::cluster::recovery::{Limits, Recovery, recover};
@@ -18,11 +19,10 @@ use crate::failure::Result;
 use crate::load::final_keys::FinalKeys;
 use crate::load::final_reads;
 use crate::load::{Client, Load};
+use crate::verdict::service::Unserved;
 use crate::workload::Layout;
 use crate::workload::ops::EVENTUAL;
 
-/// How long the load goes on for a supervised node that does not serve its clients again. It may be a former leader that rejects them.
-const REJOIN_WAIT: Duration = Duration::from_secs(45);
 /// How long the final reads of a fast system may take.
 const FINAL_READS_LIMIT: Duration = Duration::from_secs(4);
 /// How long the nodes of an eventually consistent system get to exchange their updates. Maelstrom allows the same.
@@ -36,7 +36,7 @@ impl Stage<'_> {
         view: &View,
         load: &Load,
         start_up: Duration,
-    ) -> Option<Recovery> {
+    ) -> Option<(Recovery, Option<Unserved>)> {
         let has_deaths = |cluster: &Cluster| !cluster.deaths().is_ok_and(|deaths| deaths.is_empty());
         if self.interrupted.borrow().is_some() || has_deaths(&self.cluster) {
             return None;
@@ -51,6 +51,14 @@ impl Stage<'_> {
         let may_go_on = !self.test.schedule.events.is_empty() || self.test.maelstrom().is_some();
         let ok_ops_min = self.test.ok_ops_min();
         let majority = system.spec().is_some_and(|spec| spec.majority);
+        let resumption = Resumption {
+            view,
+            load,
+            cluster: &cluster,
+            faults: self.log.faults(),
+            op_timeout: self.test.op_timeout.0,
+            has_majority_quorums: majority,
+        };
         let recovered = async {
             let recovery = recover(view, members, &cluster, system, limits);
             let mut recovery =
@@ -59,19 +67,11 @@ impl Stage<'_> {
             if recovery == Recovery::default() {
                 time::sleep(AFTERWARDS.saturating_sub(view.unchanged_for())).await;
                 let deadline = Instant::now() + limits.timeout;
-                let spares = (members..cluster.addrs().len()).filter(|node| view.is_outside(*node));
-                spares.for_each(|node| load.served.forget(node));
-                // The status of a server often does not show whether it has rejoined its cluster.
-                let rejoined_by = cluster.set_up().map(|_| Instant::now() + REJOIN_WAIT);
-                let awaits_node = || {
-                    rejoined_by.is_some_and(|by| Instant::now() < by)
-                        && !load.served.has_resumed()
-                        && cluster.out_of_service(view).is_empty()
-                };
+
                 let awaits_service = || !load.served.has(ok_ops_min, weights) && Instant::now() < deadline;
                 let pending = || cluster.set_up().map_or_else(Vec::new, |_| cluster.pending());
                 let awaits_process = || !pending().is_empty() && Instant::now() < deadline;
-                while may_go_on && (awaits_service() || awaits_node() || awaits_process()) {
+                while may_go_on && (awaits_service() || awaits_process()) {
                     time::sleep(TICK).await;
                 }
                 while !cluster.restarting().is_empty() && Instant::now() < deadline + STABLE_AFTER {
@@ -81,7 +81,14 @@ impl Stage<'_> {
                 let doubt = |(node, what)| format!("{node} still waited for {what}");
                 recovery.doubts.extend(pending().into_iter().map(doubt));
             }
-            recovery
+            // The status of a node often does not show whether it serves.
+            match limits.recovery_time {
+                Some(time) => {
+                    let unserved = resumption.wait(&recovery, time).await;
+                    (recovery, Some(unserved))
+                }
+                None => (recovery, None),
+            }
         };
         let (mut interrupted, mut checks) = (self.interrupted.clone(), ticks());
         let silence = time::sleep(SILENT_WAIT);

@@ -173,7 +173,7 @@ fn lost_writes(test: &Test, history: &History) -> Result<u64> {
 impl Examined {
     /// Whether the run had clients, and their whole history was read.
     pub(super) fn covers_clients(&self, test: &Test) -> bool {
-        test.concurrency > 0 && self.shortage.is_none()
+        !test.is_driverless() && self.shortage.is_none()
     }
 
     /// A sentence about lost writes, or nothing. The first anomaly that a checker finds is often only a symptom of the loss.

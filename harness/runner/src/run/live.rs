@@ -7,6 +7,7 @@ use std::time::Duration;
 use splitbrain_nemesis::membership::FixedMembers;
 use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::schedule::FaultKind;
+use splitbrain_reports::assessment::Finding;
 use splitbrain_reports::results::SystemError;
 use splitbrain_systems::System;
 use tokio::sync::watch;
@@ -36,10 +37,12 @@ use crate::faults::nemesis::{Context, Nemesis};
 use crate::faults::quiet::Quiet;
 use crate::history::NemesisLog;
 use crate::history::Pen;
+use crate::load::errors::UpdateErrors;
 use crate::load::{Latencies, Load};
 use crate::logs::capture::ClientErrors;
 use crate::suite::{Outcome, Suite};
 use crate::verdict::early::{Broken, Early};
+use crate::verdict::service::Unserved;
 use crate::workload::Weights;
 
 /// A longer wait is shown in the progress line.
@@ -110,6 +113,12 @@ pub(super) struct Aftermath {
     pub(super) failovers: Option<Vec<Change>>,
     /// Whether the cluster recovered in the end; none if that was not awaited.
     pub(super) recovery: Option<Recovery>,
+    /// What the nodes did not serve again; none if that was not awaited.
+    pub(super) unserved: Option<Unserved>,
+    /// The first response that cannot be decoded.
+    pub(super) corrupt_response: Option<Finding>,
+    /// The errors of updates, for counterexamples.
+    pub(super) update_errors: UpdateErrors,
     /// What the faults could reach; none if the load did not run to its end.
     pub(super) reach: Option<Reach>,
     /// The nodes that a fault had to keep down.
@@ -178,15 +187,16 @@ impl Ending<'_> {
     }
 }
 
-/// Logs the errors of the clients, records a malformed response, and returns an error of the generator.
+/// Logs and records the errors of the clients, and returns an error of the generator.
 fn report_errors(load: &Load, after: &mut Aftermath) -> Result<()> {
     for line in load.errors.lines() {
         tracing::warn!("{line}");
     }
-    if let Some(malformed) = load.malformed.get() {
-        after.troubles.insert(0, malformed.clone());
-        after.system_error = Some(SystemError::MalformedResponse);
-    }
+    after.corrupt_response = load.errors.corrupt_response.get().cloned();
+    after
+        .troubles
+        .splice(0..0, load.errors.client_failure.get().cloned());
+    after.update_errors = load.errors.take_of_updates();
     load.generator()
         .error()
         .map_or(Ok(()), |error| Err(Failure::host(error)))
@@ -213,6 +223,9 @@ impl Stage<'_> {
             notes: Vec::new(),
             failovers: None,
             recovery: None,
+            unserved: None,
+            corrupt_response: None,
+            update_errors: UpdateErrors::default(),
             reach: None,
             kept_down: Vec::new(),
             final_reads: None,
@@ -403,7 +416,11 @@ impl Stage<'_> {
         let clock = self.pen.clock();
         if ending.needs_evidence(after) {
             let start_up = Duration::from_nanos(start_ns - after.cluster_start_ns);
-            after.recovery = self.await_recovery(ending.view, ending.load, start_up).await;
+            let (recovery, unserved) = self
+                .await_recovery(ending.view, ending.load, start_up)
+                .await
+                .unzip();
+            (after.recovery, after.unserved) = (recovery, unserved.flatten());
             match Reach::observe(&self.cluster, clock.now_ns()) {
                 Ok(reach) => after.reach = Some(reach),
                 Err(failure) => after.troubles.push(failure.to_string()),

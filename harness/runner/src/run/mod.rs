@@ -24,6 +24,8 @@ mod notes;
 mod preflight;
 mod record;
 mod rendered;
+mod resumption;
+mod rules;
 mod set_up;
 mod shown_logs;
 mod sources;
@@ -55,6 +57,7 @@ use crate::store::system_files;
 use crate::store::{self, RunFolder};
 use crate::utc::Utc;
 use crate::verdict::acceleration::{Acceleration, FasterRun};
+use crate::verdict::decision::add_late_errors;
 use conclude::conclude;
 use record::record;
 pub use traced::resume;
@@ -249,11 +252,11 @@ fn create_directory(test: &Test) -> Result<RunFolder> {
     Ok(folder)
 }
 
-/// The run itself, inside the sandbox unless the cluster exists already. `note` is added to its results.
+/// The run itself, inside the sandbox unless the cluster exists already. `faster_run` is the run that it repeats.
 fn inside(
     test: &Test,
     folder: &RunFolder,
-    note: Option<String>,
+    faster_run: Option<&FasterRun>,
     reporting: Option<Reporting<'_>>,
 ) -> Result<Exit> {
     log_to(&folder.log())?;
@@ -271,7 +274,7 @@ fn inside(
     let dropped = limits.finish();
     let recorded = recorded.inspect_err(|failure| {
         // There is nothing to judge; the files still say why. Ignore a second failure.
-        let results = store::secrets::redacted_results(abandoned(test, failure));
+        let results = store::secrets::redacted_results(abandoned(test, failure, faster_run));
         let _ = crate::report::write::store_results(folder, &results);
         let _ = reporting
             .and_then(|it| it.junit)
@@ -279,8 +282,8 @@ fn inside(
     })?;
     let interrupted = recorded.after.interrupted;
     let adapted = recorded.after.adapted.as_ref();
-    let notes = dropped.into_iter().chain(note).collect();
-    let (results, unwritten) = conclude(adapted.unwrap_or(test), folder, &recorded, notes)?;
+    let earlier = (faster_run, dropped.into_iter().collect());
+    let (results, unwritten) = conclude(adapted.unwrap_or(test), folder, &recorded, earlier)?;
     let exit = exit(results.verdict).worst(reporting.map_or(Exit::Pass, |it| it.report(&results, folder)));
     for failure in &unwritten {
         output::note(&format!("error: {failure}"));
@@ -313,12 +316,11 @@ pub fn exit(verdict: RunVerdict) -> Exit {
 }
 
 /// The results of a run that could not begin.
-fn abandoned(test: &Test, failure: &Failure) -> RunResults {
-    RunResults {
-        verdict: RunVerdict::HarnessError,
-        reason: failure.to_string(),
-        ..conclude::initial_results(test)
-    }
+fn abandoned(test: &Test, failure: &Failure, faster_run: Option<&FasterRun>) -> RunResults {
+    let mut results = conclude::initial_results(test);
+    faster_run.inspect(|run| run.carry_over(&mut results.assessment));
+    add_late_errors(&mut results, &[failure.to_string()]);
+    results
 }
 
 /// Says which nodes have no client of some read mode.

@@ -93,7 +93,7 @@ impl Stage<'_> {
                         elapsed,
                         left: time_limit.saturating_sub(elapsed),
                         ok_per_second: (tally.ok - ok_before) as f64 / seconds,
-                        is_driverless: self.test.concurrency == 0,
+                        is_driverless: self.test.is_driverless(),
                         ok: tally.ok,
                         info: tally.info,
                         leaders: view.has_leader.then(|| view.leaders()),

@@ -1,8 +1,6 @@
 //! What a run tells beside its verdict.
 
 use splitbrain_consensus::NodeId;
-use splitbrain_nemesis::facility::Facility;
-use splitbrain_nemesis::schedule::FaultKind;
 
 use super::capture;
 use super::examine::Examined;
@@ -68,6 +66,7 @@ pub(super) fn notes(
     recorded: &Recorded,
     examined: &Examined,
     nodes_compared: u64,
+    hints: &[String],
 ) -> Vec<String> {
     let Recorded {
         after,
@@ -90,28 +89,13 @@ pub(super) fn notes(
             Some(_) => "all ops were checked; the timeline and the plots show a sample of them",
         }.to_owned());
     }
-    if test.upgrade_to.is_some() && !test.nemesis.contains(&FaultKind::Upgrade) {
-        notes.push("--upgrade-to had no effect; add the fault upgrade".to_owned());
-    }
+
     notes.extend(actions::rejections(&log.faults()));
-    notes.extend(hints(test, recorded));
-    if test.schedule.needs(Facility::Disks) {
-        let names = container::without_volumes(test).0.join(", ");
-        notes.extend(
-            (!names.is_empty()).then(|| {
-                format!("disk faults do not affect containers without a volume of their own: {names}")
-            }),
-        );
-    }
+    notes.extend_from_slice(hints);
     notes.extend(after.notes.iter().chain(&after.suite.notes).cloned());
     let broken = after.broken.as_ref().zip(after.load_start_ns);
     notes.extend(broken.map(|(broken, start_ns)| broken.told(start_ns)));
-    let scheduled = test.schedule.kinds();
-    for kind in test.nemesis.iter().filter(|kind| !scheduled.contains(kind)) {
-        notes.push(format!(
-            "no {kind} fault fits the schedule, so it is untested; raise --time-limit, or select fewer faults"
-        ));
-    }
+
     let has_rule = test.read_modes.iter().any(|mode| mode.claim == OWN_RULE);
     let rule = test.ops().and_then(|ops| ops.model.rule()).filter(|_| has_rule);
     notes.extend(rule.map(|rule| {
@@ -155,9 +139,7 @@ pub(super) fn notes(
             lower,
         ));
     }
-    if after.weights != test.weights() {
-        notes.push("the system has no cas, so none was sent".to_owned());
-    }
+
     if tally.open() > 0 {
         notes.push(format!(
             "{} ops had no response at the end and count as indeterminate",

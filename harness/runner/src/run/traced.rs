@@ -30,7 +30,7 @@ use crate::verdict::acceleration::{Acceleration, FasterRun};
 #[derive(Serialize, Deserialize)]
 struct Handover {
     shown_logs: ShownLogs,
-    note: Option<String>,
+    faster_run: Option<FasterRun>,
     images: image::Resolved,
 }
 
@@ -41,7 +41,6 @@ pub(super) fn run(test: &Test, used: &[PathBuf], reporting: Reporting<'_>) -> Re
     let mut speed = test.speed.resolve(Profile::of(test.system()?).first_speed)?;
     let mut faster_run: Option<FasterRun> = None;
     loop {
-        let note = faster_run.as_ref().map(FasterRun::note);
         let reporting = Reporting {
             faster_run: faster_run.as_ref(),
             ..reporting
@@ -50,15 +49,19 @@ pub(super) fn run(test: &Test, used: &[PathBuf], reporting: Reporting<'_>) -> Re
         if speed == 1 && !test.skews_virtual_clocks() {
             return match enter_sandbox(&test, used).map_err(|error| no_sandbox(&error))? {
                 Entered::Finished(code) => Ok(code),
-                Entered::Inside => {
-                    Ok(inside(&test, &create_directory(&test)?, note, Some(reporting))?.into())
-                }
+                Entered::Inside => Ok(inside(
+                    &test,
+                    &create_directory(&test)?,
+                    reporting.faster_run,
+                    Some(reporting),
+                )?
+                .into()),
             };
         }
         let folder = create_directory(&test)?;
         let code = match enter_sandbox(&test, used).map_err(|error| no_sandbox(&error))? {
             Entered::Finished(code) => code,
-            Entered::Inside => return Err(hand_over(&test, &folder, note)),
+            Entered::Inside => return Err(hand_over(&test, &folder, faster_run.clone())),
         };
         // Without results, the run has printed its error or was stopped by a second signal.
         let Ok(results) = redraw::read_results(&folder) else {
@@ -73,13 +76,10 @@ pub(super) fn run(test: &Test, used: &[PathBuf], reporting: Reporting<'_>) -> Re
             .map(ExitCode::from)
             .contains(&code);
         let acceleration = Acceleration::stored(&folder).filter(|_| !is_interrupted);
-        let may_slow_down = is_auto && results.verdict != RunVerdict::Violation;
+
         let repetition = acceleration.as_ref().and_then(|run| match &run.unconfirmed {
             Some(finding) => Some((1, format!("{finding} (not confirmed)"))),
-            None => run
-                .suggested_speed
-                .zip(run.problem.clone())
-                .filter(|_| may_slow_down),
+            None => run.suggested_speed.zip(run.problem.clone()).filter(|_| is_auto),
         });
         let Some((acceleration, (lower, reason))) = acceleration.zip(repetition) else {
             let exit = reporting.report(&results, &folder);
@@ -109,11 +109,11 @@ fn at_speed(test: &Test, speed: u32) -> Test {
 }
 
 /// Executes this program again, on the virtual clock. It returns only on failure.
-fn hand_over(test: &Test, folder: &RunFolder, note: Option<String>) -> Failure {
+fn hand_over(test: &Test, folder: &RunFolder, faster_run: Option<FasterRun>) -> Failure {
     let handover = serde_json::to_string(&Handover {
         shown_logs: test.shown_logs,
         images: image::resolved(),
-        note,
+        faster_run,
     })
     .expect("it is plain data");
     let mut command = Command::new("/proc/self/exe");
@@ -136,7 +136,7 @@ pub fn resume(handover: &str, directory: &Path) -> Result<Exit> {
         .filter(|_| splitbrain_clock::is_virtual());
     let Some(Handover {
         shown_logs,
-        note,
+        faster_run,
         images,
     }) = handover
     else {
@@ -150,5 +150,5 @@ pub fn resume(handover: &str, directory: &Path) -> Result<Exit> {
     let folder = RunFolder::open(directory)?;
     let mut test = Test::read(&folder.test_json())?.with_program()?;
     test.shown_logs = shown_logs;
-    inside(&test, &folder, note, None)
+    inside(&test, &folder, faster_run.as_ref(), None)
 }

@@ -130,18 +130,20 @@ fn find(folder: &Path, depth: usize, found: &mut Vec<(SystemTime, PathBuf)>) -> 
     Ok(())
 }
 
-/// When the run passed, if it did. Results that cannot be read are no pass.
+/// When the run passed, if it did so without a warning, whose evidence must stay. Results that cannot be read are no pass.
 pub(crate) fn passed_at(run: &RunFolder) -> Option<SystemTime> {
     #[derive(Deserialize)]
     struct Verdict {
         verdict: RunVerdict,
+        #[serde(default)]
+        warnings: Vec<serde::de::IgnoredAny>,
     }
     let text = fs::read_to_string(run.results()).ok()?;
     let results: Verdict = serde_json::from_str(&text).ok()?;
     let ended = fs::metadata(run.results())
         .and_then(|file| file.modified())
         .ok()?;
-    (results.verdict == RunVerdict::Pass).then_some(ended)
+    (results.verdict == RunVerdict::Pass && results.warnings.is_empty()).then_some(ended)
 }
 
 /// Shrinks one run. Returns by how many bytes. If it is cut short, what it left is shrunk the next time. What somebody else

@@ -1,16 +1,17 @@
 //! What acceleration means for a verdict.
 //!
-//! To a server, a faster clock looks like a slower machine. A consistency violation is therefore real at any speed. A
-//! crash, a failed recovery or an expired lease may not be, so it counts only at speed 1.
+//! To a server, a faster clock looks like a slower machine, and some of its time sources are not accelerated. Every finding
+//! of an accelerated run is therefore unconfirmed until it recurs at speed 1.
 
 use std::path::PathBuf;
 use std::thread::available_parallelism;
 
 use serde::{Deserialize, Serialize};
 use splitbrain_reports::assertions::SATISFIED;
-use splitbrain_reports::results::{Claim, ClaimVerdict, Condition, RunVerdict};
+use splitbrain_reports::assessment::{Assessment, Finding, FindingKind, Gap};
+use splitbrain_reports::results::{Claim, Condition, RunResults};
 
-use super::decision;
+use super::decision::withhold_claims;
 use super::evidence::condition;
 use crate::check::invariants::{AVAILABILITY, RECOVERY};
 use crate::cluster::cpu_demand::Demand;
@@ -63,6 +64,18 @@ impl FasterRun {
             self.reason
         )
     }
+
+    /// Adds its findings and warnings to those of its repetition. What did not recur remains unconfirmed.
+    pub(crate) fn carry_over(&self, assessment: &mut Assessment) {
+        let text = std::fs::read_to_string(self.directory.join("results.json"));
+        match text.and_then(|text| Ok(RunResults::from_json(&text)?)) {
+            Ok(results) => assessment.absorb(&results.assessment, &self.directory),
+            Err(error) => assessment.errors.push(format!(
+                "the results of the faster run {} cannot be read: {error}; run the test again",
+                self.directory.display()
+            )),
+        }
+    }
 }
 
 fn delay(delay_ms: f64) -> String {
@@ -114,14 +127,14 @@ impl Acceleration {
         )
     }
 
-    /// The reason for a missing verdict, if the run was starved. That explains all other unmet conditions, so their
+    /// The gap of a run that was starved. That explains all other unmet conditions, so their
     /// advice is removed.
-    pub(crate) fn explain_starvation(&self, evidence: &mut [Condition]) -> Option<String> {
+    pub(crate) fn explain_starvation(&self, evidence: &mut [Condition]) -> Option<Gap> {
         let starved = Some(self.condition()).filter(|condition| !condition.met)?;
         for other in evidence.iter_mut().filter(|it| it.name != starved.name) {
             other.advice = None;
         }
-        Some(starved.detail)
+        Some(Gap::new(&starved.name, starved.detail, starved.advice))
     }
 
     pub(crate) fn note(&self, load_seconds: f64) -> String {
@@ -136,55 +149,34 @@ impl Acceleration {
         )
     }
 
-    /// Makes the violated claims that depend on timing `unknown`, and keeps the first as unconfirmed.
-    pub(crate) fn withhold(&mut self, test: &Test, claims: &mut [Claim]) {
-        for claim in claims
-            .iter_mut()
-            .filter(|claim| claim.verdict == ClaimVerdict::Invalid && depends_on_time(test, claim))
-        {
-            self.unconfirmed
-                .get_or_insert_with(|| format!("{}: {}", claim.read_mode, claim.reason));
-            (claim.verdict, claim.anomaly) = (ClaimVerdict::Unknown, None);
-            claim.reason = self.reason(&claim.reason);
-        }
-    }
-
-    pub(crate) fn reason(&self, finding: &str) -> String {
-        format!(
-            "this happened at speed {}, and counts only at speed 1: {finding}",
+    /// Marks the findings of this run as unconfirmed, and sets `unconfirmed` if a repetition at speed 1 has something to
+    /// decide. Errors become gaps, because the speed may have caused them. So do the timeouts of a starved run.
+    pub(crate) fn qualify(&mut self, assessment: &mut Assessment, claims: &mut [Claim]) {
+        let caveat = format!(
+            "this happened at speed {}, and counts only at speed 1",
             self.speed
-        )
-    }
-}
-
-/// The verdict and its reason, given that a program may have `bypassed` its clock, or that the run was accelerated.
-pub(crate) fn under_virtual_clocks(
-    (verdict, reason): (RunVerdict, String),
-    acceleration: Option<&mut Acceleration>,
-    bypassed: Option<String>,
-    claims: &mut [Claim],
-) -> (RunVerdict, String) {
-    if let Some(problem) = bypassed {
-        let reason = format!("{problem}; use --speed 1 without clock faults");
-        decision::excuse(claims, &reason);
-        if let Some(acceleration) = acceleration {
-            (acceleration.suggested_speed, acceleration.unconfirmed) = (Some(1), None);
-            acceleration.problem = Some(problem.clone());
+        );
+        let summaries = assessment.findings.iter().map(|it| &it.summary);
+        self.unconfirmed = summaries.chain(&assessment.errors).next().cloned();
+        for finding in &mut assessment.findings {
+            finding.mark_unconfirmed(&caveat);
         }
-        return (RunVerdict::HarnessError, reason);
+        withhold_claims(assessment, claims);
+        let is_timeout =
+            |it: &mut Finding| it.kind == FindingKind::Liveness && self.suggested_speed.is_some();
+        let timeouts = assessment
+            .findings
+            .extract_if(.., is_timeout)
+            .map(|it| it.summary);
+        let gap = |what| Gap::new("accelerated", format!("{caveat}: {what}"), None);
+        let gaps: Vec<Gap> = timeouts.chain(assessment.errors.drain(..)).map(gap).collect();
+        assessment.gaps.splice(0..0, gaps);
     }
-    let Some(acceleration) = acceleration else {
-        return (verdict, reason);
-    };
-    acceleration.unconfirmed = match verdict {
-        RunVerdict::Violation => None,
-        RunVerdict::HarnessError => Some(reason.clone()),
-        _ => acceleration.unconfirmed.take(),
-    };
-    let unconfirmed = acceleration.unconfirmed.as_ref();
-    unconfirmed.map_or((verdict, reason), |finding| {
-        (RunVerdict::Unknown, acceleration.reason(finding))
-    })
+
+    /// Records that the programs do not follow their virtual clocks, so that only speed 1 is possible.
+    pub(crate) fn note_bypass(&mut self, problem: String) {
+        (self.suggested_speed, self.problem) = (Some(1), Some(problem));
+    }
 }
 
 /// Whether a slow machine may make a correct system violate this claim.
@@ -202,10 +194,11 @@ pub fn depends_on_time(test: &Test, claim: &Claim) -> bool {
 mod tests {
     use std::time::Duration;
 
+    use splitbrain_reports::results::{ClaimVerdict, RunVerdict};
+
     use super::*;
-    use crate::check::invariants::REPLICATION;
-    use crate::config::configure;
-    use crate::config::options::TestOptions;
+    use crate::check::invariants::{REPLICATION, SERVICE};
+    use crate::verdict::findings;
 
     fn measured(speed: u32, cpus: f64, delay_ms: u64) -> Acceleration {
         Acceleration::new(
@@ -229,24 +222,17 @@ mod tests {
     }
 
     #[test]
-    fn only_findings_that_depend_on_timing_are_withheld() {
-        let withheld = |options: &str, read_mode: &str| {
-            let test =
-                configure(TestOptions::from_command(&format!("splitbrain run {options}")).unwrap()).unwrap();
-            let mut claims = [REPLICATION.broken("raft", "a reason".to_owned(), Vec::new())];
-            claims[0].read_mode = read_mode.to_owned();
-            let mut acceleration = measured(10, 1.0, 2);
-            acceleration.withhold(&test, &mut claims);
-            assert_eq!(
-                acceleration.unconfirmed.is_some(),
-                claims[0].verdict == ClaimVerdict::Unknown
-            );
-            acceleration.unconfirmed.is_some()
-        };
-        assert!(
-            !withheld("", "read-index") && !withheld("", "replication") && !withheld("--workload set", "log")
-        );
-        assert!(withheld("", "lease") && withheld("", "recovery") && withheld("", "availability"));
-        assert!(withheld("--workload lock", "log"));
+    fn every_finding_is_unconfirmed_and_only_the_timeouts_of_a_starved_run_are_gaps() {
+        for (delay_ms, counts) in [(2, (2, 0)), (50, (1, 1))] {
+            let mut claims = [REPLICATION, SERVICE].map(|it| it.broken("raft", "why".to_owned(), Vec::new()));
+            let mut assessment = Assessment::default();
+            assessment.findings = findings::of_claims(&claims);
+            let mut acceleration = measured(10, 1.0, delay_ms);
+            acceleration.qualify(&mut assessment, &mut claims);
+            assert_eq!((assessment.findings.len(), assessment.gaps.len()), counts);
+            assert_eq!(assessment.verdict(), RunVerdict::Unknown);
+            assert!(acceleration.unconfirmed.is_some());
+            assert!(claims.iter().all(|claim| claim.verdict == ClaimVerdict::Unknown));
+        }
     }
 }

@@ -1,28 +1,28 @@
-//! The verdict of a whole run, out of the verdicts on its claims and of everything that speaks against trusting them.
+//! The verdict of a run and its reason, from its assessment.
 
 use std::collections::BTreeSet;
 
 use splitbrain_nemesis::schedule::FaultKind;
+use splitbrain_reports::assessment::Assessment;
 use splitbrain_reports::results::{Claim, ClaimVerdict, FaultRecord, RunResults, RunVerdict};
 use splitbrain_systems::System;
 
-use crate::check::invariants::RECOVERY;
-use crate::output;
+pub use crate::compat::verdict::run_verdict;
 
 /// Part of the reason of a run that a signal ended early.
 pub const INTERRUPTED: &str = "the run was interrupted";
 
-/// What put the claims of a run to the test.
+/// What could have violated the claims of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stakes {
-    /// So many faults.
+    /// This many faults.
     Faults(usize),
-    /// Transactions that ran at the same time, which is what isolation levels are about; and so many faults.
+    /// Concurrent transactions, which test isolation levels, and this many faults.
     Concurrency(usize),
 }
 
 impl Stakes {
-    /// That of a run of this system with so many faults.
+    /// The stakes of a run of this system with this many faults.
     #[must_use]
     pub fn of(system: &dyn System, faults: usize) -> Self {
         match system.properties().driver.has_isolation_levels() {
@@ -31,8 +31,13 @@ impl Stakes {
         }
     }
 
-    /// The reason of a pass, in which these `claims` held.
-    fn of_pass(self, claims: &str) -> String {
+    /// The reason of a pass in which this many claims held.
+    fn of_pass(self, claims: usize) -> String {
+        let claims = match claims {
+            1 => "the claim held".to_owned(),
+            2 => "both claims held".to_owned(),
+            n => format!("all {n} claims held"),
+        };
         match self {
             Self::Faults(0) => {
                 format!("no faults were injected: add --nemesis partition,kill; {claims}")
@@ -53,114 +58,39 @@ impl Stakes {
     }
 }
 
-/// The verdict of the whole run: a broken claim outranks a failure of the harness, which outranks everything that
-/// keeps the run from having shown enough.
-#[must_use]
-pub fn run_verdict(
-    claims: &[Claim],
-    troubles: &[String],
-    shortfalls: &[String],
-    stakes: Stakes,
-    interrupted: bool,
-) -> (RunVerdict, String) {
-    let broken: Vec<&Claim> = with_verdict(claims, ClaimVerdict::Invalid);
-    if let Some(first) = broken.first() {
-        let more = match broken.len() {
-            1 => String::new(),
-            2 => " (1 more claim is violated)".to_owned(),
-            n => format!(" ({} more claims are violated)", n - 1),
-        };
-        let Claim {
-            read_mode,
-            claim,
-            reason,
-            ..
-        } = first;
-        let broken = match claim.as_str() {
-            _ if *read_mode == RECOVERY.of => "the cluster did not recover".to_owned(),
-            claim => output::breaks(read_mode, claim),
-        };
-        return (RunVerdict::Violation, format!("{broken}: {reason}{more}"));
-    }
-    if !troubles.is_empty() {
-        return (RunVerdict::HarnessError, troubles.join("; "));
-    }
-    let mut doubts: Vec<String> = Vec::new();
-    if interrupted {
-        doubts.push(INTERRUPTED.to_owned());
-    }
-    let undecided = with_verdict(claims, ClaimVerdict::Unknown).into_iter();
-    doubts
-        .extend(undecided.map(|claim| format!("{} could not be checked: {}", claim.read_mode, claim.reason)));
-    if !interrupted {
-        // A run that was cut short misses what it had no time for, which is no news.
-        doubts.extend(shortfalls.iter().cloned());
-    }
-    if doubts.is_empty() {
-        let claims = match claims.len() {
-            1 => "the claim held".to_owned(),
-            2 => "both claims held".to_owned(),
-            n => format!("all {n} claims held"),
-        };
-        (RunVerdict::Pass, stakes.of_pass(&claims))
-    } else {
-        (RunVerdict::Unknown, doubts.join("; "))
+/// The verdict and its reason, for a run with this many claims.
+pub(crate) fn decide(assessment: &Assessment, claims: usize, stakes: Stakes) -> (RunVerdict, String) {
+    match assessment.verdict() {
+        RunVerdict::Pass => (RunVerdict::Pass, stakes.of_pass(claims)),
+        verdict => (verdict, assessment.reason()),
     }
 }
 
-/// How many nodes lied in a run.
-pub(crate) fn liars(faults: &[FaultRecord]) -> usize {
-    let betrayals = faults
-        .iter()
-        .filter(|fault| fault.kind == FaultKind::Traitor.name());
-    let liars: BTreeSet<&String> = betrayals.flat_map(|fault| &fault.nodes).collect();
-    liars.len()
+/// How many nodes were Byzantine in a run.
+pub(crate) fn byzantine_nodes(faults: &[FaultRecord]) -> usize {
+    let is_byzantine = |fault: &&FaultRecord| fault.kind == FaultKind::Traitor.name();
+    let nodes = faults.iter().filter(is_byzantine).flat_map(|fault| &fault.nodes);
+    nodes.collect::<BTreeSet<_>>().len()
 }
 
-/// The verdict where more nodes lied than the system bears, which `why` says: whatever came of it accuses nobody, and a node
-/// that ended need not be our failure.
-pub(crate) fn without_promise(
-    verdict: RunVerdict,
-    reason: &str,
-    why: &str,
-    has_deaths: bool,
-) -> (RunVerdict, String) {
-    match verdict {
-        RunVerdict::Pass => (verdict, format!("{reason}. However, no guarantee applies: {why}")),
-        RunVerdict::HarnessError if !has_deaths => (verdict, reason.to_owned()),
-        _ => (
-            RunVerdict::Unknown,
-            format!("no guarantee applies: {why}. The result: {reason}"),
-        ),
+/// Makes the claims of unconfirmed findings `unknown`, so that no reader of the released fields takes them for violations.
+pub(crate) fn withhold_claims(assessment: &Assessment, claims: &mut [Claim]) {
+    for claim in claims.iter_mut().filter(|it| it.verdict == ClaimVerdict::Invalid) {
+        let finding = assessment.findings.iter().find(|it| it.is_about(claim));
+        if let Some(caveat) = finding.and_then(|it| it.caveat.as_ref()) {
+            (claim.verdict, claim.anomaly) = (ClaimVerdict::Unknown, None);
+            claim.reason = format!("unconfirmed ({caveat}): {}", claim.reason);
+        }
     }
 }
 
-/// Calls no claim broken where nothing was promised, which `why` says: reports for continuous integration, comparisons and campaigns go
-/// by the claims.
-pub(crate) fn excuse(claims: &mut [Claim], why: &str) {
-    let broken = claims
-        .iter_mut()
-        .filter(|claim| claim.verdict == ClaimVerdict::Invalid);
-    for claim in broken {
-        claim.verdict = ClaimVerdict::Unknown;
-        claim.anomaly = None;
-        claim.reason = format!("no guarantee applies: {why}. {}", claim.reason);
+/// Adds the errors that occurred after the verdict was derived.
+pub(crate) fn add_late_errors(results: &mut RunResults, errors: &[String]) {
+    results.assessment.errors.extend_from_slice(errors);
+    let verdict = results.assessment.verdict();
+    if verdict > results.verdict {
+        (results.verdict, results.reason) = (verdict, results.assessment.reason());
     }
-}
-
-/// Takes into account what failed after the verdict: a broken claim stays one, and nothing else is more than a
-/// failure of the harness.
-pub(crate) fn take_late_failures(results: &mut RunResults, failures: &[String]) {
-    results.notes.extend_from_slice(failures);
-    if failures.is_empty() || results.verdict >= RunVerdict::HarnessError {
-        return;
-    }
-    results.verdict = RunVerdict::HarnessError;
-    results.reason = failures.join("; ");
-}
-
-fn with_verdict(claims: &[Claim], verdict: ClaimVerdict) -> Vec<&Claim> {
-    claims.iter().filter(|claim| claim.verdict == verdict).collect()
 }
 
 #[cfg(test)]
@@ -168,6 +98,8 @@ mod tests {
     use splitbrain_reports::results::{LatencyMs, StalenessFigures};
 
     use super::*;
+    use crate::check::invariants::RECOVERY;
+    use crate::verdict::findings;
 
     fn claim(read_mode: &str, verdict: ClaimVerdict) -> Claim {
         Claim {
@@ -212,7 +144,7 @@ mod tests {
     use ClaimVerdict::{Invalid, Unknown, Valid};
 
     #[test]
-    fn a_pass_needs_every_claim_and_no_doubt() {
+    fn a_pass_needs_every_claim_and_no_gap() {
         assert_eq!(
             verdict(&[Valid, Valid], &[], &[], false),
             (
@@ -245,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_that_never_recovers_is_said_to_in_plain_words() {
+    fn a_failed_recovery_is_described_as_one() {
         let reason = "no node led 30 s after everything was healed".to_owned();
         let claim = RECOVERY.broken("raft", reason, Vec::new());
         let (verdict, reason) = run_verdict(&[claim], &[], &[], Stakes::Faults(1), false);
@@ -257,22 +189,18 @@ mod tests {
     }
 
     #[test]
-    fn what_was_not_promised_is_no_accusation() {
-        let of = |verdict, has_deaths| without_promise(verdict, "log is stale", "n1 lied", has_deaths);
-        let (verdict, reason) = of(RunVerdict::Violation, false);
-        assert_eq!(verdict, RunVerdict::Unknown);
-        assert_eq!(reason, "no guarantee applies: n1 lied. The result: log is stale");
-        assert_eq!(of(RunVerdict::Pass, false).0, RunVerdict::Pass);
-        assert_eq!(of(RunVerdict::HarnessError, false).0, RunVerdict::HarnessError);
-        assert_eq!(of(RunVerdict::HarnessError, true).0, RunVerdict::Unknown);
-        let mut claims = [claim("log", Valid), claim("local", Invalid)];
-        excuse(&mut claims, "n1 lied");
-        assert_eq!(claims.clone().map(|claim| claim.verdict), [Valid, Unknown]);
-        assert_eq!(claims[1].reason, "no guarantee applies: n1 lied. because");
+    fn the_claim_of_an_unconfirmed_finding_is_unknown() {
+        let mut claims = [claim("log", Invalid), claim("local", Invalid)];
+        let mut assessment = Assessment::default();
+        assessment.findings = findings::of_claims(&claims);
+        assessment.findings[1].mark_unconfirmed("n1 was Byzantine");
+        withhold_claims(&assessment, &mut claims);
+        assert_eq!(claims.clone().map(|claim| claim.verdict), [Invalid, Unknown]);
+        assert_eq!(claims[1].reason, "unconfirmed (n1 was Byzantine): because");
     }
 
     #[test]
-    fn a_trouble_outranks_a_doubt() {
+    fn an_error_outranks_a_gap() {
         let found = verdict(
             &[Valid, Unknown],
             &["n1 died; its last lines: oops"],
@@ -286,27 +214,24 @@ mod tests {
     }
 
     #[test]
-    fn a_late_failure_spoils_a_pass_but_hides_no_violation() {
-        let results = |verdict| RunResults {
-            verdict,
-            reason: "as judged".into(),
-            ..RunResults::default()
-        };
-        for (before, after) in [
-            (RunVerdict::Pass, RunVerdict::HarnessError),
-            (RunVerdict::Unknown, RunVerdict::HarnessError),
-            (RunVerdict::Violation, RunVerdict::Violation),
+    fn a_late_error_prevents_a_pass_but_hides_no_violation() {
+        for (claim, after) in [
+            (claim("log", Valid), RunVerdict::HarnessError),
+            (claim("log", Invalid), RunVerdict::Violation),
         ] {
-            let mut results = results(before);
-            take_late_failures(&mut results, &[]);
+            let mut results = RunResults::default();
+            results.assessment.findings = findings::of_claims(&[claim]);
+            let before = results.assessment.verdict();
+            results.verdict = before;
+            add_late_errors(&mut results, &[]);
             assert_eq!(results.verdict, before);
-            take_late_failures(&mut results, &["the disk is full".to_owned()]);
-            assert_eq!((results.verdict, results.notes.len()), (after, 1));
+            add_late_errors(&mut results, &["the disk is full".to_owned()]);
+            assert_eq!((results.verdict, results.assessment.errors.len()), (after, 1));
         }
     }
 
     #[test]
-    fn each_doubt_alone_makes_a_run_unknown_and_is_named() {
+    fn each_gap_alone_makes_a_run_unknown_and_is_named() {
         let cases: [(&[ClaimVerdict], &[&str], bool, &str); 3] = [
             (
                 &[Valid, Unknown],

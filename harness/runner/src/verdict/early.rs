@@ -17,6 +17,7 @@ use splitbrain_checker::codec::Format;
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::ongoing::Ongoing;
 use splitbrain_clock::real;
+use splitbrain_reports::assessment::{Finding, FindingKind};
 use splitbrain_reports::results::{Claim, ClaimVerdict};
 use tokio::sync::watch;
 
@@ -262,15 +263,16 @@ impl Broken {
         })
     }
 
-    /// That nobody could tell in the end, if so: the time for it was up.
-    pub(crate) fn undecided_by(&self, claims: &[Claim]) -> Option<String> {
+    /// The violation as an unconfirmed finding, if the check of the whole run timed out.
+    pub(crate) fn undecided_by(&self, claims: &[Claim]) -> Option<Finding> {
         let has = |verdict| claims.iter().any(|claim| claim.verdict == verdict);
         let is_undecided = has(ClaimVerdict::Unknown) && !has(ClaimVerdict::Invalid);
         is_undecided.then(|| {
-            format!(
-                "--stop-on-violation stopped the load because {self}, but the check of the whole run timed \
-                 out; raise --check-time-limit"
-            )
+            let summary = format!("--stop-on-violation stopped the load because {self}");
+            let mut finding = Finding::new(FindingKind::Violation, &self.what, "decided", summary);
+            finding.time_ns = Some(self.at_ns);
+            finding.mark_unconfirmed("the check of the whole run timed out; raise --check-time-limit");
+            finding
         })
     }
 }
@@ -307,7 +309,10 @@ mod tests {
         assert_eq!(broken.undecided_by(std::slice::from_ref(&claim)), None);
         claim.verdict = ClaimVerdict::Unknown;
         assert_eq!(broken.unconfirmed_by(std::slice::from_ref(&claim)), None);
-        let told = broken.undecided_by(std::slice::from_ref(&claim)).unwrap();
+        let told = broken
+            .undecided_by(std::slice::from_ref(&claim))
+            .unwrap()
+            .sentence();
         assert!(told.contains("--check-time-limit"), "{told}");
         claim.verdict = ClaimVerdict::Valid;
         let told = broken.unconfirmed_by(&[claim]).unwrap();

@@ -11,6 +11,8 @@ use crate::config::test_file::Test;
 /// Status responses that contradict election safety.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Irregularity {
+    /// Its type, which is the name of its warning.
+    pub(crate) name: &'static str,
     pub(crate) time_ns: u64,
     pub(crate) sentence: String,
     /// Whether the system claims election safety, and the run's faults do not excuse it.
@@ -92,7 +94,8 @@ fn find(
         else {
             continue;
         };
-        let irregularity = |sentence: String, is_violation| Irregularity {
+        let irregularity = |name, sentence: String, is_violation| Irregularity {
+            name,
             time_ns: *time,
             sentence: format!("{sentence}, at {:.3} s", *time as f64 / 1e9),
             is_violation,
@@ -110,10 +113,15 @@ fn find(
         } else if term < led {
             let sentence =
                 format!("{node} reported {era} {term} after it had been the leader of {era} {led}");
-            forgotten.get_or_insert(irregularity(sentence, is_claimed && is_durable));
+            forgotten.get_or_insert(irregularity(
+                "leader-forgot-term",
+                sentence,
+                is_claimed && is_durable,
+            ));
         } else if term < settled {
             // A follower may report a term before it is durable.
             decreased.get_or_insert(irregularity(
+                "term-decreased",
                 format!("{node} reported {era} {term} after {era} {settled}"),
                 false,
             ));
@@ -126,6 +134,7 @@ fn find(
             let first = *leaders.entry(*term).or_insert(node);
             if first != node {
                 shared.get_or_insert(irregularity(
+                    "two-leaders",
                     format!("{first} and {node} both reported that they lead {era} {term}"),
                     is_claimed,
                 ));

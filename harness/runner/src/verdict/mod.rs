@@ -1,4 +1,4 @@
-//! The verdict of a run: from the checked claims and the evidence that the run could have failed.
+//! The verdict of a run: its findings, the evidence that it could have failed, and its limits.
 
 pub mod acceleration;
 pub(crate) mod corruption;
@@ -6,5 +6,8 @@ pub mod decision;
 pub(crate) mod early;
 pub(crate) mod elections;
 pub mod evidence;
+pub(crate) mod findings;
+pub(crate) mod limits;
 pub(crate) mod reach;
+pub(crate) mod service;
 pub(crate) mod suite;

@@ -53,6 +53,7 @@ fn a_claim_per_connection_or_per_node_is_checked_that_way() {
 fn a_session_claim_without_a_move_is_reported_as_per_connection() {
     let claim = "raft --read-mode follower-local --consistency sequential";
     let results = run(claim, 0);
-    assert_contains(&results.reason, &["sequential was checked only per connection"]);
+    let unmet = results.evidence.iter().find(|it| !it.met).unwrap();
+    assert_contains(&unmet.detail, &["sequential was checked only per connection"]);
     assert_eq!(clients_moved(&results), Some(false));
 }

@@ -22,6 +22,7 @@ use splitbrain_reports::results::{Claim, ClaimVerdict};
 use super::call_claims::{Errors, advise_lower_rate, finding, is_selected};
 use super::claim_checker::{ClaimChecker, Context, Finding};
 use super::claims::context;
+use super::leases::Tolerance;
 use super::{JudgeOptions, JudgedCalls, RunHistory, judge_calls, memory, observations, rules, run_history};
 use crate::config::test_file::Test;
 use crate::failure::{Failure, Result};
@@ -43,6 +44,7 @@ const TOO_LONG: &str =
 pub(super) struct Streamed<'a> {
     test: &'a Test,
     context: Context<'a>,
+    leases: Option<Tolerance>,
     ops: &'static Operations,
     model: BuiltIn,
     file: PathBuf,
@@ -86,6 +88,7 @@ impl<'a> Streamed<'a> {
         let mut streamed = Self {
             test,
             context: context(test).ok()?,
+            leases: Tolerance::of_run(test, file),
             ops,
             model: ops.model.built_in()?,
             file: file.to_owned(),
@@ -102,8 +105,8 @@ impl<'a> Streamed<'a> {
     /// All updates, and the reads of these modes.
     fn select<'s>(&'s self, modes: &'s [usize], limits: &JudgeOptions) -> Selection<'s> {
         let select = move |call: &mut Call| {
-            if self.context.has_clock_faults {
-                self.ops.model.ignore_durations(std::slice::from_mut(call));
+            if let Some(tolerance) = &self.leases {
+                tolerance.apply(call);
             }
             is_selected(self.ops, call, run_history::place(call, self.test).0, modes)
         };

@@ -8,6 +8,7 @@ use std::collections::HashSet;
 
 use splitbrain_checker::history::History;
 use splitbrain_reports::ReadStaleness;
+use splitbrain_reports::assessment::{Finding, FindingKind};
 use splitbrain_reports::event_log::{Cause, Entry, Excerpt};
 use splitbrain_reports::results::{FaultRecord, NemesisEvent, RunResults, RunVerdict};
 
@@ -27,7 +28,7 @@ const LISTED_MAX: usize = 4;
 const LOG_BYTES_MAX: usize = 2_500_000;
 const PASSING_LOG_BYTES_MAX: usize = 400_000;
 
-/// The time of the first anomaly: a counterexample, a failed assertion or a crash.
+/// The time of the first anomaly: a counterexample, or else the earliest other finding.
 #[must_use]
 pub fn first_anomaly_ns(results: &RunResults, nemesis: &[NemesisEvent]) -> Option<u64> {
     first_anomaly(results, nemesis).map(|entry| entry.time)
@@ -38,6 +39,16 @@ pub fn first_anomaly_ns(results: &RunResults, nemesis: &[NemesisEvent]) -> Optio
 pub fn stored(run: &RunFolder) -> Cause {
     let json = std::fs::read_to_string(run.cause()).unwrap_or_default();
     serde_json::from_str(&json).unwrap_or_default()
+}
+
+/// When a node went down for good, if it did.
+pub(crate) fn exit_ns(name: &str, nemesis: &[NemesisEvent]) -> Option<u64> {
+    nemesis.iter().rev().find_map(|event| match event {
+        NemesisEvent::Node { time, node, role, .. } if node == name => {
+            Some((role == "down").then_some(*time))
+        }
+        _ => None,
+    })?
 }
 
 fn first_anomaly(results: &RunResults, nemesis: &[NemesisEvent]) -> Option<Entry> {
@@ -54,20 +65,37 @@ fn first_anomaly(results: &RunResults, nemesis: &[NemesisEvent]) -> Option<Entry
         ))
     });
     let crashes = results.ended.iter().filter_map(|ended| {
-        let time = nemesis.iter().rev().find_map(|event| match event {
-            NemesisEvent::Node { time, node, role, .. } if *node == ended.node => {
-                Some((role == "down").then_some(*time))
-            }
-            _ => None,
-        });
         Some(Entry::new(
-            time??,
+            exit_ns(&ended.node, nemesis)?,
             Some(&ended.node),
             source::VIOLATION,
             format!("✗ {}", ended.how),
         ))
     });
-    let others = || assertions.chain(crashes).min_by_key(|entry| entry.time);
+    let has_no_other_record =
+        |it: &&Finding| matches!(it.kind, FindingKind::Liveness | FindingKind::CorruptResponse);
+    let findings = results
+        .assessment
+        .confirmed()
+        .filter(has_no_other_record)
+        .filter_map(|it| {
+            let text = match (it.kind, &it.operation) {
+                (FindingKind::Liveness, Some(operation)) => format!("✗ served no {operation} from here on"),
+                _ => format!("✗ {}", it.summary),
+            };
+            Some(Entry::new(
+                it.time_ns?,
+                it.node.as_deref(),
+                source::VIOLATION,
+                text,
+            ))
+        });
+    let others = || {
+        assertions
+            .chain(crashes)
+            .chain(findings)
+            .min_by_key(|entry| entry.time)
+    };
     culprit.map(|op| logs::merge::of_op(op, None)).or_else(others)
 }
 

@@ -19,7 +19,7 @@ use crate::cluster::deployment::Kind;
 pub use crate::compat::results::{note, quiet_ops};
 use crate::config::time_scale::{FAILOVER_WAIT, Failover};
 use crate::units::Span;
-pub(crate) use moves::CLIENTS_MOVED;
+
 use observed::SEE_LOGS;
 pub(crate) use observed::{Observed, condition};
 pub(crate) use service::{count_quiet_ops, describe_quiet_ops};
@@ -39,6 +39,9 @@ const RECOVERED: &str = "recovered";
 const READ_BACK: &str = "writes-read-back";
 /// The conditions about the state of the cluster after the load.
 pub const AT_THE_END: [&str; 4] = [RECOVERED, FINAL_READS, READ_BACK, SUITE];
+
+/// The gaps of a run whose clients were not served after its faults.
+pub const SERVED_AT_THE_END: &[&str] = &[service::AFTER_FAULTS, super::service::NAME];
 
 /// The conditions that apply to the run.
 pub(crate) fn conditions(run: &Observed<'_>) -> Vec<Condition> {

@@ -6,7 +6,7 @@ use super::observed::{Observed, condition};
 use crate::check::sessions;
 
 /// The name of the condition that the clients of each session claim changed servers.
-pub(crate) const CLIENTS_MOVED: &str = "clients-moved";
+const CLIENTS_MOVED: &str = "clients-moved";
 
 /// The condition, if a read mode claims a session model and has several nodes. It is not required, because
 /// one node may be the only one that serves these reads.

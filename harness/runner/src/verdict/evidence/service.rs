@@ -7,6 +7,8 @@ use splitbrain_reports::results::{Condition, FaultRecord};
 
 use super::observed::{Observed, SEE_LOGS, condition};
 
+pub(super) const AFTER_FAULTS: &str = "served-after-faults";
+
 /// The times before the first fault, and after the last one.
 fn quiet_ns(faults: &[FaultRecord]) -> [Range<u64>; 2] {
     let first_ns = faults.iter().map(|fault| fault.felt_ns().start).min();
@@ -31,7 +33,7 @@ pub(crate) fn conditions(run: &Observed<'_>) -> Vec<Condition> {
     }
     vec![
         served(run, "served-before-faults", "before the faults", &before),
-        served(run, "served-after-faults", "after the faults", &after),
+        served(run, AFTER_FAULTS, "after the faults", &after),
     ]
 }
 
@@ -49,6 +51,7 @@ fn served(run: &Observed<'_>, name: &str, when: &str, period: &Range<u64>) -> Co
             .map(|mode| (format!("{} reads", mode.name), true, 0)),
     );
     let (mut all, mut failed) = (0_u64, 0_u64);
+    let mut refused = vec![0_u64; counts.len()];
     for op in ops_in(run.history, period) {
         let kind = match op.action {
             Action::Write { .. } => Some(0),
@@ -60,7 +63,9 @@ fn served(run: &Observed<'_>, name: &str, when: &str, period: &Range<u64>) -> Co
         }
         all += 1;
         // A cas that finds another value was served.
-        failed += u64::from(op.outcome != Outcome::Ok && op.observed.is_none());
+        let has_failed = op.outcome != Outcome::Ok && op.observed.is_none();
+        failed += u64::from(has_failed);
+        kind.inspect(|kind| refused[*kind] += u64::from(has_failed));
     }
     let short = counts
         .iter()
@@ -74,10 +79,12 @@ fn served(run: &Observed<'_>, name: &str, when: &str, period: &Range<u64>) -> Co
             short.join(", ")
         )
     });
+    let mut kinds = counts.iter().zip(refused);
+    let is_refused = kinds.any(|((_, wanted, count), refused)| *wanted && *count < least && refused >= least);
     let advice = || {
         if period.start == 0 && !run.faults.is_empty() && !test.schedule.waits_for_load {
             "set `wait-for-load = true` at the top of the schedule, which delays the faults until clients have been served".to_owned()
-        } else if 4 * failed > all {
+        } else if 4 * failed > all || is_refused {
             let timeout = test.op_timeout;
             format!(
                 "{failed} of {all} operations {when} failed: {SEE_LOGS}. If they timed out, raise --op-timeout (now {timeout})"

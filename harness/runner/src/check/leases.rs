@@ -1,0 +1,208 @@
+//! How much the clock faults of a run may have shortened its leases.
+//!
+//! A fast clock shortens a lease by its drift. Unless a system declares that it measures leases with the monotonic clock of
+//! one process, it may also compare the times of different clocks. The offset that drift has accumulated then counts too, and a
+//! jump voids every lease that overlaps it.
+
+use std::ops::Range;
+use std::path::Path;
+
+use splitbrain_checker::call::{Call, Datum};
+
+use splitbrain_nemesis::schedule::{DRIFT, FaultKind};
+use splitbrain_reports::assessment::Limit;
+use splitbrain_reports::results::NemesisEvent;
+
+use crate::config::test_file::Test;
+use crate::history::read_nemesis;
+use crate::store::compaction;
+
+/// The longest lease that a workload requests. A renewal does not repeat its duration.
+const LEASE_MAX_NS: u64 = 2_000_000_000;
+/// A fault is logged once it is confirmed, which may take this long.
+const CONFIRMATION_NS: u64 = 3_000_000_000;
+
+/// The clock faults of a run, as far as they affect its leases.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct Tolerance {
+    has_drift: bool,
+    /// The drift whose offset may shorten later leases.
+    offsets: Vec<Range<u64>>,
+    /// The times at which no duration is checked.
+    jumps: Vec<Range<u64>>,
+}
+
+impl Tolerance {
+    /// That of the run with this history file or directory; `None` unless it has leases and clock faults. If its faults cannot
+    /// be read, no duration is checked.
+    pub(crate) fn of_run(test: &Test, history: &Path) -> Option<Self> {
+        let has_faults = test.schedule.kinds().into_iter().any(FaultKind::strikes_clocks);
+        if !has_faults || !test.ops()?.model.has_leases() {
+            return None;
+        }
+        let file = match history.is_dir() {
+            true => history.join("nemesis.jsonl"),
+            false => history.with_file_name("nemesis.jsonl"),
+        };
+        // The history of a run in progress has only a name.
+        let events = (history.exists() || compaction::compressed(history).is_some())
+            .then(|| read_nemesis(&file).ok())
+            .flatten();
+        Some(events.map_or_else(Self::unlimited, |events| Self::of_events(test, &events)))
+    }
+
+    /// Checks no duration.
+    pub(super) fn unlimited() -> Self {
+        Self {
+            jumps: Vec::from_iter(Some(0..u64::MAX)),
+            ..Self::default()
+        }
+    }
+
+    fn of_events(test: &Test, events: &[NemesisEvent]) -> Self {
+        let is_monotonic = test.spec().is_some_and(|spec| spec.monotonic_leases);
+        let kinds = test.schedule.kinds();
+        // A restart resets the clock of a node.
+        let has_one_clock = test.all_nodes().len() == 1 && kinds.iter().all(|kind| kind.strikes_clocks());
+        let mut tolerance = Self::default();
+        for event in events {
+            let NemesisEvent::Start {
+                time, fault, kind, ..
+            } = event
+            else {
+                continue;
+            };
+            let stop = |event: &NemesisEvent| match event {
+                NemesisEvent::Stop { time, fault: id, .. } if id == fault => Some(*time),
+                _ => None,
+            };
+            let (start_ns, stop_ns) = (time.saturating_sub(CONFIRMATION_NS), events.iter().find_map(stop));
+            let stop_ns = stop_ns.unwrap_or(u64::MAX);
+            match kinds.iter().find(|it| it.name() == kind && it.strikes_clocks()) {
+                None => {}
+                Some(FaultKind::Drift) => {
+                    tolerance.has_drift = true;
+                    tolerance
+                        .offsets
+                        .extend((!is_monotonic && !has_one_clock).then_some(start_ns..stop_ns));
+                }
+                Some(FaultKind::Clock) if is_monotonic => {}
+                // Only the jump of a virtual clock is reverted.
+                Some(FaultKind::Clock) if test.skews_virtual_clocks() => {
+                    tolerance.jumps.push(start_ns..stop_ns)
+                }
+                Some(_) => tolerance.jumps.push(start_ns..u64::MAX),
+            }
+        }
+        tolerance
+    }
+
+    /// Reduces a call to what is certain about the duration of its lease.
+    pub(super) fn apply(&self, call: &mut Call) {
+        let (start_ns, end_ns) = (call.invoked_ns, call.invoked_ns + LEASE_MAX_NS);
+        let has_jump = self.jumps.iter().any(|it| it.start < end_ns && start_ns < it.end);
+        let drifted_ns = self
+            .offsets
+            .iter()
+            .map(|it| it.end.min(end_ns).saturating_sub(it.start));
+        let offset_ms = DRIFT * drifted_ns.sum::<u64>() as f64 / 1e6;
+        match &*call.f {
+            "acquire" | "grant" => {
+                let rate = if self.has_drift { 1.0 + DRIFT } else { 1.0 };
+                let least = call
+                    .argument
+                    .as_int()
+                    .map(|ms| (ms as f64 / rate - offset_ms) as i64);
+                call.argument = least
+                    .filter(|ms| *ms > 0 && !has_jump)
+                    .map_or(Datum::Nil, Datum::Int);
+            }
+            // It still may have extended its lease, but no longer promises a duration.
+            "renew" if (has_jump || offset_ms > 0.0) && call.answer == Some(Datum::Bool(true)) => {
+                call.answer = Some(Datum::Keyword("untimed".into()))
+            }
+            _ => {}
+        }
+    }
+
+    /// What this keeps out of the test.
+    pub(crate) fn limit(&self, test: &Test) -> Option<Limit> {
+        let detail = match (self.jumps.is_empty(), self.offsets.is_empty()) {
+            (true, true) => return None,
+            (true, false) => "leases may expire early by the offset that drift has accumulated",
+            (false, _) => "the durations of leases are not checked around clock jumps",
+        };
+        let advice = test
+            .spec()
+            .map(|_| "if they use the monotonic clock, set `monotonic-leases = true`".to_owned());
+        Some(Limit::of_configuration("lease-durations", detail, advice))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use splitbrain_checker::codec::Format;
+    use splitbrain_checker::model::BuiltIn;
+
+    use super::*;
+    use crate::check::run_history::content;
+    use crate::workload::Model;
+
+    const SECOND: u64 = 1_000_000_000;
+
+    /// The duration that remains of a grant of 2 s at this second, and whether a renewal then still promises one.
+    fn remaining(tolerance: &Tolerance, second: u64) -> (Option<i64>, bool) {
+        let event = |kind, f, value| {
+            let time = second * SECOND;
+            format!(r#"{{"type":"{kind}","f":"{f}","value":{value},"key":1,"process":0,"time":{time}}}"#)
+        };
+        let lines = [
+            event("invoke", "grant", "2000"),
+            event("ok", "grant", "2000"),
+            event("invoke", "renew", "null"),
+            event("ok", "renew", "true"),
+        ];
+        let model = Model::from(BuiltIn::LeaseExpiry);
+        let read = model
+            .read(&mut lines.join("\n").as_bytes(), Some(Format::ElleJson), "a")
+            .unwrap();
+        let mut calls = content(&read).unwrap().calls.clone();
+        calls.iter_mut().for_each(|call| tolerance.apply(call));
+        (
+            calls[0].argument.as_int(),
+            calls[1].answer == Some(Datum::Bool(true)),
+        )
+    }
+
+    #[test]
+    fn drift_shortens_a_lease_by_its_rate_and_by_the_offset_so_far() {
+        let mut tolerance = Tolerance {
+            has_drift: true,
+            ..Tolerance::default()
+        };
+        assert_eq!(remaining(&tolerance, 60), (Some(1851), true));
+        tolerance.offsets = vec![10 * SECOND..15 * SECOND, 30 * SECOND..60 * SECOND];
+        assert_eq!(remaining(&tolerance, 1), (Some(1851), true));
+        assert_eq!(remaining(&tolerance, 20), (Some(1451), false));
+        assert_eq!(remaining(&tolerance, 60), (None, false));
+    }
+
+    #[test]
+    fn a_jump_voids_only_the_leases_that_overlap_it() {
+        let jumps = vec![10 * SECOND..15 * SECOND, 40 * SECOND..41 * SECOND];
+        let tolerance = Tolerance {
+            jumps,
+            ..Tolerance::default()
+        };
+        let checked = [7, 9, 14, 16].map(|second| remaining(&tolerance, second));
+        assert_eq!(
+            checked,
+            [
+                (Some(2000), true),
+                (None, false),
+                (None, false),
+                (Some(2000), true)
+            ]
+        );
+    }
+}

@@ -1,0 +1,113 @@
+//! Continues the load after the faults until every node serves its clients again, or the recovery time has passed.
+
+use std::io;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use splitbrain_nemesis::node::Node;
+use splitbrain_reports::results::FaultRecord;
+use tokio::task::spawn_blocking;
+use tokio::time::{Instant, sleep};
+
+use crate::cluster::nodes::Cluster;
+use crate::cluster::overload::Overload;
+use crate::cluster::recovery::Recovery;
+use crate::cluster::view::View;
+use crate::load::Load;
+use crate::load::service::Owed;
+use crate::verdict::service::{Unserved, is_lost};
+
+const POLL: Duration = Duration::from_millis(50);
+/// How long an operation is awaited that no client requests, beyond the timeouts of a request in flight.
+const REQUEST_WAIT: Duration = Duration::from_secs(3);
+/// After this long, a closed loop is slowed down.
+const THROTTLE_AFTER: Duration = Duration::from_secs(3);
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
+const EXISTING: &str = "the load of an existing cluster's machines is unknown";
+
+/// What the wait depends on.
+pub(super) struct Resumption<'a> {
+    pub(super) view: &'a View,
+    pub(super) load: &'a Load,
+    pub(super) cluster: &'a Cluster,
+    pub(super) faults: Vec<FaultRecord>,
+    pub(super) op_timeout: Duration,
+    /// Whether the system must serve while a corrupted minority does not.
+    pub(super) has_majority_quorums: bool,
+}
+
+impl Resumption<'_> {
+    /// Waits, and returns what is still owed then. `recovery` is what the statuses of the nodes have shown.
+    pub(super) async fn wait(&self, recovery: &Recovery, recovery_time: Duration) -> Unserved {
+        let healed_ns = self.faults.iter().filter_map(|fault| fault.stop_ns).max();
+        self.load.service.expect(healed_ns.unwrap_or(0));
+        let (began, mut sampled) = (Instant::now(), Instant::now());
+        let request_wait = REQUEST_WAIT + 2 * self.op_timeout;
+        let mut overload = match self.cluster.kind.is_sandboxed {
+            true => Overload::begin(self.cluster.directory()).map_err(unmeasured),
+            false => Err(EXISTING.to_owned()),
+        };
+        loop {
+            let (owed, now_ns, waited) = (self.owed(), self.load.pen.clock().now_ns(), began.elapsed());
+            let excuse = self.excuse(recovery);
+            let awaited = || owed.iter().filter(|it| !it.has_moved);
+            let is_over = if awaited().all(|it| it.failures == 0) || recovery.is_misconfigured {
+                awaited().next().is_none() || waited >= request_wait
+            } else {
+                let is_measured = waited >= 2 * SAMPLE_INTERVAL;
+                is_measured && awaited().any(|it| is_lost(it, now_ns, recovery_time))
+                    || waited >= recovery_time + request_wait
+            };
+            if is_over {
+                return Unserved {
+                    owed,
+                    now_ns,
+                    recovery_time,
+                    overload: overload.map(|it| it.share()),
+                    excuse,
+                };
+            }
+            let is_throttled = &self.load.service.is_throttled;
+            is_throttled.store(waited >= THROTTLE_AFTER, Ordering::Relaxed);
+            if sampled.elapsed() >= SAMPLE_INTERVAL {
+                (overload, sampled) = (sample(overload).await, Instant::now());
+            }
+            sleep(POLL).await;
+        }
+    }
+
+    /// What the members owe. A node with corrupted files may refuse to serve.
+    fn owed(&self) -> Vec<Owed> {
+        let roles: Vec<_> = (0..self.cluster.addrs().len())
+            .map(|node| self.view.is_leader(node))
+            .collect();
+        let first_fault_ns = self.faults.iter().map(|fault| fault.felt_ns().start).min();
+        let mut owed = self.load.service.owed(&roles, first_fault_ns.unwrap_or(0));
+        owed.retain(|it| {
+            !self.view.is_outside(it.node) && !self.cluster.is_corrupted(Node(it.node as u16 + 1))
+        });
+        owed
+    }
+
+    fn excuse(&self, recovery: &Recovery) -> Option<String> {
+        if recovery.is_misconfigured {
+            return Some("the driver may be unable to use the cluster".to_owned());
+        }
+        let mut nodes = self.cluster.all_nodes().into_iter();
+        let corrupted = nodes.find(|node| !self.has_majority_quorums && self.cluster.is_corrupted(*node))?;
+        Some(format!(
+            "the system may depend on {corrupted}, whose files were corrupted"
+        ))
+    }
+}
+
+async fn sample(overload: Result<Overload, String>) -> Result<Overload, String> {
+    let overload = overload?;
+    let sampled = spawn_blocking(|| overload.sample()).await;
+    sampled.map_err(io::Error::other).flatten().map_err(unmeasured)
+}
+
+#[expect(clippy::needless_pass_by_value, reason = "it is an argument of `map_err`")]
+fn unmeasured(error: io::Error) -> String {
+    format!("the load of the host cannot be measured: {error}")
+}

@@ -1,0 +1,114 @@
+//! Turns checked claims and crashes into findings and gaps.
+
+use splitbrain_nemesis::process::fatal_message;
+use splitbrain_reports::assessment::{Finding, FindingKind, Gap};
+use splitbrain_reports::results::{Claim, ClaimVerdict, EndedNode};
+
+use super::decision::INTERRUPTED;
+use crate::check::invariants::{AVAILABILITY, RECOVERY};
+use crate::cluster::crashes;
+use crate::output;
+
+/// The name of the gap for a claim that the checker did not decide.
+pub(crate) const UNDECIDED: &str = "claim-decided";
+/// How much of a crash's message identifies it.
+const MESSAGE_CHARS_MAX: usize = 160;
+
+/// The finding for a violated claim.
+pub(crate) fn of_claim(claim: &Claim) -> Finding {
+    let what = match RECOVERY.is_subject_of(claim) {
+        true => "the cluster did not recover".to_owned(),
+        false => output::breaks(&claim.read_mode, &claim.claim),
+    };
+    let mut finding = Finding::of_claim(claim, format!("{what}: {}", claim.reason));
+    if RECOVERY.is_subject_of(claim) || AVAILABILITY.is_subject_of(claim) {
+        finding.kind = FindingKind::Liveness;
+    }
+    finding
+}
+
+/// A finding for each violated claim.
+pub(crate) fn of_claims(claims: &[Claim]) -> Vec<Finding> {
+    let violated = claims.iter().filter(|it| it.verdict == ClaimVerdict::Invalid);
+    violated.map(of_claim).collect()
+}
+
+/// A gap for each undecided claim, followed by the `others`. An interruption explains those, and replaces them.
+pub(crate) fn gaps(claims: &[Claim], others: Vec<Gap>, is_interrupted: bool) -> Vec<Gap> {
+    let interruption = is_interrupted.then(|| Gap::new("interrupted", INTERRUPTED, None));
+    let undecided = claims.iter().filter(|it| it.verdict == ClaimVerdict::Unknown);
+    let undecided = undecided.map(|claim| {
+        let detail = format!("{} could not be checked: {}", claim.read_mode, claim.reason);
+        Gap::new(UNDECIDED, detail, None)
+    });
+    let others = others.into_iter().filter(|_| !is_interrupted);
+    interruption.into_iter().chain(undecided).chain(others).collect()
+}
+
+/// A finding for each distinct crash.
+pub(crate) fn of_crashes(crashed: &[EndedNode]) -> Vec<Finding> {
+    let mut groups: Vec<(String, Vec<EndedNode>)> = Vec::new();
+    for node in crashed {
+        let identity = identity(node);
+        match groups.iter_mut().find(|(known, _)| *known == identity) {
+            Some((_, nodes)) => nodes.push(node.clone()),
+            None => groups.push((identity, vec![node.clone()])),
+        }
+    }
+    let finding = |(identity, nodes): (String, Vec<EndedNode>)| {
+        Finding::crash(&nodes[0].node, Some(identity), crashes::in_short(&nodes))
+    };
+    groups.into_iter().map(finding).collect()
+}
+
+/// How a node exited, and its panic or exception without the numbers, which differ between runs.
+fn identity(node: &EndedNode) -> String {
+    let verb = ["exited ", "was killed "]
+        .iter()
+        .find_map(|verb| node.how.find(verb));
+    let how = &node.how[verb.unwrap_or(node.node.len()).min(node.how.len())..];
+    let Some(message) = fatal_message(&node.last_lines) else {
+        return how.to_owned();
+    };
+    let mut normalized = String::new();
+    for piece in message.split_inclusive(|c: char| !c.is_alphanumeric()) {
+        let word = piece.trim_end_matches(|c: char| !c.is_alphanumeric());
+        let has_digit = word.contains(|c: char| c.is_ascii_digit());
+        normalized += if has_digit { "N" } else { word };
+        normalized += &piece[word.len()..];
+    }
+    format!("{how}: {normalized:.MESSAGE_CHARS_MAX$}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn crash(node: &str, line: &str) -> EndedNode {
+        EndedNode {
+            node: node.to_owned(),
+            how: format!("{node} exited with status 2"),
+            last_lines: vec![line.to_owned()],
+        }
+    }
+
+    #[test]
+    fn crashes_differ_by_their_messages_but_not_by_their_numbers() {
+        let findings = of_crashes(&[
+            crash("n1", "panic: index 17 is past 0x1f"),
+            crash("n2", "panic: empty batch"),
+            crash("n3", "panic: index 4 is past 0x2"),
+            crash("n4", "compacted the log"),
+        ]);
+        let anomalies: Vec<_> = findings.iter().map(|it| it.anomaly.as_deref().unwrap()).collect();
+        assert_eq!(
+            anomalies,
+            [
+                "exited with status 2: panic: index N is past N",
+                "exited with status 2: panic: empty batch",
+                "exited with status 2"
+            ]
+        );
+        assert!(findings[0].summary.contains("n3"));
+    }
+}

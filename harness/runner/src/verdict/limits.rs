@@ -1,0 +1,63 @@
+//! What the configuration of a run keeps out of its test.
+
+use splitbrain_nemesis::facility::Facility;
+use splitbrain_nemesis::schedule::FaultKind;
+use splitbrain_reports::assessment::Limit;
+
+use crate::cluster::container;
+use crate::config::test_file::Test;
+use crate::config::voids_trust_in_clocks;
+
+pub(crate) fn of_test(test: &Test) -> Vec<Limit> {
+    let mut limits = settings(test);
+    limits.extend(skipped_read_modes(test));
+    if test.upgrade_to.is_some() && !test.nemesis.contains(&FaultKind::Upgrade) {
+        let advice = Some("add the fault upgrade".to_owned());
+        limits.push(Limit::of_run("upgrade", "--upgrade-to had no effect", advice));
+    }
+    let scheduled = test.schedule.kinds();
+    for kind in test.nemesis.iter().filter(|kind| !scheduled.contains(kind)) {
+        let detail = format!("no {kind} fault fits the schedule, so it is untested");
+        let advice = Some("raise --time-limit, or select fewer faults".to_owned());
+        limits.push(Limit::of_run("unscheduled-fault", detail, advice));
+    }
+    if test.schedule.needs(Facility::Disks) {
+        let names = container::without_volumes(test).0.join(", ");
+        let detail = format!("disk faults do not affect containers without a volume of their own: {names}");
+        limits.extend((!names.is_empty()).then(|| Limit::of_configuration("volumes", detail, None)));
+    }
+    limits
+}
+
+/// The `[[limit]]` tables of the system file that apply.
+fn settings(test: &Test) -> Vec<Limit> {
+    let limits = test.spec().map(|spec| spec.limits(&test.workload, &test.options));
+    let limit = |(text, settings): (&str, Vec<String>)| {
+        let advice =
+            (!settings.is_empty()).then(|| format!("to remove this, add --option {}", settings.join(",")));
+        Limit::of_configuration("setting", text, advice)
+    };
+    limits.into_iter().flatten().map(limit).collect()
+}
+
+/// The read modes that were omitted because the clock faults exceed what they tolerate.
+fn skipped_read_modes(test: &Test) -> Option<Limit> {
+    let system = test.system().ok().filter(|_| test.has_all_read_modes)?;
+    let options: Vec<String> = test
+        .options
+        .iter()
+        .map(|(name, value)| format!("{name}={value}"))
+        .collect();
+    let trusting = system.read_modes().iter().filter(|mode| mode.trusts_clocks);
+    let skipped = trusting.filter(|mode| test.read_modes.iter().all(|it| it.name != mode.name));
+    let names = Vec::from_iter(skipped.map(|mode| mode.name)).join(", ");
+    (!names.is_empty() && voids_trust_in_clocks(system, &test.nemesis, &options)).then(|| {
+        let detail =
+            format!("reads by {names} are untested, because the clock faults exceed what they tolerate");
+        Limit::of_run(
+            "clock-bound",
+            detail,
+            Some("to check them anyway, give --consistency".to_owned()),
+        )
+    })
+}
