@@ -170,7 +170,7 @@ struct Execution {
     /// as by `gc`
     #[arg(long, value_name = "failures|all|N", default_value = "all")]
     keep: Keep,
-    /// Rerun the units that ended with a harness error
+    /// Rerun the units that ended with a harness error and without a finding
     #[arg(long)]
     retry_harness_errors: bool,
 }

@@ -4,20 +4,15 @@ use splitbrain_checker::counterexample::AnomalyClass;
 use splitbrain_reports::results::{Claim, RunResults};
 
 use crate::check::invariants;
-use crate::encoded::is_cas;
 
-pub(crate) fn class(claim: &Claim) -> Option<AnomalyClass> {
+fn class(claim: &Claim) -> Option<AnomalyClass> {
     claim.anomaly.as_ref()?.parse().ok()
 }
 
 /// Whether a violated claim shows a wrong response to an update.
 pub(crate) fn is_of_updates(claim: &Claim, results: &RunResults) -> bool {
     use AnomalyClass as A;
-    let found = results.counterexample.as_ref();
-    let ops = match found.filter(|found| found.read_mode == claim.read_mode && found.model == claim.claim) {
-        Some(found) if claim.shown_by.is_empty() => &found.ops,
-        _ => &claim.shown_by,
-    };
+    let finding = results.assessment.confirmed().find(|it| it.is_about(claim));
     match class(claim) {
         _ if claim.read_mode == invariants::NUMBERING.of => true,
         Some(
@@ -29,7 +24,7 @@ pub(crate) fn is_of_updates(claim: &Claim, results: &RunResults) -> bool {
             | A::WriteOrderInversion,
         ) => true,
         // A cas observed a value that had been overwritten.
-        Some(A::StaleRead | A::LostWrite) => ops.iter().any(|op| op.culprit && is_cas(op)),
+        Some(A::StaleRead | A::LostWrite) => finding.is_some_and(|it| it.operation.as_deref() == Some("cas")),
         _ => false,
     }
 }

@@ -124,8 +124,10 @@ fn execute(control: Option<Control>, test: &Test, options: &TestOptions, store: 
         control,
         ..options.clone()
     };
-    let resolved = config::configure(options)?;
-    let mut command = test_command(&resolved, true)?;
+    let mut resolved = config::configure(options)?;
+    // The command then selects the default read modes again.
+    resolved.has_all_read_modes = true;
+    let mut command = test_command(&resolved)?;
     let run = control.map_or("baseline".to_owned(), |control| format!("{control} control"));
     run_alone(&mut command, &format!("the {run} of {}", workload(test)))
 }
@@ -155,10 +157,14 @@ fn apply(
         return Ok(finding(
             Reaction::Inconclusive,
             &reason,
-            Some(baseline.folder.clone()),
+            Some(baseline.directory.clone()),
         ));
     }
-    let Stored { results, folder } = execute(Some(control), test, options, store)?;
+    let Stored {
+        results,
+        directory: folder,
+        ..
+    } = execute(Some(control), test, options, store)?;
     let (reaction, mut reason) = reaction(control, &results, &baseline.results);
     if reaction == Reaction::Inconclusive && baseline.results.verdict == RunVerdict::Unknown {
         reason += &format!(

@@ -28,6 +28,8 @@ pub mod hunt;
 pub mod known_bugs;
 pub mod mutants;
 pub mod repro;
+#[cfg(test)]
+mod samples;
 pub mod serve;
 pub mod shrink;
 
@@ -37,7 +39,7 @@ pub use splitbrain_simulator as simulate;
 use splitbrain_runner::config::{catalog, claims, options, rerun, schedule_file, test_file, time_scale};
 use splitbrain_runner::store::system_files;
 use splitbrain_runner::{
-    check, config, encoded, exit, failure, fetch, load, names, output, report, run, store, utc, verdict,
+    check, config, exit, failure, fetch, load, names, output, report, run, store, utc, verdict,
 };
 use splitbrain_workloads as workload;
 use splitbrain_workloads::units;

@@ -10,10 +10,11 @@ use std::path::PathBuf;
 
 use clap::Args;
 use serde::{Deserialize, Serialize};
+use splitbrain_reports::assessment::Assessment;
 use splitbrain_reports::results::{RunResults, RunVerdict};
 
 use crate::config;
-use crate::executor::{run_alone, test_command};
+use crate::executor::{Stored, run_alone, test_command};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output;
@@ -102,6 +103,8 @@ struct Found {
     without_verdict: u32,
     /// Those of them that ended with the stored run's error of the system, such as a crash.
     same_error: u32,
+    /// What all runs observed.
+    assessment: Assessment,
 }
 
 /// Runs the stored run again.
@@ -114,10 +117,11 @@ pub fn repro(options: &ReproOptions) -> Result<Exit> {
     }
     let folder = RunFolder::open(&options.run)?;
     let was = read_results(&folder)?;
-    let (test, all_read_modes) = again(&folder, options)?;
+    let test = again(&folder, options)?;
     let mut found = Found {
         run: options.run.clone(),
-        command: rerun::command(&test, all_read_modes),
+        command: rerun::command(&test, test.has_all_read_modes),
+        assessment: Assessment::default(),
         times: options.times,
         violations: 0,
         same_claim: 0,
@@ -126,7 +130,10 @@ pub fn repro(options: &ReproOptions) -> Result<Exit> {
     };
     let mut exit = Exit::Pass;
     for number in 1..=options.times {
-        let results = run_alone(&mut test_command(&test, all_read_modes)?, "the run")?.results;
+        let Stored {
+            results, directory, ..
+        } = run_alone(&mut test_command(&test)?, "the run")?;
+        found.assessment.absorb(&results.assessment, &directory);
         exit = exit.worst(run::exit(results.verdict));
         match results.verdict {
             RunVerdict::Violation => found.violations += 1,
@@ -161,9 +168,17 @@ pub fn repro(options: &ReproOptions) -> Result<Exit> {
     }
     output::print(&match options.json {
         true => serde_json::to_string(&found).expect("counts are plain data") + "\n",
-        false => text(&found),
+        false => unexpected(&found.assessment, &was) + &text(&found),
     });
     Ok(exit)
+}
+
+/// The warnings of the new runs, and their findings that the original run did not have.
+fn unexpected(assessment: &Assessment, original: &RunResults) -> String {
+    let mut new = assessment.clone();
+    new.findings
+        .retain(|it| !original.assessment.findings.iter().any(|known| known.covers(it)));
+    output::findings(&new, "", output::width())
 }
 
 fn text(found: &Found) -> String {
@@ -189,9 +204,9 @@ fn text(found: &Found) -> String {
 }
 
 /// The test of a stored run as it is run again.
-fn again(folder: &RunFolder, options: &ReproOptions) -> Result<(Test, bool)> {
+fn again(folder: &RunFolder, options: &ReproOptions) -> Result<Test> {
     let mut test = Test::read(&folder.test_json())?;
-    let all_read_modes = test.has_all_read_modes;
+
     test.store = options
         .store
         .clone()
@@ -220,7 +235,7 @@ fn again(folder: &RunFolder, options: &ReproOptions) -> Result<(Test, bool)> {
         test.schedule_file = Some(path);
         test.forget_how_faults_were_drawn();
     }
-    Ok((test, all_read_modes))
+    Ok(test)
 }
 
 /// Whether the seed of a test would draw other faults now than it did then.
@@ -260,7 +275,7 @@ mod tests {
             store: None,
             json: false,
         };
-        let (again, _) = again(&RunFolder::open(folder.path()).unwrap(), &options).unwrap();
+        let again = again(&RunFolder::open(folder.path()).unwrap(), &options).unwrap();
         let file = again.schedule_file.as_ref();
         let read = file.map(|file| {
             schedule_file::read(file, (again.nodes.len(), 1), again.time_limit, again.seed).unwrap()

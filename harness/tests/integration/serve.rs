@@ -150,6 +150,10 @@ fn store() -> TempDir {
         results["verdict"] = json!("violation");
         results["claims"][0]["verdict"] = json!("invalid");
         results["claims"][0]["anomaly"] = json!("stale-read");
+        results["findings"] = json!([{
+            "kind": "violation", "subject": "log", "rule": "linearizable", "anomaly": "stale-read", "summary": "",
+            "evidence": [], "confirmed": true,
+        }]);
     });
     change(&broken.join("test.json"), |test| test["name"] = json!("broken"));
     let hostile = copy(&format!("x{}", MARKUP.replace('/', "\\")));

@@ -33,7 +33,7 @@ pub struct Findings {
     pub folders: Vec<PathBuf>,
     /// What was seen of each failure, where other nights are known.
     pub sightings: Option<Vec<Sighting>>,
-    /// Violations of clean systems that the baseline does not know; none where there is no baseline.
+    /// The confirmed findings of clean systems that the baseline does not know; none where there is no baseline.
     pub new: Option<Vec<String>>,
 }
 
@@ -111,8 +111,9 @@ impl Findings {
         };
         let night = nights.remove(at);
         let clean: Vec<&str> = night
-            .violations()
-            .flat_map(|(_, record)| record.signatures.iter())
+            .clean_records()
+            .flat_map(|(_, record)| record.failures())
+            .filter(|signature| !signature.is_unconfirmed())
             .map(|signature| signature.id.as_str())
             .collect();
         let tonight = sightings
@@ -139,7 +140,8 @@ impl Findings {
         // A night without a violation says nothing where nothing was tested.
         let otherwise = if self.night.clean().harness_error > 0 {
             Exit::Host
-        } else if self.night.untested().iter().any(|subject| !subject.planted) {
+        } else if self.night.unconfirmed() > 0 || self.night.untested().iter().any(|subject| !subject.planted)
+        {
             Exit::Unknown
         } else {
             Exit::Pass
@@ -160,12 +162,10 @@ impl Findings {
                 let has_unsigned = self
                     .night
                     .violations()
-                    .any(|(_, record)| record.signatures.is_empty());
-                if new.is_empty() && !has_unsigned {
-                    otherwise
-                } else {
-                    Exit::Violation
-                }
+                    .any(|(_, record)| record.failures().next().is_none());
+                // A crash alone has the exit code of an error, whether or not it is new.
+                let is_violation = exit == Exit::Violation && (!new.is_empty() || has_unsigned);
+                if !is_violation { otherwise } else { Exit::Violation }
             }
         })
     }

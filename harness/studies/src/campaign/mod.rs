@@ -9,6 +9,8 @@
 //! A unit is finished when its record is on the disk, and it is not run again. What was planned and has no record was
 //! not run: nothing ever counts it as anything else.
 
+#[cfg(test)]
+mod accumulation;
 mod estimate;
 mod fields;
 pub mod file;

@@ -7,6 +7,7 @@ use super::folder::CampaignFolder;
 use super::partition::Partition;
 use super::plan::{Plan, Unit};
 use super::record::Record;
+use super::signature::Signature;
 use crate::exit::Exit;
 use crate::failure::Result;
 use crate::output::plural;
@@ -143,8 +144,20 @@ impl Night {
 
     /// Each violation of a system that nothing was planted into.
     pub fn violations(&self) -> impl Iterator<Item = (&Unit, &Record)> {
+        self.clean_records()
+            .filter(|(_, record)| record.verdict == RunVerdict::Violation)
+    }
+
+    /// The results of the units without a mutant.
+    pub(super) fn clean_records(&self) -> impl Iterator<Item = (&Unit, &Record)> {
         let found = self.units().filter_map(|(unit, record)| Some((unit, record?)));
-        found.filter(|(unit, record)| unit.mutant.is_none() && record.verdict == RunVerdict::Violation)
+        found.filter(|(unit, _)| unit.mutant.is_none())
+    }
+
+    /// How many of those have an unconfirmed finding. No threshold or gate excuses one.
+    pub(super) fn unconfirmed(&self) -> u64 {
+        let has_one = |(_, record): &(&Unit, &Record)| record.failures().any(Signature::is_unconfirmed);
+        self.clean_records().filter(has_one).count() as u64
     }
 
     /// What keeps the night from passing, apart from violations and failures of the host, a sentence each.
@@ -172,6 +185,9 @@ impl Night {
                 plural(subject.tally.units, "unit")
             )
         }));
+        if let count @ 1.. = self.unconfirmed() {
+            doubts.push(format!("{} had an unconfirmed finding", plural(count, "run")));
+        }
         let clean = self.clean();
         if clean.unknown * 100 > clean.finished() * u64::from(thresholds.unknown_percent_max) {
             doubts.push(format!(

@@ -4,6 +4,7 @@
 //! one that says something.
 
 use serde::{Deserialize, Serialize};
+use splitbrain_reports::assessment::FindingKind;
 use splitbrain_reports::results::{ClaimVerdict, RunResults, RunVerdict};
 
 use super::plan::{Plan, Unit, sha256};
@@ -56,7 +57,7 @@ pub struct Record {
     pub faults_proven: u64,
     /// The verdict for each read mode, and for those judged together.
     pub claims: Vec<Judged>,
-    /// The signature of each broken claim.
+    /// The signature of each finding and each warning.
     pub signatures: Vec<Signature>,
     /// The hashes of the records in whose place it stands, each of a failure of the harness or the host that was mended.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -113,7 +114,7 @@ impl Record {
         });
         Self {
             verdict: results.verdict,
-            reason: cut(&results.reason),
+            reason: cut(&reason(results)),
             command: results.command.clone(),
             ok: results.ops.ok,
             // Seconds and milliseconds of a run: far from where a float loses whole numbers.
@@ -155,32 +156,53 @@ impl Record {
         }
     }
 
-    /// Takes in what another machine found of the same unit: the worse verdict counts, and of two violations each has shown
-    /// what it has shown.
-    pub(super) fn join(&mut self, other: Self) {
+    /// The signatures of its findings.
+    pub(super) fn failures(&self) -> impl Iterator<Item = &Signature> {
+        self.signatures.iter().filter(|signature| !signature.is_warning())
+    }
+
+    /// Adds the result of another machine for the same unit. The worse verdict counts, and every signature remains.
+    pub(super) fn join(&mut self, mut other: Self) {
         if other.verdict > self.verdict {
-            *self = other;
-        } else if other.verdict == RunVerdict::Violation {
-            for signature in &other.signatures {
-                if !self.signatures.contains(signature) {
-                    self.signatures.push(signature.clone());
-                }
-            }
-            for claim in &other.claims {
-                let mut known = self.claims.iter_mut();
-                match known.find(|known| known.read_mode == claim.read_mode) {
-                    Some(known) if claim.verdict == ClaimVerdict::Invalid => known.clone_from(claim),
-                    Some(_) => {}
-                    None => self.claims.push(claim.clone()),
-                }
-            }
-            self.reason = cut(&format!("{}; on another machine: {}", self.reason, other.reason));
-            self.also.push(other);
+            std::mem::swap(self, &mut other);
+            self.also.append(&mut other.also);
         }
+        if other.verdict != RunVerdict::Violation && other.signatures.is_empty() {
+            return;
+        }
+        self.add_signatures(&other);
+        for claim in other
+            .claims
+            .iter()
+            .filter(|_| other.verdict == RunVerdict::Violation)
+        {
+            let mut known = self.claims.iter_mut();
+            match known.find(|known| known.read_mode == claim.read_mode) {
+                Some(known) if claim.verdict == ClaimVerdict::Invalid => known.clone_from(claim),
+                Some(_) => {}
+                None => self.claims.push(claim.clone()),
+            }
+        }
+        self.reason = cut(&format!("{}; on another machine: {}", self.reason, other.reason));
+        self.also.push(other);
+    }
+
+    fn add_signatures(&mut self, other: &Self) {
+        for signature in &other.signatures {
+            if !self.signatures.contains(signature) {
+                self.signatures.push(signature.clone());
+            }
+        }
+    }
+
+    /// Whether the harness or the host failed, and nothing was found. Only such a unit may be run again.
+    pub(super) fn is_retriable(&self) -> bool {
+        self.verdict == RunVerdict::HarnessError && self.failures().next().is_none()
     }
 
     /// Puts it in the place of another one of the same unit.
     pub(super) fn replace(&mut self, other: &Self) {
+        self.add_signatures(other);
         self.replaces.clone_from(&other.replaces);
         self.replaces.push(other.hash());
     }
@@ -259,6 +281,25 @@ impl Record {
         }
         Ok(())
     }
+}
+
+/// The reason of a run, followed by the findings and warnings that it does not quote.
+fn reason(results: &RunResults) -> String {
+    let (mut reason, assessment) = (results.reason.clone(), &results.assessment);
+    let others = assessment
+        .findings
+        .iter()
+        .filter(|it| !results.reason.contains(&it.summary));
+    // The violations of further read modes have their signatures, and would bury the rest.
+    let others = others.filter(|it| it.kind != FindingKind::Violation || it.run.is_some());
+    reason.extend(others.map(|it| format!("; also, {}", it.sentence())));
+    reason.extend(
+        assessment
+            .warnings
+            .iter()
+            .map(|it| format!("; warning: {}", it.detail)),
+    );
+    reason
 }
 
 fn cut(text: &str) -> String {

@@ -14,6 +14,7 @@ use super::plan::{Plan, Unit};
 use super::progress::Progress;
 use super::record::{Circumstances, Record};
 use super::search;
+use crate::executor::retention::results_in;
 use crate::executor::status::roughly;
 use crate::executor::{Executor, Finished, Priority, this_program};
 use crate::exit::Exit;
@@ -236,7 +237,7 @@ impl<'a> Campaign<'a> {
         let verdict = results.as_ref().map(|results| results.verdict);
         // The run itself says whether it was cut short: one that was being judged when the signal came has said all.
         let was_cut_short = match &results {
-            Some(results) if results.verdict != RunVerdict::HarnessError => was_interrupted(results),
+            Some(results) if !is_host_failure(results) => was_interrupted(results),
             _ => child.was_interrupted,
         };
         if was_cut_short {
@@ -328,26 +329,26 @@ impl<'a> Campaign<'a> {
     }
 }
 
-/// The results of the run in a folder, if it has any.
-pub(super) fn results_in(run: &Path) -> Option<RunResults> {
-    RunResults::from_json(&fs::read_to_string(run.join("results.json")).ok()?).ok()
-}
-
 /// Whether a unit is to be run, after what it has found.
 fn is_left(known: Option<&Record>, retries_harness_errors: bool) -> bool {
-    known.is_none_or(|record| retries_harness_errors && record.verdict == RunVerdict::HarnessError)
+    known.is_none_or(|record| retries_harness_errors && record.is_retriable())
 }
 
 /// Whether a signal ended a run before its time, and it found nothing by then.
 fn was_interrupted(results: &RunResults) -> bool {
-    results.verdict != RunVerdict::Violation && results.interrupted
+    results.interrupted && results.verdict != RunVerdict::Violation && results.assessment.findings.is_empty()
+}
+
+fn is_host_failure(results: &RunResults) -> bool {
+    results.verdict == RunVerdict::HarnessError && results.assessment.findings.is_empty()
 }
 
 /// Whether what a run left is taken for the result of its unit, though nobody was there when it ended. Not a failure of the
 /// harness or the host: a machine that goes down ends the nodes of a run before the run itself, and whoever has mended the
 /// host and removed the unit's file wants it run again.
 fn may_be_adopted(results: &RunResults) -> bool {
-    results.verdict != RunVerdict::HarnessError && !was_interrupted(results)
+    let is_shutdown = results.verdict == RunVerdict::HarnessError && results.interrupted;
+    !is_host_failure(results) && !is_shutdown && !was_interrupted(results)
 }
 
 #[cfg(test)]

@@ -1,17 +1,19 @@
 //! Units that look for unknown bugs: each is a `splitbrain hunt` in place of a `run`.
 
 use std::fmt::Display;
+use std::path::Path;
 use std::process::Output;
 
 use serde::Deserialize;
+use splitbrain_reports::assessment::Assessment;
 use splitbrain_reports::results::{OpCounts, RunResults, RunVerdict};
 
 use super::file::CampaignFile;
 use super::plan::Unit;
 use super::planned_file::PlannedFile;
-use super::run::results_in;
 use crate::catalog;
 use crate::executor::parse_json;
+use crate::executor::retention::results_in;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::hunt;
@@ -127,12 +129,20 @@ fn unit(searches: &Searches, subject: &str, seed: u64) -> Result<Unit> {
 
 /// What a search came to, as the results of a unit: those of the run that it found, if it found one.
 pub(super) fn results(unit: &Unit, output: &Output) -> Option<RunResults> {
+    #[derive(Deserialize)]
+    struct Observed {
+        #[serde(default)]
+        assessment: Assessment,
+    }
     let record: hunt::Record = parse_json(&output.stdout)?;
-    if let Some(results) = record
+    let Observed { assessment } = parse_json(&output.stdout)?;
+    let found = record
         .found
         .as_ref()
-        .and_then(|found| results_in(found.run.as_deref()?))
-    {
+        .and_then(|found| results_in(found.run.as_deref()?));
+    if let Some(mut results) = found {
+        // Every finding of a hunt names its run.
+        results.assessment.absorb(&assessment, Path::new(""));
         return Some(results);
     }
     let signals = [Exit::Interrupted, Exit::Terminated].map(|exit| Some(i32::from(exit.code())));
@@ -140,14 +150,16 @@ pub(super) fn results(unit: &Unit, output: &Output) -> Option<RunResults> {
     let (tried, missing) = (record.tried(), record.missing_evidence());
     let (verdict, reason) = match (&record.found, record.failed.first()) {
         (Some(found), _) => (RunVerdict::Violation, found.reason.clone()),
-        _ if was_cut_short => (RunVerdict::Unknown, INTERRUPTED.to_owned()),
-        // As in a run: a node ended that was not asked to.
+        _ if was_cut_short && assessment.findings.is_empty() => (RunVerdict::Unknown, INTERRUPTED.to_owned()),
+        _ if !assessment.findings.is_empty() => (assessment.verdict(), assessment.reason()),
+        // The harness or the host failed in a run.
         (None, Some(failed)) => {
             let run = failed.run.display();
             let reason = format!("{run}: {}; besides {tried}", failed.reason);
             (RunVerdict::HarnessError, reason)
         }
         _ if missing.is_some() => (RunVerdict::Unknown, missing.unwrap_or_default()),
+        _ if !assessment.gaps.is_empty() => (RunVerdict::Unknown, assessment.reason()),
         _ => {
             let reason = format!("no violation in {tried}. {}", record.seen.text());
             (RunVerdict::Pass, reason)
@@ -156,6 +168,7 @@ pub(super) fn results(unit: &Unit, output: &Output) -> Option<RunResults> {
     Some(RunResults {
         verdict,
         reason,
+        assessment,
         command: unit.command(),
         interrupted: was_cut_short,
         ops: OpCounts {

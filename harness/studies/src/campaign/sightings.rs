@@ -86,7 +86,7 @@ struct Seen {
 pub fn sightings(nights: &[Night]) -> Vec<Sighting> {
     let mut all: BTreeMap<Signature, Seen> = BTreeMap::new();
     for (_, record) in nights.iter().flat_map(Night::units) {
-        for signature in record.iter().flat_map(|record| &record.signatures) {
+        for signature in record.iter().flat_map(|record| record.failures()) {
             all.entry(signature.clone()).or_default();
         }
     }
@@ -185,11 +185,12 @@ fn could_show(unit: &Unit, record: &Record, signature: &Signature) -> bool {
         let mut claims = decided.clone();
         claims.any(|claim| claim.read_mode == mode && claim.claim == signature.model)
     };
-    let was_tested = || match signature.is_of_updates() || signature.is_of_cluster() {
-        _ if search::is_of_all(unit) => record.verdict == RunVerdict::Pass,
-        true => decided.clone().next().is_some(),
-        false => signature.read_mode.split(" + ").all(is_decided),
-    };
+    let was_tested =
+        || match signature.is_of_updates() || signature.is_of_cluster() || signature.is_system_error() {
+            _ if search::is_of_all(unit) => record.verdict == RunVerdict::Pass,
+            true => decided.clone().next().is_some(),
+            false => signature.read_mode.split(" + ").all(is_decided),
+        };
     record.signatures.contains(signature) || unit.subject() == signature.subject && was_tested()
 }
 

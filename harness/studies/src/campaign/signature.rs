@@ -20,10 +20,11 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::counterexample::AnomalyClass;
-use splitbrain_reports::results::{Claim, ClaimVerdict, RunResults};
+use splitbrain_reports::assessment::{Finding, FindingKind};
+use splitbrain_reports::results::{ClaimVerdict, RunResults};
 
 use super::plan::sha256;
-use crate::blame::{class, is_of_updates};
+use crate::blame::is_of_updates;
 use crate::check::invariants;
 
 /// Digits of a signature's id.
@@ -34,6 +35,10 @@ const UNNAMED: &str = "unnamed";
 const UPDATES: &str = "updates";
 /// The kind of violation then.
 const WRONG_ANSWER: &str = "wrong-answer";
+/// The prefix of the anomaly of an unconfirmed finding. Its confirmation must not count as known.
+const UNCONFIRMED: &str = "unconfirmed ";
+/// The read mode and the model in the signature of a warning. The released record of a unit has no other place for one.
+const WARNING: &str = "warning";
 
 /// What a failure is known by.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -76,6 +81,24 @@ impl Signature {
         self.read_mode == UPDATES
     }
 
+    /// Whether it stands for a warning, which is no failure.
+    pub(crate) fn is_warning(&self) -> bool {
+        self.read_mode == WARNING && self.model == WARNING
+    }
+
+    /// Whether it stands for an unconfirmed finding.
+    pub(crate) fn is_unconfirmed(&self) -> bool {
+        self.anomaly.starts_with(UNCONFIRMED)
+    }
+
+    /// Whether it stands for a crash or a corrupt response, which any run could show.
+    pub(crate) fn is_system_error(&self) -> bool {
+        let errors = [Finding::crash("", None, ""), Finding::corrupt_response("")];
+        errors
+            .iter()
+            .any(|it| (&it.subject, &it.rule) == (&self.read_mode, &self.model))
+    }
+
     /// Whether the cluster as a whole is at fault, and no read mode.
     #[must_use]
     pub fn is_of_cluster(&self) -> bool {
@@ -115,46 +138,59 @@ impl fmt::Display for Signature {
             anomaly,
             ..
         } = self;
-        write!(f, "{subject} {read_mode} not {model}: {anomaly}")
+        match self.is_warning() {
+            true => write!(f, "{subject} warning: {anomaly}"),
+            false => write!(f, "{subject} {read_mode} not {model}: {anomaly}"),
+        }
     }
 }
 
-/// What the broken claims of a run are known by: one signature for all if updates are at fault, else one for each.
+/// The signatures of all findings and warnings of a run. If updates are at fault, one stands for all its violations.
 pub(crate) fn of_results(subject: &str, results: &RunResults) -> Vec<Signature> {
-    let broken = (results.claims.iter()).filter(|claim| claim.verdict == ClaimVerdict::Invalid);
-    let mut of_updates = (broken.clone()).filter(|claim| is_of_updates(claim, results));
-    if let Some(claim) = of_updates.next() {
-        let model = Consistency::Linearizable.name();
-        return vec![Signature::new(
-            subject,
-            UPDATES,
-            model,
-            WRONG_ANSWER,
-            claim.shape.as_ref(),
-        )];
-    }
-    broken
+    let violated = || {
+        results
+            .claims
+            .iter()
+            .filter(|claim| claim.verdict == ClaimVerdict::Invalid)
+    };
+    let of_updates = violated()
+        .find(|claim| is_of_updates(claim, results))
         .map(|claim| {
-            let shape = claim.shape.as_ref();
-            Signature::new(subject, &claim.read_mode, &claim.claim, kind(claim), shape)
-        })
-        .collect()
+            let model = Consistency::Linearizable.name();
+            Signature::new(subject, UPDATES, model, WRONG_ANSWER, claim.shape.as_ref())
+        });
+    let mut all = Vec::from_iter(of_updates.clone());
+    for finding in &results.assessment.findings {
+        let claim =
+            violated().find(|claim| finding.confirmed && finding.run.is_none() && finding.is_about(claim));
+        if of_updates.is_some() && claim.is_some() && finding.kind == FindingKind::Violation {
+            continue;
+        }
+        let prefix = if finding.confirmed { "" } else { UNCONFIRMED };
+        let anomaly = format!("{prefix}{}", kind(finding.anomaly.as_deref()));
+        let shape = claim.and_then(|claim| claim.shape.as_ref());
+        let signature = Signature::new(subject, &finding.subject, &finding.rule, &anomaly, shape);
+        all.extend(Some(signature).filter(|it| !all.contains(it)));
+    }
+    let warnings = results.assessment.warnings.iter();
+    all.extend(warnings.map(|it| Signature::new(subject, WARNING, WARNING, &it.name, None)));
+    all
 }
 
 /// The kind of violation of a read mode. Whether others agree with a stale read, or had seen the newer value before, depends on
 /// who happened to ask.
-fn kind(claim: &Claim) -> &str {
-    match class(claim) {
+fn kind(anomaly: Option<&str>) -> &str {
+    match anomaly.and_then(|name| name.parse().ok()) {
         Some(AnomalyClass::LostWrite | AnomalyClass::NonMonotonicReads | AnomalyClass::ConflictingOrder) => {
             AnomalyClass::StaleRead.name()
         }
-        _ => claim.anomaly.as_deref().unwrap_or(UNNAMED),
+        _ => anomaly.unwrap_or(UNNAMED),
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_reports::results::{Counterexample, CounterexampleOp, LatencyMs, StalenessFigures};
+    use splitbrain_reports::results::{Claim, Counterexample, CounterexampleOp, LatencyMs, StalenessFigures};
 
     use super::*;
 
@@ -194,7 +230,7 @@ mod tests {
             claims: claims.to_vec(),
             ..RunResults::default()
         };
-        let found = of_results(subject, &results);
+        let found = of_results(subject, &crate::samples::as_released(&results));
         found.into_iter().map(|signature| signature.id).collect()
     }
 
@@ -250,7 +286,10 @@ mod tests {
             claims: vec![claim],
             ..RunResults::default()
         };
-        assert_eq!(of_results("raft", &results)[0].id, whole[0]);
+        assert_eq!(
+            of_results("raft", &crate::samples::as_released(&results))[0].id,
+            whole[0]
+        );
     }
 
     #[test]

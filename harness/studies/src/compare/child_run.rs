@@ -1,8 +1,10 @@
 //! The command of a run in a comparison, and its entry in the results.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::Command;
 
+use splitbrain_reports::assessment::Assessment;
 use splitbrain_reports::comparison::Run;
 use splitbrain_reports::results::RunVerdict;
 
@@ -11,6 +13,9 @@ use crate::executor::{Finished, Stored, test_command};
 use crate::failure::Result;
 use crate::store::{ComparisonFolder, RunFolder};
 use crate::test_file::Test;
+
+/// By system, what its runs observed.
+pub(super) type Assessments = BTreeMap<String, Assessment>;
 
 /// A finished run.
 #[derive(Debug)]
@@ -22,6 +27,19 @@ pub(super) struct ChildRun {
 }
 
 impl ChildRun {
+    /// Adds what it observed to the assessment of its system.
+    pub(super) fn add_to(&self, assessments: &mut Assessments, system: &str) {
+        if let Some(Stored {
+            results, directory, ..
+        }) = &self.stored
+        {
+            assessments
+                .entry(system.to_owned())
+                .or_default()
+                .absorb(&results.assessment, directory);
+        }
+    }
+
     /// Its entry in `comparison.json`.
     pub(super) fn summary(&self, contestant: &str, test: &Test, comparison: &ComparisonFolder) -> Run {
         let mut run = Run {
@@ -37,7 +55,12 @@ impl ChildRun {
             faults_scheduled: test.schedule.events.len() as u64,
             faults_proven: 0,
         };
-        if let Some(Stored { results, folder }) = &self.stored {
+        if let Some(Stored {
+            results,
+            directory: folder,
+            ..
+        }) = &self.stored
+        {
             run.verdict = results.verdict;
             run.reason.clone_from(&results.reason);
             run.report = RunFolder::open(folder).ok().map(|directory| {
@@ -67,6 +90,6 @@ impl PlannedRun {
     pub(super) fn command(&self, store: &Path) -> Result<Command> {
         let mut test = self.test.clone();
         store.clone_into(&mut test.store);
-        test_command(&test, self.all_read_modes)
+        test_command(&test)
     }
 }

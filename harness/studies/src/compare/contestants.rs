@@ -45,11 +45,6 @@ impl Entrant {
         existing(self.modes.iter().copied(), observers)
     }
 
-    /// All read modes that it has with so many observers.
-    pub(super) fn all_modes_in(&self, observers: u16) -> Vec<&'static ReadModeInfo> {
-        existing(self.system.read_modes().iter(), observers)
-    }
-
     pub(super) fn contestant(&self) -> Contestant {
         Contestant {
             label: self.label(),

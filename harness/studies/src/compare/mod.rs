@@ -31,7 +31,7 @@ use splitbrain_reports::comparison::{
 };
 use splitbrain_reports::results::{ClaimVerdict, RunVerdict};
 
-use self::child_run::ChildRun;
+use self::child_run::{Assessments, ChildRun};
 use self::contestants::Entrant;
 use self::plan::{Plan, PlannedRun, Shape};
 use self::pool::Pool;
@@ -80,7 +80,7 @@ pub fn run_comparison(options: &ComparisonOptions) -> Result<Exit> {
         field.take(planned, &child)?;
     }
     // The results of the runs so far must survive an error in the scenarios.
-    let columns = selection.run(&field.subjects(), &mut executor, &folder);
+    let columns = selection.run(&field.subjects(), &mut executor, &folder, &mut field.assessments);
     let failure = columns
         .as_ref()
         .err()
@@ -157,6 +157,7 @@ struct Field<'a> {
     failovers_ms: Vec<Vec<f64>>,
     runs: Vec<Run>,
     notes: Vec<String>,
+    assessments: Assessments,
 }
 
 impl<'a> Field<'a> {
@@ -176,6 +177,7 @@ impl<'a> Field<'a> {
             failovers_ms: vec![Vec::new(); plan.entrants.len()],
             runs: Vec::new(),
             notes: Vec::new(),
+            assessments: Assessments::new(),
         }
     }
 
@@ -193,7 +195,13 @@ impl<'a> Field<'a> {
         let voters = self.plan.shapes[planned.shape].voters;
         let label = self.plan.entrants[planned.entrant].label();
         let mut run = child.summary(&label, &planned.test, self.folder);
-        let Some(Stored { results, folder }) = &child.stored else {
+        child.add_to(&mut self.assessments, &label);
+        let Some(Stored {
+            results,
+            directory: folder,
+            ..
+        }) = &child.stored
+        else {
             if self.runs.is_empty() {
                 return Err(Failure::host(format!(
                     "the first run produced no results; its output:\n{}",
@@ -213,24 +221,25 @@ impl<'a> Field<'a> {
             .and_then(|test| pool.add(&test, usize::from(voters), &left, results, &report));
         if let Err(failure) = added {
             // The other runs are worth something without this one.
-            run.verdict = RunVerdict::HarnessError;
-            run.reason = failure.to_string();
-            output::note(&run.reason);
+            output::note(&failure.to_string());
+            if run.verdict < RunVerdict::HarnessError {
+                (run.verdict, run.reason) = (RunVerdict::HarnessError, failure.to_string());
+            }
             self.runs.push(run);
             return Ok(());
         }
-        // What is broken beside the read modes, or by several of them together, has no row of its own.
+        // A claim of several read modes together has no row of its own.
         let modes = planned.test.read_modes.len();
         for claim in results
             .claims
             .iter()
             .skip(modes)
-            .filter(|claim| claim.verdict != ClaimVerdict::Valid)
+            .filter(|claim| claim.verdict == ClaimVerdict::Unknown)
         {
             self.notes.push(format!(
-                "{}: {}: {}",
+                "{}: {} could not be checked: {}",
                 self.describe(planned),
-                output::breaks(&claim.read_mode, &claim.claim),
+                claim.read_mode,
                 claim.reason
             ));
         }
@@ -267,6 +276,7 @@ impl<'a> Field<'a> {
             runs,
             mut notes,
             failovers_ms,
+            assessments,
             ..
         } = self;
         notes.extend(pacing::note(plan, failovers_ms));
@@ -314,7 +324,9 @@ impl<'a> Field<'a> {
             notes,
         };
         let scenarios = scenarios::matrix(&of_shared_faults, faults_scheduled > 0, columns);
-        Ok(DetailedComparison::new(base, scenarios, details))
+        let mut comparison = DetailedComparison::new(base, scenarios, details);
+        comparison.assessments = assessments;
+        Ok(comparison)
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use clap::Args;
+use clap::{Args, FromArgMatches as _};
 
 use super::scenarios::Scenario;
 use crate::catalog;
@@ -20,7 +20,7 @@ const SYSTEMS_DEFAULT: [&str; 2] = ["raft", "zab"];
 const TIME_LIMIT_DEFAULT: Span = Span::seconds(20);
 
 /// What to compare.
-#[derive(Args, Clone, Debug, Default)]
+#[derive(Args, Clone, Debug)]
 #[non_exhaustive]
 pub struct ComparisonOptions {
     /// Systems to compare: names, system files or SYSTEM/MUTANT. Name a system twice to compare it with itself
@@ -218,6 +218,15 @@ impl ComparisonOptions {
     }
 }
 
+/// The defaults of the command line, regardless of the environment.
+impl Default for ComparisonOptions {
+    fn default() -> Self {
+        let command = Self::augment_args(clap::Command::new("compare"));
+        let matches = command.get_matches_from(["compare", "--store", STORE_DEFAULT]);
+        Self::from_arg_matches(&matches).expect("no argument is required")
+    }
+}
+
 fn count_of_nodes(text: &str) -> Result<u16, String> {
     text.trim()
         .parse()
@@ -282,5 +291,20 @@ impl ComparisonOptions {
         add("store", (store != STORE_DEFAULT).then_some(store));
         add("seed", Some(seed.to_string()));
         rerun::line("compare", &arguments) + if self.no_scenarios { " --no-scenarios" } else { "" }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_default_options_plan_the_default_comparison() {
+        let plan = ComparisonOptions::default().plan().unwrap();
+        assert_eq!(
+            (plan.name.as_str(), plan.workload.name),
+            ("raft-vs-zab", "register")
+        );
+        assert!(!plan.runs.is_empty() && plan.store.as_os_str() == STORE_DEFAULT);
     }
 }

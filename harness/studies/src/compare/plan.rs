@@ -78,8 +78,6 @@ pub(super) struct PlannedRun {
     pub(super) shape: usize,
     /// The run itself; its store is set when the comparison's folder is there.
     pub(super) test: Test,
-    /// Whether it uses all the read modes of its system.
-    pub(super) all_read_modes: bool,
 }
 
 impl ComparisonOptions {
@@ -248,7 +246,6 @@ impl ComparisonOptions {
                 entrant: *entrant,
                 shape: index,
                 test,
-                all_read_modes: modes.len() == of_entrant.all_modes_in(shape.observers).len(),
             })
         };
         field.iter().map(run).collect()

@@ -9,6 +9,7 @@ use splitbrain_reports::comparison::{
 use splitbrain_reports::results::{ClaimVerdict, LatencyMs};
 
 use super::matrix;
+use crate::output;
 use crate::output::{Table, claim_glyph, paragraph, plural, run_badge, wrap};
 
 /// What the columns of the tables mean: those that only registers have, and the others.
@@ -54,6 +55,13 @@ pub(super) fn text(comparison: &DetailedComparison, page: &Path, width: usize) -
     }
     for note in &comparison.notes {
         text += &paragraph(note, 2, width);
+    }
+    for (system, assessment) in &comparison.assessments {
+        let observed =
+            output::findings(assessment, &comparison.reason, width) + &output::limits(assessment, width);
+        if !observed.is_empty() {
+            text += &format!("\n{system}\n{observed}");
+        }
     }
     text + &format!("\nreport  {}\nagain   {}\n", page.display(), comparison.command)
 }
@@ -249,6 +257,8 @@ mod tests {
     use splitbrain_reports::results::{ClaimVerdict, RunVerdict, StalenessFigures};
 
     use super::*;
+    use crate::compare::child_run::ChildRun;
+    use crate::executor::Stored;
 
     fn row(read_mode: &str, claim: &str, held: &str) -> Row {
         Row {
@@ -285,6 +295,35 @@ mod tests {
             staleness_versions_ccdf: Vec::new(),
             stale_example: None,
             counterexample: None,
+        }
+    }
+
+    #[test]
+    fn every_kind_of_finding_and_each_warning_is_printed_with_its_run() {
+        let runs = crate::samples::findings()
+            .into_iter()
+            .map(|it| (it.summary.clone(), crate::samples::run(&[it])));
+        for (sentence, results) in runs.chain([("lead term 7".to_owned(), crate::samples::warned())]) {
+            let mut comparison = DetailedComparison::from(comparison());
+            for (results, directory) in [(results, "first"), (crate::samples::run(&[]), "second")] {
+                let stored = Stored {
+                    results,
+                    directory: directory.into(),
+                    acceleration: None,
+                    faster_run: None,
+                };
+                let child = ChildRun {
+                    stored: Some(stored),
+                    stderr: String::new(),
+                };
+                child.add_to(&mut comparison.assessments, "raft");
+            }
+            let stored = serde_json::from_str(&serde_json::to_string(&comparison).unwrap()).unwrap();
+            let text = text(&stored, Path::new("page"), 200);
+            assert!(
+                text.contains(&sentence) && text.contains("first/report.html"),
+                "{text}"
+            );
         }
     }
 

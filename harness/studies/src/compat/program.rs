@@ -23,7 +23,7 @@ pub fn stored(command: &mut Command, what: &str) -> Result<Stored> {
     let stored = run_alone(command, what)?;
     Ok(Stored {
         results: stored.results.into(),
-        folder: stored.folder,
+        folder: stored.directory,
     })
 }
 

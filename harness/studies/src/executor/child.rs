@@ -22,6 +22,7 @@ use crate::fetch::{ALLOW_UNPINNED, CACHE};
 use crate::rerun;
 use crate::store::limits::{MAX_DATA, MAX_LOG, MAX_MEMORY};
 use crate::test_file::Test;
+use crate::verdict::acceleration::{Acceleration, FasterRun};
 
 /// How many lines of a failed child's output an error quotes.
 const LINES_QUOTED: usize = 5;
@@ -77,9 +78,9 @@ pub(crate) fn run_command() -> Result<Command> {
 }
 
 /// The command that runs a test.
-pub(crate) fn test_command(test: &Test, all_read_modes: bool) -> Result<Command> {
+pub(crate) fn test_command(test: &Test) -> Result<Command> {
     let mut command = run_command()?;
-    command.args(rerun::words(test, all_read_modes));
+    command.args(rerun::words(test, test.has_all_read_modes));
     Ok(command)
 }
 
@@ -117,7 +118,11 @@ pub(crate) struct Finished {
 #[derive(Debug)]
 pub(crate) struct Stored {
     pub(crate) results: RunResults,
-    pub(crate) folder: PathBuf,
+    pub(crate) directory: PathBuf,
+    /// How it loaded the host, if it was accelerated.
+    pub(crate) acceleration: Option<Acceleration>,
+    /// The accelerated run that it repeats.
+    pub(crate) faster_run: Option<FasterRun>,
 }
 
 impl Finished {
@@ -136,12 +141,18 @@ impl Finished {
     pub(crate) fn stored(&self) -> Option<Stored> {
         // `#[serde(flatten)]` would compile another deserializer for every type in the results.
         #[derive(Deserialize)]
-        struct Location {
+        struct Others {
             folder: PathBuf,
+            acceleration: Option<Acceleration>,
+            faster_run: Option<FasterRun>,
         }
-        let Location { folder } = parse_json(&self.output.stdout)?;
-        let results = RunResults::from_json(str::from_utf8(&self.output.stdout).ok()?).ok()?;
-        Some(Stored { results, folder })
+        let others: Others = parse_json(&self.output.stdout)?;
+        Some(Stored {
+            results: RunResults::from_json(str::from_utf8(&self.output.stdout).ok()?).ok()?,
+            directory: others.folder,
+            acceleration: others.acceleration,
+            faster_run: others.faster_run,
+        })
     }
 
     /// The same, or an error that names the run as `what`.

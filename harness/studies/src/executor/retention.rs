@@ -5,6 +5,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use splitbrain_reports::results::RunResults;
+
 use crate::failure::{Failure, Result};
 use crate::rerun;
 use crate::schedule_file;
@@ -52,6 +54,23 @@ pub(crate) fn prune(store: &Path, kept: &[&Path]) {
         let _ = fs::remove_dir(name);
     }
     let _ = fs::remove_dir(store);
+}
+
+/// The results of the run in a directory, if it has any.
+pub(crate) fn results_in(run: &Path) -> Option<RunResults> {
+    RunResults::from_json(&fs::read_to_string(run.join("results.json")).ok()?).ok()
+}
+
+/// Copies a run by hard links, so that the copy outlives its removal.
+pub(crate) fn link_run(run: &Path, copy: &Path) -> io::Result<()> {
+    fs::create_dir(copy)?;
+    fs::read_dir(run)?.try_for_each(|entry| {
+        let entry = entry?;
+        match entry.file_type()?.is_dir() {
+            true => link_run(&entry.path(), &copy.join(entry.file_name())),
+            false => fs::hard_link(entry.path(), copy.join(entry.file_name())),
+        }
+    })
 }
 
 /// Moves the files of a run into a directory on the same file system, which need not be empty.

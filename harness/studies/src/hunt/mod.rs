@@ -20,6 +20,7 @@ mod findings;
 mod generator;
 mod governor;
 mod loads;
+mod observed;
 mod omitted;
 mod pacing;
 mod pairs;
@@ -39,7 +40,7 @@ use clap::Args;
 pub use crash_points::CrashPoint;
 pub use record::{Failed, Found, Record, Seen};
 use splitbrain_nemesis::schedule::FaultKind;
-use splitbrain_reports::results::SystemError;
+use splitbrain_reports::assessment::Assessment;
 use splitbrain_systems::System;
 
 use self::corpus::Corpus;
@@ -322,6 +323,8 @@ pub(crate) fn memory(store: &Path, subject: &str) -> PathBuf {
 struct Saved<'a> {
     #[serde(flatten)]
     record: &'a Record,
+    /// What all runs observed. `findings` was released for `--keep-going`.
+    assessment: &'a Assessment,
     top_speed: u32,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     omitted: Vec<omitted::Omitted>,
@@ -346,11 +349,29 @@ fn print_gaps(options: &HuntOptions, search: &Search<'_>, omitted: &[omitted::Om
     }
 }
 
+/// The result, followed by everything else that the runs observed.
+fn summary(record: &Record, distinct: &[findings::Finding], assessment: &Assessment, width: usize) -> String {
+    let text = match distinct.is_empty() {
+        true => record.summary(assessment, width),
+        false => findings::text(record, distinct, width),
+    };
+    let found = record.found.iter().chain(distinct.iter().map(|it| &it.found));
+    let mut others = assessment.clone();
+    for found in found {
+        others
+            .findings
+            .retain(|it| it.run != found.run || !found.reason.contains(&it.summary));
+    }
+    text + &output::findings(&others, "", width) + &output::limits(assessment, width)
+}
+
 /// Reports the results, and shrinks the finding.
 fn finish(options: &HuntOptions, search: Search<'_>, subject: String, stop: Stop) -> Result<Exit> {
     let record = search.record(subject);
+    let assessment = search.observed.assessment(&record);
     let saved = Saved {
         record: &record,
+        assessment: &assessment,
         top_speed: search.top_speed,
         omitted: search.omitted(),
         findings: &search.findings,
@@ -369,8 +390,7 @@ fn finish(options: &HuntOptions, search: Search<'_>, subject: String, stop: Stop
     }
     output::print(&match options.json {
         true => serde_json::to_string(&saved).expect("a record is plain data") + "\n",
-        false if search.findings.is_empty() => record.text(output::width()),
-        false => findings::text(&record, &search.findings, output::width()),
+        false => summary(&record, &search.findings, &assessment, output::width()),
     });
     if !options.json && record.found.is_none() {
         print_gaps(options, &search, &saved.omitted);
@@ -389,7 +409,11 @@ fn finish(options: &HuntOptions, search: Search<'_>, subject: String, stop: Stop
         }
         Stop::NoStart | Stop::Found | Stop::Budget => {}
     }
-    if record.found.is_none() && !search.untried.is_empty() && stop == Stop::Budget {
+    if assessment.findings.is_empty()
+        && record.found.is_none()
+        && !search.untried.is_empty()
+        && stop == Stop::Budget
+    {
         return Err(Failure::Usage(format!(
             "no run tested the strategy {}; fix any error above, raise --budget, or check that --nodes, --nemesis and the system allow it",
             search.untried.join(" or ")
@@ -398,17 +422,14 @@ fn finish(options: &HuntOptions, search: Search<'_>, subject: String, stop: Stop
     // Its executor may have counted a signal, and would end the process at the next.
     drop(search);
     let Some(found) = &record.found else {
-        return Ok(match stop {
-            Stop::Signal(exit) => exit,
-            _ if record.missing_evidence().is_some() => Exit::Unknown,
-            _ => Exit::Pass,
-        });
+        let signal = if let Stop::Signal(exit) = stop {
+            exit
+        } else {
+            Exit::Pass
+        };
+        return Ok(observed::exit(&assessment).worst(signal));
     };
-    if !options.whole
-        && !options.json
-        && !options.keep_going
-        && matches!(found.system_error, None | Some(SystemError::Crash))
-    {
+    if !options.whole && !options.json && !options.keep_going {
         let half = Span::millis(options.budget.as_millis() / 2);
         let left = Span::millis(
             options

@@ -6,12 +6,13 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_reports::assertions::Status;
-use splitbrain_reports::results::{RunResults, SystemError};
+use splitbrain_reports::assessment::Assessment;
+use splitbrain_reports::results::{RunResults, RunVerdict, SystemError};
 
 use super::crash_points::{self, CrashPoint};
 use crate::executor::status::roughly;
 use crate::output::{self, wrap};
-use crate::verdict::evidence::{AT_THE_END, FINAL_READS, SUITE};
+use crate::verdict::evidence::{AT_THE_END, FINAL_READS, SERVED_AT_THE_END, SUITE};
 
 const NO_FAILOVER: &str =
     "No failover happened. Raise --budget, or give the system's failover time with --failover-time.";
@@ -159,9 +160,15 @@ impl Record {
                 .iter()
                 .filter(|it| AT_THE_END.contains(&it.name.as_str()))
         };
-        if let Some(unmet) = at_end().find(|condition| !condition.met) {
+        let unserved = results
+            .assessment
+            .gaps
+            .iter()
+            .find(|gap| SERVED_AT_THE_END.contains(&gap.name.as_str()));
+        let unmet = at_end().find(|condition| !condition.met).map(|it| &it.detail);
+        if let Some(unmet) = unmet.or(unserved.map(|gap| &gap.detail)) {
             self.incomplete_runs += 1;
-            self.last_unmet = Some(unmet.detail.clone());
+            self.last_unmet = Some(unmet.clone());
             return false;
         }
         let is_complete = at_end().any(|it| [FINAL_READS, SUITE].contains(&it.name.as_str()));
@@ -209,6 +216,11 @@ impl Record {
     /// What is said of it at the end.
     #[must_use]
     pub fn text(&self, width: usize) -> String {
+        self.summary(&Assessment::default(), width)
+    }
+
+    /// The same for a hunt whose runs have observed this.
+    pub(super) fn summary(&self, assessment: &Assessment, width: usize) -> String {
         let tried = self.tried();
         let mut paragraphs = Vec::new();
         match (&self.found, self.missing_evidence()) {
@@ -229,6 +241,17 @@ impl Record {
                 };
                 paragraphs.push(format!("? {}: {what}", self.subject));
                 paragraphs.push(missing);
+            }
+            (None, None) if assessment.verdict() != RunVerdict::Pass => {
+                paragraphs.push(match assessment.verdict() {
+                    RunVerdict::Unknown if assessment.findings.is_empty() => {
+                        format!("? {}: a run remained undecided", self.subject)
+                    }
+                    RunVerdict::Unknown => format!("? {}: a finding remained unconfirmed", self.subject),
+                    _ => format!("✗ {}: a run failed while the hunt was ending", self.subject),
+                });
+                paragraphs.push(format!("{tried}."));
+                paragraphs.extend(assessment.gaps.iter().map(|gap| gap.detail.clone()));
             }
             (None, None) => {
                 paragraphs.push(format!("✓ {}: no violation found", self.subject));

@@ -183,8 +183,11 @@ fn run(bug: &KnownBug, version: &str, told: &[&str], seed: u64, options: &KnownB
     if let Some(faults) = schedule(bug, told) {
         command.arg("--schedule").arg(kept(bug.id, faults, store)?);
     }
-    let Stored { results, folder } =
-        run_alone(&mut command, &format!("the run of {} {version}", bug.system))?;
+    let Stored {
+        results,
+        directory: folder,
+        ..
+    } = run_alone(&mut command, &format!("the run of {} {version}", bug.system))?;
     let report = folder.join("report.html");
     Ok(Ran {
         seed,

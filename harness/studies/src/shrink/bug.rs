@@ -12,7 +12,8 @@
 
 use std::fmt;
 
-use splitbrain_reports::results::{Claim, RunResults};
+use splitbrain_reports::assessment::{Finding, FindingKind};
+use splitbrain_reports::results::{Claim, RunResults, RunVerdict};
 
 use super::target::{Target, broken};
 use crate::blame::is_of_updates;
@@ -31,10 +32,12 @@ pub(super) enum Bug {
 impl Bug {
     /// Those that a stored run may have shown, the widest first.
     pub(super) fn all(results: &RunResults, is_planted: bool) -> Vec<Self> {
-        if let Some(crash) = Target::crash(results) {
-            return vec![Self::Shown(vec![crash])];
-        }
         let broken = broken(results);
+        if broken.is_empty() {
+            return Target::errors(results)
+                .map(|error| Self::Shown(vec![error]))
+                .collect();
+        }
         let promises: Vec<&Claim> = broken
             .iter()
             .copied()
@@ -68,18 +71,26 @@ impl Bug {
 
     /// The failure by which a run shows it, that of its counterexample first.
     pub(super) fn shown_in(&self, results: &RunResults) -> Option<Target> {
-        if let (Self::Shown(targets), Some(crash)) = (self, Target::crash(results)) {
-            return targets
-                .iter()
-                .any(|target| target.covers(&crash))
-                .then_some(crash);
-        }
         let shows = |claim: &&Claim| match self {
             Self::Planted => !claim.claim_overridden,
             Self::Updates => !claim.claim_overridden && is_of_updates(claim, results),
             Self::Shown(targets) => targets.iter().any(|target| target.covers(&Target::of(claim))),
         };
-        broken(results).into_iter().find(shows).map(Target::of)
+        let claim = broken(results).into_iter().find(shows).map(Target::of);
+        claim.or_else(|| Target::errors(results).find(|error| self.lists(error)))
+    }
+
+    fn lists(&self, failure: &Target) -> bool {
+        matches!(self, Self::Shown(targets) if targets.iter().any(|target| target.covers(failure)))
+    }
+
+    /// Whether a finding may follow from it, in a run that shows it.
+    pub(super) fn explains(&self, finding: &Finding) -> bool {
+        match self {
+            Self::Planted => finding.kind.verdict() == RunVerdict::Violation,
+            Self::Updates => finding.kind == FindingKind::Violation,
+            Self::Shown(_) => self.lists(&Target::of_finding(finding)),
+        }
     }
 
     /// Whether a run shows it.
@@ -175,14 +186,16 @@ mod tests {
 
     #[test]
     fn a_crash_is_the_same_at_any_node_that_exits_in_the_same_way() {
-        let crashed = |node: &str, status: u8| RunResults {
-            verdict: RunVerdict::HarnessError,
-            ended: vec![EndedNode {
-                node: node.to_owned(),
-                how: format!("{node} exited with status {status}"),
-                last_lines: Vec::new(),
-            }],
-            ..RunResults::default()
+        let crashed = |node: &str, status: u8| {
+            crate::samples::as_released(&RunResults {
+                verdict: RunVerdict::HarnessError,
+                ended: vec![EndedNode {
+                    node: node.to_owned(),
+                    how: format!("{node} exited with status {status}"),
+                    last_lines: Vec::new(),
+                }],
+                ..RunResults::default()
+            })
         };
         let [bug] = &Bug::all(&crashed("n1", 2), false)[..] else {
             panic!("one crash is one bug")

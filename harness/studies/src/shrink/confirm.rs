@@ -109,7 +109,7 @@ impl Trials {
                 Err(stop) => break Err(stop),
             }
         };
-        self.bench.player.discard();
+        self.bench.discard(Some(&self.bug));
         let fresh = step.tally;
         if fresh.of > 0 {
             self.bench.progress.counted(&step, self.bench.player.runs());
@@ -141,6 +141,7 @@ mod tests {
     use crate::shrink::player::{Play, Played};
     use crate::shrink::progress::Progress;
     use crate::shrink::record::End;
+    use crate::shrink::target::Target;
     use crate::shrink::target::tests::{breaking, drawn, target};
     use crate::shrink::trial::Bench;
     use crate::workload::Random;
@@ -160,6 +161,47 @@ mod tests {
         budget: Duration,
         /// Ctrl-C comes after so many runs.
         interrupted_after: u32,
+    }
+
+    #[test]
+    fn every_kind_of_finding_can_be_shrunk_and_is_kept_beside_another() {
+        let (all, store) = (crate::samples::findings(), TempDir::new().unwrap());
+        for (wanted, other) in all[..5]
+            .iter()
+            .flat_map(|it| all.iter().map(move |other| (it, other)))
+        {
+            let original = crate::samples::run(std::slice::from_ref(wanted));
+            let bug = Bug::all(&original, false).pop().unwrap();
+            assert!(bug.is_in(&original) && !bug.is_in(&crate::samples::run(&[])));
+            if wanted.covers(other) {
+                continue;
+            }
+            let fake = Fake {
+                store: None,
+                random: Random::new(1, "runs"),
+                rate: |_| 0.0,
+                runs: 0,
+                elapsed: Duration::ZERO,
+                budget: HOURS,
+                interrupted_after: 0,
+            };
+            let mut bench = Bench::new(
+                Box::new(fake),
+                Progress::start(),
+                String::new(),
+                Target::all(&original),
+            );
+            let run = TempDir::new_in(&store).unwrap().keep().join("run");
+            fs::create_dir(&run)
+                .and_then(|()| fs::write(run.join("history.jsonl"), ""))
+                .unwrap();
+            let both = crate::samples::run(&[wanted.clone(), other.clone()]);
+            bench.note_others(&both, &run, Some(&bug));
+            remove(&run);
+            assert!(bug.is_in(&both));
+            assert_eq!(bench.others.len(), 1, "{wanted:?} {other:?}");
+            assert!(bench.others[0].run.join("history.jsonl").exists());
+        }
     }
 
     impl Play for Fake {

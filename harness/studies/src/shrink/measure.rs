@@ -35,7 +35,7 @@ impl Bench {
     ) -> Result<Option<Measured>, Stop> {
         let (mut step, mut failed) = (empty_step(what), Vec::new());
         let measured = self.run_whole(setup, bugs, &mut step, &mut failed);
-        self.player.discard();
+
         self.progress.counted(&step, self.player.runs());
         let of = step.tally.of;
         self.steps.push(step);
@@ -43,12 +43,12 @@ impl Bench {
             Ok(()) => choose(bugs, &mut failed, of),
             Err(_) => None,
         };
-        for best in &failed {
-            match &chosen {
-                Some(chosen) if chosen.bug.is_in(&best.results) => remove(&best.folder),
-                _ => self.note_other(&best.results, &best.folder),
-            }
+        let bug = chosen.as_ref().map(|chosen| &chosen.bug);
+        self.discard(bug);
+        for best in failed.iter().chain(chosen.iter().map(|chosen| &chosen.best)) {
+            self.note_others(&best.results, &best.folder, bug);
         }
+        failed.iter().for_each(|best| remove(&best.folder));
         measured.map(|()| chosen)
     }
 
@@ -76,7 +76,8 @@ impl Bench {
                         });
                     } else {
                         step.otherwise += 1;
-                        self.note_other(&results, &folder);
+                        self.note_others(&results, &folder, None);
+                        remove(&folder);
                     }
                     is_same
                 }

@@ -8,7 +8,7 @@ use splitbrain_reports::results::RunResults;
 
 use super::setup::Setup;
 use crate::executor::capacity::{batch_size, children_cpu_seconds};
-use crate::executor::retention::{remove, runs_in};
+use crate::executor::retention::{remove, results_in, runs_in};
 use crate::executor::{Batches, Finished, Stored, run_command};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
@@ -57,8 +57,10 @@ pub(super) trait Play {
         reserve: Duration,
     ) -> std::result::Result<Played, Stop>;
 
-    /// Removes the runs of the last setup that were completed in advance and are not needed.
-    fn discard(&mut self) {}
+    /// The runs of the last setup that were completed but not returned.
+    fn take_unused(&mut self) -> Vec<(RunResults, PathBuf)> {
+        Vec::new()
+    }
 
     /// How long a run probably takes: its load, and what runs took beyond theirs so far, in the mean.
     fn estimate(&self, setup: &Setup) -> Duration;
@@ -115,6 +117,7 @@ impl Player {
         let cpu_before = children_cpu_seconds();
         let finished: Result<_> = self.executor.run_all(commands, jobs).into_iter().collect();
         if let Some(exit) = self.executor.interrupted() {
+            self.ready = finished.unwrap_or_default();
             return Err(Stop::Signal(exit));
         }
         self.ready = finished.map_err(Stop::Failed)?;
@@ -122,6 +125,20 @@ impl Player {
         self.jobs = batch_size(duration, children_cpu_seconds() - cpu_before);
         Ok(())
     }
+}
+
+/// The results and the directory of a run. Removes the faster run that it repeats, unless that holds evidence.
+fn unpack(stored: Stored) -> (RunResults, PathBuf) {
+    if let Some(faster) = &stored.faster_run
+        && stored
+            .results
+            .assessment
+            .runs()
+            .all(|run| run != faster.directory)
+    {
+        remove(&faster.directory);
+    }
+    (stored.results, stored.directory)
 }
 
 impl Play for Player {
@@ -137,10 +154,12 @@ impl Play for Player {
         self.runs
     }
 
-    fn discard(&mut self) {
-        for run in self.ready.drain(..) {
-            run.stored().inspect(|stored| remove(&stored.folder));
-        }
+    fn take_unused(&mut self) -> Vec<(RunResults, PathBuf)> {
+        self.ready
+            .drain(..)
+            .filter_map(|run| run.stored())
+            .map(unpack)
+            .collect()
     }
 
     fn estimate(&self, setup: &Setup) -> Duration {
@@ -165,7 +184,7 @@ impl Play for Player {
             )?;
             test.schedule_file = Some(path);
         }
-        Ok(rerun::words(&test, setup.all_read_modes()))
+        Ok(rerun::words(&test, test.has_all_read_modes))
     }
 
     fn play(
@@ -184,7 +203,7 @@ impl Play for Player {
                 // A run that is interrupted while it starts prints no results, and so does not name its directory.
                 runs_in(&self.store)
                     .iter()
-                    .filter(|it| !earlier.contains(it))
+                    .filter(|it| !earlier.contains(it) && results_in(it).is_none())
                     .for_each(|it| remove(it));
             })?;
         }
@@ -192,7 +211,7 @@ impl Play for Player {
         if run.exited_with(Exit::Usage) {
             return Ok(Played::Refused(run.stderr()));
         }
-        let Stored { results, folder } = run.results("a run").map_err(Stop::Failed)?;
+        let (results, folder) = unpack(run.results("a run").map_err(Stop::Failed)?);
         self.runs += 1;
         self.beyond_load += run.duration.saturating_sub(setup.expected());
         Ok(Played::Judged(Box::new(results), folder))

@@ -25,8 +25,6 @@ const REPEAT_MAX: NonZeroU32 = NonZeroU32::new(64).unwrap();
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Setup {
     test: Test,
-    /// Whether it reads by all read modes that there are.
-    all_read_modes: bool,
 }
 
 impl Setup {
@@ -37,9 +35,9 @@ impl Setup {
         test.schedule_file = None;
         // Most of a long run comes after its violation.
         test.stop_on_violation |= test.time_limit > LONG_RUN;
-        let all_read_modes = test.has_all_read_modes;
+
         (test.nemesis, test.schedule) = (schedule.kinds(), schedule);
-        Self { test, all_read_modes }
+        Self { test }
     }
 
     /// The whole configuration. Its schedule is in no file yet.
@@ -47,15 +45,10 @@ impl Setup {
         &self.test
     }
 
-    /// Whether it reads by all read modes that there are.
-    pub(super) fn all_read_modes(&self) -> bool {
-        self.all_read_modes
-    }
-
     /// What tells it from any other.
     pub(super) fn fingerprint(&self) -> String {
         let faults = crate::schedule_file::to_toml(&self.test.schedule, &[], self.test.first_node());
-        rerun::command(&self.test, self.all_read_modes) + &faults
+        rerun::command(&self.test, self.test.has_all_read_modes) + &faults
     }
 
     /// Its faults and its time limit, without repetitions.
@@ -113,7 +106,7 @@ impl Setup {
             .retain(|mode| names.contains(&mode.name.as_str()));
         let now = setup.test.read_modes.len();
         if now < before {
-            setup.all_read_modes = false;
+            setup.test.has_all_read_modes = false;
         }
         if fewer_clients {
             setup.test.concurrency = part(self.test.concurrency, now, before);
@@ -245,7 +238,7 @@ mod tests {
             .unwrap();
             test.schedule_file = Some(path);
         }
-        let command = rerun::command(&test, setup.all_read_modes());
+        let command = rerun::command(&test, test.has_all_read_modes);
         configure(TestOptions::from_command(&command).unwrap()).unwrap()
     }
 

@@ -97,15 +97,14 @@ impl Stored {
 fn failed(folder: &RunFolder, results: &RunResults) -> Result<()> {
     let path = folder.path().display();
     let why = match results.verdict {
-        RunVerdict::Violation if !Target::all(results).is_empty() => return Ok(()),
-        _ if Target::crash(results).is_some() => return Ok(()),
+        _ if !Target::all(results).is_empty() => return Ok(()),
         RunVerdict::Violation => "is a violation, but its results list no violated claim".to_owned(),
         RunVerdict::Pass => "passed".to_owned(),
         RunVerdict::Unknown => format!("has no verdict ({})", results.reason),
         RunVerdict::HarnessError => format!("ended with a harness or host failure ({})", results.reason),
     };
     Err(Failure::Input(format!(
-        "{path} {why}; only a run that violated a claim, or in which a node crashed, can be shrunk"
+        "{path} {why}; only a run with a confirmed finding can be shrunk"
     )))
 }
 

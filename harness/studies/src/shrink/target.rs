@@ -2,7 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 use splitbrain_nemesis::schedule::Schedule;
-use splitbrain_reports::results::{Claim, ClaimVerdict, RunResults, SystemError};
+use splitbrain_reports::assessment::Finding;
+use splitbrain_reports::results::{Claim, ClaimVerdict, RunResults, RunVerdict};
 use splitbrain_runner::report::scenario::preceding_fault;
 
 const NS_PER_MS: u64 = 1_000_000;
@@ -27,25 +28,26 @@ impl Target {
         }
     }
 
-    /// All that a run broke, that of its counterexample first.
-    pub(crate) fn all(results: &RunResults) -> Vec<Self> {
-        broken(results).into_iter().map(Self::of).collect()
+    pub(super) fn of_finding(finding: &Finding) -> Self {
+        Self {
+            read_mode: finding.subject.clone(),
+            model: finding.rule.clone(),
+            anomaly: finding.anomaly.clone(),
+        }
     }
 
-    /// The crash that ended a run. Crashes of different nodes are the same if they exit in the same way.
-    pub(super) fn crash(results: &RunResults) -> Option<Self> {
-        let ended = results
-            .ended
-            .first()
-            .filter(|_| results.error_of_system() == Some(SystemError::Crash))?;
-        let how = ["exited ", "was killed "]
-            .iter()
-            .find_map(|verb| ended.how.find(verb));
-        Some(Self {
-            read_mode: "node".to_owned(),
-            model: "running".to_owned(),
-            anomaly: how.map(|at| ended.how[at..].to_owned()),
-        })
+    /// The confirmed failures of a run: its violated claims, that of its counterexample first, and then the others.
+    pub(crate) fn all(results: &RunResults) -> Vec<Self> {
+        let claims = broken(results).into_iter().map(Self::of);
+        claims.chain(Self::errors(results)).collect()
+    }
+
+    /// The crashes and corrupt responses of a run, which have no claim.
+    pub(super) fn errors(results: &RunResults) -> impl Iterator<Item = Self> {
+        let findings = results.assessment.confirmed();
+        findings
+            .filter(|it| it.verdict() == RunVerdict::HarnessError)
+            .map(Self::of_finding)
     }
 
     /// The same for any kind of violation.
@@ -58,7 +60,14 @@ impl Target {
 
     /// Whether another failure is the same.
     pub(super) fn covers(&self, other: &Self) -> bool {
-        let is_of_kind = self.anomaly.is_none() || self.anomaly == other.anomaly;
+        // Earlier releases stored how a node exited, but not its message.
+        let without_message = other
+            .anomaly
+            .as_deref()
+            .and_then(|it| Some(it.split_once(": ")?.0));
+        let is_of_kind = self.anomaly.is_none()
+            || self.anomaly == other.anomaly
+            || self.anomaly.as_deref() == without_message;
         is_of_kind && (&self.read_mode, &self.model) == (&other.read_mode, &other.model)
     }
 
@@ -123,7 +132,7 @@ impl std::fmt::Display for Target {
 pub(super) mod tests {
     use splitbrain_nemesis::schedule::{FaultKind, Intervals};
     use splitbrain_reports::results::{
-        Counterexample, CounterexampleOp, FaultRecord, LatencyMs, RunVerdict, StalenessFigures,
+        Counterexample, CounterexampleOp, FaultRecord, LatencyMs, StalenessFigures,
     };
 
     use super::*;
@@ -153,14 +162,11 @@ pub(super) mod tests {
             staleness: StalenessFigures::default(),
             read_latency_ms: LatencyMs::default(),
         };
+        let claims: Vec<Claim> = targets.iter().map(claim).collect();
+        let findings: Vec<Finding> = claims.iter().map(|claim| Finding::of_claim(claim, "")).collect();
         RunResults {
-            verdict: if targets.is_empty() {
-                RunVerdict::Pass
-            } else {
-                RunVerdict::Violation
-            },
-            claims: targets.iter().map(claim).collect(),
-            ..RunResults::default()
+            claims,
+            ..crate::samples::run(&findings)
         }
     }
 

@@ -13,7 +13,7 @@ use super::record::{Other, Step};
 use super::rule::{self, Tally};
 use super::setup::Setup;
 use super::target::Target;
-use crate::executor::retention::remove;
+use crate::executor::retention::{link_run, remove};
 
 /// So many fresh runs mostly show whether the smallest stands.
 const FRESH_RUNS: u32 = 8;
@@ -41,11 +41,13 @@ pub(super) struct Bench {
     pub(super) others: Vec<Other>,
     /// Whether a run of each kind of trouble is kept already.
     has_kept_trouble: bool,
+    /// The names of the warnings that have been reported.
+    warnings: BTreeSet<String>,
 }
 
 /// What one run showed.
 pub(super) enum Shown {
-    /// It broke some claim. Its folder is there yet.
+    /// It has a finding. Its directory still exists.
     Broken(Box<RunResults>, PathBuf),
     /// It broke none.
     Held,
@@ -63,6 +65,7 @@ impl Bench {
             steps: Vec::new(),
             others: Vec::new(),
             has_kept_trouble: false,
+            warnings: BTreeSet::new(),
         }
     }
 
@@ -78,11 +81,18 @@ impl Bench {
             Played::Judged(results, folder) => (results, folder),
             Played::Refused(why) => return Ok(Shown::Impossible(why)),
         };
-        let is_known = |crash| self.known.iter().any(|known| known.covers(&crash));
+        for warning in &results.assessment.warnings {
+            if self.warnings.insert(warning.name.clone()) {
+                let run = preserve(&folder);
+                self.progress
+                    .say(&format!("warning, kept: {}: {}", warning.detail, run.display()));
+            }
+        }
+        if !results.assessment.findings.is_empty() {
+            return Ok(Shown::Broken(results, folder));
+        }
         match results.verdict {
-            RunVerdict::Violation => return Ok(Shown::Broken(results, folder)),
-            _ if Target::crash(&results).is_some_and(is_known) => return Ok(Shown::Broken(results, folder)),
-            RunVerdict::Pass => {}
+            RunVerdict::Pass | RunVerdict::Violation => {}
             RunVerdict::Unknown | RunVerdict::HarnessError => step.without_verdict += 1,
         }
         if results.verdict == RunVerdict::HarnessError && !self.has_kept_trouble {
@@ -103,30 +113,54 @@ impl Bench {
         Ok(Shown::Held)
     }
 
-    /// Notes a failure that is not the one that is looked for. The first of each is kept.
-    pub(super) fn note_other(&mut self, results: &RunResults, folder: &Path) {
-        let mut is_first = false;
-        for target in Target::all(results) {
+    /// Records the findings of a run that are neither known nor explained by `bug`. The first run with each is preserved, so
+    /// the caller may remove this one.
+    pub(super) fn note_others(&mut self, results: &RunResults, directory: &Path, bug: Option<&Bug>) {
+        let (bug, mut copy) = (bug.filter(|bug| bug.is_in(results)), None);
+        for finding in &results.assessment.findings {
+            let mut target = Target::of_finding(finding);
+            if self.known.iter().any(|known| known.covers(&target))
+                || bug.is_some_and(|bug| bug.explains(finding))
+            {
+                continue;
+            }
+            if !finding.confirmed {
+                target.anomaly = Some(format!("{}, unconfirmed", target.anomaly.unwrap_or_default()));
+            }
             if let Some(other) = self.others.iter_mut().find(|other| other.target == target) {
                 other.times += 1;
                 continue;
             }
-            if self.known.iter().any(|known| known.covers(&target)) {
-                continue;
-            }
+            let run = finding.run.clone();
+            let run = run.unwrap_or_else(|| copy.get_or_insert_with(|| preserve(directory)).clone());
             self.progress
-                .say(&format!("another failure, kept: {target}: {}", folder.display()));
-            is_first = true;
+                .say(&format!("another failure, kept: {target}: {}", run.display()));
             self.others.push(Other {
                 target,
                 times: 1,
-                run: folder.to_owned(),
+                run,
             });
         }
-        if !is_first {
-            remove(folder);
+    }
+
+    /// Removes the runs that were completed in advance and are not needed.
+    pub(super) fn discard(&mut self, bug: Option<&Bug>) {
+        for (results, directory) in self.player.take_unused() {
+            self.note_others(&results, &directory, bug);
+            remove(&directory);
         }
     }
+}
+
+/// A copy of a run that stays when the run is removed. If there can be none, its files are lost, and a note says so.
+fn preserve(run: &Path) -> PathBuf {
+    let copy = run.with_extension("kept");
+    if !copy.exists()
+        && let Err(error) = link_run(run, &copy)
+    {
+        crate::output::note(&format!("error: cannot keep {}: {error}", copy.display()));
+    }
+    copy
 }
 
 /// Smaller runs of one bug.
@@ -207,7 +241,7 @@ impl Trials {
         let taken = rule::fails(self.times, &mut tally, || {
             self.once(candidate, &arguments, &mut step, &mut last)
         });
-        self.bench.player.discard();
+        self.bench.discard(Some(&self.bug));
         step.tally = tally;
         step.taken = matches!(taken, Ok(true));
         if tally.of > 0 {
@@ -253,6 +287,7 @@ impl Trials {
     ) -> Result<bool, Stop> {
         match self.bench.run(setup, arguments, reserve, step)? {
             Shown::Broken(results, folder) if self.bug.is_in(&results) => {
+                self.bench.note_others(&results, &folder, Some(&self.bug));
                 last.iter().for_each(|last| remove(&last.folder));
                 *last = Some(Best {
                     setup: setup.clone(),
@@ -263,7 +298,8 @@ impl Trials {
             }
             Shown::Broken(results, folder) => {
                 step.otherwise += 1;
-                self.bench.note_other(&results, &folder);
+                self.bench.note_others(&results, &folder, None);
+                remove(&folder);
                 Ok(false)
             }
             Shown::Held | Shown::Impossible(_) => Ok(false),

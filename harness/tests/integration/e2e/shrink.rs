@@ -99,7 +99,7 @@ fn edit(path: &Path, from: &str, to: &str) {
 fn what_is_no_failed_run_is_refused_with_what_to_do() {
     let root = tempfile::tempdir().unwrap();
     for (verdict, expected) in [
-        (RunVerdict::Pass, "passed; only a run that violated a claim"),
+        (RunVerdict::Pass, "passed; only a run with a confirmed finding"),
         (RunVerdict::Unknown, "has no verdict (as it is)"),
         (
             RunVerdict::HarnessError,

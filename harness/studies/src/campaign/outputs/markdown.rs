@@ -4,6 +4,8 @@ use splitbrain_reports::results::RunVerdict;
 
 use super::{again, title};
 use crate::campaign::findings::{Findings, verdict_name};
+use crate::campaign::plan::Unit;
+use crate::campaign::record::Record;
 use crate::output::printable;
 
 /// What GitHub takes for one step's summary, bytes; a longer one is not shown at all.
@@ -95,14 +97,17 @@ fn tables(findings: &Findings) -> Vec<(&'static str, &'static str, Rows)> {
     let without = night.units().filter_map(|(unit, record)| Some((unit, record?)));
     let without = without
         .filter(|(_, record)| matches!(record.verdict, RunVerdict::Unknown | RunVerdict::HarnessError));
-    let without = without.map(|(unit, record)| {
+    let row = |(unit, record): (&Unit, &Record)| {
         format!(
             "| {} | {} | {} |",
             cell(&title(unit)),
             verdict_name(record.verdict),
             cell(&record.reason)
         )
-    });
+    };
+    let warned = night.clean_records();
+    let warned =
+        warned.filter(|(_, record)| record.verdict == RunVerdict::Pass && !record.signatures.is_empty());
     let signatures = findings.sightings.iter().flatten().map(|sighting| {
         let signature = &sighting.signature;
         format!(
@@ -130,7 +135,12 @@ fn tables(findings: &Findings) -> Vec<(&'static str, &'static str, Rows)> {
         (
             "Without a verdict",
             "| unit | verdict | reason |\n|---|---|---|",
-            without.collect(),
+            without.map(row).collect(),
+        ),
+        (
+            "Warnings",
+            "| unit | verdict | reason |\n|---|---|---|",
+            warned.map(row).collect(),
         ),
     ]
 }

@@ -73,9 +73,10 @@ fn without_verdict(night: &Night, width: usize) -> String {
         let glyph = match record.verdict {
             RunVerdict::HarnessError => "⊘",
             RunVerdict::Unknown if unit.mutant.is_none() => "?",
+            RunVerdict::Pass if unit.mutant.is_none() && !record.signatures.is_empty() => "!",
             _ => continue,
         };
-        if told == WITHOUT_VERDICT_MAX {
+        if told >= WITHOUT_VERDICT_MAX && record.failures().next().is_none() {
             left += 1;
             continue;
         }
@@ -86,7 +87,9 @@ fn without_verdict(night: &Night, width: usize) -> String {
     }
     if left > 0 {
         let left = output::plural(left, "more run");
-        text += &format!("\n? {left} without a verdict; `campaign status --json` lists them all");
+        text += &format!(
+            "\n? {left} without a verdict or with a warning; `campaign status --json` lists them all"
+        );
     }
     text
 }
@@ -192,7 +195,9 @@ mod tests {
             "{text}"
         );
         assert!(
-            text.contains("? 5 more runs without a verdict; `campaign status --json` lists them all"),
+            text.contains(
+                "? 5 more runs without a verdict or with a warning; `campaign status --json` lists them all"
+            ),
             "{text}"
         );
         assert!(!text.contains("its own affair"), "{text}");

@@ -108,11 +108,7 @@ fn unit(night: &str, unit: &Unit, record: Option<&Record>, places: &Places) -> s
             .map(|record| record.check_ms),
         wall_ms: record.and_then(|record| record.wall_ms),
         failures: record.map_or_else(Vec::new, |record| {
-            record
-                .signatures
-                .iter()
-                .map(|signature| signature.id.clone())
-                .collect()
+            record.failures().map(|signature| signature.id.clone()).collect()
         }),
         command,
         kept,

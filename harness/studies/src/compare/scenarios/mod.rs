@@ -17,11 +17,11 @@ use std::num::NonZeroUsize;
 use splitbrain_nemesis::facility::Facility;
 use splitbrain_nemesis::sandbox;
 use splitbrain_reports::comparison::{self as report, Cell, Row, RowDetails, Run};
-use splitbrain_reports::results::{ClaimVerdict, RunResults, RunVerdict};
+use splitbrain_reports::results::{RunResults, RunVerdict};
 
 use self::cells::Finished;
 use self::plan::Group;
-use super::child_run::ChildRun;
+use super::child_run::{Assessments, ChildRun};
 use super::plan::PlannedRun;
 use crate::check::RunHistory;
 use crate::executor::{self, Batches};
@@ -86,6 +86,7 @@ impl Selection {
         subjects: &[Subject<'_>],
         executor: &mut Batches,
         directory: &ComparisonFolder,
+        assessments: &mut Assessments,
     ) -> Result<Vec<Column>> {
         let column = |(scenario, _): &(Scenario, _)| Column {
             scenario: *scenario,
@@ -114,6 +115,7 @@ impl Selection {
                     .map(ChildRun::from);
                 let column = &mut columns[*position];
                 column.is_interrupted |= child.is_none();
+                child.iter().for_each(|child| child.add_to(assessments, &label));
                 match child {
                     Some(child) => column.add(&label, group, run, &child, directory),
                     None => column.skip(&label, group, "the comparison was interrupted"),
@@ -240,7 +242,7 @@ impl Column {
             .as_ref()
             .zip(run.report.as_deref())
             .map(|(stored, report)| {
-                let file = RunFolder::open(&stored.folder)?.history();
+                let file = RunFolder::open(&stored.directory)?.history();
                 let read = RunHistory::read(&planned.test, &file)
                     .map_err(|error| Failure::host(error.to_string()))?;
                 let finished = Finished {
@@ -250,7 +252,7 @@ impl Column {
                     results: &stored.results,
                     history: &read.history,
                     is_routed: planned.test.system()?.properties().driver.routes_requests(),
-                    directory: &stored.folder,
+                    directory: &stored.directory,
                     report,
                 };
                 finished.observations(group)
@@ -281,11 +283,8 @@ impl Column {
 
 /// Whether a run lacks only the writes that were to end a fault. A correct system may be unavailable during one.
 fn is_unavailable(results: &RunResults) -> bool {
-    let mut unmet = results.evidence.iter().filter(|it| it.prevents_pass()).peekable();
-    let is_complete = results.faults.len() == results.faults_scheduled
-        && results
-            .claims
-            .iter()
-            .all(|claim| claim.verdict == ClaimVerdict::Valid);
-    is_complete && unmet.peek().is_some() && unmet.all(|it| it.name == TRIGGERS_FIRED)
+    let gaps = &results.assessment.gaps;
+    let is_complete =
+        results.faults.len() == results.faults_scheduled && results.assessment.findings.is_empty();
+    is_complete && !gaps.is_empty() && gaps.iter().all(|it| it.name == TRIGGERS_FIRED)
 }

@@ -178,7 +178,7 @@ impl Subject<'_> {
 
         Ok(PlannedRun {
             test: config::configure(options)?,
-            all_read_modes: false,
+
             ..self.base.clone()
         })
     }

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use splitbrain_nemesis::schedule::Schedule;
-use splitbrain_reports::results::{RunResults, SystemError};
+use splitbrain_reports::results::RunResults;
 use splitbrain_runner::report::scenario::preceding_fault;
 
 use super::Search;
-use crate::executor::retention::{move_run, remove, update_paths};
+use crate::executor::retention::{move_run, update_paths};
 use crate::failure::Result;
 use crate::hunt::findings::Finding;
 use crate::hunt::record::Found;
@@ -32,6 +32,7 @@ impl Search<'_> {
         if let Err(failure) = adopt(&mut found, results, run, self.directory) {
             self.status.print(&format!("error: {failure}"));
         }
+        found.run.iter().for_each(|to| self.observed.relocate(run, to));
         self.record.found = Some(found);
     }
 
@@ -51,11 +52,11 @@ impl Search<'_> {
         };
         if let Some(known) = self.findings.iter_mut().find(|known| known.covers(&finding)) {
             known.runs += 1;
-            return remove(run);
+            return self.discard(run);
         }
         if self.findings.len() == FINDINGS_MAX {
             output::note_once(&format!("note: only the first {FINDINGS_MAX} findings are kept"));
-            return remove(run);
+            return self.discard(run);
         }
         let directory = self.directory_of(trial);
         if let Err(failure) = directory.and_then(|to| adopt(&mut finding.found, results, run, &to)) {
@@ -63,6 +64,11 @@ impl Search<'_> {
         }
         self.status
             .print(&format!("found: {}", output::shortened(&finding.found.reason)));
+        finding
+            .found
+            .run
+            .iter()
+            .for_each(|to| self.observed.relocate(run, to));
         self.record.found.get_or_insert_with(|| finding.found.clone());
         self.findings.push(finding);
     }
@@ -82,10 +88,12 @@ impl Search<'_> {
 fn describe(results: &RunResults, run: &Path, strategy: String) -> Found {
     let system_error = results.error_of_system();
     Found {
-        what: Target::all(results).first().map_or_else(
-            || system_error.map_or("a violation", SystemError::label).to_owned(),
-            Target::to_string,
-        ),
+        what: match system_error {
+            Some(error) => error.label().to_owned(),
+            None => Target::all(results)
+                .first()
+                .map_or("a violation".to_owned(), Target::to_string),
+        },
         system_error,
         reason: results.reason.clone(),
         events: describe_faults(results, &Schedule::default()),

@@ -14,6 +14,7 @@ use super::field::Field;
 use super::findings::Finding;
 use super::generator::Generator;
 use super::governor::Governor;
+use super::observed::Observed;
 use super::omitted::{Omitted, omitted};
 use super::pacing::Pacing;
 use super::record::{Found, Record, Seen};
@@ -22,6 +23,7 @@ use super::strategy::Strategy;
 use super::swarm::Starts;
 use super::trial::Trial;
 use crate::executor::capacity::Admission;
+use crate::executor::retention::{results_in, runs_in};
 use crate::executor::stalls::Stalls;
 use crate::executor::status::{Status, roughly};
 use crate::executor::{Executor, Priority, Stored, run_command};
@@ -117,7 +119,8 @@ pub(super) struct Search<'a> {
     keeps_going: bool,
     /// The distinct findings, if it does.
     pub(super) findings: Vec<Finding>,
-    /// The first run that ended without the evidence for a pass. It is kept as long as no run had that evidence.
+    pub(super) observed: Observed,
+    /// The first run that ended without the evidence for a pass.
     pub(super) incomplete: Option<PathBuf>,
     /// Whether the user has been told that runs exceed the budget.
     is_late: bool,
@@ -171,6 +174,7 @@ impl<'a> Search<'a> {
             keeps_going: options.keep_going,
             findings: Vec::new(),
             incomplete: None,
+            observed: Observed::default(),
             is_late: false,
             record: Record {
                 splitbrain: env!("CARGO_PKG_VERSION").to_owned(),
@@ -198,8 +202,19 @@ impl<'a> Search<'a> {
         let ended = self.play();
         self.record.simulated = self.simulators.take().is_some_and(|it| it.is_running());
         self.executor.cancel();
-        if let Some((Stored { results, folder: run }, strategy, _)) =
-            self.crashed.take().filter(|_| self.record.found.is_none())
+        // A run may have ended meanwhile, or have been cancelled while it repeated an accelerated finding.
+        for run in runs_in(&self.directory.join(TRIED)) {
+            results_in(&run).inspect(|results| self.observed.add(results, &run));
+        }
+        if let Some((
+            Stored {
+                results,
+                directory: run,
+                ..
+            },
+            strategy,
+            _,
+        )) = self.crashed.take().filter(|_| self.record.found.is_none())
         {
             self.record.failed.retain(|failed| failed.run != run);
             self.keep(results, &run, strategy);

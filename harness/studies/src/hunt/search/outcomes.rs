@@ -4,21 +4,22 @@ use std::fs;
 use std::path::Path;
 use std::time::Instant;
 
-use splitbrain_reports::results::{Claim, ClaimVerdict, RunResults, RunVerdict, SystemError};
+use splitbrain_reports::results::{Claim, ClaimVerdict, RunResults, RunVerdict};
 
 use super::{REFUSED_MAX, Search, TRIED};
 use crate::executor::child::last_lines;
 use crate::executor::retention::{prune, remove};
-use crate::executor::{Finished, Stored, parse_json};
+use crate::executor::{Finished, Stored};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
+use crate::hunt::observed::has_worked;
 use crate::hunt::record::{Failed, alike};
 use crate::hunt::seen::sights_of;
 use crate::hunt::swarm::with_options;
 use crate::hunt::trial::Trial;
 use crate::output;
 use crate::store::RunFolder;
-use crate::verdict::acceleration::{Acceleration, FasterRun};
+
 use splitbrain_runner::{history::read_nemesis, logs};
 
 /// How many runs with different errors are kept.
@@ -30,14 +31,10 @@ impl Search<'_> {
         let output = &child.output;
         let _ = fs::remove_file(self.faults(&trial));
         let stored = child.stored();
-        let Speeds {
-            acceleration,
-            faster_run,
-        } = parse_json(&output.stdout).unwrap_or_default();
-        let acceleration = faster_run
-            .as_ref()
-            .map(|run| run.acceleration.clone())
-            .or(acceleration);
+        let acceleration = stored.as_ref().and_then(|it| {
+            let faster = it.faster_run.as_ref().map(|run| &run.acceleration);
+            faster.or(it.acceleration.as_ref()).cloned()
+        });
         let speed = self.governor.speed();
         if let Some(run) = &acceleration {
             self.governor.learn(run, self.executor.running());
@@ -54,7 +51,7 @@ impl Search<'_> {
         }
         self.governor
             .observe(self.pacing.failover_time().map(|time| time.0));
-        let Some(Stored { results, folder: run }) = stored else {
+        let Some(stored) = stored else {
             self.crash_points.learn(trial.seed, &[], &[], false);
             if child.was_interrupted {
                 return Ok(false);
@@ -75,6 +72,13 @@ impl Search<'_> {
             }
             return Ok(false);
         };
+        let (results, run) = (&stored.results, stored.directory.clone());
+        self.observed.add(results, &run);
+        self.observed.track_stall(results, &run);
+        stored
+            .faster_run
+            .iter()
+            .for_each(|faster| self.discard(&faster.directory));
         self.refused = 0;
         if results.ops.ok > 0 || results.is_only_suite() || results.error_of_system().is_some() {
             self.starts.learn(&trial, results.load_seconds > 0.0);
@@ -89,11 +93,8 @@ impl Search<'_> {
         if let Some(failovers) = &mut self.record.failovers {
             *failovers += results.failovers.unwrap_or(0);
         }
-        let is_complete = self.record.weigh_evidence(&results);
-        self.incomplete
-            .take_if(|_| is_complete)
-            .inspect(|run| remove(run));
-        self.stalls.learn(&fitted, &results);
+        let is_complete = self.record.weigh_evidence(results);
+        self.stalls.learn(&fitted, results);
         let (coverage, file_events) = RunFolder::open(&run)
             .map(|run| sights_of(&run))
             .unwrap_or_default();
@@ -131,44 +132,45 @@ impl Search<'_> {
                 self.corpus.seen.add(point);
             }
         }
-        // A system that fails before it has served a client is set up wrongly, which is no finding.
-        let is_finding = (results.ops.ok > 0 || results.is_only_suite() && !results.faults.is_empty())
-            && results
-                .error_of_system()
-                .is_some_and(|it| it != SystemError::NoStart);
-        if self.keeps_going && (results.verdict == RunVerdict::Violation || is_finding) {
-            self.keep_if_new(results, &run, &trial);
-            return Ok(false);
+        Ok(self.settle(stored, trial, child.was_interrupted, is_complete))
+    }
+
+    /// Keeps or removes a run. Returns whether it ends the hunt.
+    fn settle(&mut self, stored: Stored, trial: Trial, was_interrupted: bool, is_complete: bool) -> bool {
+        let (verdict, run) = (stored.results.verdict, stored.directory.clone());
+        let has_finding = stored.results.assessment.confirmed().next().is_some();
+        let is_finding = verdict == RunVerdict::Violation || has_finding && has_worked(&stored.results);
+        if is_finding && self.keeps_going {
+            self.keep_if_new(stored.results, &run, &trial);
+            return false;
         }
-        if results.verdict == RunVerdict::Violation || is_finding && !self.field.system.is_bundled() {
-            self.keep(results, &run, trial.strategy);
-            return Ok(true);
+        if verdict == RunVerdict::Violation || is_finding && !self.field.system.is_bundled() {
+            self.keep(stored.results, &run, trial.strategy);
+            return true;
         }
-        if let Some(FasterRun {
-            directory, reason, ..
-        }) = &faster_run
-            && (results.verdict == RunVerdict::HarnessError || !self.note_failed(reason, directory))
-        {
-            remove(directory);
-        }
-        match results.verdict {
-            RunVerdict::HarnessError if !child.was_interrupted => {
-                let is_kept = self.note_failed(&with_options(&trial, &results.reason), &run);
+        match verdict {
+            RunVerdict::HarnessError if !was_interrupted => {
+                let is_kept = self.note_failed(&with_options(&trial, &stored.results.reason), &run);
                 if is_finding && self.crashed.is_none() {
-                    self.crashed = Some((Stored { results, folder: run }, trial.strategy, Instant::now()));
+                    self.crashed = Some((stored, trial.strategy, Instant::now()));
                 } else if !is_kept {
-                    remove(&run);
+                    self.discard(&run);
                 }
             }
-            RunVerdict::Unknown
-                if !is_complete && self.record.complete_runs == 0 && self.incomplete.is_none() =>
-            {
-                self.incomplete = Some(run);
+            RunVerdict::Unknown if !is_complete && !was_interrupted && self.incomplete.is_none() => {
+                self.incomplete = Some(run)
             }
-            // It may lack evidence, but only a violation matters here.
-            _ => remove(&run),
+            // Other runs close its gaps.
+            _ => self.discard(&run),
         }
-        Ok(false)
+        false
+    }
+
+    /// Removes a run, unless it holds the evidence of something that was observed.
+    pub(super) fn discard(&self, run: &Path) {
+        if self.observed.runs().all(|kept| kept != run) {
+            remove(run);
+        }
     }
 
     /// Saves the corpus. A failure is reported once, and hides no violation.
@@ -220,17 +222,14 @@ impl Search<'_> {
         let found = self.record.found.iter().filter_map(|found| found.run.as_deref());
         let failed = self.record.failed.iter().map(|failed| failed.run.as_path());
         let found = found.chain(self.findings.iter().filter_map(|it| it.found.run.as_deref()));
-        let kept: Vec<&Path> = failed.chain(found).chain(self.incomplete.as_deref()).collect();
+        let kept: Vec<&Path> = failed
+            .chain(found)
+            .chain(self.incomplete.as_deref())
+            .chain(self.observed.runs())
+            .collect();
         prune(&self.directory.join(TRIED), &kept);
         let _ = fs::remove_dir(self.directory);
     }
-}
-
-/// What `run --json` prints about acceleration.
-#[derive(Default, serde::Deserialize)]
-struct Speeds {
-    acceleration: Option<Acceleration>,
-    faster_run: Option<FasterRun>,
 }
 
 /// Whether most requests timed out, although no fault was ever injected.

@@ -1,0 +1,145 @@
+//! Everything that the runs of a hunt have observed, whether or not it ends the hunt.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use splitbrain_reports::assessment::{Assessment, Gap};
+use splitbrain_reports::results::{RunResults, RunVerdict};
+
+use super::record::Record;
+use crate::exit::Exit;
+
+/// The union of the findings and warnings of all runs, and the gaps that are still open.
+#[derive(Default)]
+pub(super) struct Observed {
+    all: Assessment,
+    /// By seed, the runs whose cluster did not serve on a busy host. Only their repetition closes such a gap.
+    stalled: BTreeMap<u64, (PathBuf, String)>,
+}
+
+/// Whether a system has worked. If it fails before that, it may only be set up wrongly.
+pub(super) fn has_worked(results: &RunResults) -> bool {
+    results.ops.ok > 0 || results.is_only_suite() && !results.faults.is_empty()
+}
+
+impl Observed {
+    /// Adds the run in `directory`. Adding it again changes nothing.
+    pub(super) fn add(&mut self, results: &RunResults, directory: &Path) {
+        let mut assessment = results.assessment.clone();
+        let is_error = |verdict| verdict == RunVerdict::HarnessError && !has_worked(results);
+        for finding in assessment.findings.iter_mut().filter(|it| is_error(it.verdict())) {
+            finding.mark_unconfirmed("no client had been served, so the system may be set up wrongly");
+        }
+        self.all.absorb(&assessment, directory);
+    }
+
+    /// Opens or closes the gap of a run that has ended.
+    pub(super) fn track_stall(&mut self, results: &RunResults, directory: &Path) {
+        if results.stalled_on_busy_host {
+            self.stalled
+                .insert(results.seed, (directory.to_owned(), results.reason.clone()));
+        } else if !results.interrupted && results.assessment.errors.is_empty() {
+            self.stalled.remove(&results.seed);
+        }
+    }
+
+    /// Records that a run has moved.
+    pub(super) fn relocate(&mut self, from: &Path, to: &Path) {
+        self.all.relocate(from, to);
+    }
+
+    /// The runs that hold evidence, and must therefore be kept.
+    pub(super) fn runs(&self) -> impl Iterator<Item = &Path> {
+        self.all
+            .runs()
+            .chain(self.stalled.values().map(|(run, _)| run.as_path()))
+    }
+
+    /// The assessment of the hunt that has this record.
+    pub(super) fn assessment(&self, record: &Record) -> Assessment {
+        let mut assessment = self.all.clone();
+        let stalled = self.stalled.values().map(|(run, reason)| {
+            let detail = format!("{reason}; the run is {}", run.display());
+            Gap::new(
+                "stalled",
+                detail,
+                Some("hunt again with --jobs 1 on an idle host".to_owned()),
+            )
+        });
+        let missing = record.missing_evidence().filter(|_| record.found.is_none());
+        assessment.gaps.extend(
+            missing
+                .map(|detail| Gap::new("evidence", detail, None))
+                .into_iter()
+                .chain(stalled),
+        );
+        assessment
+    }
+}
+
+/// The exit code of a hunt. Unlike a run, it has that of a violation also for a crash.
+pub(super) fn exit(assessment: &Assessment) -> Exit {
+    match assessment.verdict() {
+        RunVerdict::Pass => Exit::Pass,
+        RunVerdict::Unknown => Exit::Unknown,
+        RunVerdict::HarnessError | RunVerdict::Violation => Exit::Violation,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::samples;
+
+    fn exit_after(runs: &[RunResults]) -> (Exit, Vec<PathBuf>) {
+        let mut observed = Observed::default();
+        for (number, results) in runs.iter().enumerate() {
+            let directory = PathBuf::from(number.to_string());
+            observed.add(results, &directory);
+            observed.track_stall(results, &directory);
+        }
+        let record = Record {
+            runs: 1,
+            ..Record::default()
+        };
+        (
+            exit(&observed.assessment(&record)),
+            observed.runs().map(Path::to_owned).collect(),
+        )
+    }
+
+    #[test]
+    fn every_kind_of_finding_outlasts_passing_runs_and_keeps_its_run() {
+        for finding in samples::findings() {
+            let exit = if finding.confirmed {
+                Exit::Violation
+            } else {
+                Exit::Unknown
+            };
+            let runs = [samples::run(&[]), samples::run(&[finding]), samples::run(&[])];
+            assert_eq!(exit_after(&runs), (exit, vec!["1".into()]));
+        }
+    }
+
+    #[test]
+    fn a_warning_keeps_its_run_and_passes() {
+        assert_eq!(exit_after(&[samples::warned()]), (Exit::Pass, vec!["0".into()]));
+    }
+
+    #[test]
+    fn only_the_repetition_of_a_stalled_run_closes_its_gap() {
+        let run = |seed, stalled_on_busy_host| RunResults {
+            seed,
+            stalled_on_busy_host,
+            ..samples::run(&[])
+        };
+        assert_eq!(
+            exit_after(&[run(1, true), run(2, false)]),
+            (Exit::Unknown, vec!["0".into()])
+        );
+        assert_eq!(
+            exit_after(&[run(1, true), run(1, false)]),
+            (Exit::Pass, Vec::new())
+        );
+    }
+}
