@@ -21,7 +21,7 @@ use std::process::ExitCode;
 pub use splitbrain_checker as checker;
 pub use splitbrain_drivers as drivers;
 pub use splitbrain_nemesis as nemesis;
-pub use splitbrain_reports::results;
+pub use splitbrain_reports::{assessment, results};
 pub use splitbrain_runner::config::registry::Registry;
 pub use splitbrain_runner::failure::Failure;
 pub use splitbrain_systems as systems;

@@ -11,6 +11,7 @@ use splitbrain_checker::history::Warning;
 use splitbrain_isolation::Level;
 use splitbrain_reports::results::ClaimVerdict;
 
+use super::check_assessment;
 use super::check_modes::{Claims, OWN_CLAIMS, judge_modes};
 use super::check_report::{FileReport, json, prose, summary, unreadable};
 use super::witness::{self, WitnessArgs};
@@ -210,23 +211,22 @@ fn check_file(
             }
         },
     };
-    let judged = if is_directory {
-        check_claim::excused(judged, file, by)?
-    } else {
-        judged
-    };
+
     let check_ms = started.elapsed().as_secs_f64() * 1e3;
     let consistency = by.level().map_or(consistency, Level::name);
-    let isolation = model
-        .built_in()
-        .and_then(|model| IsolationReport::of(read, model, judged.verdict, by));
+
     let mut checked = Checked::new(
         file,
         (read.format, model, consistency),
         judged,
         [parse_ms, check_ms],
     );
-    checked.report.isolation = isolation;
+    if is_directory {
+        checked.add_run(file, by)?;
+    }
+    checked.report.isolation = model
+        .built_in()
+        .and_then(|model| IsolationReport::of(read, model, checked.report.verdict, by));
     checked.report.initial = by.initial().map(Datum::to_string);
     checked.report.reason += &caveats(read);
     Ok(checked)
@@ -242,13 +242,9 @@ fn check_long_run(file: &Path, args: &CheckArgs) -> Result<Option<Checked>> {
         return Ok(None);
     };
     let times_ms = [0.0, started.elapsed().as_secs_f64() * 1e3];
-    let judged = check_claim::excused(judged, file, &by)?;
-    Ok(Some(Checked::new(
-        file,
-        (format, model, OWN_CLAIMS),
-        judged,
-        times_ms,
-    )))
+    let mut checked = Checked::new(file, (format, model, OWN_CLAIMS), judged, times_ms);
+    checked.add_run(file, &by)?;
+    Ok(Some(checked))
 }
 
 /// Checks transactions in flat arrays, where these suffice for all that is asked.
@@ -334,6 +330,7 @@ impl Checked {
         judged: Judged,
         [parse_ms, check_ms]: [f64; 2],
     ) -> Self {
+        let assessment = check_assessment::of_history(&judged, consistency);
         let report = FileReport {
             file: file.display().to_string(),
             format: format.name(),
@@ -341,7 +338,8 @@ impl Checked {
             consistency,
             isolation: None,
             initial: None,
-            verdict: judged.verdict,
+            verdict: check_assessment::verdict(&assessment),
+            assessment,
             reason: judged.reason,
             warnings: judged.warnings,
             undecided: judged.undecided,
@@ -357,6 +355,35 @@ impl Checked {
             model,
             certificate: judged.certificate,
         }
+    }
+
+    /// Takes into account what is known of the run in `directory`. Its history is not valid if the run lacked evidence, and is
+    /// no violation if the run could not confirm one.
+    fn add_run(&mut self, directory: &Path, by: &JudgeOptions) -> Result<()> {
+        let report = &mut self.report;
+        let is_invalid = report.verdict == ClaimVerdict::Invalid;
+        let excuse = if is_invalid {
+            check_claim::excuse(directory, by)?
+        } else {
+            None
+        };
+        check_assessment::add_run(&mut report.assessment, directory, excuse);
+        let of_history =
+            std::mem::replace(&mut report.verdict, check_assessment::verdict(&report.assessment));
+        if of_history == report.verdict {
+            return Ok(());
+        }
+        report.reason = report.assessment.reason();
+        match &mut report.counterexample {
+            Some(found) => found.reason.clone_from(&report.reason),
+            None => {
+                report.reason = format!(
+                    "the history has no violation, but its run did not pass: {}. To check only the history, name history.jsonl",
+                    report.reason
+                );
+            }
+        }
+        Ok(())
     }
 
     /// Writes the page and the witness that are asked for. Whatever becomes of them, the verdict stands, and was told.

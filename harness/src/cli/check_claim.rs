@@ -7,7 +7,6 @@ use std::path::Path;
 use splitbrain_checker::codec::{Format, Imported};
 use splitbrain_checker::history::DataModel;
 use splitbrain_checker::model::BuiltIn;
-use splitbrain_reports::results::{Claim, ClaimVerdict, RunResults, RunVerdict};
 
 use super::check_modes::OWN_CLAIMS;
 use crate::check::RunHistory;
@@ -109,50 +108,15 @@ fn test_of(file: &Path, by: &JudgeOptions) -> Result<Option<Test>> {
     }
 }
 
-/// Why the run in this directory did not pass, if the cause is something that checking its history again cannot change: missing
-/// evidence, a crash, or a violation that is not in the history.
-fn doubt_of_run(directory: &Path) -> Option<String> {
-    let results: RunResults =
-        RunResults::from_json(&fs::read_to_string(directory.join("results.json")).ok()?).ok()?;
-    let is_in_history = |claim: &Claim| claim.verdict == ClaimVerdict::Invalid && !claim.shown_by.is_empty();
-    let is_undecided = |claim: &Claim| claim.verdict == ClaimVerdict::Unknown;
-    let has_doubt = match results.verdict {
-        RunVerdict::Pass => false,
-        RunVerdict::Violation => {
-            results.counterexample.is_none() && !results.claims.iter().any(is_in_history)
-        }
-        RunVerdict::Unknown => {
-            results.evidence.iter().any(|it| it.prevents_pass()) || !results.claims.iter().any(is_undecided)
-        }
-        RunVerdict::HarnessError => true,
-    };
-    has_doubt.then_some(results.reason)
-}
-
-/// Corrects a verdict by what is known of its run. It is not valid if the run lacked evidence, and no violation if more nodes may
-/// have lied than the system tolerates.
+/// Why the system of the run in the directory `file` promises nothing: more nodes may have been Byzantine than it tolerates.
 ///
 /// # Errors
 /// If the test of the run cannot be read.
-pub(super) fn excused(mut judged: Judged, file: &Path, by: &JudgeOptions) -> Result<Judged> {
-    if judged.verdict == ClaimVerdict::Valid
-        && let Some(doubt) = doubt_of_run(file)
-    {
-        judged.verdict = ClaimVerdict::Unknown;
-        judged.reason = format!(
-            "the history has no violation, but its run did not pass: {doubt}. To check only the history, name history.jsonl"
-        );
-    }
-    if judged.verdict != ClaimVerdict::Invalid {
-        return Ok(judged);
-    }
-    let test = test_of(file, by)?;
-    if let Some(why) = test.as_ref().map(unpromised_by).transpose()?.flatten() {
-        judged.verdict = ClaimVerdict::Unknown;
-        let found = judged.counterexample.as_mut().map(|found| &mut found.reason);
-        for reason in [&mut judged.reason].into_iter().chain(found) {
-            *reason = format!("no guarantee applies: {why}. The result: {reason}");
-        }
-    }
-    Ok(judged)
+pub(super) fn excuse(file: &Path, by: &JudgeOptions) -> Result<Option<String>> {
+    let why = test_of(file, by)?
+        .as_ref()
+        .map(unpromised_by)
+        .transpose()?
+        .flatten();
+    Ok(why.map(|why| format!("no guarantee applies: {why}")))
 }

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use serde::Serialize;
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_isolation::Level;
+use splitbrain_reports::assessment::Assessment;
 use splitbrain_reports::results::{ClaimVerdict, Counterexample};
 
 use super::check_modes::NAMELESS;
@@ -30,6 +31,8 @@ pub(super) struct FileReport {
     pub(super) ops: usize,
     pub(super) verdict: ClaimVerdict,
     pub(super) reason: String,
+    /// The observations from which the verdict is derived. The released field `warnings` repeats its limits.
+    pub(super) assessment: Assessment,
     /// Why the verdict says less than it seems to, a sentence each.
     pub(super) warnings: Vec<String>,
     /// What was not decided when a limit was reached.
@@ -130,6 +133,15 @@ pub(super) fn prose(report: &FileReport, explain: bool) -> String {
         }
         None => text.push_str(&output::paragraph(reason, 2, output::width())),
     }
+    let shown = report
+        .counterexample
+        .as_ref()
+        .map_or(reason, |example| &example.reason);
+    let mut others = report.assessment.clone();
+    others
+        .findings
+        .retain(|it| it.run.is_some() || !it.summary.contains(shown.as_str()));
+    text += &output::findings(&others, shown, output::width());
     if let Some(isolation) = &report.isolation {
         text.push_str(&isolation.prose(explain, output::width()));
     }

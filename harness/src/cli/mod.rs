@@ -2,6 +2,7 @@
 
 mod campaign;
 mod check;
+mod check_assessment;
 mod check_claim;
 mod check_modes;
 mod check_report;

@@ -305,6 +305,7 @@ fn check_says_of_each_file_what_scripts_need_and_exits_by_the_worst() {
         .collect();
     assert_eq!(lines.len(), 2);
     let fields = [
+        "assessment",
         "check_ms",
         "consistency",
         "counterexample",

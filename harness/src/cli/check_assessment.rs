@@ -1,0 +1,100 @@
+//! The findings, gaps and limits of a `check`: those of the history, and those that only its run can know.
+
+use std::fs;
+use std::path::Path;
+
+use splitbrain_reports::assessment::{Assessment, Finding, FindingKind, Gap, Limit, RuleOutcome};
+use splitbrain_reports::results::{ClaimVerdict, RunResults, RunVerdict};
+
+use crate::check::Judged;
+use crate::check::explanation::Explanation;
+
+/// The assessment of a history that was checked for this model.
+pub(super) fn of_history(judged: &Judged, model: &str) -> Assessment {
+    let mut assessment = Assessment::default();
+    assessment.record(match judged.verdict {
+        ClaimVerdict::Valid => RuleOutcome::Held,
+        ClaimVerdict::Unknown => RuleOutcome::NotChecked(Gap::new("claim-decided", &judged.reason, None)),
+        ClaimVerdict::Invalid => {
+            let found = judged.counterexample.as_ref();
+            let subject = found
+                .map(|it| it.read_mode.as_str())
+                .filter(|mode| !mode.is_empty());
+            let subject = subject.or(judged.read_mode.as_deref()).unwrap_or("history");
+            let rule = found.map_or(model, |it| &it.model);
+            let mut finding = Finding::new(FindingKind::Violation, subject, rule, &judged.reason);
+            finding.anomaly = judged
+                .explanation
+                .as_ref()
+                .and_then(Explanation::class)
+                .map(str::to_owned);
+            let culprit = found
+                .filter(|it| !it.untimed)
+                .and_then(|it| it.ops.iter().find(|op| op.culprit));
+            finding.time_ns = culprit.map(|op| op.end_ns.unwrap_or(op.start_ns));
+            RuleOutcome::Violated(finding)
+        }
+    });
+    let limit = |warning| Limit::of_run("history", warning, None);
+    assessment.limits.extend(judged.warnings.iter().map(limit));
+    assessment
+}
+
+/// Adds what the run in `directory` observed outside its history. `excuse` says why its system promises nothing.
+pub(super) fn add_run(assessment: &mut Assessment, directory: &Path, excuse: Option<String>) {
+    let text = fs::read_to_string(directory.join("results.json")).unwrap_or_default();
+    let results = RunResults::from_json(&text).ok();
+    let run = results
+        .as_ref()
+        .map(|it| it.assessment.clone())
+        .unwrap_or_default();
+    let is_in_history = |finding: &Finding| {
+        let mut claims = results.iter().flat_map(|it| &it.claims);
+        let has_counterexample = results.as_ref().is_some_and(|it| it.counterexample.is_some());
+        finding.run.is_none()
+            && finding.kind == FindingKind::Violation
+            && claims
+                .any(|claim| finding.is_about(claim) && (has_counterexample || !claim.shown_by.is_empty()))
+    };
+    let (rechecked, mut others): (Vec<_>, Vec<_>) = run.findings.into_iter().partition(is_in_history);
+    if let Some(caveat) = excuse.or_else(|| rechecked.into_iter().find_map(|it| it.caveat)) {
+        assessment
+            .findings
+            .iter_mut()
+            .for_each(|it| it.mark_unconfirmed(&caveat));
+    }
+    others
+        .iter_mut()
+        .for_each(|it| it.mark_unconfirmed("only the run observed it"));
+    assessment.findings.extend(others);
+    assessment.warnings = run.warnings;
+    assessment.limits.extend(run.limits);
+    // This check replaces the run's own, but not its evidence.
+    let conditions = results
+        .iter()
+        .flat_map(|it| &it.evidence)
+        .filter(|it| it.prevents_pass());
+    let mut gaps = run.gaps;
+    let has_undecided = results
+        .iter()
+        .flat_map(|it| &it.claims)
+        .any(|it| it.verdict == ClaimVerdict::Unknown);
+    let is_of_check = |gap: &Gap| {
+        has_undecided && ["claim-decided", "history-checked", "unknown"].contains(&gap.name.as_str())
+    };
+    gaps.retain(|gap| !is_of_check(gap));
+    if gaps.is_empty() {
+        gaps.extend(conditions.map(|it| Gap::new(&it.name, &it.detail, None)));
+    }
+    let errors = run.errors.into_iter().map(|error| Gap::new("run", error, None));
+    assessment.gaps.extend(errors.chain(gaps));
+}
+
+/// The verdict of a check.
+pub(super) fn verdict(assessment: &Assessment) -> ClaimVerdict {
+    match assessment.verdict() {
+        RunVerdict::Pass => ClaimVerdict::Valid,
+        RunVerdict::Violation => ClaimVerdict::Invalid,
+        RunVerdict::Unknown | RunVerdict::HarnessError => ClaimVerdict::Unknown,
+    }
+}
