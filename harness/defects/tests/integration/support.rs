@@ -4,7 +4,8 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
-use splitbrain::results::{Results, RunVerdict};
+use splitbrain::assessment::FindingKind;
+use splitbrain::results::{RunResults, RunVerdict};
 use tempfile::TempDir;
 
 pub(crate) const SERVER: &str = env!("CARGO_BIN_EXE_defective");
@@ -18,7 +19,27 @@ pub(crate) const DATA_DEFECTS: [&str; 5] = [
     "no-sync",
 ];
 /// These stop the service.
-pub(crate) const OUTAGES: [&str; 2] = ["hangs", "never-restarts"];
+pub(crate) const OUTAGES: [&str; 4] = ["hangs", "never-restarts", "never-serves-again", READ_ONLY];
+pub(crate) const READ_ONLY: &str = "becomes-read-only";
+pub(crate) const CORRUPTION: &str = "corrupts-values";
+
+/// The line of a system file that lets a run with this defect conclude quickly.
+pub(crate) fn recovery_time(defect: &str) -> &'static str {
+    if OUTAGES.contains(&defect) {
+        "recovery-time = '3s'"
+    } else {
+        ""
+    }
+}
+
+/// The finding that a defect causes in a workload that it breaks.
+pub(crate) fn finding_of(defect: &str) -> FindingKind {
+    match defect {
+        CORRUPTION => FindingKind::CorruptResponse,
+        _ if OUTAGES.contains(&defect) => FindingKind::Liveness,
+        _ => FindingKind::Violation,
+    }
+}
 
 pub(crate) struct Workspace(TempDir);
 
@@ -43,8 +64,11 @@ impl Workspace {
     pub(crate) fn write_system(&self, defect: &str, workload: &str, claim: &str) {
         let file = format!(
             "name = 'defective'\nnodes = 1\nleader = false\nversions = 'none'\nworkloads = ['{workload}']
+            {}
+            env.MARKER = '{{{{ dir }}}}/marker'
             read-mode = [{{ name = 'read', claim = '{claim}' }}]
-            process = [{{ command = ['{SERVER}', 'tcp', '{defect}', '{{{{ data }}}}', '{{{{ ip }}}}:7000'], ready = {{ port = 7000 }} }}]"
+            process = [{{ command = ['{SERVER}', 'tcp', '{defect}', '{{{{ data }}}}', '{{{{ ip }}}}:7000'], ready = {{ port = 7000 }} }}]",
+            recovery_time(defect)
         );
         self.write("system.toml", &file);
     }
@@ -69,23 +93,32 @@ impl Workspace {
     }
 
     /// Runs a system. The defects of a restart, and the correct server as their control, are killed once.
-    pub(crate) fn run(&self, system: &str, defect: &str, options: &str) -> Results {
-        let needs_restart = [CORRECT, "no-sync", "never-restarts"]
-            .iter()
-            .any(|it| defect.starts_with(it));
+    pub(crate) fn run(&self, system: &str, defect: &str, options: &str) -> RunResults {
+        let needs_restart = [
+            CORRECT,
+            "no-sync",
+            "never-restarts",
+            "never-serves-again",
+            READ_ONLY,
+        ]
+        .iter()
+        .any(|it| defect.starts_with(it));
         let faults = if needs_restart { "--schedule kill.toml" } else { "" };
         let line = format!("run {system} --json --time-limit 2s --seed 1 {faults} {options}");
         serde_json::from_str(&self.execute(&line).1).unwrap()
     }
 }
 
-/// Asserts the verdict for a defect that `breaks` the claim or is harmless to it.
+/// Asserts that a run has a confirmed finding of the `expected` kind, or that it passes if there is none.
 #[track_caller]
-pub(crate) fn assert_verdict(what: &str, results: &Results, breaks: bool) {
+pub(crate) fn assert_finding(what: &str, results: &RunResults, expected: Option<FindingKind>) {
     let (verdict, reason) = (results.verdict, &results.reason);
     eprintln!("{what}: {verdict:?}");
-    match breaks {
-        true => assert_ne!(verdict, RunVerdict::Pass, "{what}: {reason}"),
-        false => assert_eq!(verdict, RunVerdict::Pass, "{what}: {reason}"),
+    match expected {
+        Some(kind) => assert!(
+            results.assessment.confirmed().any(|it| it.kind == kind),
+            "{what}: no {kind:?}: {reason}"
+        ),
+        None => assert_eq!(verdict, RunVerdict::Pass, "{what}: {reason}"),
     }
 }

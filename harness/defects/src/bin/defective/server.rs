@@ -21,6 +21,7 @@ const STALE_UPDATES: u64 = 40;
 /// An unreliable server executes one in this many requests without responding, and takes `DELAY` for each.
 const TIMEOUT_ONE_IN: u64 = 37;
 const DELAY: Duration = Duration::from_millis(2);
+const REQUESTS_UNTIL_CRASH: u64 = 200;
 
 pub(crate) struct Server {
     defect: String,
@@ -34,14 +35,22 @@ pub(crate) struct Server {
     updates: u64,
     first_update: Option<Instant>,
     has_lost_data: bool,
+    has_restarted: bool,
+    crashes: bool,
 }
 
 impl Server {
-    /// Recovers the store from its journal. `settings` is a defect, optionally followed by `+unreliable`.
+    /// Recovers the store from its journal. `settings` is a defect, optionally followed by `+unreliable` or `+crashes`.
     pub(crate) fn open(settings: &str, data: &Path) -> io::Result<Self> {
-        let defect = settings.trim_end_matches("+unreliable");
+        let (mut defect, addition) = settings.split_once('+').unwrap_or((settings, ""));
+        // Only the first run that shares this file has the defect.
+        if defect == "loses-data-once" {
+            let marker = std::env::var_os("MARKER").ok_or_else(|| io::Error::other("set MARKER"))?;
+            defect = File::create_new(marker).map_or("correct", |_| "loses-data");
+        }
         let path = data.join("journal");
-        while defect == "never-restarts" && path.exists() {
+        let has_restarted = path.exists();
+        while defect == "never-restarts" && has_restarted {
             thread::park();
         }
         fs::create_dir_all(data)?;
@@ -52,7 +61,9 @@ impl Server {
         }
         Ok(Self {
             defect: defect.to_owned(),
-            is_unreliable: defect != settings,
+            is_unreliable: addition == "unreliable",
+            crashes: addition == "crashes",
+            has_restarted,
             replica: store.clone(),
             next_replica: store.clone(),
             store,
@@ -77,7 +88,14 @@ impl Server {
         }
         let request = &leases::with_time(request, &self.defect);
         let is_healthy = self.requests <= HEALTHY_REQUESTS;
+        if self.crashes && self.requests > REQUESTS_UNTIL_CRASH {
+            eprintln!("panic: the batch is empty");
+            std::process::exit(2);
+        }
         let mut response = match (self.defect.as_str(), is_update(request)) {
+            ("never-serves-again", _) | ("becomes-read-only", true) if self.has_restarted => {
+                json!({"type": "error", "code": 11, "text": "the store is frozen"})
+            }
             ("hangs", _) if !is_healthy => return Ok(None),
             ("drops-writes", true) if !is_healthy => self.store.clone().apply(request),
             ("keeps-deleted-keys", _) if request["type"] == "unset" => json!({}),
@@ -97,6 +115,9 @@ impl Server {
             (_, false) => self.store.apply(request),
         };
         watches::corrupt(&mut response, &self.defect);
+        if self.defect == "corrupts-values" && !is_healthy {
+            garble(&mut response);
+        }
         if !self.is_unreliable {
             return Ok(Some(response));
         }
@@ -116,5 +137,18 @@ impl Server {
             self.journal.write_all(format!("{request}\n").as_bytes())?;
         }
         Ok(response)
+    }
+}
+
+/// Replaces every number that a successful response returns by text.
+fn garble(response: &mut Value) {
+    match response {
+        Value::Number(_) => *response = "garbage".into(),
+        Value::Array(elements) => elements.iter_mut().for_each(garble),
+        Value::Object(fields) if !fields.contains_key("code") => {
+            let values = fields.iter_mut().filter(|(name, _)| *name != "version");
+            values.for_each(|(_, value)| garble(value));
+        }
+        _ => {}
     }
 }

@@ -1,14 +1,14 @@
 //! File corruption on a minority. n1 is the server and the other nodes are relays. Each node checks its file `state` when it
 //! starts, and each test chooses its reaction to a corrupted one.
 
-use splitbrain::results::{Results, RunVerdict, SystemError};
+use splitbrain::results::{RunResults, RunVerdict, SystemError};
 
 use crate::support::{SERVER, Workspace};
 
 const FLIP: &str = "minority-bit-flip:state";
 const TRUNCATE: &str = "minority-truncated:state";
 
-fn run(variant: &str, node: &str, reaction: &str) -> Results {
+fn run(variant: &str, node: &str, reaction: &str) -> RunResults {
     let workspace = Workspace::new();
     let system = format!(
         r#"name = 'corruptible'
@@ -37,7 +37,7 @@ fn run(variant: &str, node: &str, reaction: &str) -> Results {
 }
 
 #[track_caller]
-fn assert_result(results: &Results, verdict: RunVerdict, text: &str) {
+fn assert_result(results: &RunResults, verdict: RunVerdict, text: &str) {
     let all = format!("{}\n{}", results.reason, results.notes.join("\n"));
     assert_eq!(results.verdict, verdict, "{all}");
     assert!(all.contains(text), "{all}");

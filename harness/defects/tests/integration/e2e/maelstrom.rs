@@ -1,6 +1,8 @@
 //! Every defect in a Maelstrom program.
 
-use crate::support::{CORRECT, DATA_DEFECTS, OUTAGES, SERVER, Workspace, assert_verdict};
+use crate::support::{
+    CORRECT, DATA_DEFECTS, OUTAGES, SERVER, Workspace, assert_finding, finding_of, recovery_time,
+};
 
 fn test(workload: &str, harmless: &str) {
     for defect in [CORRECT].iter().chain(&DATA_DEFECTS).chain(&OUTAGES) {
@@ -9,14 +11,18 @@ fn test(workload: &str, harmless: &str) {
             "name = 'defective'\nprotocol = 'maelstrom'\nworkloads = ['{workload}']
             command = ['{SERVER}', 'stdio', '{defect}', '{{data}}']"
         );
-        workspace.write("system.toml", &file);
+        workspace.write("system.toml", &format!("{}\n{file}", recovery_time(defect)));
         let results = workspace.run(
             "system.toml",
             defect,
             "--nodes 1 --concurrency 4 --rate 150 --op-timeout 1s",
         );
         let breaks = ![CORRECT, harmless].contains(defect);
-        assert_verdict(&format!("Maelstrom's {workload}, {defect}"), &results, breaks);
+        assert_finding(
+            &format!("Maelstrom's {workload}, {defect}"),
+            &results,
+            breaks.then(|| finding_of(defect)),
+        );
     }
 }
 

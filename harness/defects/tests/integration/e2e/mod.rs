@@ -2,6 +2,7 @@
 
 mod controls;
 mod corruption;
+mod findings;
 mod maelstrom;
 mod suite;
 mod workloads;

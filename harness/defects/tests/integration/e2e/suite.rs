@@ -4,7 +4,8 @@ use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt as _;
 use std::process::Command;
 
-use crate::support::{CORRECT, DATA_DEFECTS, OUTAGES, SERVER, Workspace, assert_verdict};
+use crate::support::{CORRECT, DATA_DEFECTS, OUTAGES, SERVER, Workspace, assert_finding};
+use splitbrain::assessment::FindingKind;
 
 /// A workspace with an image of the server, and one that also has these test commands.
 pub(super) fn with_images(commands: &[(&str, &str)]) -> Workspace {
@@ -60,6 +61,10 @@ fn defects_never_pass_a_suite() {
     for defect in [CORRECT].iter().chain(&DATA_DEFECTS).chain(&OUTAGES) {
         write_compose(&workspace, defect);
         let results = workspace.run("compose.yaml", defect, "");
-        assert_verdict(&format!("suite, {defect}"), &results, *defect != CORRECT);
+        assert_finding(
+            &format!("suite, {defect}"),
+            &results,
+            (*defect != CORRECT).then_some(FindingKind::Assertion),
+        );
     }
 }

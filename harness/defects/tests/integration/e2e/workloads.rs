@@ -1,12 +1,12 @@
 //! Every defect in every workload, through `run` and through each way of checking its history again.
 
 use serde_json::Value;
-use splitbrain::results::{ClaimVerdict, Results, RunVerdict};
+use splitbrain::results::{ClaimVerdict, RunResults, RunVerdict};
 use splitbrain_runner::check::JudgeOptions;
 use splitbrain_runner::check::long::Long;
 use splitbrain_runner::config::test_file::Test;
 
-use crate::support::{CORRECT, DATA_DEFECTS, OUTAGES, Workspace, assert_verdict};
+use crate::support::{CORRECT, CORRUPTION, DATA_DEFECTS, OUTAGES, Workspace, assert_finding, finding_of};
 
 /// The verdict of `check` with these arguments, and the model that it used.
 fn check(workspace: &Workspace, arguments: &str) -> (ClaimVerdict, String) {
@@ -17,7 +17,7 @@ fn check(workspace: &Workspace, arguments: &str) -> (ClaimVerdict, String) {
 }
 
 /// The verdict on the history by the algorithms for long runs, if the workload has any.
-fn check_as_long(workspace: &Workspace, results: &Results) -> Option<ClaimVerdict> {
+fn check_as_long(workspace: &Workspace, results: &RunResults) -> Option<ClaimVerdict> {
     let test = Test::read(&workspace.path("store/latest/test.json")).unwrap();
     let history = workspace.path("store/latest/history.jsonl");
     let long = Long::regardless_of_size(&test, &history, results.ops.total)?;
@@ -54,7 +54,7 @@ fn test(workload: &str, defect: &str, breaks: bool) {
         defect,
         &format!("--rate 150 --concurrency 6 {mix}"),
     );
-    assert_verdict(&what, &results, breaks);
+    assert_finding(&what, &results, breaks.then(|| finding_of(defect)));
 
     let (of_run, model) = check(&workspace, "store/latest");
     assert_eq!(of_run == ClaimVerdict::Valid, !breaks, "{what}, check RUN");
@@ -115,9 +115,9 @@ macro_rules! matrix {
 
             #[test]
             #[ignore = "slow; run make test-exhaustive"]
-            fn defects_never_pass() {
+            fn each_defect_causes_its_finding() {
                 test($workload, CORRECT, false);
-                for defect in DATA_DEFECTS.iter().chain(&OUTAGES) {
+                for defect in DATA_DEFECTS.iter().chain(&OUTAGES).chain(&[CORRUPTION]) {
                     test($workload, defect, !HARMLESS.contains(defect));
                 }
             }
@@ -158,5 +158,5 @@ matrix! {
     // Every state of the store has the right total.
     bank: "bank" tolerates ["drops-writes", "loses-data", "stale-reads", "applies-twice", "no-sync"];
     // It stores nothing.
-    echo: "echo" tolerates ["drops-writes", "loses-data", "stale-reads", "applies-twice", "no-sync"];
+    echo: "echo" tolerates ["becomes-read-only", "drops-writes", "loses-data", "stale-reads", "applies-twice", "no-sync"];
 }
