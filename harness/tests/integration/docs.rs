@@ -365,6 +365,11 @@ fn the_system_file_reference_and_the_schema_list_exactly_the_accepted_keys() {
             json!({"precondition": [{"unknown": 0}]}),
         ),
         (
+            "Limits",
+            "/properties/limit/items",
+            json!({"limit": [{"unknown": 0}]}),
+        ),
+        (
             "Read modes",
             "/properties/read-mode/items",
             json!({"read-mode": [{"unknown": 0}]}),
