@@ -32,13 +32,31 @@ pub(crate) fn recovery_time(defect: &str) -> &'static str {
     }
 }
 
-/// The finding that a defect causes in a workload that it breaks.
-pub(crate) fn finding_of(defect: &str) -> FindingKind {
-    match defect {
-        CORRUPTION => FindingKind::CorruptResponse,
-        _ if OUTAGES.contains(&defect) => FindingKind::Liveness,
+/// Asserts the result of a defect in a workload. It `breaks` the claim, or is harmless to it.
+#[track_caller]
+pub(crate) fn assert_result(workload: &str, defect: &str, results: &RunResults, breaks: bool) {
+    let what = format!("{workload}, {defect}");
+    let kind = match (workload, defect.trim_end_matches("+unreliable")) {
+        // A consumer that never reaches the end cannot distinguish a slow replica from a loss.
+        ("log" | "kafka" | "watch" | "mvcc-watch", "stale-reads") => {
+            let is_undecided = results
+                .assessment
+                .gaps
+                .iter()
+                .any(|gap| gap.name == "claim-decided");
+            return assert!(
+                is_undecided && results.verdict == RunVerdict::Unknown,
+                "{what}: {}",
+                results.reason
+            );
+        }
+        // Their results may be any text.
+        ("echo" | "unique-ids", CORRUPTION) => FindingKind::Violation,
+        (_, CORRUPTION) => FindingKind::CorruptResponse,
+        (_, defect) if OUTAGES.contains(&defect) => FindingKind::Liveness,
         _ => FindingKind::Violation,
-    }
+    };
+    assert_finding(&what, results, breaks.then_some(kind));
 }
 
 pub(crate) struct Workspace(TempDir);

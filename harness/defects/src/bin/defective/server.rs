@@ -140,10 +140,10 @@ impl Server {
     }
 }
 
-/// Replaces every number that a successful response returns by text.
+/// Replaces every value that a successful response returns.
 fn garble(response: &mut Value) {
     match response {
-        Value::Number(_) => *response = "garbage".into(),
+        Value::Number(_) | Value::String(_) => *response = "garbage".into(),
         Value::Array(elements) => elements.iter_mut().for_each(garble),
         Value::Object(fields) if !fields.contains_key("code") => {
             let values = fields.iter_mut().filter(|(name, _)| *name != "version");

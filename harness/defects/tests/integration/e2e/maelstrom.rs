@@ -1,8 +1,6 @@
 //! Every defect in a Maelstrom program.
 
-use crate::support::{
-    CORRECT, DATA_DEFECTS, OUTAGES, SERVER, Workspace, assert_finding, finding_of, recovery_time,
-};
+use crate::support::{CORRECT, DATA_DEFECTS, OUTAGES, SERVER, Workspace, assert_result, recovery_time};
 
 fn test(workload: &str, harmless: &str) {
     for defect in [CORRECT].iter().chain(&DATA_DEFECTS).chain(&OUTAGES) {
@@ -18,11 +16,7 @@ fn test(workload: &str, harmless: &str) {
             "--nodes 1 --concurrency 4 --rate 150 --op-timeout 1s",
         );
         let breaks = ![CORRECT, harmless].contains(defect);
-        assert_finding(
-            &format!("Maelstrom's {workload}, {defect}"),
-            &results,
-            breaks.then(|| finding_of(defect)),
-        );
+        assert_result(workload, defect, &results, breaks);
     }
 }
 

@@ -6,7 +6,7 @@ use splitbrain_runner::check::JudgeOptions;
 use splitbrain_runner::check::long::Long;
 use splitbrain_runner::config::test_file::Test;
 
-use crate::support::{CORRECT, CORRUPTION, DATA_DEFECTS, OUTAGES, Workspace, assert_finding, finding_of};
+use crate::support::{CORRECT, CORRUPTION, DATA_DEFECTS, OUTAGES, Workspace, assert_result};
 
 /// The verdict of `check` with these arguments, and the model that it used.
 fn check(workspace: &Workspace, arguments: &str) -> (ClaimVerdict, String) {
@@ -54,7 +54,7 @@ fn test(workload: &str, defect: &str, breaks: bool) {
         defect,
         &format!("--rate 150 --concurrency 6 {mix}"),
     );
-    assert_finding(&what, &results, breaks.then(|| finding_of(defect)));
+    assert_result(workload, defect, &results, breaks);
 
     let (of_run, model) = check(&workspace, "store/latest");
     assert_eq!(of_run == ClaimVerdict::Valid, !breaks, "{what}, check RUN");
