@@ -50,9 +50,10 @@ impl Overload {
         Ok(self)
     }
 
-    /// The share of the time for which the host was overloaded.
+    /// The share of the sampled time for which the host was overloaded.
     pub(crate) fn share(&self) -> f64 {
-        self.overloaded.div_duration_f64(self.began.elapsed())
+        self.overloaded
+            .div_duration_f64((self.sampled - self.began).max(Duration::from_nanos(1)))
     }
 }
 

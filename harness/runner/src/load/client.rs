@@ -16,7 +16,7 @@ use tokio::time;
 
 use super::errors::{Errors, Request};
 use super::response::{interpret, perform};
-use super::service::{Attempt, Operation, Service};
+use super::service::{Attempt, Cause, Operation, Service};
 use super::{Latencies, NodeSession, Pace, Served};
 use crate::cluster::view::View;
 use crate::failure::Failure;
@@ -223,12 +223,18 @@ impl Client {
             completion.error,
             Some(ErrorCode::PRECONDITION_FAILED | ErrorCode::KEY_DOES_NOT_EXIST)
         );
-        // So is a lost race, which some drivers report for a compare-and-set as an abort.
-        let is_conflict = completion.error == Some(ErrorCode::TXN_CONFLICT)
-            || completion.error == Some(ErrorCode::ABORT)
-                && completion.reply.is_some()
-                && matches!(op.action(), Action::Cas { .. });
-        let is_refused = completion.error.is_some() && !is_result && !is_conflict;
+        let cause = match completion.error.filter(|_| !is_result) {
+            None => None,
+            // Some drivers report a compare-and-set that lost a race as an abort.
+            Some(ErrorCode::ABORT)
+                if completion.reply.is_some() && matches!(op.action(), Action::Cas { .. }) =>
+            {
+                None
+            }
+            Some(ErrorCode::TXN_CONFLICT) => Some(Cause::Conflict),
+            Some(code) if completion.reply.is_some() && code.is_definite() => Some(Cause::Rejection),
+            Some(_) => Some(Cause::Unknown),
+        };
         load.service.record(&Attempt {
             node,
             operation: Operation {
@@ -237,8 +243,8 @@ impl Client {
             },
             invoked_ns,
             is_leader: load.roles.get().and_then(|view| view.is_leader(node)),
-            error: is_refused.then_some(&completion.text),
-            is_definite: completion.reply.is_some() && completion.error.is_some_and(ErrorCode::is_definite),
+            receiver: self.session.receiver(node),
+            error: cause.map(|cause| (completion.text.as_str(), cause)),
         });
         if !completion.text.is_empty() {
             load.errors.count(&completion.text);

@@ -7,7 +7,7 @@ use splitbrain_checker::history::VersionScope;
 use tokio::time::{self, Instant};
 
 use super::live::{AFTERWARDS, Aftermath, SILENT_WAIT, Stage, TICK, ticks};
-use super::resumption::Resumption;
+use super::service_wait::ServiceWait;
 use crate::cluster::corrupted::recover_without_corrupted;
 use crate::cluster::nodes::Cluster;
 use crate::cluster::recovery::{Limits, Recovery, recover};
@@ -51,7 +51,7 @@ impl Stage<'_> {
         let may_go_on = !self.test.schedule.events.is_empty() || self.test.maelstrom().is_some();
         let ok_ops_min = self.test.ok_ops_min();
         let majority = system.spec().is_some_and(|spec| spec.majority);
-        let resumption = Resumption {
+        let service_wait = ServiceWait {
             view,
             load,
             cluster: &cluster,
@@ -84,7 +84,7 @@ impl Stage<'_> {
             // The status of a node often does not show whether it serves.
             match limits.recovery_time {
                 Some(time) => {
-                    let unserved = resumption.wait(&recovery, time).await;
+                    let unserved = service_wait.wait(&recovery, time).await;
                     (recovery, Some(unserved))
                 }
                 None => (recovery, None),
@@ -97,7 +97,7 @@ impl Stage<'_> {
             tokio::select! {
                 recovery = &mut recovered => return Some(recovery),
                 _ = interrupted.wait_for(Option::is_some) => return None,
-                _ = checks.tick() => if has_deaths(&cluster) { return None },
+                _ = checks.tick() => if has_deaths(&cluster) || load.malformed.get().is_some() { return None },
                 () = &mut silence, if !silence.is_elapsed() => self.progress.phase("waiting for the cluster to recover"),
             }
         }

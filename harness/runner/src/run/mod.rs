@@ -24,8 +24,8 @@ mod notes;
 mod preflight;
 mod record;
 mod rendered;
-mod resumption;
 mod rules;
+mod service_wait;
 mod set_up;
 mod shown_logs;
 mod sources;
@@ -276,9 +276,12 @@ fn inside(
         // There is nothing to judge; the files still say why. Ignore a second failure.
         let results = store::secrets::redacted_results(abandoned(test, failure, faster_run));
         let _ = crate::report::write::store_results(folder, &results);
-        let _ = reporting
-            .and_then(|it| it.junit)
-            .map(|junit| junit.write(&results));
+        match reporting {
+            // The results carry the finding of the faster run.
+            Some(reporting) if faster_run.is_some() => _ = reporting.report(&results, folder),
+            Some(reporting) => _ = reporting.junit.map(|junit| junit.write(&results)),
+            None => {}
+        }
     })?;
     let interrupted = recorded.after.interrupted;
     let adapted = recorded.after.adapted.as_ref();

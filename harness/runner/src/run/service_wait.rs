@@ -14,19 +14,21 @@ use crate::cluster::overload::Overload;
 use crate::cluster::recovery::Recovery;
 use crate::cluster::view::View;
 use crate::load::Load;
-use crate::load::service::Owed;
+use crate::load::service::Pending;
 use crate::verdict::service::{Unserved, is_lost};
 
 const POLL: Duration = Duration::from_millis(50);
 /// How long an operation is awaited that no client requests, beyond the timeouts of a request in flight.
 const REQUEST_WAIT: Duration = Duration::from_secs(3);
+/// A rare operation is awaited for this many of its mean intervals.
+const REQUEST_INTERVALS: u32 = 5;
 /// After this long, a closed loop is slowed down.
 const THROTTLE_AFTER: Duration = Duration::from_secs(3);
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 const EXISTING: &str = "the load of an existing cluster's machines is unknown";
 
 /// What the wait depends on.
-pub(super) struct Resumption<'a> {
+pub(super) struct ServiceWait<'a> {
     pub(super) view: &'a View,
     pub(super) load: &'a Load,
     pub(super) cluster: &'a Cluster,
@@ -36,8 +38,8 @@ pub(super) struct Resumption<'a> {
     pub(super) has_majority_quorums: bool,
 }
 
-impl Resumption<'_> {
-    /// Waits, and returns what is still owed then. `recovery` is what the statuses of the nodes have shown.
+impl ServiceWait<'_> {
+    /// Waits, and returns what is still pending then. `recovery` is what the statuses of the nodes have shown.
     pub(super) async fn wait(&self, recovery: &Recovery, recovery_time: Duration) -> Unserved {
         let healed_ns = self.faults.iter().filter_map(|fault| fault.stop_ns).max();
         self.load.service.expect(healed_ns.unwrap_or(0));
@@ -48,23 +50,24 @@ impl Resumption<'_> {
             false => Err(EXISTING.to_owned()),
         };
         loop {
-            let (owed, now_ns, waited) = (self.owed(), self.load.pen.clock().now_ns(), began.elapsed());
-            let excuse = self.excuse(recovery);
-            let awaited = || owed.iter().filter(|it| !it.has_moved);
+            let (pending, now_ns, waited) = (self.pending(), self.load.pen.clock().now_ns(), began.elapsed());
+            let exemption = self.exemption(recovery);
+            let awaited = || pending.iter().filter(|it| !it.has_moved);
             let is_over = if awaited().all(|it| it.failures == 0) || recovery.is_misconfigured {
-                awaited().next().is_none() || waited >= request_wait
+                let intervals = |it: &Pending| Duration::from_nanos(it.interval_ns) * REQUEST_INTERVALS;
+                awaited().all(|it| waited >= request_wait.max(intervals(it).min(recovery_time)))
             } else {
-                let is_measured = waited >= 2 * SAMPLE_INTERVAL;
+                let is_measured = sampled - began >= 2 * SAMPLE_INTERVAL;
                 is_measured && awaited().any(|it| is_lost(it, now_ns, recovery_time))
                     || waited >= recovery_time + request_wait
             };
             if is_over {
                 return Unserved {
-                    owed,
+                    pending,
                     now_ns,
                     recovery_time,
                     overload: overload.map(|it| it.share()),
-                    excuse,
+                    exemption,
                 };
             }
             let is_throttled = &self.load.service.is_throttled;
@@ -76,22 +79,25 @@ impl Resumption<'_> {
         }
     }
 
-    /// What the members owe. A node with corrupted files may refuse to serve.
-    fn owed(&self) -> Vec<Owed> {
+    /// What the members must still serve. A node with corrupted files may refuse to serve.
+    fn pending(&self) -> Vec<Pending> {
         let roles: Vec<_> = (0..self.cluster.addrs().len())
             .map(|node| self.view.is_leader(node))
             .collect();
-        let first_fault_ns = self.faults.iter().map(|fault| fault.felt_ns().start).min();
-        let mut owed = self.load.service.owed(&roles, first_fault_ns.unwrap_or(0));
-        owed.retain(|it| {
+
+        let mut pending = self.load.service.pending(&roles);
+        pending.retain(|it| {
             !self.view.is_outside(it.node) && !self.cluster.is_corrupted(Node(it.node as u16 + 1))
         });
-        owed
+        pending
     }
 
-    fn excuse(&self, recovery: &Recovery) -> Option<String> {
+    fn exemption(&self, recovery: &Recovery) -> Option<String> {
         if recovery.is_misconfigured {
             return Some("the driver may be unable to use the cluster".to_owned());
+        }
+        if recovery.is_host_busy {
+            return Some("the host may be overloaded".to_owned());
         }
         let mut nodes = self.cluster.all_nodes().into_iter();
         let corrupted = nodes.find(|node| !self.has_majority_quorums && self.cluster.is_corrupted(*node))?;

@@ -1,0 +1,230 @@
+use super::*;
+
+const SECOND: u64 = 1_000_000_000;
+const LEADER: Option<bool> = Some(true);
+const FOLLOWER: Option<bool> = Some(false);
+
+/// Sends a write to each node at each of these seconds. A node has a role, and serves or refuses.
+fn send(service: &Service, seconds: std::ops::Range<u64>, nodes: [(Option<bool>, bool); 3]) {
+    for second in seconds {
+        for (node, (is_leader, serves)) in nodes.into_iter().enumerate() {
+            service.record(&Attempt {
+                node,
+                operation: Operation {
+                    name: "write",
+                    read_mode: None,
+                },
+                invoked_ns: second * SECOND,
+                is_leader,
+                error: (!serves).then_some(("refused", Cause::Rejection)),
+                receiver: Some(node),
+            });
+        }
+    }
+}
+
+/// The nodes that must still serve the write, if the cluster behaves in these ways before and after a fault.
+fn unserved(before: [(Option<bool>, bool); 3], after: [(Option<bool>, bool); 3]) -> Vec<usize> {
+    let service = Service::new(3);
+    send(&service, 0..5, before);
+    service.expect(10 * SECOND);
+    send(&service, 10..15, after);
+    let pending = service.pending(&after.map(|(role, _)| role));
+    pending
+        .iter()
+        .filter(|it| !it.has_moved)
+        .map(|it| it.node)
+        .collect()
+}
+
+#[test]
+fn a_former_leader_must_serve_what_followers_serve() {
+    let all = [(LEADER, true), (FOLLOWER, true), (FOLLOWER, true)];
+    assert_eq!(unserved(all, all), [0; 0]);
+    assert_eq!(
+        unserved(all, [(FOLLOWER, false), (LEADER, true), (FOLLOWER, true)]),
+        [0]
+    );
+    assert_eq!(
+        unserved(all, [(LEADER, true), (None, false), (FOLLOWER, true)]),
+        [1]
+    );
+}
+
+#[test]
+fn what_only_the_leader_serves_moves_with_the_leadership() {
+    let before = [(LEADER, true), (FOLLOWER, false), (FOLLOWER, false)];
+    assert_eq!(
+        unserved(before, [(FOLLOWER, false), (LEADER, true), (FOLLOWER, false)]),
+        [0; 0]
+    );
+    assert_eq!(
+        unserved(before, [(FOLLOWER, false), (LEADER, false), (FOLLOWER, false)]),
+        [1]
+    );
+    assert_eq!(
+        unserved(before, [(LEADER, false), (FOLLOWER, false), (FOLLOWER, false)]),
+        [0]
+    );
+}
+
+#[test]
+fn what_only_followers_serve_is_not_required_of_a_new_leader() {
+    let before = [(LEADER, false), (FOLLOWER, true), (FOLLOWER, true)];
+    assert_eq!(
+        unserved(before, [(FOLLOWER, true), (LEADER, false), (FOLLOWER, true)]),
+        [0; 0]
+    );
+}
+
+#[test]
+fn roles_that_the_status_does_not_show_may_move_but_not_vanish() {
+    let before = [(None, true), (None, false), (None, false)];
+    assert_eq!(
+        unserved(before, [(None, false), (None, true), (None, false)]),
+        [0; 0]
+    );
+    assert_eq!(unserved(before, [(None, false); 3]), [0]);
+}
+
+#[test]
+fn a_write_that_precedes_the_news_of_an_election_does_not_show_that_followers_serve_it() {
+    let service = Service::new(3);
+    send(
+        &service,
+        0..5,
+        [(LEADER, true), (FOLLOWER, false), (FOLLOWER, false)],
+    );
+    send(
+        &service,
+        7..8,
+        [(None, false), (FOLLOWER, true), (FOLLOWER, false)],
+    );
+    service.expect(10 * SECOND);
+    send(
+        &service,
+        10..15,
+        [(LEADER, true), (FOLLOWER, false), (FOLLOWER, false)],
+    );
+    assert_eq!(service.pending(&[LEADER, FOLLOWER, FOLLOWER]), []);
+}
+
+#[test]
+fn without_faults_an_operation_is_pending_if_its_last_request_failed() {
+    let service = Service::new(3);
+    send(&service, 0..2, [(None, true); 3]);
+    send(&service, 2..4, [(None, true), (None, false), (None, true)]);
+    service.expect(0);
+    let pending = service.pending(&[None; 3]);
+    assert_eq!(
+        (pending.len(), pending[0].node, pending[0].since_ns),
+        (1, 1, SECOND)
+    );
+    send(&service, 4..5, [(None, true); 3]);
+    assert_eq!(service.pending(&[None; 3]), []);
+}
+
+#[test]
+fn a_node_that_starts_slowly_does_not_replace_one_that_stops() {
+    for role in [None, FOLLOWER] {
+        let after = [(role, true), (role, false), (role, true)];
+        assert_eq!(unserved([(role, true), (role, true), (role, false)], after), [1]);
+        assert_eq!(unserved([(role, false), (role, true), (role, false)], after), [1]);
+    }
+}
+
+#[test]
+fn refusals_of_a_cluster_that_is_starting_make_no_node_a_successor() {
+    let service = Service::new(3);
+    send(&service, 0..4, [(None, false); 3]);
+    send(&service, 4..6, [(None, true); 3]);
+    send(&service, 6..9, [(None, false), (None, false), (None, true)]);
+    service.expect(0);
+    let moved: Vec<_> = service
+        .pending(&[None; 3])
+        .iter()
+        .map(|it| it.has_moved)
+        .collect();
+    assert_eq!(moved, [false, false]);
+}
+
+#[test]
+fn a_hidden_role_may_move_without_a_fault_and_with_its_rare_operations() {
+    let service = Service::new(3);
+    let cas = |node, second: u64, error| {
+        let operation = Operation {
+            name: "cas",
+            read_mode: None,
+        };
+        service.record(&Attempt {
+            node,
+            receiver: None,
+            operation,
+            invoked_ns: second * SECOND,
+            is_leader: None,
+            error,
+        });
+    };
+    cas(0, 0, None);
+    send(&service, 0..5, [(None, true), (None, false), (None, false)]);
+    send(&service, 5..9, [(None, false), (None, true), (None, false)]);
+    cas(0, 9, Some(("refused", Cause::Rejection)));
+    cas(1, 9, None);
+    service.expect(0);
+    let moved: Vec<_> = service
+        .pending(&[None; 3])
+        .iter()
+        .map(|it| it.has_moved)
+        .collect();
+    assert_eq!(moved, [true, true]);
+}
+
+#[test]
+fn the_time_in_another_role_does_not_count() {
+    let service = Service::new(3);
+    send(
+        &service,
+        0..300,
+        [(LEADER, true), (FOLLOWER, false), (FOLLOWER, false)],
+    );
+    send(
+        &service,
+        300..302,
+        [(FOLLOWER, false), (LEADER, false), (FOLLOWER, false)],
+    );
+    service.expect(0);
+    let pending = service.pending(&[FOLLOWER, LEADER, FOLLOWER]);
+    assert_eq!(
+        (pending.len(), pending[0].since_ns, pending[0].interval_ns),
+        (1, 300 * SECOND, SECOND)
+    );
+}
+
+#[test]
+fn an_error_that_the_serving_nodes_also_return_may_be_a_result() {
+    let may_be_result = |others_fail: bool| {
+        let service = Service::new(3);
+        send(&service, 0..2, [(None, true); 3]);
+        service.expect(2 * SECOND);
+        let operation = Operation {
+            name: "read",
+            read_mode: None,
+        };
+        service.record(&Attempt {
+            node: 1,
+            receiver: None,
+            operation,
+            invoked_ns: 2 * SECOND,
+            is_leader: None,
+            error: None,
+        });
+        send(
+            &service,
+            2..3,
+            [(None, !others_fail), (None, false), (None, !others_fail)],
+        );
+        send(&service, 3..4, [(None, true), (None, false), (None, true)]);
+        service.pending(&[None; 3])[0].may_be_result
+    };
+    assert_eq!([true, false].map(may_be_result), [true, false]);
+}
