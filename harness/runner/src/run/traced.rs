@@ -68,7 +68,7 @@ pub(super) fn run(test: &Test, used: &[PathBuf], reporting: Reporting<'_>) -> Re
             return Ok(code);
         };
         // Only a run that could not build its cluster has no teardown. It has printed its error too.
-        if results.teardown_ms.is_none() {
+        if results.teardown_ms.is_none() && faster_run.is_none() {
             let _ = reporting.junit.map(|junit| junit.write(&results));
             return Ok(code);
         }
