@@ -1,6 +1,7 @@
 //! Leases, one per key. `grant ms` completes with `{:ttl ms :term n}`: the TTL that the server chose, which may be
 //! longer, and the term of its leader. `renew` and `read` complete with whether the lease is still held. A `renew`
-//! that succeeded while clocks were skewed may complete with `:untimed`: it may extend its lease, but need not.
+//! that succeeded while clocks were skewed may complete with `:untimed`: it may extend its lease, but need not. A `read`
+//! with the argument `:untimed` does not show that a lease expired late.
 //!
 //! A lease begins no earlier than the invocation of its grant or renewal, which gives an exact lower bound for its
 //! expiry. There is no such upper bound, because an unavailable system revokes nothing and a new leader restarts every
@@ -231,7 +232,8 @@ impl Leases {
             .saturating_add(GRACE_NS);
         let age_ns = call.invoked_ns.saturating_sub(extended_ns);
         let is_late = |term: &Term| term.available_ns(extended_ns, call.invoked_ns) > limit_ns;
-        if age_ns > limit_ns && self.terms.values().any(is_late) {
+        let is_timed = !matches!(&call.argument, Datum::Keyword(name) if &**name == "untimed");
+        if is_timed && age_ns > limit_ns && self.terms.values().any(is_late) {
             findings.found("late-expiry", || {
                 let reason = format!(
                     "{} found a lease of {} ms still held {} ms after it was last extended, although one leader \

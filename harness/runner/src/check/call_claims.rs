@@ -122,7 +122,7 @@ impl CallClaims<'_> {
             .iter()
             .map(|at| self.calls[*at as usize].clone())
             .collect();
-        if let Some(tolerance) = &self.leases {
+        if let Some(mut tolerance) = self.leases.clone() {
             calls.iter_mut().for_each(|call| tolerance.apply(call));
         }
         let part = Calls {

@@ -17,8 +17,6 @@ use crate::config::test_file::Test;
 use crate::history::read_nemesis;
 use crate::store::compaction;
 
-/// The longest lease that a workload requests. A renewal does not repeat its duration.
-const LEASE_MAX_NS: u64 = 2_000_000_000;
 /// A fault is logged once it is confirmed, which may take this long.
 const CONFIRMATION_NS: u64 = 3_000_000_000;
 
@@ -30,10 +28,12 @@ pub(crate) struct Tolerance {
     offsets: Vec<Range<u64>>,
     /// The times at which no duration is checked.
     jumps: Vec<Range<u64>>,
+    /// The longest lease so far. A renewal does not repeat its duration.
+    longest_ns: u64,
 }
 
 impl Tolerance {
-    /// That of the run with this history file or directory; `None` unless it has leases and clock faults. If its faults cannot
+    /// The tolerance of the run with this history file or directory; `None` unless it has leases and clock faults. If its faults cannot
     /// be read, no duration is checked.
     pub(crate) fn of_run(test: &Test, history: &Path) -> Option<Self> {
         let has_faults = test.schedule.kinds().into_iter().any(FaultKind::strikes_clocks);
@@ -98,8 +98,17 @@ impl Tolerance {
     }
 
     /// Reduces a call to what is certain about the duration of its lease.
-    pub(super) fn apply(&self, call: &mut Call) {
-        let (start_ns, end_ns) = (call.invoked_ns, call.invoked_ns + LEASE_MAX_NS);
+    pub(super) fn apply(&mut self, call: &mut Call) {
+        let requested_ms = call
+            .argument
+            .as_int()
+            .filter(|_| matches!(&*call.f, "acquire" | "grant"));
+        let requested_ns = requested_ms
+            .and_then(|ms| u64::try_from(ms).ok())
+            .map(|ms| ms.saturating_mul(1_000_000));
+        self.longest_ns = self.longest_ns.max(requested_ns.unwrap_or(0));
+        let start_ns = call.invoked_ns;
+        let end_ns = start_ns.saturating_add(requested_ns.unwrap_or(self.longest_ns));
         let has_jump = self.jumps.iter().any(|it| it.start < end_ns && start_ns < it.end);
         let drifted_ns = self
             .offsets
@@ -121,16 +130,23 @@ impl Tolerance {
             "renew" if (has_jump || offset_ms > 0.0) && call.answer == Some(Datum::Bool(true)) => {
                 call.answer = Some(Datum::Keyword("untimed".into()))
             }
+            // A jump backward extends a lease by any amount, as does the end of a jump forward.
+            "read"
+                if call.answer == Some(Datum::Bool(true))
+                    && self.jumps.iter().any(|it| it.start <= start_ns) =>
+            {
+                call.argument = Datum::Keyword("untimed".into())
+            }
             _ => {}
         }
     }
 
-    /// What this keeps out of the test.
+    /// The limit that the tolerance puts on the test.
     pub(crate) fn limit(&self, test: &Test) -> Option<Limit> {
         let detail = match (self.jumps.is_empty(), self.offsets.is_empty()) {
             (true, true) => return None,
             (true, false) => "leases may expire early by the offset that drift has accumulated",
-            (false, _) => "the durations of leases are not checked around clock jumps",
+            (false, _) => "early expiry is not checked around clock jumps, nor late expiry after one",
         };
         let advice = test
             .spec()
@@ -167,6 +183,7 @@ mod tests {
             .read(&mut lines.join("\n").as_bytes(), Some(Format::ElleJson), "a")
             .unwrap();
         let mut calls = content(&read).unwrap().calls.clone();
+        let mut tolerance = tolerance.clone();
         calls.iter_mut().for_each(|call| tolerance.apply(call));
         (
             calls[0].argument.as_int(),
@@ -185,6 +202,31 @@ mod tests {
         assert_eq!(remaining(&tolerance, 1), (Some(1851), true));
         assert_eq!(remaining(&tolerance, 20), (Some(1451), false));
         assert_eq!(remaining(&tolerance, 60), (None, false));
+    }
+
+    #[test]
+    fn a_lease_that_a_jump_has_extended_is_not_late_and_a_long_one_is_not_early() {
+        let apply = |jump: Range<u64>| {
+            let lines = [
+                r#"{"type":"invoke","f":"grant","value":10000,"key":1,"process":0,"time":0}"#,
+                r#"{"type":"ok","f":"grant","value":10000,"key":1,"process":0,"time":1}"#,
+                r#"{"type":"invoke","f":"read","value":null,"key":1,"process":0,"time":40000000000}"#,
+                r#"{"type":"ok","f":"read","value":true,"key":1,"process":0,"time":40000000001}"#,
+            ];
+            let model = Model::from(BuiltIn::LeaseExpiry);
+            let read = model
+                .read(&mut lines.join("\n").as_bytes(), Some(Format::ElleJson), "a")
+                .unwrap();
+            let mut tolerance = Tolerance {
+                jumps: Vec::from_iter(Some(jump)),
+                ..Tolerance::default()
+            };
+            let mut calls = content(&read).unwrap().calls.clone();
+            calls.iter_mut().for_each(|call| tolerance.apply(call));
+            (calls[0].argument.as_int(), calls[1].argument == Datum::Nil)
+        };
+        assert_eq!(apply(6 * SECOND..7 * SECOND), (None, false));
+        assert_eq!(apply(50 * SECOND..60 * SECOND), (Some(10000), true));
     }
 
     #[test]

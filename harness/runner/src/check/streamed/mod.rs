@@ -104,9 +104,13 @@ impl<'a> Streamed<'a> {
 
     /// All updates, and the reads of these modes.
     fn select<'s>(&'s self, modes: &'s [usize], limits: &JudgeOptions) -> Selection<'s> {
+        let leases = self.leases.clone().map(Mutex::new);
         let select = move |call: &mut Call| {
-            if let Some(tolerance) = &self.leases {
-                tolerance.apply(call);
+            if let Some(tolerance) = &leases {
+                tolerance
+                    .lock()
+                    .unwrap_or_else(PoisonError::into_inner)
+                    .apply(call);
             }
             is_selected(self.ops, call, run_history::place(call, self.test).0, modes)
         };
