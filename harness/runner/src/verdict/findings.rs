@@ -71,7 +71,9 @@ fn identity(node: &EndedNode) -> String {
         return how.to_owned();
     };
     let mut normalized = String::new();
-    for piece in message.split_inclusive(|c: char| !c.is_alphanumeric()) {
+    // A secret would no longer be recognized afterward.
+    for piece in splitbrain_drivers::secrets::redact(&message).split_inclusive(|c: char| !c.is_alphanumeric())
+    {
         let word = piece.trim_end_matches(|c: char| !c.is_alphanumeric());
         let has_digit = word.contains(|c: char| c.is_ascii_digit());
         normalized += if has_digit { "N" } else { word };
