@@ -50,11 +50,14 @@ pub(super) fn add_run(assessment: &mut Assessment, directory: &Path, excuse: Opt
         .unwrap_or_default();
     let is_in_history = |finding: &Finding| {
         let mut claims = results.iter().flat_map(|it| &it.claims);
-        let has_counterexample = results.as_ref().is_some_and(|it| it.counterexample.is_some());
+        let shown = results
+            .as_ref()
+            .and_then(|it| Some(&it.counterexample.as_ref()?.read_mode));
         finding.run.is_none()
             && finding.kind == FindingKind::Violation
-            && claims
-                .any(|claim| finding.is_about(claim) && (has_counterexample || !claim.shown_by.is_empty()))
+            && claims.any(|claim| {
+                finding.is_about(claim) && (shown == Some(&claim.read_mode) || !claim.shown_by.is_empty())
+            })
     };
     let (rechecked, mut others): (Vec<_>, Vec<_>) = run.findings.into_iter().partition(is_in_history);
     if let Some(caveat) = excuse.or_else(|| rechecked.into_iter().find_map(|it| it.caveat)) {
