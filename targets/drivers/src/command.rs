@@ -66,6 +66,8 @@ struct Process {
     last_msg_id: u64,
     /// Whether the last request has no response yet.
     is_busy: bool,
+    /// Whether a line that cannot be decoded responded to the last request.
+    has_invalid_response: bool,
     late: Late,
 }
 
@@ -102,6 +104,7 @@ impl Pool {
             unsent: Vec::new(),
             last_msg_id: 0,
             is_busy: false,
+            has_invalid_response: false,
             late: Late::default(),
         };
         let nodes: Vec<String> = self.programs.iter().map(|(id, _)| id.to_string()).collect();
@@ -183,7 +186,10 @@ impl Process {
                 let line = line.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
                 transcript::received(|| transcript::excerpt(line));
                 self.late.deliver(line);
-                if let Some(reply) = decode_response(line, body, self.last_msg_id)? {
+                let reply = decode_response(line, body, self.last_msg_id).inspect_err(|_| {
+                    self.has_invalid_response = json_lines::in_reply_to(line) == Some(self.last_msg_id);
+                });
+                if let Some(reply) = reply? {
                     self.is_busy = false;
                     return Ok(reply);
                 }
@@ -251,11 +257,10 @@ impl Connection for Lease {
             return call.error(ErrorCode::NODE_NOT_FOUND, "the client program has exited");
         };
         let result = process.call(&self.client, call).await;
-        let is_initialized = process.last_msg_id > 1;
+        // A response that cannot be decoded may hold a value from the server.
+        let is_response = process.has_invalid_response && process.last_msg_id > 1;
         result.unwrap_or_else(|error| {
             self.process = None;
-            // A response that cannot be decoded may hold a value from the server.
-            let is_response = error.kind() == io::ErrorKind::InvalidData && is_initialized;
             let code = if is_response { MALFORMED } else { CLIENT_FAILED };
             call.error(code, self.pool.failure(&error))
         })

@@ -191,8 +191,7 @@ pub(crate) fn decode_response(line: &[u8], body: &RequestBody<'_>, msg_id: u64) 
         _ => decode_reply(line),
     };
     // A late response need not have the form that the current request expects.
-    let id = || serde_json::from_slice::<Value>(line).ok()?["body"]["in_reply_to"].as_u64();
-    if reply.is_err() && id().is_some_and(|id| id < msg_id) {
+    if reply.is_err() && in_reply_to(line).is_some_and(|id| id < msg_id) {
         return Ok(None);
     }
     let mut reply = reply.map_err(|error| {
@@ -220,6 +219,11 @@ pub(crate) fn decode_response(line: &[u8], body: &RequestBody<'_>, msg_id: u64) 
         ))),
         None => Err(invalid("a response without `in_reply_to`")),
     }
+}
+
+/// The request that a line responds to, whatever else it contains.
+pub(crate) fn in_reply_to(line: &[u8]) -> Option<u64> {
+    serde_json::from_slice::<Value>(line).ok()?["body"]["in_reply_to"].as_u64()
 }
 
 /// A connection to one node, with one call in progress at a time. The late response to a call that timed out is

@@ -251,8 +251,10 @@ class Client(splitbrain.Store):
             return {}
         try:
             result = self.client.invoke(Op(request["f"], request["value"]))
-        except (AttributeError, NameError, TypeError, LookupError) as error:
-            # These are usually mistakes in the client, which its error message alone does not locate.
+        except NameError as error:
+            raise splitbrain.ClientError(explain(error)) from error
+        except (AttributeError, TypeError, LookupError) as error:
+            # A lost connection can cause these too. If the client is wrong, the message alone does not locate the mistake.
             print(explain(error), file=sys.stderr)
             raise
         try:
