@@ -161,9 +161,7 @@ fn apply(
         ));
     }
     let Stored {
-        results,
-        directory: folder,
-        ..
+        results, directory, ..
     } = execute(Some(control), test, options, store)?;
     let (reaction, mut reason) = reaction(control, &results, &baseline.results);
     if reaction == Reaction::Inconclusive && baseline.results.verdict == RunVerdict::Unknown {
@@ -173,12 +171,12 @@ fn apply(
         );
     }
     if reaction == Reaction::Noticed {
-        retention::remove(&folder);
+        retention::remove(&directory);
     }
     Ok(finding(
         reaction,
         &reason,
-        (reaction != Reaction::Noticed).then_some(folder),
+        (reaction != Reaction::Noticed).then_some(directory),
     ))
 }
 

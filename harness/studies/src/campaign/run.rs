@@ -237,7 +237,7 @@ impl<'a> Campaign<'a> {
         let verdict = results.as_ref().map(|results| results.verdict);
         // The run itself says whether it was cut short: one that was being judged when the signal came has said all.
         let was_cut_short = match &results {
-            Some(results) if !is_host_failure(results) => was_interrupted(results),
+            Some(results) if !is_host_failure(results) => was_interrupted(results) || is_shutdown(results),
             _ => child.was_interrupted,
         };
         if was_cut_short {
@@ -347,8 +347,12 @@ fn is_host_failure(results: &RunResults) -> bool {
 /// harness or the host: a machine that goes down ends the nodes of a run before the run itself, and whoever has mended the
 /// host and removed the unit's file wants it run again.
 fn may_be_adopted(results: &RunResults) -> bool {
-    let is_shutdown = results.verdict == RunVerdict::HarnessError && results.interrupted;
-    !is_host_failure(results) && !is_shutdown && !was_interrupted(results)
+    !is_host_failure(results) && !is_shutdown(results) && !was_interrupted(results)
+}
+
+/// Whether the signal that interrupted a run may also have ended its nodes.
+fn is_shutdown(results: &RunResults) -> bool {
+    results.verdict == RunVerdict::HarnessError && results.interrupted
 }
 
 #[cfg(test)]

@@ -56,14 +56,12 @@ impl ChildRun {
             faults_proven: 0,
         };
         if let Some(Stored {
-            results,
-            directory: folder,
-            ..
+            results, directory, ..
         }) = &self.stored
         {
             run.verdict = results.verdict;
             run.reason.clone_from(&results.reason);
-            run.report = RunFolder::open(folder).ok().map(|directory| {
+            run.report = RunFolder::open(directory).ok().map(|directory| {
                 let report = directory.report();
                 let relative = report.strip_prefix(comparison.path()).unwrap_or(&report);
                 relative.display().to_string()

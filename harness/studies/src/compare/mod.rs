@@ -197,9 +197,7 @@ impl<'a> Field<'a> {
         let mut run = child.summary(&label, &planned.test, self.folder);
         child.add_to(&mut self.assessments, &label);
         let Some(Stored {
-            results,
-            directory: folder,
-            ..
+            results, directory, ..
         }) = &child.stored
         else {
             if self.runs.is_empty() {
@@ -212,7 +210,7 @@ impl<'a> Field<'a> {
             self.runs.push(run);
             return Ok(());
         };
-        let left = RunFolder::open(folder)?;
+        let left = RunFolder::open(directory)?;
         let report = run.report.clone().unwrap_or_default();
         let pool = &mut self.pools[planned.shape][planned.entrant];
         self.failovers_ms[planned.entrant].extend(results.failover_ms);

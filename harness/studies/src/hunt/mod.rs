@@ -273,7 +273,10 @@ pub fn hunt(options: &HuntOptions) -> Result<Exit> {
             output::note(&format!("error: {failure}"));
             Stop::Found
         }
-        ended => ended.inspect_err(|_| search.tidy())?,
+        ended => ended.inspect_err(|_| {
+            search.observed.note();
+            search.tidy();
+        })?,
     };
     finish(options, search, subject, stop)
 }
@@ -384,6 +387,7 @@ fn finish(options: &HuntOptions, search: Search<'_>, subject: String, stop: Stop
     search.tidy();
     if let Some(error) = search.invalid_options() {
         if record.found.is_none() {
+            search.observed.note();
             return Err(Failure::Usage(error));
         }
         output::note(&format!("error: {error}"));

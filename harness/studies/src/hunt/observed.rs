@@ -8,6 +8,7 @@ use splitbrain_reports::results::{RunResults, RunVerdict};
 
 use super::record::Record;
 use crate::exit::Exit;
+use crate::output;
 
 /// The union of the findings and warnings of all runs, and the gaps that are still open.
 #[derive(Default)]
@@ -17,7 +18,7 @@ pub(super) struct Observed {
     stalled: BTreeMap<u64, (PathBuf, String)>,
 }
 
-/// Whether a system has worked. If it fails before that, it may only be set up wrongly.
+/// Whether a system has worked. If it fails before that, it may only be misconfigured.
 pub(super) fn has_worked(results: &RunResults) -> bool {
     results.ops.ok > 0 || results.is_only_suite() && !results.faults.is_empty()
 }
@@ -28,7 +29,7 @@ impl Observed {
         let mut assessment = results.assessment.clone();
         let is_error = |verdict| verdict == RunVerdict::HarnessError && !has_worked(results);
         for finding in assessment.findings.iter_mut().filter(|it| is_error(it.verdict())) {
-            finding.mark_unconfirmed("no client had been served, so the system may be set up wrongly");
+            finding.mark_unconfirmed("no client had been served, so the system may be misconfigured");
         }
         self.all.absorb(&assessment, directory);
     }
@@ -46,6 +47,13 @@ impl Observed {
     /// Records that a run has moved.
     pub(super) fn relocate(&mut self, from: &Path, to: &Path) {
         self.all.relocate(from, to);
+    }
+
+    /// Prints the findings and warnings of a hunt that ends with an error, and therefore has no summary.
+    pub(super) fn note(&self) {
+        output::findings(&self.all, "", output::width())
+            .lines()
+            .for_each(output::note);
     }
 
     /// The runs that hold evidence, and must therefore be kept.
@@ -77,7 +85,7 @@ impl Observed {
     }
 }
 
-/// The exit code of a hunt. Unlike a run, it has that of a violation also for a crash.
+/// The exit code of a hunt. Unlike a run, it exits as for a violation after a crash.
 pub(super) fn exit(assessment: &Assessment) -> Exit {
     match assessment.verdict() {
         RunVerdict::Pass => Exit::Pass,

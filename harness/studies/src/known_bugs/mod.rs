@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use serde::Serialize;
+use splitbrain_reports::assessment::Assessment;
 use splitbrain_reports::results::{RunVerdict, SystemError};
 
 use published::WITHDRAWN;
@@ -83,6 +84,8 @@ struct Found {
     /// The runs of the other version.
     unaffected_runs: Vec<Ran>,
     found: bool,
+    /// The findings and warnings of all runs.
+    assessment: Assessment,
 }
 
 /// Lists the bugs, or finds those again that are named.
@@ -126,13 +129,14 @@ fn find(bug: &KnownBug, options: &KnownBugsOptions) -> Result<Found> {
     for version in [bug.affected, bug.unaffected] {
         fetch::provide(catalog::system(&bug.system_in(version))?)?;
     }
-    let run = |version: &str, told: &[&str], seed: u64| {
+    let mut assessment = Assessment::default();
+    let mut run = |version: &str, told: &[&str], seed: u64| {
         output::note(&format!(
             "{} {}, seed {seed} ...",
             bug.system,
             with(version, told)
         ));
-        run(bug, version, told, seed, options)
+        run(bug, (version, told), seed, options, &mut assessment)
     };
     let mut affected_runs = Vec::new();
     for seed in (options.seed..).take(options.runs as usize) {
@@ -166,11 +170,18 @@ fn find(bug: &KnownBug, options: &KnownBugsOptions) -> Result<Found> {
         found: is_shown && unaffected_runs.iter().all(|ran| ran.verdict == RunVerdict::Pass),
         affected_runs,
         unaffected_runs,
+        assessment,
     })
 }
 
 /// Runs one version, which is `told` something besides, as a person would.
-fn run(bug: &KnownBug, version: &str, told: &[&str], seed: u64, options: &KnownBugsOptions) -> Result<Ran> {
+fn run(
+    bug: &KnownBug,
+    (version, told): (&str, &[&str]),
+    seed: u64,
+    options: &KnownBugsOptions,
+    all: &mut Assessment,
+) -> Result<Ran> {
     let store = &options.store;
     let mut command = run_command()?;
     command
@@ -184,11 +195,10 @@ fn run(bug: &KnownBug, version: &str, told: &[&str], seed: u64, options: &KnownB
         command.arg("--schedule").arg(kept(bug.id, faults, store)?);
     }
     let Stored {
-        results,
-        directory: folder,
-        ..
+        results, directory, ..
     } = run_alone(&mut command, &format!("the run of {} {version}", bug.system))?;
-    let report = folder.join("report.html");
+    all.absorb(&results.assessment, &directory);
+    let report = directory.join("report.html");
     Ok(Ran {
         seed,
         is_broken: results.verdict == RunVerdict::Violation
@@ -306,7 +316,9 @@ fn prose(found: &Found, width: usize) -> String {
             }
         }
     }
-    text
+    let runs = found.affected_runs.iter().chain(&found.unaffected_runs);
+    let reasons: Vec<&str> = runs.map(|ran| ran.reason.as_str()).collect();
+    text + &output::findings(&found.assessment, &reasons.join("\n"), width)
 }
 
 #[cfg(test)]
@@ -377,6 +389,7 @@ mod tests {
                 affected_runs: vec![ran(affected)],
                 unaffected_runs: vec![ran(unaffected)],
                 found: is_shown && unaffected == Pass,
+                assessment: Assessment::default(),
             };
             found.exit()
         };

@@ -105,6 +105,9 @@ impl<'a> Hunter<'a> {
                     continue;
                 }
             };
+            for line in output::findings(&results.assessment, &results.reason, output::width()).lines() {
+                output::note(&format!("{}, seed {seed}: {line}", target.name()));
+            }
             match results.verdict {
                 RunVerdict::Violation => {
                     attempt.caught = Some(caught(&results, load_before));
