@@ -45,7 +45,7 @@ pub(super) struct Request {
     pub(super) node: Option<String>,
 }
 
-/// What became of each failed update, by its process and invocation time. A failed read is never part of a counterexample.
+/// The error or late response of each failed update, by its process and invocation time. A failed read is never part of a counterexample.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct UpdateErrors(BTreeMap<(u64, u64), String>);
 
@@ -64,7 +64,7 @@ impl Errors {
     /// Records the error of a request.
     pub(super) fn report(&self, request: &Request, now_ns: u64, completion: &Completion) {
         self.log(request, now_ns, &completion.text);
-        // These are the words of the driver, not of the server.
+        // The driver produced this message, not the server.
         if !is_unanswered(completion.error) {
             self.keep(request, || {
                 format!("failed with `{:.MESSAGE_CHARS_MAX$}`", completion.text)

@@ -35,7 +35,7 @@ pub fn findings(assessment: &Assessment, shown: &str, width: usize) -> String {
     text
 }
 
-/// A line for each limit. Those of a run's course are omitted if it failed, because they qualify only a pass.
+/// A line for each limit. Limits that arose during a run are omitted if it failed, because they qualify only a pass.
 #[must_use]
 pub fn limits(assessment: &Assessment, width: usize) -> String {
     let has_failed = assessment.verdict() > RunVerdict::Unknown;

@@ -209,7 +209,7 @@ impl<'a> Conclusion<'a> {
             if self.leases.is_some() && !claim.shown_by.is_empty() {
                 finding
                     .evidence
-                    .push("the durations shown are reduced by what the clock faults excuse".to_owned());
+                    .push("the durations shown are reduced by the tolerance for clock skew".to_owned());
             }
             if let Some(culprit) = claim.shown_by.iter().find(|op| op.culprit) {
                 let op = history.position(culprit.index).and_then(|at| history.ops.get(at));

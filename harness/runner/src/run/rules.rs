@@ -1,4 +1,4 @@
-//! The rules about a cluster as a whole. Each that applies to a run returns an outcome, also if it cannot be checked.
+//! The rules about a cluster as a whole. `None` means that a rule does not apply, or that a condition reports on it.
 
 use splitbrain_reports::assessment::{Assessment, Finding, Gap, Limit, RuleOutcome, Warning};
 use splitbrain_reports::results::{Claim, NemesisEvent};

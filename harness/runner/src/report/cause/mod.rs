@@ -41,7 +41,7 @@ pub fn stored(run: &RunFolder) -> Cause {
     serde_json::from_str(&json).unwrap_or_default()
 }
 
-/// When a node went down for good, if it did.
+/// When a node went down permanently, if it did.
 pub(crate) fn exit_ns(name: &str, nemesis: &[NemesisEvent]) -> Option<u64> {
     nemesis.iter().rev().find_map(|event| match event {
         NemesisEvent::Node { time, node, role, .. } if node == name => {
