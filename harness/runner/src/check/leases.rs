@@ -89,7 +89,7 @@ impl Tolerance {
                 Some(FaultKind::Clock) if is_monotonic => {}
                 // Only the jump of a virtual clock is reverted.
                 Some(FaultKind::Clock) if test.skews_virtual_clocks() => {
-                    tolerance.jumps.push(start_ns..stop_ns)
+                    tolerance.jumps.push(start_ns..stop_ns);
                 }
                 Some(_) => tolerance.jumps.push(start_ns..u64::MAX),
             }
@@ -128,14 +128,14 @@ impl Tolerance {
             }
             // It still may have extended its lease, but no longer promises a duration.
             "renew" if (has_jump || offset_ms > 0.0) && call.answer == Some(Datum::Bool(true)) => {
-                call.answer = Some(Datum::Keyword("untimed".into()))
+                call.answer = Some(Datum::Keyword("untimed".into()));
             }
             // A jump backward extends a lease by any amount, as does the end of a jump forward.
             "read"
                 if call.answer == Some(Datum::Bool(true))
                     && self.jumps.iter().any(|it| it.start <= start_ns) =>
             {
-                call.argument = Datum::Keyword("untimed".into())
+                call.argument = Datum::Keyword("untimed".into());
             }
             _ => {}
         }

@@ -50,8 +50,10 @@ impl Server {
         }
         let path = data.join("journal");
         let has_restarted = path.exists();
-        while defect == "never-restarts" && has_restarted {
-            thread::park();
+        if defect == "never-restarts" && has_restarted {
+            loop {
+                thread::park();
+            }
         }
         fs::create_dir_all(data)?;
         let journal = File::options().create(true).append(true).open(&path)?;

@@ -158,7 +158,7 @@ impl Search<'_> {
                 }
             }
             RunVerdict::Unknown if !is_complete && !was_interrupted && self.incomplete.is_none() => {
-                self.incomplete = Some(run)
+                self.incomplete = Some(run);
             }
             // Other runs close its gaps.
             _ => self.discard(&run),
