@@ -61,7 +61,7 @@ impl Meter {
 }
 
 /// For each thread in the sandbox: the nanoseconds for which it ran and waited, and its number of time slices.
-fn sample() -> HashMap<i32, [u64; 3]> {
+pub(super) fn sample() -> HashMap<i32, [u64; 3]> {
     let processes = procfs::process::all_processes().into_iter().flatten().flatten();
     let threads = processes.flat_map(|process| process.tasks()).flatten().flatten();
     let counters = threads.filter_map(|thread| Some((thread.tid, thread.schedstat().ok()?)));

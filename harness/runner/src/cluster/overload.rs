@@ -5,8 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use procfs::process::all_processes;
-
+use super::cpu_demand;
 use super::host_load::time_sync;
 
 /// A sample is overloaded if a thread waited for a CPU for more than this share of it.
@@ -58,16 +57,11 @@ impl Overload {
 }
 
 fn waited_ns() -> io::Result<BTreeMap<i32, u64>> {
-    // Processes and threads may exit while they are listed.
-    let processes = all_processes().map_err(io::Error::other)?.flatten();
-    let threads = processes.flat_map(|process| process.tasks()).flatten().flatten();
-    let times: Vec<_> = threads
-        .filter_map(|it| Some((it.tid, it.schedstat().ok()?)))
-        .collect();
-    match times.iter().any(|(_, times)| times.sum_exec_runtime > 0) {
-        true => Ok(times
+    let threads = cpu_demand::sample();
+    match threads.values().any(|[ran_ns, ..]| *ran_ns > 0) {
+        true => Ok(threads
             .into_iter()
-            .map(|(thread, times)| (thread, times.run_delay))
+            .map(|(thread, [_, waited_ns, _])| (thread, waited_ns))
             .collect()),
         false => Err(io::Error::other(
             "the kernel does not report how long threads wait for a CPU",
