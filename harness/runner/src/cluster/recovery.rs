@@ -113,22 +113,18 @@ pub(crate) async fn recover(
         doubts: [late.clone()].into_iter().chain(reason).collect(),
         ..Recovery::default()
     };
-    let misconfigured = |reason: String| Recovery {
-        is_misconfigured: true,
+    let doubted = |(reason, is_misconfigured)| Recovery {
+        is_misconfigured,
         ..undecided(Some(reason))
     };
     // A user's system may count its progress in its own way. It has certainly not recovered only if it has no leader, or, if it is
     // leaderless, if no node responds.
     let is_certain = || has_exact_status(system) || view.is_lost();
     if !has_exact_status(system) && view.fell_silent.load(Ordering::Relaxed) {
-        return misconfigured(SILENT.to_owned());
+        return doubted((SILENT.to_owned(), true));
     }
-    if let Some((doubt, is_rejection)) = doubt(view, cluster, system).await {
-        return if is_rejection {
-            misconfigured(doubt)
-        } else {
-            undecided(Some(doubt))
-        };
+    if let Some(doubt) = doubt(view, cluster, system).await {
+        return doubted(doubt);
     }
     // The load of other machines, and the network between here and there, are unknown.
     if !is_certain() || !cluster.kind.is_sandboxed {
@@ -155,12 +151,8 @@ pub(crate) async fn recover(
         if began.elapsed() < limits.total {
             continue;
         }
-        if let Some((doubt, is_rejection)) = doubt(view, cluster, system).await {
-            return if is_rejection {
-                misconfigured(doubt)
-            } else {
-                undecided(Some(doubt))
-            };
+        if let Some(doubt) = doubt(view, cluster, system).await {
+            return doubted(doubt);
         }
         if limits.recovery_time != Some(limits.total) || !is_certain() {
             return undecided(Some(format!(
