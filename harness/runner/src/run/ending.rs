@@ -55,7 +55,13 @@ impl Stage<'_> {
             view,
             load,
             cluster: &cluster,
-            faults: self.log.faults(),
+            healed_ns: self
+                .log
+                .faults()
+                .iter()
+                .filter_map(|fault| fault.stop_ns)
+                .max()
+                .unwrap_or(0),
             op_timeout: self.test.op_timeout.0,
             has_majority_quorums: majority,
         };
@@ -67,7 +73,6 @@ impl Stage<'_> {
             if recovery == Recovery::default() {
                 time::sleep(AFTERWARDS.saturating_sub(view.unchanged_for())).await;
                 let deadline = Instant::now() + limits.timeout;
-
                 let awaits_service = || !load.served.has(ok_ops_min, weights) && Instant::now() < deadline;
                 let pending = || cluster.set_up().map_or_else(Vec::new, |_| cluster.pending());
                 let awaits_process = || !pending().is_empty() && Instant::now() < deadline;

@@ -5,7 +5,6 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use splitbrain_nemesis::node::Node;
-use splitbrain_reports::results::FaultRecord;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 
@@ -32,7 +31,8 @@ pub(super) struct ServiceWait<'a> {
     pub(super) view: &'a View,
     pub(super) load: &'a Load,
     pub(super) cluster: &'a Cluster,
-    pub(super) faults: Vec<FaultRecord>,
+    /// When the last fault was healed; 0 without faults.
+    pub(super) healed_ns: u64,
     pub(super) op_timeout: Duration,
     /// Whether the system must serve while a corrupted minority does not.
     pub(super) has_majority_quorums: bool,
@@ -41,8 +41,7 @@ pub(super) struct ServiceWait<'a> {
 impl ServiceWait<'_> {
     /// Waits, and returns what is still pending then. `recovery` is what the statuses of the nodes have shown.
     pub(super) async fn wait(&self, recovery: &Recovery, recovery_time: Duration) -> Unserved {
-        let healed_ns = self.faults.iter().filter_map(|fault| fault.stop_ns).max();
-        self.load.service.expect(healed_ns.unwrap_or(0));
+        self.load.service.expect(self.healed_ns);
         let (began, mut sampled) = (Instant::now(), Instant::now());
         let request_wait = REQUEST_WAIT + 2 * self.op_timeout;
         let mut overload = match self.cluster.kind.is_sandboxed {
@@ -51,7 +50,6 @@ impl ServiceWait<'_> {
         };
         loop {
             let (pending, now_ns, waited) = (self.pending(), self.load.pen.clock().now_ns(), began.elapsed());
-            let exemption = self.exemption(recovery);
             let awaited = || pending.iter().filter(|it| !it.has_moved);
             let is_over = if awaited().all(|it| it.failures == 0) || recovery.is_misconfigured {
                 let intervals = |it: &Pending| Duration::from_nanos(it.interval_ns) * REQUEST_INTERVALS;
@@ -67,7 +65,7 @@ impl ServiceWait<'_> {
                     now_ns,
                     recovery_time,
                     overload: overload.map(|it| it.share()),
-                    exemption,
+                    exemption: self.exemption(recovery),
                 };
             }
             let is_throttled = &self.load.service.is_throttled;
