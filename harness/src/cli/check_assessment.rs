@@ -10,20 +10,20 @@ use crate::check::Judged;
 use crate::check::explanation::Explanation;
 
 /// The assessment of a history that was checked for this model.
-pub(super) fn of_history(judged: &Judged, model: &str) -> Assessment {
+pub(super) fn of_history(checked: &Judged, model: &str) -> Assessment {
     let mut assessment = Assessment::default();
-    assessment.record(match judged.verdict {
+    assessment.record(match checked.verdict {
         ClaimVerdict::Valid => RuleOutcome::Held,
-        ClaimVerdict::Unknown => RuleOutcome::NotChecked(Gap::new("claim-decided", &judged.reason, None)),
+        ClaimVerdict::Unknown => RuleOutcome::NotChecked(Gap::new("claim-decided", &checked.reason, None)),
         ClaimVerdict::Invalid => {
-            let found = judged.counterexample.as_ref();
+            let found = checked.counterexample.as_ref();
             let subject = found
                 .map(|it| it.read_mode.as_str())
                 .filter(|mode| !mode.is_empty());
-            let subject = subject.or(judged.read_mode.as_deref()).unwrap_or("history");
+            let subject = subject.or(checked.read_mode.as_deref()).unwrap_or("history");
             let rule = found.map_or(model, |it| &it.model);
-            let mut finding = Finding::new(FindingKind::Violation, subject, rule, &judged.reason);
-            finding.anomaly = judged
+            let mut finding = Finding::new(FindingKind::Violation, subject, rule, &checked.reason);
+            finding.anomaly = checked
                 .explanation
                 .as_ref()
                 .and_then(Explanation::class)
@@ -36,26 +36,21 @@ pub(super) fn of_history(judged: &Judged, model: &str) -> Assessment {
         }
     });
     let limit = |warning| Limit::of_run("history", warning, None);
-    assessment.limits.extend(judged.warnings.iter().map(limit));
+    assessment.limits.extend(checked.warnings.iter().map(limit));
     assessment
 }
 
 /// Adds what the run in `directory` observed outside its history. `excuse` says why its system promises nothing.
 pub(super) fn add_run(assessment: &mut Assessment, directory: &Path, excuse: Option<String>) {
     let text = fs::read_to_string(directory.join("results.json")).unwrap_or_default();
-    let results = RunResults::from_json(&text).ok();
-    let run = results
-        .as_ref()
-        .map(|it| it.assessment.clone())
-        .unwrap_or_default();
+    // A run without results has observed nothing.
+    let results = RunResults::from_json(&text).unwrap_or_default();
+    let (run, claims) = (results.assessment, results.claims);
+    let shown = results.counterexample.as_ref().map(|it| &it.read_mode);
     let is_in_history = |finding: &Finding| {
-        let mut claims = results.iter().flat_map(|it| &it.claims);
-        let shown = results
-            .as_ref()
-            .and_then(|it| Some(&it.counterexample.as_ref()?.read_mode));
         finding.run.is_none()
             && finding.kind == FindingKind::Violation
-            && claims.any(|claim| {
+            && claims.iter().any(|claim| {
                 finding.is_about(claim) && (shown == Some(&claim.read_mode) || !claim.shown_by.is_empty())
             })
     };
@@ -73,21 +68,13 @@ pub(super) fn add_run(assessment: &mut Assessment, directory: &Path, excuse: Opt
     assessment.warnings = run.warnings;
     assessment.limits.extend(run.limits);
     // This check replaces the run's own, but not its evidence.
-    let conditions = results
-        .iter()
-        .flat_map(|it| &it.evidence)
-        .filter(|it| it.prevents_pass());
     let mut gaps = run.gaps;
-    let has_undecided = results
-        .iter()
-        .flat_map(|it| &it.claims)
-        .any(|it| it.verdict == ClaimVerdict::Unknown);
-    let is_of_check = |gap: &Gap| {
-        has_undecided && ["claim-decided", "history-checked", "unknown"].contains(&gap.name.as_str())
-    };
-    gaps.retain(|gap| !is_of_check(gap));
+    if claims.iter().any(|it| it.verdict == ClaimVerdict::Unknown) {
+        gaps.retain(|gap| !["claim-decided", "history-checked", "unknown"].contains(&gap.name.as_str()));
+    }
     if gaps.is_empty() {
-        gaps.extend(conditions.map(|it| Gap::new(&it.name, &it.detail, None)));
+        let unmet = results.evidence.iter().filter(|it| it.prevents_pass());
+        gaps.extend(unmet.map(|it| Gap::new(&it.name, &it.detail, None)));
     }
     let errors = run.errors.into_iter().map(|error| Gap::new("run", error, None));
     assessment.gaps.extend(errors.chain(gaps));
