@@ -211,10 +211,8 @@ fn check_file(
             }
         },
     };
-
     let check_ms = started.elapsed().as_secs_f64() * 1e3;
     let consistency = by.level().map_or(consistency, Level::name);
-
     let mut checked = Checked::new(
         file,
         (read.format, model, consistency),

@@ -206,7 +206,6 @@ fn text(found: &Found) -> String {
 /// The test of a stored run as it is run again.
 fn again(folder: &RunFolder, options: &ReproOptions) -> Result<Test> {
     let mut test = Test::read(&folder.test_json())?;
-
     test.store = options
         .store
         .clone()

@@ -17,7 +17,7 @@ pub struct DetailedComparison {
     pub base: Comparison,
     /// The matrix of read modes by scenarios, column by column. It is empty if no scenario was selected.
     pub scenarios: Vec<Scenario>,
-    /// By contestant, what its runs observed.
+    /// By system, what its runs observed.
     pub assessments: BTreeMap<String, Assessment>,
     rows: BTreeMap<RowKey, RowDetails>,
 }

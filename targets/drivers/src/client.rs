@@ -222,7 +222,6 @@ impl Connection for Calls {
                 };
                 Completion::of(reply, call.body.is_read())
             }
-
             Err((code, text)) => call.error(code, text),
         }
     }

@@ -401,7 +401,6 @@ impl<'a> Conclusion<'a> {
             &results.hints,
         );
         notes.extend(self.acceleration.iter().map(|it| it.note(results.load_seconds)));
-
         notes.extend(describe_faults(results, &test.schedule).map(|it| format!("events: {it}")));
         if results.verdict == RunVerdict::Unknown && !results.interrupted {
             notes.extend(recorded.after.symptoms.iter().filter_map(Symptoms::exit));

@@ -89,13 +89,11 @@ pub(super) fn notes(
             Some(_) => "all ops were checked; the timeline and the plots show a sample of them",
         }.to_owned());
     }
-
     notes.extend(actions::rejections(&log.faults()));
     notes.extend_from_slice(hints);
     notes.extend(after.notes.iter().chain(&after.suite.notes).cloned());
     let broken = after.broken.as_ref().zip(after.load_start_ns);
     notes.extend(broken.map(|(broken, start_ns)| broken.told(start_ns)));
-
     let has_rule = test.read_modes.iter().any(|mode| mode.claim == OWN_RULE);
     let rule = test.ops().and_then(|ops| ops.model.rule()).filter(|_| has_rule);
     notes.extend(rule.map(|rule| {
@@ -139,7 +137,6 @@ pub(super) fn notes(
             lower,
         ));
     }
-
     if tally.open() > 0 {
         notes.push(format!(
             "{} ops had no response at the end and count as indeterminate",

@@ -76,7 +76,6 @@ pub(super) fn run(test: &Test, used: &[PathBuf], reporting: Reporting<'_>) -> Re
             .map(ExitCode::from)
             .contains(&code);
         let acceleration = Acceleration::stored(&folder).filter(|_| !is_interrupted);
-
         let repetition = acceleration.as_ref().and_then(|run| match &run.unconfirmed {
             Some(finding) => Some((1, format!("{finding} (not confirmed)"))),
             None => run.suggested_speed.zip(run.problem.clone()).filter(|_| is_auto),

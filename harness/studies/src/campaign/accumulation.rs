@@ -27,7 +27,7 @@ fn record(plan: &Plan, results: &RunResults) -> Record {
 }
 
 /// A campaign run whose first unit has these results. All others do what they should, and any number may be unknown.
-fn night(date: &str, results: &RunResults) -> Night {
+fn campaign_run(date: &str, results: &RunResults) -> Night {
     let mut plan = synthetic::plan(date, 20);
     plan.header.thresholds.unknown_percent_max = 100;
     assert!(plan.units[0].mutant.is_none());
@@ -48,11 +48,11 @@ fn night(date: &str, results: &RunResults) -> Night {
 fn every_kind_of_finding_is_reported_and_fails_every_gate() {
     for finding in samples::findings() {
         let results = samples::run(std::slice::from_ref(&finding));
-        let nights = vec![
-            night("2026-01-01", &samples::run(&[])),
-            night("2026-01-02", &results),
+        let runs = vec![
+            campaign_run("2026-01-01", &samples::run(&[])),
+            campaign_run("2026-01-02", &results),
         ];
-        let findings = Findings::of_nights(nights, None, None).unwrap();
+        let findings = Findings::of_nights(runs, None, None).unwrap();
         for gate in [FailOn::New, FailOn::Violation, FailOn::Unknown] {
             assert_eq!(
                 findings.exit(gate).unwrap(),
@@ -70,11 +70,11 @@ fn a_known_violation_hides_no_other_finding_from_the_gate() {
     let all = samples::findings();
     for other in &all[1..] {
         let both = samples::run(&[all[0].clone(), other.clone()]);
-        let nights = vec![
-            night("2026-01-01", &samples::run(&all[..1])),
-            night("2026-01-02", &both),
+        let runs = vec![
+            campaign_run("2026-01-01", &samples::run(&all[..1])),
+            campaign_run("2026-01-02", &both),
         ];
-        let findings = Findings::of_nights(nights, None, None).unwrap();
+        let findings = Findings::of_nights(runs, None, None).unwrap();
         let exit = if other.confirmed {
             Exit::Violation
         } else {
@@ -87,7 +87,8 @@ fn a_known_violation_hides_no_other_finding_from_the_gate() {
 
 #[test]
 fn a_warning_is_reported_and_passes() {
-    let findings = Findings::of_nights(vec![night("2026-01-01", &samples::warned())], None, None).unwrap();
+    let findings =
+        Findings::of_nights(vec![campaign_run("2026-01-01", &samples::warned())], None, None).unwrap();
     assert_eq!(findings.exit(FailOn::New).unwrap(), Exit::Pass);
     assert!(
         text(&findings, 200).contains("lead term 7") && markdown(&findings, 1 << 20).contains("lead term 7")

@@ -35,7 +35,6 @@ impl Bench {
     ) -> Result<Option<Measured>, Stop> {
         let (mut step, mut failed) = (empty_step(what), Vec::new());
         let measured = self.run_whole(setup, bugs, &mut step, &mut failed);
-
         self.progress.counted(&step, self.player.runs());
         let of = step.tally.of;
         self.steps.push(step);

@@ -159,7 +159,6 @@ pub fn shrink(options: &ShrinkOptions) -> Result<Exit> {
     let folder = new_entry(&store, &name, &Utc::now().compact(), stored.test.seed)?;
     let player = Player::new(&folder.join(TRIED), options.budget(&stored).0)?;
     let mut known = Target::all(&stored.results);
-
     if options.any_anomaly {
         known = known.iter().map(Target::of_any_kind).collect();
     }

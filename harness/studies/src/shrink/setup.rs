@@ -35,7 +35,6 @@ impl Setup {
         test.schedule_file = None;
         // Most of a long run comes after its violation.
         test.stop_on_violation |= test.time_limit > LONG_RUN;
-
         (test.nemesis, test.schedule) = (schedule.kinds(), schedule);
         Self { test }
     }

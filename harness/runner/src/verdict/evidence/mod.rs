@@ -19,7 +19,6 @@ use crate::cluster::deployment::Kind;
 pub use crate::compat::results::{note, quiet_ops};
 use crate::config::time_scale::{FAILOVER_WAIT, Failover};
 use crate::units::Span;
-
 use observed::SEE_LOGS;
 pub(crate) use observed::{Observed, condition};
 pub(crate) use service::{count_quiet_ops, describe_quiet_ops};

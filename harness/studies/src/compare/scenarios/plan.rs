@@ -178,7 +178,6 @@ impl Subject<'_> {
 
         Ok(PlannedRun {
             test: config::configure(options)?,
-
             ..self.base.clone()
         })
     }

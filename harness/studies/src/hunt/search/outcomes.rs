@@ -19,7 +19,6 @@ use crate::hunt::swarm::with_options;
 use crate::hunt::trial::Trial;
 use crate::output;
 use crate::store::RunFolder;
-
 use splitbrain_runner::{history::read_nemesis, logs};
 
 /// How many runs with different errors are kept.
