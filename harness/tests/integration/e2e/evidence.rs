@@ -64,8 +64,8 @@ const ONE_NODE: &str = "--nodes 1 --rate 200 --keys 5 --time-limit 3s";
 #[test]
 #[ignore = "needs Python; run make test-systems"]
 fn a_system_that_stops_serving_does_not_pass() {
-    let results = System::new("hangs", "", "").run(ONE_NODE, 3, &["hint: if the system stopped serving"]);
-    assert_eq!(unmet(&results), ["final-reads"]);
+    let system = System::new("hangs", "", "recovery-time = '10s'");
+system.run(ONE_NODE, 1, &["the cluster did not recover: n1 served no"]);
 }
 
 #[test]
@@ -97,7 +97,7 @@ fn a_store_that_keeps_nothing_does_not_pass() {
 fn a_missing_failover_is_reported_and_required_only_if_the_file_promises_one() {
     let options = "--nodes 3 --rate 200 --nemesis pause:primaries --time-limit 4s --seed 1";
     let run = |keys, code, text| System::new("fixed-leader", "", keys).run(options, code, &[text]);
-    let unstated = run("", 0, "but no failover happened");
+    let unstated = run("", 0, "limit: no failover happened");
     assert_eq!(
         (unstated.failovers, unmet(&unstated)),
         (Some(0), vec!["failover"])

@@ -78,21 +78,22 @@ mod exclusive {
 
         let stale =
             "raft --read-mode leader-local --consistency linearizable --nemesis partition:isolated-leader";
-        workspace.run(&format!("{stale} {options} --keys 2 --stop-on-violation"), 1);
-        assert_eq!(stored_speed(&workspace), 4);
+        let (_, output) = workspace.run(&format!("{stale} {options} --keys 2 --stop-on-violation"), 1);
+assert_contains(&output, &["repeating the run at speed 1"]);
+assert_eq!(stored_speed(&workspace), Value::Null);
     }
 
     #[test]
     #[ignore = "needs an idle machine; run make test-exhaustive"]
-    fn a_crash_counts_only_if_it_also_happens_at_speed_one() {
+    fn a_crash_is_confirmed_only_if_it_also_happens_at_speed_one() {
         let workspace = Workspace::new();
         // The times of files stay real, so this fails only on an accelerated clock.
         write_system(
             &workspace,
             "while sleep 1; do touch now; [ $(($(date +%s) - $(stat -c %Y now))) -lt 3 ] || exit 7; done",
         );
-        let (results, output) = workspace.run("mine.toml --speed 5 --rate 60 --time-limit 8s", 0);
-        assert_contains(&output, &["repeating the run at speed 1"]);
+        let (results, output) = workspace.run("mine.toml --speed 5 --rate 60 --time-limit 8s", 3);
+assert_contains(&output, &["repeating the run at speed 1", "unconfirmed"]);
         assert_contains(
             &results.notes.join("\n"),
             &["this repeats the faster run", "exited with status 7"],
