@@ -53,6 +53,12 @@ pub struct Finding {
     pub rule: String,
     /// How it failed, in a form that is the same in every run: `stale-read`, or the normalized message of a crash.
     pub anomaly: Option<String>,
+    /// The forbidden log line or the server's error, without the parts that differ between runs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub message: Option<String>,
+    /// What became of the writes that its reads missed, if the history shows that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub missed_writes: Option<MissedWrites>,
     /// What happened, in a sentence.
     pub summary: String,
     /// The node, if it is known.
@@ -72,6 +78,17 @@ pub struct Finding {
     /// The directory with its evidence, if that is another run's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub run: Option<PathBuf>,
+}
+
+/// What became of the writes that the reads of a violated claim did not return.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum MissedWrites {
+    /// No operation observed them again.
+    Lost,
+    /// A later operation observed one, so the reads were stale.
+    Survived,
 }
 
 /// An anomaly that no claim forbids. It does not change the verdict.
@@ -151,6 +168,8 @@ impl Finding {
             subject: subject.to_owned(),
             rule: rule.to_owned(),
             anomaly: None,
+            message: None,
+            missed_writes: None,
             summary: summary.into(),
             node: None,
             operation: None,
@@ -213,6 +232,7 @@ impl Finding {
     pub fn covers(&self, other: &Self) -> bool {
         (self.kind, &self.subject, &self.rule, &self.anomaly)
             == (other.kind, &other.subject, &other.rule, &other.anomaly)
+            && self.message == other.message
             && self.confirmed >= other.confirmed
     }
 

@@ -14,12 +14,14 @@
 //!
 //! A linearizable history never meets these conditions. The result is a lower bound.
 
+mod missed;
 #[cfg(test)]
 mod tests;
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::time::Duration;
 
+pub use self::missed::{Missed, missed};
 use crate::counterexample::{AnomalyClass, Counterexample};
 use crate::history::{Action, History, Key, NodeName, Op, OpIndex, Outcome, Value, VersionScope};
 use crate::linearizable::{Options, decide_linearizable};

@@ -251,3 +251,20 @@ fn a_write_that_was_only_read_vanishes_but_is_not_lost() {
     let start = "write 2 was never acknowledged, but its value was read and then vanished: process ";
     assert!(reason.starts_with(start), "{reason}");
 }
+
+#[test]
+fn a_missed_write_is_observed_again_only_if_it_was_not_lost() {
+    let count = |later: &[Op]| {
+        let history = History {
+            ops: [&[write(1, (0, 10)), write(2, (20, 30)), read(2, (31, 35))], later].concat(),
+            ..History::default()
+        };
+        let missed = missed(&history, |_| true);
+        (missed.writes, missed.observed_later)
+    };
+    assert_eq!(count(&[read(2, (40, 50))]), (0, 0));
+    assert_eq!(count(&[read(1, (40, 50)), read(1, (60, 70))]), (1, 0));
+    assert_eq!(count(&[read(1, (40, 50)), read(2, (45, 70))]), (1, 0));
+    assert_eq!(count(&[read(1, (40, 50)), read(2, (60, 70))]), (1, 1));
+    assert_eq!(count(&[read(1, (40, 50)), cas_found(Some(2), (60, 70))]), (1, 1));
+}

@@ -3,7 +3,7 @@
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::Action;
 use splitbrain_checker::versions::Writes;
-use splitbrain_reports::assessment::{Gap, Limit};
+use splitbrain_reports::assessment::{Gap, Limit, MissedWrites};
 use splitbrain_reports::results::{
     ClaimVerdict, EndedNode, NemesisEvent, RunResults, RunVerdict, SystemError,
 };
@@ -32,6 +32,7 @@ use crate::report::responders::Scene;
 use crate::report::scenario::describe_faults;
 use crate::report::write;
 use crate::store::{RunFolder, secrets};
+use crate::suite::FORBIDDEN_LOG;
 use crate::verdict::acceleration::{Acceleration, FasterRun};
 use crate::verdict::decision::{self, Stakes};
 use crate::verdict::service::Unserved;
@@ -150,9 +151,16 @@ impl<'a> Conclusion<'a> {
         let (outcome, results) = (&self.recorded.after.suite, &mut self.results);
         results.assertions = suite::assertions(outcome, &results.faults);
         let claims = suite::claims(&self.test.system, &results.assertions);
-        let violations = results.assertions.iter().filter_map(|it| it.violation.as_ref());
-        for (mut finding, violation) in findings::of_claims(&claims).into_iter().zip(violations) {
+        let violations = results
+            .assertions
+            .iter()
+            .filter_map(|it| Some((it, it.violation.as_ref()?)));
+        for (mut finding, (assertion, violation)) in findings::of_claims(&claims).into_iter().zip(violations)
+        {
             finding.time_ns = Some(violation.at_ns);
+            // One pattern can match the lines of several bugs.
+            finding.message =
+                (assertion.kind == FORBIDDEN_LOG).then(|| findings::normalized(&violation.details));
             finding.node = self
                 .test
                 .all_nodes()
@@ -216,6 +224,8 @@ impl<'a> Conclusion<'a> {
                 finding.operation = op
                     .filter(|_| self.test.ops().is_none())
                     .map(|op| register_operation(op.action).to_owned());
+                finding.missed_writes =
+                    findings::missed_writes(history, &claim.read_mode).filter(|_| self.test.ops().is_none());
                 let is_routed = self.system.properties().driver.routes_requests();
                 let node = op.and_then(|op| op.served_by.or(op.node.filter(|_| !is_routed)));
                 finding.node = node.and_then(|node| history.nodes.get(usize::from(node.0)).cloned());
@@ -232,9 +242,11 @@ impl<'a> Conclusion<'a> {
             && self.test.ops().is_none()
             && !has_all_writes
         {
-            first
-                .summary
-                .insert_str(0, &self.examined.lost_writes(self.test)?);
+            let loss = self.examined.lost_writes(self.test)?;
+            if !loss.is_empty() {
+                first.missed_writes = Some(MissedWrites::Lost);
+            }
+            first.summary.insert_str(0, &loss);
         }
         Ok(())
     }

@@ -6,7 +6,7 @@ use serde_json::Value;
 use splitbrain_reports::assertions::{Assertion, Status, Violation};
 
 pub(super) const COMMAND: &str = "command";
-pub(super) const FORBIDDEN_LOG: &str = "forbidden-log";
+pub(crate) const FORBIDDEN_LOG: &str = "forbidden-log";
 const UNREACHABLE: &str = "unreachable";
 const SOMETIMES: &str = "sometimes";
 const REACHABLE: &str = "reachable";

@@ -1,7 +1,9 @@
 //! Turns checked claims and crashes into findings and gaps.
 
+use splitbrain_checker::history::{History, Op};
+use splitbrain_checker::lost_writes::missed;
 use splitbrain_nemesis::process::fatal_message;
-use splitbrain_reports::assessment::{Finding, FindingKind, Gap};
+use splitbrain_reports::assessment::{Finding, FindingKind, Gap, MissedWrites};
 use splitbrain_reports::results::{Claim, ClaimVerdict, EndedNode};
 
 use super::decision::INTERRUPTED;
@@ -11,8 +13,12 @@ use crate::output;
 
 /// The name of the gap for a claim that the checker did not decide.
 pub(crate) const UNDECIDED: &str = "claim-decided";
-/// How much of a crash's message identifies it.
+/// How much of a message identifies a finding.
 const MESSAGE_CHARS_MAX: usize = 160;
+/// The words in the timestamps of log lines.
+const DATE_WORDS: &str = "Mon Tue Wed Thu Fri Sat Sun Jan Feb Mar Apr May Jun Jul Aug Sep Oct Nov Dec AM PM";
+/// Fewer missed writes may have been overwritten before anything could observe them again.
+const LOST_WRITES_MIN: u64 = 3;
 
 /// The finding for a violated claim.
 pub(crate) fn of_claim(claim: &Claim) -> Finding {
@@ -70,16 +76,41 @@ fn identity(node: &EndedNode) -> String {
     let Some(message) = fatal_message(&node.last_lines) else {
         return how.to_owned();
     };
+    format!("{how}: {}", normalized(&message))
+}
+
+/// A message without secrets, numbers and dates, so that it is the same in every run.
+pub(crate) fn normalized(message: &str) -> String {
     let mut normalized = String::new();
     // A secret would no longer be recognized afterward.
-    for piece in splitbrain_drivers::secrets::redact(&message).split_inclusive(|c: char| !c.is_alphanumeric())
+    for piece in splitbrain_drivers::secrets::redact(message).split_inclusive(|c: char| !c.is_alphanumeric())
     {
         let word = piece.trim_end_matches(|c: char| !c.is_alphanumeric());
-        let has_digit = word.contains(|c: char| c.is_ascii_digit());
-        normalized += if has_digit { "N" } else { word };
+        let varies =
+            word.contains(|c: char| c.is_ascii_digit()) || DATE_WORDS.split(' ').any(|it| it == word);
+        normalized += if varies { "N" } else { word };
         normalized += &piece[word.len()..];
     }
-    format!("{how}: {normalized:.MESSAGE_CHARS_MAX$}")
+    format!("{normalized:.MESSAGE_CHARS_MAX$}")
+}
+
+/// What became of the writes that the reads of these read modes missed, if the history shows that.
+pub(crate) fn missed_writes(history: &History, read_modes: &str) -> Option<MissedWrites> {
+    let names: Vec<&str> = read_modes.split(" + ").collect();
+    let modes: Vec<bool> = history
+        .read_modes
+        .iter()
+        .map(|it| names.contains(&it.as_str()))
+        .collect();
+    let is_checked = |op: &Op| {
+        op.read_mode
+            .is_some_and(|mode| modes.get(usize::from(mode.0)) == Some(&true))
+    };
+    let missed = missed(history, is_checked);
+    match missed.observed_later {
+        0 => (missed.writes >= LOST_WRITES_MIN).then_some(MissedWrites::Lost),
+        _ => Some(MissedWrites::Survived),
+    }
 }
 
 #[cfg(test)]
