@@ -18,6 +18,7 @@
 
 mod blame;
 pub mod bug_report;
+mod bugs;
 mod calibrate;
 pub mod campaign;
 pub mod compare;

@@ -65,7 +65,7 @@ const ONE_NODE: &str = "--nodes 1 --rate 200 --keys 5 --time-limit 3s";
 #[ignore = "needs Python; run make test-systems"]
 fn a_system_that_stops_serving_does_not_pass() {
     let system = System::new("hangs", "", "recovery-time = '10s'");
-system.run(ONE_NODE, 1, &["the cluster did not recover: n1 served no"]);
+    system.run(ONE_NODE, 1, &["the cluster did not recover: n1 served no"]);
 }
 
 #[test]

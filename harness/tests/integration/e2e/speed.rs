@@ -79,8 +79,8 @@ mod exclusive {
         let stale =
             "raft --read-mode leader-local --consistency linearizable --nemesis partition:isolated-leader";
         let (_, output) = workspace.run(&format!("{stale} {options} --keys 2 --stop-on-violation"), 1);
-assert_contains(&output, &["repeating the run at speed 1"]);
-assert_eq!(stored_speed(&workspace), Value::Null);
+        assert_contains(&output, &["repeating the run at speed 1"]);
+        assert_eq!(stored_speed(&workspace), Value::Null);
     }
 
     #[test]
@@ -93,7 +93,7 @@ assert_eq!(stored_speed(&workspace), Value::Null);
             "while sleep 1; do touch now; [ $(($(date +%s) - $(stat -c %Y now))) -lt 3 ] || exit 7; done",
         );
         let (results, output) = workspace.run("mine.toml --speed 5 --rate 60 --time-limit 8s", 3);
-assert_contains(&output, &["repeating the run at speed 1", "unconfirmed"]);
+        assert_contains(&output, &["repeating the run at speed 1", "unconfirmed"]);
         assert_contains(
             &results.notes.join("\n"),
             &["this repeats the faster run", "exited with status 7"],

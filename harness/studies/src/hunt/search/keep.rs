@@ -1,13 +1,12 @@
 //! Moving the failing runs of a hunt to the user's store.
 
-use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use splitbrain_nemesis::schedule::Schedule;
 use splitbrain_reports::results::RunResults;
-use splitbrain_runner::report::scenario::preceding_fault;
 
 use super::Search;
+use crate::bugs::{Faults, Occurrence};
 use crate::executor::retention::{move_run, update_paths};
 use crate::failure::Result;
 use crate::hunt::findings::Finding;
@@ -36,24 +35,26 @@ impl Search<'_> {
         self.record.found = Some(found);
     }
 
-    /// Keeps a failing run, unless an earlier one has failed in the same way.
+    /// Keeps a failing run, unless earlier ones have shown all its bugs.
     pub(super) fn keep_if_new(&mut self, results: RunResults, run: &Path, trial: &Trial) {
-        let last_ns = preceding_fault(&results).map(|fault| fault.start_ns);
-        let earlier = results
-            .faults
-            .iter()
-            .filter(|fault| Some(fault.start_ns) <= last_ns);
+        let mut bugs = Occurrence::all(&results);
+        for known in &mut self.findings {
+            let before = bugs.len();
+            bugs.retain(|bug| !known.covers(bug));
+            known.runs += u64::from(bugs.len() < before);
+            if before > 0 && bugs.is_empty() {
+                return self.discard(run);
+            }
+        }
+        let faults: Faults = bugs.iter().flat_map(|bug| bug.suspects.clone()).collect();
         let mut finding = Finding {
             found: describe(&results, run, trial.strategy.clone()),
             workload: trial.workload().unwrap_or_default().to_owned(),
-            faults: Vec::from_iter(earlier.map(|fault| fault.kind.clone()).collect::<BTreeSet<_>>()),
+            faults: Vec::from_iter(faults),
             after_seconds: self.executor.elapsed().as_secs_f64(),
             runs: 1,
+            bugs,
         };
-        if let Some(known) = self.findings.iter_mut().find(|known| known.covers(&finding)) {
-            known.runs += 1;
-            return self.discard(run);
-        }
         if self.findings.len() == FINDINGS_MAX {
             output::note_once(&format!("note: only the first {FINDINGS_MAX} findings are kept"));
             return self.discard(run);

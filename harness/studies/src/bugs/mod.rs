@@ -1,0 +1,9 @@
+//! The identity of bugs: which failures of different runs are the same bug, and how many runs show that it is gone.
+
+mod occurrence;
+mod rate;
+mod symptom;
+
+pub(crate) use occurrence::{Faults, Occurrence};
+pub(crate) use rate::FailureRate;
+pub(crate) use symptom::{Replay, Symptom};

@@ -1,0 +1,248 @@
+//! A finding in a form that is the same in every run of one bug.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+use splitbrain_checker::counterexample::AnomalyClass;
+use splitbrain_reports::assessment::{Finding, FindingKind, MissedWrites};
+use splitbrain_reports::results::{RunResults, RunVerdict};
+
+use crate::blame::is_of_updates;
+
+/// What a bug does.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", tag = "type")]
+pub(crate) enum Symptom {
+    /// Updates are lost or get wrong responses. All read modes share the updates, so any of them may show that, as
+    /// almost any anomaly.
+    Updates,
+    /// Reads miss writes that still exist.
+    StaleReads { subject: String, rule: String },
+    /// Reads miss writes, too rarely to show which of the previous two it is. It matches both.
+    MissedWrites { subject: String, rule: String },
+    /// Any other finding.
+    Other {
+        kind: FindingKind,
+        subject: String,
+        rule: String,
+        anomaly: Option<String>,
+        message: Option<String>,
+    },
+}
+
+/// What a run says about a bug.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Replay {
+    /// It showed the bug.
+    Failed,
+    /// It was a complete test, and did not show the bug.
+    Clean,
+    /// It lacks evidence, or another finding may have hidden the bug.
+    Inconclusive,
+}
+
+impl Symptom {
+    /// The distinct symptoms of a run.
+    pub(crate) fn all(results: &RunResults) -> Vec<Self> {
+        let all = Self::with_findings(results).into_iter();
+        all.map(|(symptom, _)| symptom).collect()
+    }
+
+    /// The same, each with its first finding. Wrong updates explain all other violations of their run.
+    pub(crate) fn with_findings(results: &RunResults) -> Vec<(Self, &Finding)> {
+        let of = |finding| (Self::of(finding, results), finding);
+        let found: Vec<(Self, &Finding)> = results.assessment.confirmed().map(of).collect();
+        let has_updates = found.iter().any(|(symptom, _)| *symptom == Self::Updates);
+        let mut all: Vec<(Self, &Finding)> = Vec::new();
+        for (symptom, finding) in found {
+            let follows = has_updates && symptom != Self::Updates && finding.kind == FindingKind::Violation;
+            if !follows && all.iter().all(|(known, _)| *known != symptom) {
+                all.push((symptom, finding));
+            }
+        }
+        all
+    }
+
+    fn of(finding: &Finding, results: &RunResults) -> Self {
+        let claim = results.claims.iter().find(|claim| finding.is_about(claim));
+        if claim.is_some_and(|claim| is_of_updates(claim, results)) {
+            return Self::Updates;
+        }
+        Self::of_finding(finding)
+    }
+
+    /// The symptom as far as a finding alone shows it.
+    pub(crate) fn of_finding(finding: &Finding) -> Self {
+        use AnomalyClass as A;
+        let (subject, rule) = (finding.subject.clone(), finding.rule.clone());
+        let class = finding.anomaly.as_deref().and_then(|name| name.parse().ok());
+        let misses_writes = matches!(
+            class,
+            Some(
+                A::StaleRead | A::LostWrite | A::NonMonotonicReads | A::ConflictingOrder | A::NoLinearization
+            )
+        );
+        match finding.missed_writes {
+            Some(MissedWrites::Lost) if finding.kind == FindingKind::Violation => Self::Updates,
+            Some(MissedWrites::Survived) if misses_writes => Self::StaleReads { subject, rule },
+            _ if class == Some(A::LostWrite) => Self::Updates,
+            _ if misses_writes => Self::MissedWrites { subject, rule },
+            _ => Self::Other {
+                kind: finding.kind,
+                subject,
+                rule,
+                anomaly: finding.anomaly.clone(),
+                message: finding.message.clone(),
+            },
+        }
+    }
+
+    /// Whether both may be the same bug.
+    pub(crate) fn matches(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::MissedWrites { .. }, Self::Updates) | (Self::Updates, Self::MissedWrites { .. }) => true,
+            (Self::MissedWrites { subject, rule }, Self::StaleReads { subject: s, rule: r })
+            | (Self::StaleReads { subject, rule }, Self::MissedWrites { subject: s, rule: r }) => {
+                (subject, rule) == (s, r)
+            }
+            // Earlier releases recorded no messages.
+            _ => self == other || *self == other.without_message() || self.without_message() == *other,
+        }
+    }
+
+    fn without_message(&self) -> Self {
+        let mut symptom = self.clone();
+        if let Self::Other { message, .. } = &mut symptom {
+            *message = None;
+        }
+        symptom
+    }
+
+    /// Takes over a matching symptom if that is more precise.
+    pub(crate) fn refine(&mut self, other: &Self) {
+        if matches!(self, Self::MissedWrites { .. }) || *self == other.without_message() {
+            self.clone_from(other);
+        }
+    }
+
+    /// The verdict of a run that shows it.
+    pub(crate) fn verdict(&self) -> RunVerdict {
+        match self {
+            Self::Other { kind, .. } => kind.verdict(),
+            _ => RunVerdict::Violation,
+        }
+    }
+
+    /// What these results say about the bug.
+    pub(crate) fn replayed(&self, results: &RunResults) -> Replay {
+        if Self::all(results).iter().any(|found| self.matches(found)) {
+            return Replay::Failed;
+        }
+        let assessment = &results.assessment;
+        let is_complete = assessment.gaps.is_empty() && assessment.errors.is_empty() && !results.interrupted;
+        let is_hidden = assessment.findings.iter().any(|it| self.may_be_hidden_by(it));
+        match results.verdict {
+            RunVerdict::Pass => Replay::Clean,
+            RunVerdict::Violation if is_complete && !is_hidden => Replay::Clean,
+            _ => Replay::Inconclusive,
+        }
+    }
+
+    /// A run reports one violation of each claim, and a node that has stopped shows no further bugs.
+    fn may_be_hidden_by(&self, finding: &Finding) -> bool {
+        match (self, finding.kind) {
+            _ if !finding.confirmed => true,
+            (Self::Other { subject, .. }, _) if *subject == finding.subject => true,
+            (Self::Other { kind, .. }, FindingKind::Violation) => *kind == FindingKind::Violation,
+            (_, kind) => kind != FindingKind::Assertion,
+        }
+    }
+}
+
+impl fmt::Display for Symptom {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Updates => f.write_str("updates are lost or get wrong responses"),
+            Self::StaleReads { subject, rule } => write!(f, "{subject} reads are stale, which is not {rule}"),
+            Self::MissedWrites { subject, rule } => {
+                write!(f, "{subject} reads miss writes, which is not {rule}")
+            }
+            Self::Other {
+                kind,
+                subject,
+                rule,
+                anomaly,
+                message,
+            } => {
+                let anomaly = anomaly.as_deref().unwrap_or("no details");
+                match kind {
+                    FindingKind::Crash => write!(f, "a node {anomaly}"),
+                    FindingKind::CorruptResponse => f.write_str("a response is corrupt"),
+                    FindingKind::Assertion => write!(f, "{subject} fails"),
+                    _ => write!(f, "{subject} is not {rule} ({anomaly})"),
+                }?;
+                message.iter().try_for_each(|message| write!(f, ": {message}"))
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use splitbrain_reports::assessment::Gap;
+
+    use super::*;
+    use crate::samples;
+
+    fn stale(missed_writes: Option<MissedWrites>) -> Finding {
+        let mut finding = Finding::new(FindingKind::Violation, "lease", "linearizable", "");
+        (finding.anomaly, finding.missed_writes) = (Some("stale-read".to_owned()), missed_writes);
+        finding
+    }
+
+    #[test]
+    fn lost_writes_and_stale_reads_differ_unless_the_history_is_ambiguous() {
+        let [lost, stale, either] = [Some(MissedWrites::Lost), Some(MissedWrites::Survived), None]
+            .map(|missed| Symptom::of_finding(&stale(missed)));
+        assert!(!lost.matches(&stale) && !stale.matches(&lost));
+        assert!(
+            [lost, stale]
+                .iter()
+                .all(|it| it.matches(&either) && either.matches(it))
+        );
+    }
+
+    #[test]
+    fn each_kind_of_finding_has_its_own_symptom() {
+        let symptoms = Symptom::all(&samples::run(&samples::findings()));
+        assert_eq!(symptoms.len(), 5);
+        for (symptom, finding) in symptoms.iter().zip(samples::findings()) {
+            assert_eq!(symptom.replayed(&samples::run(&[finding])), Replay::Failed);
+            assert_eq!(symptom.replayed(&samples::run(&[])), Replay::Clean);
+        }
+    }
+
+    #[test]
+    fn a_run_that_could_hide_the_bug_is_inconclusive() {
+        let (symptom, others) = (
+            Symptom::of_finding(&stale(Some(MissedWrites::Survived))),
+            samples::findings(),
+        );
+        let replays = others
+            .iter()
+            .map(|it| symptom.replayed(&samples::run(std::slice::from_ref(it))));
+        let clean: Vec<usize> = (0..)
+            .zip(replays)
+            .filter(|(_, it)| *it == Replay::Clean)
+            .map(|(at, _)| at)
+            .collect();
+        assert_eq!(clean, [1], "only a failed assertion leaves the history checked");
+        let mut incomplete = samples::run(&others[1..2]);
+        incomplete
+            .assessment
+            .gaps
+            .push(Gap::new("faults", "no effect", None));
+        assert_eq!(symptom.replayed(&incomplete), Replay::Inconclusive);
+    }
+}
