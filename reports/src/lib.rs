@@ -11,6 +11,7 @@
 pub mod assertions;
 pub mod assessment;
 mod assets;
+pub mod build;
 pub mod campaign;
 pub mod check;
 pub mod comparison;

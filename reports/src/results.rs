@@ -373,6 +373,9 @@ pub struct RunResults {
     /// The version that its program says it is, of a system that is not a part of this program.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub system_version: Option<String>,
+    /// The build that was tested. Releases up to ee5fc29 did not record it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub build: Option<crate::build::Build>,
     /// The system's word for the number by which it counts its leaders: `term` or `epoch`.
     #[serde(default = "term")]
     pub era: String,

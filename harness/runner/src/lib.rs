@@ -11,6 +11,7 @@
 //! | [`history`] | records operations and faults |
 //! | [`logs`] | copies log lines with their times, and merges them with other events |
 //! | `cluster` | starts and observes the nodes |
+//! | [`build`] | identifies the tested code |
 //! | [`load`] | the clients |
 //! | `faults` | the nemesis |
 //! | `suite` | test commands, assertions and forbidden log patterns |
@@ -21,6 +22,7 @@
 //!
 //! Nodes are reached only through their processes, sockets and files. Nothing here knows of other runs.
 
+pub mod build;
 pub mod check;
 mod cluster;
 mod compat;

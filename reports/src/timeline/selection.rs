@@ -215,6 +215,7 @@ mod tests {
             seed: 0,
             command: String::new(),
             system_version: None,
+            build: None,
             system: "raft".into(),
             era: "term".into(),
             mutant: None,

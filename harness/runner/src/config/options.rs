@@ -426,6 +426,15 @@ pub struct TestOptions {
         help_heading = "Common options"
     )]
     pub speed: Option<Speed>,
+    /// Label of the tested build in the results, such as a commit ID
+    #[arg(
+        long,
+        value_name = "LABEL",
+        env = "SPLITBRAIN_BUILD",
+        hide_env = true,
+        help_heading = "Run"
+    )]
+    pub build: Option<String>,
     /// Confirm that the run may write to the `addresses` in the system file, and inject faults there. Only the command line
     /// can set this
     #[arg(long, help_heading = "Run")]
@@ -526,6 +535,7 @@ impl TestOptions {
             store: self.store.or(lower.store),
             writes_avoid_faults: self.writes_avoid_faults.or(lower.writes_avoid_faults),
             speed: self.speed.or(lower.speed),
+            build: self.build.or(lower.build),
             allow_external: self.allow_external,
             control: self.control.or(lower.control),
             non_exhaustive: (),

@@ -127,6 +127,7 @@ impl Request<'_> {
             control: options.control,
             speed: options.speed.unwrap_or_default(),
             sights: options.sights,
+            build_label: options.build.map(build_label).transpose()?,
             store: options.store.unwrap_or_else(|| STORE_DEFAULT.into()),
             host: HostFacts::gather(),
             resolved: Resolved {
@@ -325,6 +326,17 @@ fn check_size(system: &dyn System, voters: u16, observers: u16) -> Result<()> {
         ))),
         _ => Ok(()),
     }
+}
+
+fn build_label(label: String) -> Result<String> {
+    const CHARS_MAX: usize = 200;
+    if label.trim().is_empty() || label.chars().count() > CHARS_MAX || label.contains(output::is_unprintable)
+    {
+        return Err(Failure::Usage(format!(
+            "the label of --build is empty, too long or unprintable; give one line of 1 to {CHARS_MAX} characters, such as a commit ID"
+        )));
+    }
+    Ok(label)
 }
 
 fn positive(what: &str, span: Span) -> Result<Span> {

@@ -155,6 +155,9 @@ pub struct Test {
     /// The run that this is a smaller one of, if it is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shrunk_from: Option<PathBuf>,
+    /// The value of `--build`. It is not part of `command`, which may later test another build.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) build_label: Option<String>,
     /// The store.
     pub store: PathBuf,
     /// The host.

@@ -19,6 +19,7 @@ use std::process::{Command, Stdio};
 use splitbrain_systems::{Released, Source, System, SystemSpec};
 
 pub use pins::ALLOW_UNPINNED;
+pub(crate) use pins::sha256;
 
 use crate::failure::{Failure, Result};
 use crate::output;
@@ -95,7 +96,12 @@ fn check_origin(name: &str, released: &Released) -> Result<()> {
 /// # Errors
 /// [`Failure::Host`] if it is not the one that the system is named by.
 pub fn about_to_run(system: &dyn System, program: Option<&Path>) -> Result<Option<String>> {
-    let told = version(system, program);
+    checked_version(system, version_output(system, program).as_deref())
+}
+
+/// The same, given the output of the version command.
+pub(crate) fn checked_version(system: &dyn System, output: Option<&str>) -> Result<Option<String>> {
+    let told = reported_version(system, output);
     let (Some(released), Some(other)) = (system.properties().release, &told) else {
         return Ok(told);
     };
@@ -120,13 +126,24 @@ pub fn about_to_run(system: &dyn System, program: Option<&Path>) -> Result<Optio
 /// The version that a system's program says it is, if it does.
 #[must_use]
 pub fn version(system: &dyn System, program: Option<&Path>) -> Option<String> {
-    let properties = system.properties();
-    let Some(mut command) = properties.program.version_command(program) else {
+    reported_version(system, version_output(system, program).as_deref())
+}
+
+/// The output of the version command, if the system has one. It is empty if the command cannot be run.
+pub(crate) fn version_output(system: &dyn System, program: Option<&Path>) -> Option<String> {
+    let mut command = system.properties().program.version_command(program)?;
+    let output = command.stdin(Stdio::null()).output();
+    let bytes = output.map(|it| [it.stdout, it.stderr].concat());
+    Some(String::from_utf8_lossy(&bytes.unwrap_or_default()).into_owned())
+}
+
+/// The version in that output, or else the one that the system file installs.
+fn reported_version(system: &dyn System, output: Option<&str>) -> Option<String> {
+    let Some(output) = output else {
         let installed = system.spec()?.install.as_ref()?.version.clone();
         return Some(installed).filter(|version| !version.is_empty());
     };
-    let output = command.stdin(Stdio::null()).output().ok()?;
-    version_in(&String::from_utf8_lossy(&[output.stdout, output.stderr].concat()))
+    version_in(output)
 }
 
 /// The first version that a text names: numbers with dots between them.

@@ -68,7 +68,7 @@ pub(super) fn verify(repository: &str, file: &Path) -> Result<bool> {
     })
 }
 
-fn sha256(file: &Path) -> io::Result<String> {
+pub(crate) fn sha256(file: &Path) -> io::Result<String> {
     let mut hasher = Sha256::new();
     let mut reader = BufReader::new(File::open(file)?);
     while let length @ 1.. = reader.fill_buf()?.len() {

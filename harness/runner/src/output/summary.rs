@@ -287,6 +287,7 @@ mod tests {
             command: "splitbrain run --seed 7".into(),
             system: "raft".into(),
             system_version: None,
+            build: None,
             era: "term".into(),
             mutant: None,
             nodes: vec!["n1".into(), "n2".into(), "n3".into()],

@@ -377,6 +377,7 @@ impl<'a> Conclusion<'a> {
         let (recorded, examined, results) = (self.recorded, &self.examined, &mut self.results);
         let (after, first_ok_ns) = (&recorded.after, recorded.tally.first_ok_ns);
         results.system_version.clone_from(&recorded.version);
+        results.build = Some(recorded.build.clone());
         results.mutant.clone_from(&self.test.mutant);
         results.first_ok_ms = first_ok_ns.map(|at| seconds_between(after.cluster_start_ns, at) * 1e3);
         results.teardown_ms = Some(recorded.teardown.as_secs_f64() * 1e3);

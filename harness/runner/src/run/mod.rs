@@ -321,6 +321,8 @@ pub fn exit(verdict: RunVerdict) -> Exit {
 /// The results of a run that could not begin.
 fn abandoned(test: &Test, failure: &Failure, faster_run: Option<&FasterRun>) -> RunResults {
     let mut results = conclude::initial_results(test);
+    let version = (test.system().ok()).and_then(|system| fetch::version_output(system, test.program()));
+    results.build = crate::build::current(test, version.as_deref()).ok();
     faster_run.inspect(|run| run.carry_over(&mut results.assessment));
     add_late_errors(&mut results, &[failure.to_string()]);
     results

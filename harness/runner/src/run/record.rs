@@ -10,6 +10,7 @@ use splitbrain_nemesis::events::FileEvent;
 use splitbrain_nemesis::network::ear::Heard;
 use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::process::{Death, Nodes as _};
+use splitbrain_reports::build::Build;
 
 use super::live::{Aftermath, Stage};
 use super::progress::Progress;
@@ -48,6 +49,7 @@ pub(super) struct Recorded {
     pub(super) teardown: Duration,
     /// Which version of the system ran, if its program says so.
     pub(super) version: Option<String>,
+    pub(super) build: Build,
     pub(super) interrupts: tokio::sync::watch::Receiver<Option<Exit>>,
 }
 
@@ -93,7 +95,9 @@ pub(super) async fn record(test: &Test, folder: &RunFolder) -> Result<Recorded> 
         Arc::clone(&stage.log),
         stage.interrupted.clone(),
     );
-    let version = fetch::about_to_run(system, test.program())?;
+    let version_output = fetch::version_output(system, test.program());
+    let version = fetch::checked_version(system, version_output.as_deref())?;
+    let build = crate::build::current(test, version_output.as_deref())?;
     let logs = capture_logs(test, folder, &cluster, clock)?;
     stage.client_errors = Some(logs.errors.clone());
     let ear = capture::begin(test, clock);
@@ -169,6 +173,7 @@ pub(super) async fn record(test: &Test, folder: &RunFolder) -> Result<Recorded> 
         file_events: cluster.network().events().recorded_files(),
         teardown,
         version,
+        build,
         interrupts,
     })
 }

@@ -41,6 +41,7 @@ pub use crash_points::CrashPoint;
 pub use record::{Failed, Found, Record, Seen};
 use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_reports::assessment::Assessment;
+use splitbrain_reports::build::Build;
 use splitbrain_systems::System;
 
 use self::corpus::Corpus;
@@ -144,6 +145,9 @@ pub struct HuntOptions {
     /// Seed of the search. Process timing varies, so the same seed may give different results [default: random]
     #[arg(long, value_name = "N")]
     seed: Option<u64>,
+    /// Label of the tested build in the results, such as a commit ID
+    #[arg(long, value_name = "LABEL")]
+    build: Option<String>,
     /// Directory in which runs are stored
     #[arg(long, value_name = "DIR", default_value = config::defaults::STORE_DEFAULT)]
     store: PathBuf,
@@ -213,13 +217,15 @@ pub fn hunt(options: &HuntOptions) -> Result<Exit> {
     };
     let plain = plain_name(&subject);
     let named_system = asked_for.filter(|_| named.is_none()).unwrap_or(system.name());
-    let scale = TimeScale::of(&config::configure(TestOptions {
+    let test = config::configure(TestOptions {
         system: Some(named_system.to_owned()),
         nodes: Some(field.sizes[0]),
         failover_time: options.failover_time,
         upgrade_to: options.upgrade_to.clone(),
+        build: options.build.clone(),
         ..settings
-    })?)?;
+    })?;
+    let scale = TimeScale::of(&test)?;
     // Maelstrom programs fail over within a second or two, and the results of a test suite count only at speed 1.
     let is_server = system
         .spec()
@@ -249,6 +255,9 @@ pub fn hunt(options: &HuntOptions) -> Result<Exit> {
             .iter()
             .map(|target| format!("--upgrade-to={target}")),
     );
+    arguments.extend(options.build.iter().map(|label| format!("--build={label}")));
+    // If the system cannot be provided, the first run reports why.
+    let build = splitbrain_runner::build::of_test(&test).ok();
     // The simulator has its own words for faults, workloads and settings.
     let is_whole = options.nemesis.is_empty()
         && options.workload.is_empty()
@@ -278,7 +287,7 @@ pub fn hunt(options: &HuntOptions) -> Result<Exit> {
             search.tidy();
         })?,
     };
-    finish(options, search, subject, stop)
+    finish(options, search, subject, build, stop)
 }
 
 /// Rejects faults and budgets that no hunt can have.
@@ -326,6 +335,8 @@ pub(crate) fn memory(store: &Path, subject: &str) -> PathBuf {
 struct Saved<'a> {
     #[serde(flatten)]
     record: &'a Record,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    build: Option<Build>,
     /// What all runs observed. `findings` was released for `--keep-going`.
     assessment: &'a Assessment,
     top_speed: u32,
@@ -369,11 +380,18 @@ fn summary(record: &Record, distinct: &[findings::Finding], assessment: &Assessm
 }
 
 /// Reports the results, and shrinks the finding.
-fn finish(options: &HuntOptions, search: Search<'_>, subject: String, stop: Stop) -> Result<Exit> {
+fn finish(
+    options: &HuntOptions,
+    search: Search<'_>,
+    subject: String,
+    build: Option<Build>,
+    stop: Stop,
+) -> Result<Exit> {
     let record = search.record(subject);
     let assessment = search.observed.assessment(&record);
     let saved = Saved {
         record: &record,
+        build,
         assessment: &assessment,
         top_speed: search.top_speed,
         omitted: search.omitted(),

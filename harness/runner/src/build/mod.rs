@@ -1,0 +1,192 @@
+//! Identifies the build of the system under test: the output of its version command, and a digest of its code.
+
+mod code;
+
+use std::net::IpAddr;
+use std::path::Path;
+
+use splitbrain_consensus::NodeId;
+use splitbrain_drivers::secrets::redact;
+use splitbrain_reports::build::Build;
+use splitbrain_systems::{NodeAddrs, NodePlan, NodeSpec, Site, System, SystemSpec, Task, Volume};
+
+use crate::cluster::container;
+use crate::config::options::TestOptions;
+use crate::config::test_file::Test;
+use crate::config::upgrade::upgraded;
+use crate::config::{catalog, configure};
+use crate::failure::{Failure, Result};
+use crate::fetch::{self, image};
+use code::{Code, THIS_PROGRAM};
+
+/// The length limit of a version, in bytes.
+const VERSION_BYTES_MAX: usize = 2048;
+/// The data directory in the commands that are examined. No file can exist below it.
+const NO_DATA: &str = "/dev/null/data";
+
+/// The build that a run with these options records. It downloads what that run would, but starts no cluster.
+///
+/// # Errors
+/// [`Failure::Usage`] if the options are invalid, and [`Failure::Host`] if a download fails.
+pub fn identify(options: TestOptions) -> Result<Build> {
+    of_test(&configure(options)?)
+}
+
+/// The same for options that are already resolved.
+///
+/// # Errors
+/// As [`identify`].
+pub fn of_test(test: &Test) -> Result<Build> {
+    for test in [test].into_iter().chain(&upgraded(test)?) {
+        catalog::provide(test.system()?, test.program())?;
+        container::provide(test)?;
+    }
+    let output = fetch::version_output(test.system()?, test.program());
+    current(test, output.as_deref())
+}
+
+/// The build of a system that is installed, given the output of its version command.
+pub(crate) fn current(test: &Test, version_output: Option<&str>) -> Result<Build> {
+    let mut build = Build::default();
+    if !test.is_external() {
+        let mut code = Code::default();
+        for test in [test].into_iter().chain(&upgraded(test)?) {
+            add_system(&mut code, test)?;
+        }
+        build.digest = code.digest();
+    }
+    // The secrets are known only now that the templates have been rendered.
+    build.version = version_output.and_then(version);
+    build.label = test
+        .build_label
+        .as_deref()
+        .map(|label| redact(label).into_owned());
+    Ok(build)
+}
+
+/// The output of a version command without what differs between two invocations or must not be stored.
+fn version(output: &str) -> Option<String> {
+    // The JVM's warnings begin with its uptime: `[0.002s][warning]`.
+    let is_jvm_log = |line: &&str| line.starts_with('[') && line.contains("s][");
+    let lines: Vec<&str> = output.lines().filter(|line| !is_jvm_log(line)).collect();
+    let text = redact(lines.join("\n").trim()).into_owned();
+    let text = text[..text.floor_char_boundary(VERSION_BYTES_MAX)].trim_end();
+    (!text.is_empty()).then(|| text.to_owned())
+}
+
+/// Adds the code of a cluster. Its size, seed and directories are fixed, so that only the options of the system matter.
+fn add_system(code: &mut Code, test: &Test) -> Result<()> {
+    let (system, options) = (test.system()?, Vec::from_iter(test.options.clone()));
+    let prefix = system.spec().and_then(fetch::packages::prefix);
+    let default = system.spec().and_then(SystemSpec::with_default_release);
+    let default = default.as_ref().map(catalog::of_spec).transpose()?;
+    let releases = [system].into_iter().chain(default);
+    let releases = releases.filter_map(|it| Some(it.properties().release?.folder.clone()));
+    code.set_downloads(releases.chain(prefix.clone()));
+    code.set_sources(
+        system
+            .spec()
+            .filter(|spec| spec.path().is_some())
+            .map(|spec| &*spec.folder),
+    );
+    let Some(spec) = system.spec().filter(|spec| !spec.processes.is_empty()) else {
+        code.add_process(&node_task(system, test, &options));
+        return Ok(());
+    };
+    let site = Site {
+        data: &|_| NO_DATA.into(),
+        ..Site::sample(spec.default_nodes(), &options, prefix.as_deref())
+    };
+    let plan = spec.plan(catalog::driver(spec)?, &site, 0, 0);
+    for node in plan.map_err(|error| Failure::Usage(spec.explain(&error)))?.nodes {
+        add_node(code, &node)?;
+    }
+    for path in prefix.iter().chain(&spec.server_path(&options)) {
+        code.add_program(path);
+    }
+    Ok(())
+}
+
+/// The command of a system that has a single one.
+fn node_task(system: &dyn System, test: &Test, options: &[(String, String)]) -> Task {
+    let id = NodeId(1);
+    let nodes = [1, 2, 3].map(|id| NodeAddrs::at(NodeId(id), IpAddr::from([10, 77, 0, id as u8])));
+    let command = system.node_command(&NodeSpec {
+        binary: Path::new(THIS_PROGRAM),
+        id,
+        nodes: &nodes,
+        members: &nodes.each_ref().map(|node| node.id),
+        observers: &[],
+        data: Path::new(NO_DATA),
+        seed: 0,
+        mutant: None,
+        options,
+        log: "error",
+        clock_control: None,
+        services: None,
+        program: test.program(),
+    });
+    let text = |word: &std::ffi::OsStr| word.to_string_lossy().into_owned();
+    let mut words = [command.get_program()]
+        .into_iter()
+        .chain(command.get_args())
+        .map(text);
+    if test.maelstrom().is_some() {
+        // The host of a Maelstrom program belongs to the harness.
+        words.find(|word| word == "--");
+    }
+    let env = command.get_envs();
+    Task {
+        words: words.collect(),
+        env: env
+            .filter_map(|(name, value)| Some((text(name), text(value?))))
+            .collect(),
+        ..Task::default()
+    }
+}
+
+fn add_node(code: &mut Code, node: &NodePlan) -> Result<()> {
+    let Some(container) = &node.container else {
+        node.processes.iter().for_each(|task| code.add_process(task));
+        // A set-up command may copy the program into the data directory.
+        for word in node.before_start.iter().flat_map(|task| &task.words) {
+            code.add_named_files(word);
+        }
+        return Ok(());
+    };
+    let image = image::get(&container.image, &container.build, &node.dir)?;
+    code.add_name(&image.id);
+    let workdir = match container.workdir.as_str() {
+        "" => image.config["WorkingDir"].as_str().unwrap_or_default(),
+        own => own,
+    };
+    let of_image = ["Entrypoint", "Cmd"].map(|key| image.config[key].as_array());
+    let of_image = of_image
+        .into_iter()
+        .flatten()
+        .flatten()
+        .filter_map(|word| word.as_str());
+    let own = node.processes.iter().flat_map(|task| &task.words);
+    let own = own
+        .chain(container.entrypoint.iter().flatten())
+        .map(String::as_str);
+    let named = own.chain(of_image).flat_map(code::paths_in);
+    let named: Vec<_> = named
+        .map(|path| Path::new("/").join(workdir).join(path))
+        .collect();
+    let volumes = container.volumes.iter().map(|text| Volume::parse(text));
+    for volume in volumes.filter(Volume::is_bind) {
+        let source = node.dir.join(volume.source);
+        code.add_file(&source);
+        for path in named
+            .iter()
+            .filter_map(|path| path.strip_prefix(volume.target).ok())
+        {
+            code.add_file(&source.join(path));
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests;
