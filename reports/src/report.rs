@@ -53,12 +53,18 @@ pub struct RunData<'a> {
     pub configuration: &'a [(String, String)],
     /// The log files of the nodes, as paths relative to the page.
     pub logs: &'a [String],
+    /// The page of the campaign that the run belongs to, relative to this one.
+    pub dashboard: Option<&'a str>,
     /// Unlike `#[non_exhaustive]`, this allows the struct update syntax in other crates.
     #[doc(hidden)]
     pub non_exhaustive: (),
 }
 
 impl<'a> RunData<'a> {
+    pub(crate) fn dashboard_href(&self) -> Option<String> {
+        self.dashboard.map(crate::page::href)
+    }
+
     /// A run without any other data. Use it with the struct update syntax, because releases add fields.
     #[must_use]
     pub fn new(results: &'a RunResults, history: &'a History) -> Self {
@@ -75,6 +81,7 @@ impl<'a> RunData<'a> {
             concurrency: 0,
             configuration: &[],
             logs: &[],
+            dashboard: None,
             non_exhaustive: (),
         }
     }

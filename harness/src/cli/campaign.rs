@@ -6,17 +6,20 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 
+use crate::campaign::expiry::expire;
 use crate::campaign::file::CampaignFile;
-use crate::campaign::findings::{FailOn, Findings};
+use crate::campaign::findings::FailOn;
 use crate::campaign::folder::CampaignFolder;
-use crate::campaign::night::Night;
+use crate::campaign::known_issues::KnownIssues;
 use crate::campaign::nightly::{self, Nightly};
 use crate::campaign::nights::Nights;
-use crate::campaign::outputs::{self, STEP_SUMMARY_MAX};
-use crate::campaign::page;
+use crate::campaign::outputs::STEP_SUMMARY_MAX;
+use crate::campaign::page::{self, Dashboards};
 use crate::campaign::partition::Partition;
 use crate::campaign::plan::Plan;
+use crate::campaign::report::{Report, Selection};
 use crate::campaign::run::{self, RunOptions};
+use crate::campaign::setup::create_night;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output;
@@ -68,13 +71,57 @@ pub(super) struct NightlyArgs {
     execution: Execution,
     #[command(flatten)]
     reporting: Reporting,
+    #[command(flatten)]
+    expiry: Expiry,
 }
 
 fn nightly(args: &NightlyArgs) -> Result<Exit> {
-    let file = CampaignFile::read(&args.file)?.with_speed(args.speed);
-    let default = || Path::new("nights").join(&file.name);
-    let directory = Nightly::open(&args.output.clone().unwrap_or_else(default))?;
-    let (tonight, plan) = directory.tonight(&file, args.new)?;
+    args.reporting.outputs.remove()?;
+    let directory = |name: &str| {
+        args.output
+            .clone()
+            .unwrap_or_else(|| Path::new("nights").join(name))
+    };
+    let file = CampaignFile::read(&args.file);
+    let name = file
+        .as_ref()
+        .map(|file| file.name.clone())
+        .ok()
+        .or_else(|| CampaignFile::name_in(&args.file));
+    let Some(path) = name
+        .map(|name| directory(&name))
+        .or(args.output.clone())
+        .filter(|it| file.is_ok() || it.is_dir())
+    else {
+        return file.map(|_| Exit::Pass);
+    };
+    let directory = Nightly::open(&path)?;
+    let result = file.and_then(|file| execute_nightly(args, &file.with_speed(args.speed), &directory));
+    result.inspect_err(|failure| {
+        mark_unfinished(
+            args,
+            &directory,
+            format!("The latest campaign run failed: {failure}."),
+        )
+    })
+}
+
+/// Makes the dashboard say why it shows an earlier run. If that fails too, the first problem is the one to report.
+fn mark_unfinished(args: &NightlyArgs, directory: &Nightly, why: String) {
+    let mut dashboards = Dashboards::default();
+    dashboards.known_issues = args.reporting.known_issues.read().unwrap_or_default();
+    dashboards.unfinished = Some(why);
+    if dashboards.write(&directory.database()).is_err() {
+        for name in ["campaign.html", "campaign.json"] {
+            let _ = std::fs::remove_file(directory.database().with_file_name(name));
+        }
+    }
+}
+
+fn execute_nightly(args: &NightlyArgs, file: &CampaignFile, directory: &Nightly) -> Result<Exit> {
+    let mut dashboards = Dashboards::default();
+    dashboards.known_issues = args.reporting.known_issues.read()?;
+    let (tonight, plan) = directory.for_build(file, args.execution.build.as_deref(), args.new)?;
     let label = &plan.header.night;
     if nightly::is_merged(&tonight) && !args.execution.retry_harness_errors {
         output::note(&format!("the run {label} has finished; --new starts another"));
@@ -84,8 +131,15 @@ fn nightly(args: &NightlyArgs) -> Result<Exit> {
             "campaign run {label}: {units} in {}",
             tonight.path().display()
         ));
+        // Before it begins, because a killed process cannot do this.
+        mark_unfinished(
+            args,
+            directory,
+            format!("The campaign run {label} has not finished."),
+        );
         if let Some(interrupted) = args.execution.run(&tonight, &plan, Partition::WHOLE)? {
-            let has_violation = Night::of_folder(&tonight)?.violations().next().is_some();
+            let report = Report::of_directory(&tonight, Partition::WHOLE, &dashboards.known_issues)?;
+            let has_violation = report.exit(FailOn::Violation)? == Exit::Violation;
             return Ok(if has_violation {
                 Exit::Violation
             } else {
@@ -95,9 +149,18 @@ fn nightly(args: &NightlyArgs) -> Result<Exit> {
     }
     directory.merge(&tonight)?;
     let database = directory.database();
-    let findings = findings(&database, Some(&file.name), Some(label), None)?;
-    let mut exit = args.reporting.report(&findings)?;
-    match page::of_nights(&database) {
+    let mut selection = Selection::default();
+    (selection.campaign, selection.night) = (Some(file.name.as_str()), Some(label.as_str()));
+    let mut exit = args.reporting.report(&Report::of_database(
+        &database,
+        selection,
+        &dashboards.known_issues,
+    )?)?;
+    match args
+        .expiry
+        .apply(&database)
+        .and_then(|()| dashboards.write(&database))
+    {
         Ok(_) if args.reporting.outputs.json => {}
         Ok(pages) => pages
             .iter()
@@ -125,6 +188,12 @@ pub(super) struct PlanArgs {
     /// Override the first seed of each matrix
     #[arg(long, value_name = "N")]
     first_seed: Option<u64>,
+    /// Draw the first seed at random, so that every night tests other schedules
+    #[arg(long, conflicts_with = "first_seed")]
+    fresh_seeds: bool,
+    /// Campaign database whose bugs the run replays; created if missing
+    #[arg(long, value_name = "FILE")]
+    database: Option<PathBuf>,
     /// Run the clocks of all matrices N times as fast (see `run --speed`) [default: their `run.speed`, or 1]
     #[arg(long, value_name = "N|auto", allow_negative_numbers = true)]
     speed: Option<crate::config::Speed>,
@@ -133,8 +202,11 @@ pub(super) struct PlanArgs {
 fn plan(args: &PlanArgs) -> Result<Exit> {
     let file = CampaignFile::read(&args.file)?.with_speed(args.speed);
     let night = args.night.clone().unwrap_or_else(|| Utc::now().date());
-    let plan = Plan::make(&file, &night, args.first_seed)?;
-    let folder = CampaignFolder::plan(&args.output, &plan)?;
+    let first_seed = args
+        .first_seed
+        .or_else(|| args.fresh_seeds.then(crate::config::draw_seed));
+    let plan = Plan::make(&file, &night, first_seed)?;
+    let folder = create_night(&args.output, &file, &plan, args.database.as_deref())?;
     output::print(&format!(
         "{}\n{} of {}, campaign run {night}; plan {}\n",
         folder.plan_file().display(),
@@ -173,6 +245,9 @@ struct Execution {
     /// Rerun the units that ended with a harness error and without a finding
     #[arg(long)]
     retry_harness_errors: bool,
+    /// Label of the tested build in the results, such as a commit ID
+    #[arg(long, value_name = "LABEL")]
+    build: Option<String>,
 }
 
 impl Execution {
@@ -185,6 +260,9 @@ impl Execution {
             keep: self.keep,
             retries_harness_errors: self.retry_harness_errors,
         };
+        if let Some(label) = &self.build {
+            run::label_builds(folder, plan, label)?;
+        }
         let interrupted = run::run(folder, plan, &options)?;
         if interrupted.is_some() {
             output::note("interrupted; rerun the same command to continue");
@@ -207,12 +285,11 @@ fn run(args: &RunArgs) -> Result<Exit> {
         },
     };
     let interrupted = args.execution.run(&folder, &plan, partition)?;
-    let night = Night::of_folder(&folder)?.part(partition);
-    let exit = night.exit().worst(interrupted.unwrap_or(Exit::Pass));
-    output::print(&outputs::text(
-        &Findings::of_night(night, Some(&args.dir)),
-        output::width(),
-    ));
+    let report = Report::of_directory(&folder, partition, &KnownIssues::default())?;
+    let exit = report
+        .exit(FailOn::Unknown)?
+        .worst(interrupted.unwrap_or(Exit::Pass));
+    output::print(&report.text(output::width()));
     // What was found stays what it is, whether it can be drawn or not.
     match page::of_folder(&folder, partition) {
         Ok(page) => {
@@ -251,7 +328,37 @@ struct Reporting {
     #[arg(long, value_name = "WHAT", value_enum, default_value_t)]
     fail_on: FailOn,
     #[command(flatten)]
+    known_issues: KnownIssuesFile,
+    #[command(flatten)]
     outputs: Outputs,
+}
+
+#[derive(Args, Debug)]
+struct KnownIssuesFile {
+    /// File of acknowledged bugs, which do not cause a nonzero exit code
+    #[arg(long, value_name = "FILE")]
+    known_issues: Option<PathBuf>,
+}
+
+impl KnownIssuesFile {
+    fn read(&self) -> Result<KnownIssues> {
+        self.known_issues
+            .as_deref()
+            .map_or_else(|| Ok(KnownIssues::default()), KnownIssues::read)
+    }
+}
+
+#[derive(Args, Debug)]
+struct Expiry {
+    /// Remove the runs of nights older than N days, except one example of each open bug [default: keep all]
+    #[arg(long, value_name = "N")]
+    keep_days: Option<u32>,
+}
+
+impl Expiry {
+    fn apply(&self, database: &Path) -> Result<()> {
+        self.keep_days.map_or(Ok(()), |days| expire(database, days))
+    }
 }
 
 /// What is written besides.
@@ -274,70 +381,70 @@ struct Outputs {
     prometheus: Option<PathBuf>,
 }
 
+impl Outputs {
+    /// Removes the files of an earlier command, so that they do not look current if this one fails.
+    fn remove(&self) -> Result<()> {
+        let paths = [&self.junit, &self.markdown, &self.prometheus]
+            .into_iter()
+            .flatten();
+        let mut files = paths.filter(|path| path.symlink_metadata().is_ok_and(|it| it.is_file()));
+        files.try_for_each(|path| {
+            std::fs::remove_file(path).map_err(|error| Failure::not_writable(path, &error))
+        })
+    }
+}
+
 fn status(args: &StatusArgs) -> Result<Exit> {
-    let findings = if args.from.is_dir() {
+    args.reporting.outputs.remove()?;
+    let known = args.reporting.known_issues.read()?;
+    let report = if args.from.is_dir() {
         if args.campaign.is_some() || args.night.is_some() || args.baseline.is_some() {
             return Err(Failure::Usage(
                 "--campaign, --night and --baseline require the database that `splitbrain campaign merge` writes"
                     .to_owned(),
             ));
         }
-        Findings::of_night(
-            Night::of_folder(&CampaignFolder::open(&args.from)?)?,
-            Some(&args.from),
-        )
+        Report::of_directory(&CampaignFolder::open(&args.from)?, Partition::WHOLE, &known)?
     } else {
-        let [campaign, night, baseline] = [&args.campaign, &args.night, &args.baseline].map(Option::as_deref);
-        findings(&args.from, campaign, night, baseline)?
+        let mut selection = Selection::default();
+        [selection.campaign, selection.night, selection.baseline] =
+            [&args.campaign, &args.night, &args.baseline].map(Option::as_deref);
+        Report::of_database(&args.from, selection, &known)?
     };
-    args.reporting.report(&findings)
-}
-
-/// The findings of one run in a database.
-fn findings(
-    database: &Path,
-    campaign: Option<&str>,
-    night: Option<&str>,
-    baseline: Option<&str>,
-) -> Result<Findings> {
-    let file = Nights::open(database)?;
-    let mut findings = Findings::of_nights(file.of_campaign(campaign)?, night, baseline)?;
-    let header = &findings.night.plan.header;
-    let folders = file.folders(&header.campaign, &header.night)?;
-    let here = database.parent().unwrap_or(Path::new(""));
-    findings.folders = folders.iter().map(|folder| here.join(folder)).collect();
-    Ok(findings)
+    args.reporting.report(&report)
 }
 
 impl Reporting {
     /// Prints and writes the findings, and returns their exit code.
-    fn report(&self, findings: &Findings) -> Result<Exit> {
-        let exit = findings.exit(self.fail_on)?;
-        write(findings, &self.outputs)?;
+    fn report(&self, report: &Report) -> Result<Exit> {
+        let exit = report.exit(self.fail_on)?;
+        write(report, &self.outputs)?;
         if self.outputs.json {
-            output::print(&findings.json());
+            output::print(&report.json());
         } else {
-            output::print(&outputs::text(findings, output::width()));
+            output::print(&report.text(output::width()));
         }
-        let strict = findings.night.exit();
+        let strict = crate::run::exit(report.verdict());
         if exit != strict {
             // Otherwise a failing verdict and an exit code of 0 would contradict each other.
             let (code, strict) = (exit.code(), strict.code());
-            output::note(&format!("exit code {code} by --fail-on; without it, {strict}"));
+            output::note(&format!(
+                "exit code {code} by --fail-on and --known-issues; without them, {strict}"
+            ));
         }
         Ok(exit)
     }
 }
 
-fn write(findings: &Findings, outputs: &Outputs) -> Result<()> {
+fn write(report: &Report, outputs: &Outputs) -> Result<()> {
     if let Some(path) = &outputs.junit {
-        RunFolder::write(path, outputs::junit(findings)?.as_bytes())?;
+        RunFolder::write(path, report.junit()?.as_bytes())?;
     }
     if let Some(path) = &outputs.markdown {
-        RunFolder::write(path, outputs::markdown(findings, usize::MAX).as_bytes())?;
+        RunFolder::write(path, report.markdown(usize::MAX).as_bytes())?;
     }
     if let Some(path) = &outputs.prometheus {
-        RunFolder::write(path, outputs::prometheus(findings).as_bytes())?;
+        RunFolder::write(path, report.prometheus().as_bytes())?;
     }
     if let Some(path) = &outputs.step_summary {
         // The limit is that of the whole file, to which earlier commands of the step may have written.
@@ -346,7 +453,7 @@ fn write(findings: &Findings, outputs: &Outputs) -> Result<()> {
         let left = STEP_SUMMARY_MAX.saturating_sub(usize::try_from(there).unwrap_or(usize::MAX));
         let file = std::fs::OpenOptions::new().create(true).append(true).open(path);
         let mut file = file.map_err(|error| fail(&error))?;
-        let text = outputs::markdown(findings, left);
+        let text = report.markdown(left);
         if text.len() > left {
             output::note(&format!(
                 "note: {} is too large to append a summary",
@@ -368,9 +475,15 @@ pub(super) struct MergeArgs {
     /// Campaign database; created if missing
     #[arg(long, short, value_name = "FILE")]
     output: PathBuf,
+    #[command(flatten)]
+    known_issues: KnownIssuesFile,
+    #[command(flatten)]
+    expiry: Expiry,
 }
 
 fn merge(args: &MergeArgs) -> Result<Exit> {
+    let mut dashboards = Dashboards::default();
+    dashboards.known_issues = args.known_issues.read()?;
     // `nights/*` names what searches have learned as well.
     let several = args.dirs.len() > 1;
     let dirs = args
@@ -382,7 +495,8 @@ fn merge(args: &MergeArgs) -> Result<Exit> {
     // If it cannot take them in, the file stays, without nights: another merge may be at work on it.
     Nights::create(&args.output)?.merge(&folders)?;
     output::print(&format!("{}\n", args.output.display()));
-    for page in page::of_nights(&args.output)? {
+    args.expiry.apply(&args.output)?;
+    for page in dashboards.write(&args.output)? {
         output::print(&format!("{}\n", page.display()));
     }
     Ok(Exit::Pass)

@@ -176,7 +176,7 @@ pub(super) struct StripCell {
     pub(super) words: String,
 }
 
-/// A row for each system: what its runs came to, night by night.
+/// A row for each test, with its results by night.
 pub(super) fn systems(nights: &[Night]) -> Vec<Strip> {
     strips(nights, false, |night, counts| {
         let Some(worst) = counts.worst() else {
@@ -247,16 +247,19 @@ fn nothing(night: &str) -> StripCell {
 }
 
 fn strips(nights: &[Night], planted: bool, cell: impl Fn(&str, &Counts) -> StripCell) -> Vec<Strip> {
-    let mut subjects: BTreeMap<&str, Vec<Counts>> = BTreeMap::new();
+    let mut subjects: BTreeMap<String, Vec<Counts>> = BTreeMap::new();
     for (at, night) in nights.iter().enumerate() {
         for unit in night.units.iter().filter(|unit| unit.planted == planted) {
-            let counts = subjects.entry(&unit.subject);
+            let counts = subjects.entry(match planted {
+                true => unit.subject.clone(),
+                false => format!("{}: {}, {}", unit.subject, unit.faults, unit.workload),
+            });
             let counts = counts.or_insert_with(|| vec![Counts::default(); nights.len()]);
             counts[at].add(unit.state);
         }
     }
-    let strip = |(name, counts): (&str, Vec<Counts>)| Strip {
-        name: name.to_owned(),
+    let strip = |(name, counts): (String, Vec<Counts>)| Strip {
+        name,
         cells: nights
             .iter()
             .zip(&counts)

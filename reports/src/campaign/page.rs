@@ -3,6 +3,7 @@
 use askama::Template;
 use splitbrain_checker::stats::quantile;
 
+use super::dashboard::Dashboard;
 use super::grid::{self, Matrix, MatrixRow, Strip};
 use super::listing::{self, Listed};
 use super::nights::NightFigures;
@@ -13,7 +14,7 @@ use crate::page::{Badge, Fact, PlotView, href, json_for_script, verdict_badge};
 use crate::plots;
 
 /// More nights than this have no place side by side; the oldest are left out.
-const NIGHTS_MAX: usize = 60;
+pub const NIGHTS_MAX: usize = 60;
 /// More failures than this nobody reads; those that matter least are left out.
 const FAILURES_MAX: usize = 400;
 
@@ -21,48 +22,59 @@ const FAILURES_MAX: usize = 400;
 /// pages of the runs that are kept.
 #[must_use]
 pub fn campaign_page(campaign: &Campaign) -> String {
-    let earlier = campaign.nights.len().saturating_sub(NIGHTS_MAX);
-    let shown = Campaign {
-        nights: campaign.nights[earlier..].to_vec(),
-        ..campaign.clone()
-    };
-    let campaign = &shown;
-    let nights: Vec<NightFigures> = campaign.nights.iter().map(NightFigures::new).collect();
-    let matrix = Matrix::new(&campaign.nights);
-    let (data, listed) = listing::data(campaign, &matrix);
-    let page = Page {
-        policy: assets::policy(&assets::CAMPAIGN_SCRIPTS, &assets::CAMPAIGN_STYLES),
-        styles: &assets::CAMPAIGN_STYLES,
-        scripts: &assets::CAMPAIGN_SCRIPTS,
-        campaign,
-        verdict: verdict_badge(campaign.verdict),
-        night: campaign.nights.last().map_or("", |night| night.name.as_str()),
-        earlier,
-        facts: facts(campaign, nights.last()),
-        rows: matrix.tonight(),
-        matrix: &matrix,
-        verdicts: verdicts(campaign),
-        systems: grid::systems(&campaign.nights),
-        planted: grid::planted(&campaign.nights),
-        failures: campaign
-            .failures
-            .iter()
-            .take(FAILURES_MAX)
-            .map(FailureRow::new)
-            .collect(),
-        clean_failed: has_violation(campaign, false),
-        violated: has_violation(campaign, false) || has_violation(campaign, true),
-        failures_left: campaign.failures.len().saturating_sub(FAILURES_MAX),
-        plots: plots::campaign_plots(&nights)
-            .into_iter()
-            .map(PlotView::new)
-            .collect(),
-        figures: nights.iter().map(FiguresRow::new).collect(),
-        left_out: left_out(&listed),
-        units: count(listed.of as u64),
-        data: json_for_script(&data),
-    };
-    page.render().expect("rendering into a String cannot fail")
+    Dashboard::from(campaign.clone()).page()
+}
+
+impl Dashboard {
+    /// The page, as [`campaign_page`] describes it. Only the last [`NIGHTS_MAX`] nights need their units.
+    #[must_use]
+    #[expect(clippy::missing_panics_doc, reason = "rendering into a String cannot fail")]
+    pub fn page(&self) -> String {
+        let campaign = &self.campaign;
+        let earlier = campaign.nights.len().saturating_sub(NIGHTS_MAX);
+        let shown = Campaign {
+            nights: campaign.nights[earlier..].to_vec(),
+            ..campaign.clone()
+        };
+        let campaign = &shown;
+        let nights: Vec<NightFigures> = campaign.nights.iter().map(NightFigures::new).collect();
+        let matrix = Matrix::new(&campaign.nights);
+        let (data, listed) = listing::data(campaign, &matrix);
+        let page = Page {
+            policy: assets::policy(&assets::CAMPAIGN_SCRIPTS, &assets::CAMPAIGN_STYLES),
+            styles: &assets::CAMPAIGN_STYLES,
+            scripts: &assets::CAMPAIGN_SCRIPTS,
+            campaign,
+            dashboard: self,
+            verdict: verdict_badge(campaign.verdict),
+            night: campaign.nights.last().map_or("", |night| night.name.as_str()),
+            earlier,
+            facts: facts(campaign, nights.last()),
+            rows: matrix.tonight(),
+            matrix: &matrix,
+            verdicts: verdicts(campaign),
+            systems: grid::systems(&campaign.nights),
+            planted: grid::planted(&campaign.nights),
+            failures: campaign
+                .failures
+                .iter()
+                .take(FAILURES_MAX)
+                .map(FailureRow::new)
+                .collect(),
+            clean_failed: has_violation(campaign, false),
+            violated: has_violation(campaign, false) || has_violation(campaign, true),
+            failures_left: campaign.failures.len().saturating_sub(FAILURES_MAX),
+            plots: plots::campaign_plots(&nights)
+                .into_iter()
+                .map(PlotView::new)
+                .collect(),
+            figures: nights.iter().map(FiguresRow::new).collect(),
+            left_out: left_out(&listed),
+            units: count(listed.of as u64),
+            data: json_for_script(&data),
+        };
+        page.render().expect("rendering into a String cannot fail")
+    }
 }
 
 #[derive(Template)]
@@ -71,6 +83,7 @@ struct Page<'a> {
     policy: String,
     styles: &'static [&'static str],
     scripts: &'static [&'static str],
+    dashboard: &'a Dashboard,
     campaign: &'a Campaign,
     verdict: Badge,
     night: &'a str,
@@ -127,8 +140,7 @@ fn facts(campaign: &Campaign, tonight: Option<&NightFigures>) -> Vec<Fact> {
         return Vec::new();
     };
     let all = tonight.all();
-    let seen = clean_failures(campaign).filter(|failure| !matches!(failure.state, FailureState::Quiet(_)));
-    vec![
+    let mut facts = vec![
         fact(
             "Campaign run",
             tonight.name.clone(),
@@ -160,38 +172,19 @@ fn facts(campaign: &Campaign, tonight: Option<&NightFigures>) -> Vec<Fact> {
             count(tonight.clean.of(State::Violation)),
             "excluding mutants".into(),
         ),
-        fact("Distinct failures", count(seen.count() as u64), states(campaign)),
-        fact(
+    ];
+    if tonight.planted.total() > 0 {
+        let finished = format!(
+            "of {} finished",
+            plural(tonight.planted.finished(), "run", "runs")
+        );
+        facts.push(fact(
             "Mutants caught",
             count(tonight.planted.of(State::Violation)),
-            format!(
-                "of {} finished",
-                plural(tonight.planted.finished(), "run", "runs")
-            ),
-        ),
-    ]
-}
-
-fn clean_failures(campaign: &Campaign) -> impl Iterator<Item = &Failure> {
-    campaign.failures.iter().filter(|failure| !failure.planted)
-}
-
-/// What the failures of systems without a planted bug are, by number.
-fn states(campaign: &Campaign) -> String {
-    let count = |name: &str, is: fn(FailureState) -> bool| {
-        let found = clean_failures(campaign)
-            .filter(|failure| is(failure.state))
-            .count();
-        (found > 0).then(|| format!("{found} {name}"))
-    };
-    let all = [
-        count("new", |state| state == FailureState::New),
-        count("regressed", |state| state == FailureState::Regressed),
-        count("ongoing", |state| state == FailureState::Ongoing),
-        count("quiet", |state| matches!(state, FailureState::Quiet(_))),
-    ];
-    let all: Vec<String> = all.into_iter().flatten().collect();
-    all.join(" · ")
+            finished,
+        ));
+    }
+    facts
 }
 
 /// A row of the table of failures.

@@ -252,6 +252,7 @@ mod tests {
             concurrency: 4,
             configuration: &[],
             logs: &[],
+            dashboard: None,
             non_exhaustive: (),
         };
         select(&report, limit)

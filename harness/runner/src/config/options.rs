@@ -474,6 +474,17 @@ impl TestOptions {
         parse_command(line.split_whitespace()).map(Self::with_literal_commas)
     }
 
+    /// The options in the arguments of `run`.
+    ///
+    /// # Errors
+    /// [`Failure::Usage`] if they are invalid.
+    pub fn from_arguments(arguments: &[String]) -> Result<Self> {
+        let words = ["splitbrain", "run"]
+            .into_iter()
+            .chain(arguments.iter().map(String::as_str));
+        parse_command(words).map(Self::with_literal_commas)
+    }
+
     /// Turns `,,` in `--option` into a literal comma. clap has split the argument there, leaving an empty piece.
     #[must_use]
     pub fn with_literal_commas(mut self) -> Self {

@@ -75,6 +75,16 @@ fn at_receivers(folder: &RunFolder, history: &History) -> History {
     history
 }
 
+/// The path from a run to the page of the campaign whose directory contains it.
+fn dashboard(run: &RunFolder) -> Option<String> {
+    // The runs that `shrink` keeps for a campaign lie deepest.
+    let mut ways = (1..=8).map(|depth| "../".repeat(depth));
+    ways.find_map(|way| {
+        let link = std::fs::read_to_string(run.path().join(&way).join(crate::store::DASHBOARD_LINK)).ok()?;
+        Some(way + link.trim())
+    })
+}
+
 /// Writes `report.html`, `cause.json` and the plots.
 ///
 /// # Errors
@@ -111,7 +121,9 @@ pub(crate) fn store_report(
         .system()
         .is_ok_and(|system| system.properties().driver.routes_requests());
     let routed = is_routed.then(|| at_receivers(folder, &run.history));
+    let dashboard = dashboard(folder);
     let report = RunData {
+        dashboard: dashboard.as_deref(),
         title: &test.name,
         started: &test.started,
         version: &test.splitbrain,

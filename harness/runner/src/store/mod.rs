@@ -10,3 +10,5 @@ pub use directory::*;
 
 /// The message journal of a Maelstrom program, in the directory of each node.
 pub(crate) const JOURNAL: &str = "messages.tsv";
+/// The file in the directory of a nightly run that holds the relative path of its dashboard.
+pub const DASHBOARD_LINK: &str = "splitbrain-dashboard";

@@ -119,9 +119,23 @@ impl Symptom {
         symptom
     }
 
+    /// The start of its text, which selects it among the symptoms of a run.
+pub(crate) fn selector(&self) -> String {
+match self {
+Self::Updates => "updates".to_owned(),
+Self::StaleReads { subject, .. } | Self::MissedWrites { subject, .. } => format!("{subject} reads"),
+Self::Other { .. } => self.to_string(),
+}
+}
+
+/// Whether it matches symptoms that do not match each other.
+    pub(crate) fn is_vague(&self) -> bool {
+        matches!(self, Self::MissedWrites { .. })
+    }
+
     /// Takes over a matching symptom if that is more precise.
     pub(crate) fn refine(&mut self, other: &Self) {
-        if matches!(self, Self::MissedWrites { .. }) || *self == other.without_message() {
+        if self.is_vague() || *self == other.without_message() {
             self.clone_from(other);
         }
     }

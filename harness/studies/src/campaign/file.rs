@@ -146,6 +146,7 @@ const ELSEWHERE: &[(&str, &str)] = &[
     ),
     ("sights", "coverage is recorded by a [[hunt]]"),
     ("coverage", "coverage is recorded by a [[hunt]]"),
+    ("build", "give --build to `campaign nightly` or `campaign run`"),
     ("name", "the campaign names its runs"),
     ("store", "runs are stored in the campaign directory"),
 ];
@@ -181,6 +182,22 @@ impl CampaignFile {
             }
         }
         Ok(file)
+    }
+
+    /// The name in a file that may be invalid otherwise.
+    #[must_use]
+    pub fn name_in(path: &Path) -> Option<String> {
+        let text = input_file::read(path, CONFIG_MIB_MAX).ok()?;
+        let name = |line: &str| {
+            Some(
+                line.parse::<toml::Table>()
+                    .ok()?
+                    .get("name")?
+                    .as_str()?
+                    .to_owned(),
+            )
+        };
+        config::plain_name("campaign", text.lines().find_map(name)?).ok()
     }
 
     /// The campaign in a text.

@@ -15,7 +15,7 @@ use crate::failure::{Failure, Result};
 /// What makes a command fail, beside a failure of the host, which always does.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
 pub enum FailOn {
-    /// Violations that are not in the baseline
+    /// Bugs that appeared, returned or spread to another test since the baseline
     New,
     /// Any violation
     Violation,
@@ -82,7 +82,12 @@ impl Findings {
     ///
     /// # Errors
     /// [`Failure::Usage`] if there is no such night, or the baseline is not before it.
-    pub fn of_nights(mut nights: Vec<Night>, night: Option<&str>, baseline: Option<&str>) -> Result<Self> {
+    #[expect(clippy::needless_pass_by_value, reason = "the signature is released")]
+    pub fn of_nights(nights: Vec<Night>, night: Option<&str>, baseline: Option<&str>) -> Result<Self> {
+        Self::among(&nights, night, baseline)
+    }
+
+    pub(super) fn among(nights: &[Night], night: Option<&str>, baseline: Option<&str>) -> Result<Self> {
         let names: Vec<String> = nights
             .iter()
             .map(|night| night.plan.header.night.clone())
@@ -102,14 +107,13 @@ impl Findings {
                 names[baseline], names[at]
             )));
         }
-        nights.truncate(at + 1);
-        let sightings = sightings(&nights);
+        let sightings = sightings(&nights[..=at]);
         let is_new = |sighting: &&Sighting| match baseline {
             // What came back after quiet nights may well be another bug of the same kind.
             Some(baseline) => sighting.first_seen > names[baseline] || sighting.state == State::Regressed,
             None => matches!(sighting.state, State::New | State::Regressed),
         };
-        let night = nights.remove(at);
+        let night = nights[at].clone();
         let clean: Vec<&str> = night
             .clean_records()
             .flat_map(|(_, record)| record.failures())
@@ -131,7 +135,7 @@ impl Findings {
         })
     }
 
-    /// The exit code.
+    /// The exit code by signatures alone. [`Report::exit`](super::report::Report::exit) goes by bugs.
     ///
     /// # Errors
     /// [`Failure::Usage`] if nobody can tell what is new.
@@ -182,25 +186,29 @@ impl Findings {
     /// Never: all of it can be written as JSON.
     #[must_use]
     pub fn json(&self) -> String {
+        let data = self.data(self.verdict(), self.night.doubts());
+        serde_json::to_string(&data).expect("findings are plain data") + "\n"
+    }
+
+    pub(super) fn data(&self, verdict: RunVerdict, doubts: Vec<String>) -> impl Serialize {
         let header = &self.night.plan.header;
         let units = self.night.units().map(|(unit, result)| ToldUnit {
             unit,
             verdict: result.map_or("not-run", |record| verdict_name(record.verdict)),
             result,
         });
-        let told = Told {
+        Told {
             campaign: &header.campaign,
             night: &header.night,
             plan: &header.hash,
-            verdict: verdict_name(self.verdict()),
-            doubts: self.night.doubts(),
+            verdict: verdict_name(verdict),
+            doubts,
             tally: self.night.tally(),
             subjects: self.night.subjects(),
             signatures: self.sightings.as_deref(),
             new: self.new.as_deref(),
             units: units.collect(),
-        };
-        serde_json::to_string(&told).expect("findings are plain data") + "\n"
+        }
     }
 }
 

@@ -11,11 +11,14 @@
 
 #[cfg(test)]
 mod accumulation;
+mod builds;
 mod estimate;
+pub mod expiry;
 mod fields;
 pub mod file;
 pub mod findings;
 pub mod folder;
+pub mod known_issues;
 mod matrix;
 pub mod night;
 pub mod nightly;
@@ -27,11 +30,14 @@ pub mod plan;
 pub mod planned_file;
 mod progress;
 pub mod record;
+pub mod report;
 pub mod run;
 mod search;
+pub mod setup;
 pub mod sightings;
 pub mod signature;
 #[cfg(test)]
 mod synthetic;
+mod tracker;
 
 pub use crate::executor::status::roughly;

@@ -12,10 +12,12 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use super::builds::Builds;
 use super::file::CampaignFile;
 use super::folder::CampaignFolder;
 use super::nights::Nights;
 use super::plan::{Plan, check_night};
+use super::setup::{self, Setup};
 use crate::config::draw_seed;
 use crate::failure::{Failure, Result};
 use crate::output;
@@ -79,9 +81,22 @@ impl Nightly {
     /// # Errors
     /// [`Failure::Usage`] if the file is invalid, or the directory belongs to another campaign.
     pub fn tonight(&self, file: &CampaignFile, is_extra: bool) -> Result<(CampaignFolder, Plan)> {
+        self.for_build(file, None, is_extra)
+    }
+
+    /// The same for the build with this label. A changed build or campaign file gets a new run, also on the same date.
+    ///
+    /// # Errors
+    /// As [`Self::tonight`].
+    pub fn for_build(
+        &self,
+        file: &CampaignFile,
+        build: Option<&str>,
+        is_extra: bool,
+    ) -> Result<(CampaignFolder, Plan)> {
         let date = self.started.date();
         // An error in the file must not stay hidden until the next run is planned.
-        Plan::make(file, &date, None)?;
+        let fingerprint = setup::fingerprint(file)?;
         if let Some(latest) = &self.latest()? {
             let plan = Plan::read(&latest.plan_file())?;
             if plan.header.campaign != file.name {
@@ -95,7 +110,16 @@ impl Nightly {
             // A later date means that the process that held the lock was started after this one.
             let is_of_today = plan.header.night >= date;
             if !is_extra && (is_of_today || !is_merged(latest) && is_recent(latest)) {
-                return Ok((latest.clone(), plan));
+                let change = match Setup::read(latest)?.fingerprint {
+                    Some(known) if known != fingerprint => {
+                        Some("the campaign file or a system file has changed".to_owned())
+                    }
+                    _ => Builds::recorded(latest)?.and_then(|builds| builds.change(&plan, build)),
+                };
+                match change {
+                    Some(change) => output::note(&format!("{change}, so another run begins")),
+                    None => return Ok((latest.clone(), plan)),
+                }
             }
             // If it were merged now, its failures would count as known although nobody has seen them.
             if !is_merged(latest) {
@@ -108,7 +132,8 @@ impl Nightly {
         }
         let label = self.free_label(&file.name, &date)?;
         let plan = Plan::make(file, &label, Some(draw_seed()))?;
-        Ok((CampaignFolder::plan(&self.path.join(&label), &plan)?, plan))
+        let directory = setup::create_night(&self.path.join(&label), file, &plan, Some(&self.database()))?;
+        Ok((directory, plan))
     }
 
     /// Adds a finished run to the database.
@@ -138,19 +163,22 @@ impl Nightly {
             .find_map(|label| CampaignFolder::open(&self.path.join(label)).ok()))
     }
 
-    /// The label of a new run on this date: the date itself, then `DATE.2` to `DATE.9`.
+    /// The label of a new run on this date: the date itself, then `DATE.2` to `DATE.9`, and then `DATE.9010` and so on, which sort
+    /// after those.
     fn free_label(&self, campaign: &str, date: &str) -> Result<String> {
         // The database remembers runs whose directories were removed.
         let known = Nights::create(&self.database())?.labels(campaign)?;
-        let labels = [date.to_owned()]
-            .into_iter()
-            .chain((2..=9).map(|number| format!("{date}.{number}")));
+        let labels = [date.to_owned()].into_iter().chain(
+            (2..=9)
+                .chain(9010..=9999)
+                .map(|number| format!("{date}.{number}")),
+        );
         let is_free =
-            |label: &String| !known.contains(label) && CampaignFolder::open(&self.path.join(label)).is_err();
+            |label: &String| !known.contains(label) && !self.path.join(label).join("plan.jsonl").is_file();
         // Labels must sort in the order of the runs, even if an earlier one was removed.
         labels.rev().take_while(is_free).last().ok_or_else(|| {
             Failure::Usage(format!(
-                "{} already has nine runs on {date}; for more, use `splitbrain campaign plan --night {date}.HHMM`",
+                "{} already has 999 runs on {date}; choose another directory with -o DIR",
                 self.path.display()
             ))
         })

@@ -4,6 +4,7 @@
 //! twice, by two machines that shared no folder, both results are kept, and the worse one counts. A result that says that it
 //! stands in the place of others, of runs that the host had failed, is taken alone.
 
+mod events;
 mod folders;
 #[cfg(test)]
 mod tests;
@@ -13,6 +14,7 @@ use std::path::{Path, PathBuf};
 
 use rusqlite::{Connection, ErrorCode, OpenFlags, Transaction, TransactionBehavior, params};
 
+pub(super) use self::folders::relative;
 use super::folder::CampaignFolder;
 use super::night::Night;
 use super::plan::{Header, Plan, sha256};
@@ -21,8 +23,8 @@ use crate::failure::{Failure, Result};
 
 /// What SQLite keeps in the file's header, by which it is told from other databases: "SplB".
 const APPLICATION_ID: i64 = 0x5370_6c42;
-/// The version of the tables. 2 has one more than 1: where the runs of each night are.
-const VERSION: i64 = 2;
+/// The version of the schema. 2 added the table `folder`, and 3 the table `event`.
+const VERSION: i64 = 3;
 /// How long to wait for another merge into the same file.
 const PATIENCE: std::time::Duration = std::time::Duration::from_secs(60);
 
@@ -127,6 +129,7 @@ impl Nights {
             if tables == 0 {
                 transaction.execute_batch(TABLES)?;
                 transaction.execute_batch(folders::TABLE)?;
+                transaction.execute_batch(events::TABLE)?;
                 transaction.pragma_update(None, "application_id", APPLICATION_ID)?;
                 transaction.pragma_update(None, "user_version", VERSION)?;
             }
@@ -144,6 +147,7 @@ impl Nights {
         let add = |connection: &mut Connection| -> rusqlite::Result<()> {
             let transaction = connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
             transaction.execute_batch(folders::TABLE)?;
+            transaction.execute_batch(events::TABLE)?;
             transaction.pragma_update(None, "user_version", VERSION)?;
             transaction.commit()
         };
@@ -202,6 +206,7 @@ impl Nights {
                 )));
             }
             insert(&transaction, &night).map_err(fail)?;
+            events::merge(&transaction, &name, header, folder)?;
             let of_night = (header.campaign.as_str(), header.night.as_str());
             folders::note(&transaction, of_night, &self.path, folder).map_err(fail)?;
         }
@@ -255,7 +260,7 @@ impl Nights {
         read().map_err(|error| self.failure(&error))
     }
 
-    fn night(&self, campaign: &str, night: &str) -> Result<Night> {
+    pub(super) fn night(&self, campaign: &str, night: &str) -> Result<Night> {
         let damaged = |error: String| {
             Failure::Input(format!(
                 "{}: {campaign}, campaign run {night}: {error}",

@@ -8,14 +8,15 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
-use splitbrain_reports::campaign::{self as shown, campaign_page};
+use splitbrain_reports::campaign::{self as shown, Dashboard};
 use splitbrain_reports::results::RunVerdict;
 
-use super::findings::Findings;
 use super::folder::{CampaignFolder, write_durably};
+use super::known_issues::KnownIssues;
 use super::night::Night;
 use super::nights::Nights;
 use super::partition::Partition;
+use super::report::{Report, Selection};
 use super::sightings::{SeenShape, Sighting, State, sightings};
 use crate::config;
 use crate::failure::{Failure, Result};
@@ -93,7 +94,7 @@ pub fn of_folder(folder: &CampaignFolder, partition: Partition) -> Result<PathBu
     let is_shared = night.records.iter().enumerate().any(is_of_others);
     let partition = if is_shared { Partition::WHOLE } else { partition };
     let night = night.part(partition);
-    let findings = Findings::of_night(night.clone(), Some(folder.path()));
+    let report = Report::of_directory(folder, partition, &KnownIssues::default())?;
     let failures = sightings(std::slice::from_ref(&night));
     let mut places = Places::of(folder.path());
     places.add(&night.plan.header.night, vec![PathBuf::from(".")]);
@@ -103,7 +104,8 @@ pub fn of_folder(folder: &CampaignFolder, partition: Partition) -> Result<PathBu
         quoted(&folder.path().display().to_string())
     );
     let told = Told {
-        findings: &findings,
+        report: &report,
+        unfinished: None,
         nights: &[night],
         failures: &failures,
         places: &places,
@@ -122,65 +124,86 @@ pub fn of_folder(folder: &CampaignFolder, partition: Partition) -> Result<PathBu
 /// # Errors
 /// If the file cannot be read or a page not be written.
 pub fn of_nights(path: &Path) -> Result<Vec<PathBuf>> {
-    let file = Nights::open(path)?;
-    let campaigns = file.campaigns()?;
-    let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
-    let folder = folder.unwrap_or(Path::new("."));
-    let name = path
-        .file_name()
-        .unwrap_or_default()
-        .to_string_lossy()
-        .into_owned();
-    let is_of_another = |stem: &str| {
-        let there = Summary::read(&folder.join(format!("{stem}.json")));
-        there.is_some_and(|there| !there.is_of(&name, &campaigns))
-    };
-    let several = campaigns.len() > 1;
-    if several && !is_of_another("campaign") {
-        remove_stale(folder)?;
-    }
-    let mut pages = Vec::new();
-    for campaign in &campaigns {
-        let nights = file.of_campaign(Some(campaign))?;
-        let findings = Findings::of_nights(nights.clone(), None, None)?;
-        let mut places = Places::of(folder);
-        for night in &nights {
-            let name = &night.plan.header.night;
-            places.add(name, file.folders(campaign, name)?);
+    Dashboards::default().write(path)
+}
+
+/// What the pages of a database show beside its contents.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Dashboards {
+    /// The acknowledged bugs.
+    pub known_issues: KnownIssues,
+    /// Why the latest nightly run is not in the database. The pages then do not present an earlier verdict as current.
+    pub unfinished: Option<String>,
+}
+
+impl Dashboards {
+    /// Writes the pages of a database, as [`of_nights`] describes.
+    ///
+    /// # Errors
+    /// As that.
+    pub fn write(&self, path: &Path) -> Result<Vec<PathBuf>> {
+        let file = Nights::open(path)?;
+        let campaigns = file.campaigns()?;
+        let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
+        let folder = folder.unwrap_or(Path::new("."));
+        let name = path
+            .file_name()
+            .unwrap_or_default()
+            .to_string_lossy()
+            .into_owned();
+        let is_of_another = |stem: &str| {
+            let there = Summary::read(&folder.join(format!("{stem}.json")));
+            there.is_some_and(|there| !there.is_of(&name, &campaigns))
+        };
+        let several = campaigns.len() > 1;
+        if several && !is_of_another("campaign") {
+            remove_stale(folder)?;
         }
-        // It is to become the name of a file.
-        config::plain_name("campaign", campaign.clone())
-            .map_err(|failure| Failure::Input(format!("{}: {failure}", path.display())))?;
-        let mut stem = if several {
-            format!("campaign-{campaign}")
-        } else {
-            "campaign".to_owned()
-        };
-        if is_of_another(&stem) {
-            let file = path.file_stem().unwrap_or_default().to_string_lossy();
-            stem = format!("campaign-{file}-{campaign}");
+        let mut pages = Vec::new();
+        for campaign in &campaigns {
+            let nights = file.of_campaign(Some(campaign))?;
+            let report = Report::of_nights(&file, folder, &nights, Selection::default(), &self.known_issues)?;
+            let mut places = Places::of(folder);
+            for night in &nights {
+                let name = &night.plan.header.night;
+                places.add(name, file.folders(campaign, name)?);
+            }
+            // It is to become the name of a file.
+            config::plain_name("campaign", campaign.clone())
+                .map_err(|failure| Failure::Input(format!("{}: {failure}", path.display())))?;
+            let mut stem = if several {
+                format!("campaign-{campaign}")
+            } else {
+                "campaign".to_owned()
+            };
+            if is_of_another(&stem) {
+                let file = path.file_stem().unwrap_or_default().to_string_lossy();
+                stem = format!("campaign-{file}-{campaign}");
+            }
+            let which = if several {
+                format!(" --campaign {campaign}")
+            } else {
+                String::new()
+            };
+            let told = Told {
+                failures: report.findings.sightings.as_deref().unwrap_or_default(),
+                report: &report,
+                unfinished: self.unfinished.as_deref(),
+                nights: &nights,
+                places: &places,
+                is_alone: false,
+                file: Some(name.clone()),
+                part: None,
+                command: format!(
+                    "splitbrain campaign status {}{which}",
+                    quoted(&path.display().to_string())
+                ),
+            };
+            pages.push(told.write(folder, &stem)?);
         }
-        let which = if several {
-            format!(" --campaign {campaign}")
-        } else {
-            String::new()
-        };
-        let told = Told {
-            failures: findings.sightings.as_deref().unwrap_or_default(),
-            findings: &findings,
-            nights: &nights,
-            places: &places,
-            is_alone: false,
-            file: Some(name.clone()),
-            part: None,
-            command: format!(
-                "splitbrain campaign status {}{which}",
-                quoted(&path.display().to_string())
-            ),
-        };
-        pages.push(told.write(folder, &stem)?);
+        Ok(pages)
     }
-    Ok(pages)
 }
 
 /// Removes the page from when the file had one campaign only: it would stay as it was. Without a summary nobody knows whose it is.
@@ -214,7 +237,9 @@ fn shapes(sighting: &Sighting) -> Vec<shown::Shape> {
 
 /// All that the page is made from.
 struct Told<'a> {
-    findings: &'a Findings,
+    report: &'a Report,
+    /// See [`Dashboards::unfinished`].
+    unfinished: Option<&'a str>,
     nights: &'a [Night],
     failures: &'a [Sighting],
     places: &'a Places,
@@ -228,31 +253,75 @@ struct Told<'a> {
 
 impl Told<'_> {
     fn write(&self, folder: &Path, stem: &str) -> Result<PathBuf> {
-        let campaign = self.campaign();
+        let dashboard = self.dashboard(folder);
         let page = folder.join(format!("{stem}.html"));
-        write_durably(&page, campaign_page(&campaign).as_bytes())?;
-        let summary = self.summary(&campaign, format!("{stem}.html"));
+        write_durably(&page, dashboard.page().as_bytes())?;
+        let summary = self.summary(&dashboard.campaign, format!("{stem}.html"));
         let text = serde_json::to_string_pretty(&summary).expect("a summary is plain data") + "\n";
         write_durably(&folder.join(format!("{stem}.json")), text.as_bytes())?;
         Ok(page)
     }
 
+    fn dashboard(&self, directory: &Path) -> Dashboard {
+        let mut dashboard = Dashboard::from(self.campaign());
+        dashboard.builds = self.report.build_lines();
+        for entry in &self.report.bugs {
+            let mut entry = entry.clone();
+            let run = entry
+                .run
+                .as_ref()
+                .map(|run| run.strip_prefix(directory).unwrap_or(run).to_owned());
+            let report = run
+                .as_ref()
+                .map(|run| run.join("report.html"))
+                .filter(|it| directory.join(it).is_file());
+            entry.set_run(run);
+            let mut bug = shown::Bug::default();
+            (bug.state, bug.headline, bug.details) =
+                (self.report.state_of(&entry), entry.headline(), entry.details());
+            (bug.id, bug.summary) = (entry.id.clone(), crate::output::shortened(&entry.summary));
+            bug.commands = entry.reproduce.iter().chain(&entry.bisect).cloned().collect();
+            bug.report = report.map(|it| it.display().to_string());
+            match entry.is_open() || entry.is_newly_fixed {
+                true => dashboard.bugs.push(bug),
+                false => dashboard.fixed.push(bug),
+            }
+        }
+        dashboard
+    }
+
     fn campaign(&self) -> shown::Campaign {
-        let header = &self.findings.night.plan.header;
+        let header = &self.report.findings.night.plan.header;
+        let (verdict, reason) = match self.unfinished {
+            Some(why) => (
+                RunVerdict::Unknown,
+                format!("{why} This page shows the earlier campaign run {}.", header.night),
+            ),
+            None => (self.report.verdict(), news::reason(self.report)),
+        };
+        let hidden = self.nights.len().saturating_sub(shown::NIGHTS_MAX);
+        let night = |(at, night): (usize, &Night)| match at < hidden {
+            true => shown::Night {
+                name: night.plan.header.night.clone(),
+                verdict: RunVerdict::Unknown,
+                units: Vec::new(),
+            },
+            false => units::night(night, self.places),
+        };
+        let mut nights: Vec<shown::Night> = self.nights.iter().enumerate().map(night).collect();
+        if let Some(last) = nights.last_mut() {
+            last.verdict = self.report.verdict();
+        }
         shown::Campaign {
             name: header.campaign.clone(),
             part: self.part.clone(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             plan: header.hash.chars().take(16).collect(),
-            verdict: self.findings.verdict(),
-            reason: news::reason(self.findings),
-            doubts: self.findings.night.doubts(),
+            verdict,
+            reason,
+            doubts: [self.report.doubts(), self.report.notes.clone()].concat(),
             command: self.command.clone(),
-            nights: self
-                .nights
-                .iter()
-                .map(|night| units::night(night, self.places))
-                .collect(),
+            nights,
             failures: self.failures(),
         }
     }
@@ -299,7 +368,7 @@ impl Told<'_> {
     }
 
     fn summary(&self, campaign: &shown::Campaign, page: String) -> Summary {
-        let night = &self.findings.night;
+        let night = &self.report.findings.night;
         let header = &night.plan.header;
         let started = night
             .records

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use splitbrain_reports::results::{RunResults, RunVerdict};
 
+use super::builds::{Builds, Target};
 use super::estimate::Estimate;
 use super::folder::{CampaignFolder, Claimed};
 use super::partition::Partition;
@@ -14,6 +15,7 @@ use super::plan::{Plan, Unit};
 use super::progress::Progress;
 use super::record::{Circumstances, Record};
 use super::search;
+use super::tracker::Tonight;
 use crate::executor::retention::results_in;
 use crate::executor::status::roughly;
 use crate::executor::{Executor, Finished, Priority, this_program};
@@ -46,13 +48,33 @@ pub struct RunOptions {
 pub fn run(folder: &CampaignFolder, plan: &Plan, options: &RunOptions) -> Result<Option<Exit>> {
     folder.check_room()?;
     store::check_writable(&folder.runs())?;
-    let mut campaign = Campaign::new(folder, plan, options)?;
+    let builds = Builds::record(folder, plan, None)?;
+    let budget = options.budget.or(plan.header.budget.map(|budget| budget.0));
+    let mut tracker = Tonight::new(folder, plan, builds, budget)?;
+    if let Some(interrupted) = tracker.replay(options.partition, options.keep)? {
+        return Ok(Some(interrupted));
+    }
+    let mut campaign = Campaign::new(folder, plan, options, &mut tracker)?;
     let result = campaign.play();
     campaign.progress.status.finish();
-    result
+    let left = campaign.executor.left();
+    drop(campaign);
+    match result? {
+        Some(interrupted) => Ok(Some(interrupted)),
+        None => tracker.investigate(left),
+    }
 }
 
-struct Campaign<'a> {
+/// Gives the builds of a night a label, before its first run.
+///
+/// # Errors
+/// [`Failure::Host`](crate::failure::Failure::Host) if it has begun with another build.
+pub fn label_builds(folder: &CampaignFolder, plan: &Plan, label: &str) -> Result<()> {
+    Builds::record(folder, plan, Some(label)).map(drop)
+}
+
+struct Campaign<'a, 'b> {
+    tracker: &'b mut Tonight<'a>,
     folder: &'a CampaignFolder,
     plan: &'a Plan,
     jobs: usize,
@@ -75,15 +97,20 @@ struct Running {
     _claimed: Claimed,
 }
 
-impl<'a> Campaign<'a> {
-    fn new(folder: &'a CampaignFolder, plan: &'a Plan, options: &RunOptions) -> Result<Self> {
+impl<'a, 'b> Campaign<'a, 'b> {
+    fn new(
+        folder: &'a CampaignFolder,
+        plan: &'a Plan,
+        options: &RunOptions,
+        tracker: &'b mut Tonight<'a>,
+    ) -> Result<Self> {
         let records = folder.records(plan)?;
         let of_part = |place: &usize| options.partition.has(*place);
         let places: Vec<usize> = (0..plan.units.len()).filter(of_part).collect();
         let is_left = |at: &usize| is_left(records[*at].as_ref(), options.retries_harness_errors);
         let queue: VecDeque<usize> = places.iter().copied().filter(is_left).collect();
         let mut estimate = Estimate::default();
-        let mut spent = Duration::ZERO;
+        let mut spent = tracker.time_of_replays(options.partition)?;
         for place in &places {
             // What is run again has its time once more.
             if let Some(record) = records[*place].as_ref().filter(|_| !is_left(place))
@@ -98,6 +125,7 @@ impl<'a> Campaign<'a> {
         let budget = options.budget.or(plan.header.budget.map(|budget| budget.0));
         let budget = budget.map(|budget| budget.saturating_sub(spent));
         Ok(Self {
+            tracker,
             folder,
             plan,
             jobs,
@@ -124,7 +152,9 @@ impl<'a> Campaign<'a> {
                 let Some(place) = self.queue.pop_front() else {
                     break;
                 };
-                if self.estimate.of(&self.plan.units[place]) > self.executor.left() {
+                // A new bug can be shrunk only while its build is there, so that takes precedence over further units.
+                let reserved = self.tracker.share * u32::from(self.tracker.has_unknown_bug);
+                if self.estimate.of(&self.plan.units[place]) > self.executor.left().saturating_sub(reserved) {
                     over_budget += 1;
                     continue;
                 }
@@ -187,7 +217,12 @@ impl<'a> Campaign<'a> {
             .args([unit.verb(), "--json"])
             .args(&unit.arguments)
             .arg("--store")
-            .arg(self.folder.store(unit));
+            .arg(self.folder.store(unit))
+            .args(self.tracker.builds.label_option());
+        if unit.is_search && unit.mutant.is_none() {
+            // A known bug must not end the search for new ones.
+            command.arg("--keep-going");
+        }
         match unit.is_search {
             true => command
                 .arg("--no-simulator")
@@ -212,6 +247,7 @@ impl<'a> Campaign<'a> {
         let Some(results) = results_in(&latest).filter(may_be_adopted) else {
             return Ok(false);
         };
+        self.tracker.add_run(unit, &results, &latest)?;
         let run = self.run_folder(unit);
         let started = run
             .as_deref()
@@ -241,15 +277,42 @@ impl<'a> Campaign<'a> {
             _ => child.was_interrupted,
         };
         if was_cut_short {
+            if let Some(results) = results.filter(|it| !it.assessment.findings.is_empty()) {
+                // The signal may have ended the node, but the crash may also be real.
+                let run = self.folder.store(unit).join("latest");
+                self.tracker
+                    .add_unconfirmed(format!("in an interrupted run: {}", results.reason), &run)?;
+            }
             // So that nobody takes it for a run that came to its end. That there was none yet is no trouble.
             let _ = fs::remove_file(self.folder.store(unit).join("latest"));
             return Ok(());
+        }
+        if let Err(failure) = self.tracker.builds.verify(&Target::of(unit), self.plan) {
+            let latest = self.folder.store(unit).join("latest");
+            if let Some(results) = results.filter(|it| !it.assessment.findings.is_empty()) {
+                let run = latest.canonicalize().unwrap_or_default();
+                output::note(&format!(
+                    "not recorded, because its build is unknown: {}: {}",
+                    run.display(),
+                    results.reason
+                ));
+            }
+            let _ = fs::remove_file(latest);
+            return Err(failure);
         }
         if verdict.is_none_or(|verdict| verdict == RunVerdict::HarnessError) {
             // Where the disk is full, that is what failed, not the unit.
             self.folder.check_room().inspect_err(|_| {
                 let _ = fs::remove_file(self.folder.store(unit).join("latest"));
             })?;
+        }
+        // Before the record, which marks the unit as finished.
+        let runs = match unit.is_search {
+            true => search::failing_runs(&child.output),
+            false => Vec::from_iter(child.stored().map(|it| (it.results, it.directory))),
+        };
+        for (results, run) in runs {
+            self.tracker.add_run(unit, &results, &run)?;
         }
         let at = Circumstances {
             started: ended.started,

@@ -4,7 +4,7 @@ use std::fs;
 
 use serde_json::Value;
 
-use crate::support::{Workspace, assert_contains, finish};
+use crate::support::{Workspace, assert_contains, finish, repository, said};
 
 const CAMPAIGN: &str = "name = 'tiny'
 [[matrix]]
@@ -40,4 +40,113 @@ fn a_failure_is_new_only_on_the_first_night() {
         |plan: String| serde_json::from_str::<Value>(plan.lines().nth(1).unwrap()).unwrap()["seed"].clone();
     let seeds: Vec<Value> = plans.map(seed).collect();
     assert!(seeds.len() == 2 && seeds[0] != seeds[1], "{seeds:?}");
+}
+
+/// A campaign of one short run against `commits.py`.
+fn store() -> Workspace {
+    let workspace = Workspace::new();
+    let program = repository("harness/tests/programs/commits.py");
+    let system = format!(
+        "name = 'store'\ncommand = ['python3', '-S', '{}', '{{client}}', '{{dir}}/commit']\nnodes = 1\nversions = 'none'\n\
+         forbidden-logs = ['ERROR']\n[[read-mode]]\nname = 'any'\nclaim = 'linearizable'",
+        program.display()
+    );
+    workspace.write("store.toml", &system);
+    let campaign = "name = 'store'\n[[matrix]]\nsystems = ['store.toml']\nrepeats = 1\ntime-limit = '2s'\n\
+                    run = { rate = 200, keys = 2, mix = 'read=1,write=1,cas=0' }";
+    workspace.write("campaign.toml", campaign);
+    workspace
+}
+
+/// Runs a night for a commit with these bugs, and returns its bugs.
+#[track_caller]
+fn night(workspace: &Workspace, bugs: &str, options: &str, code: i32) -> Vec<Value> {
+    workspace.write("commit", bugs);
+    let command = format!("campaign nightly campaign.toml --fail-on new --json {options}");
+    let output = workspace.command(command.trim()).output().unwrap();
+    assert_eq!(output.status.code(), Some(code), "{}", said(&output));
+    let mut report: Value = serde_json::from_slice(&output.stdout).unwrap();
+    serde_json::from_value(report["bugs"].take()).unwrap()
+}
+
+fn states(bugs: &[Value]) -> Vec<&str> {
+    bugs.iter().map(|bug| bug["state"].as_str().unwrap()).collect()
+}
+
+#[test]
+#[ignore = "needs Python; run make test-systems"]
+fn a_bug_is_followed_across_the_builds_of_one_day() {
+    let workspace = store();
+    assert_eq!(night(&workspace, "", "--build c1", 0), [Value::Null; 0]);
+    let found = night(&workspace, "loss", "--build c2", 1);
+    assert_eq!(states(&found), ["new"]);
+    assert_contains(found[0]["bisect"].as_str().unwrap(), &["--good c1 --bad c2"]);
+    let report = workspace.read(&format!("{}/report.html", found[0]["run"].as_str().unwrap()));
+    assert_contains(&report, &["/campaign.html\">"]);
+    assert_eq!(
+        states(&night(&workspace, "loss alarm", "--build c3", 1)),
+        ["new", "open"]
+    );
+    assert_eq!(
+        states(&night(&workspace, "alarm", "--build c4", 0)),
+        ["fixed", "open"]
+    );
+
+    let id = found[0]["id"].as_str().unwrap();
+    workspace.write("known.toml", &format!("[[issue]]\nid = '{id}'\nlink = 'T-1'"));
+    let back = night(
+        &workspace,
+        "loss alarm",
+        "--build c5 --known-issues known.toml",
+        0,
+    );
+    assert_eq!(states(&back), ["open", "regressed"]);
+    workspace.expect("campaign status nights/store/nights.sqlite --fail-on new", 1);
+}
+
+#[test]
+#[ignore = "needs Python; run make test-systems"]
+fn after_a_failed_night_no_file_shows_the_previous_pass() {
+    let workspace = store();
+    night(&workspace, "", "--junit junit.xml", 0);
+    assert_contains(&workspace.read("nights/store/campaign.json"), &["\"pass\""]);
+    workspace.write("campaign.toml", "name = 'store'\n[[matrix]");
+    workspace.expect("campaign nightly campaign.toml --junit junit.xml", 2);
+    assert!(!workspace.path("junit.xml").exists());
+    assert_contains(
+        &workspace.read("nights/store/campaign.json"),
+        &["\"unknown\"", "campaign run failed"],
+    );
+}
+
+#[test]
+#[ignore = "needs Python; run make test-systems"]
+fn one_night_never_mixes_builds_and_only_the_examples_of_open_bugs_outlive_it() {
+    let workspace = store();
+    for shard in ["a", "b"] {
+        workspace.expect(
+            &format!("campaign plan campaign.toml -o {shard} --night 2026-01-01"),
+            0,
+        );
+    }
+    workspace.write("commit", "alarm");
+    workspace.expect("campaign run a", 1);
+    workspace.write("commit", "");
+    assert_contains(
+        &workspace.expect("campaign run a", 4),
+        &["cannot test two builds"],
+    );
+    workspace.expect("campaign run b", 0);
+    assert_contains(
+        &workspace.expect("campaign merge a b -o nights.sqlite", 2),
+        &["another build"],
+    );
+
+    assert!(workspace.path("a/bugs").exists());
+    workspace.expect("campaign merge a -o nights.sqlite --keep-days 30", 0);
+    assert!(!workspace.path("a/bugs").exists());
+    assert_contains(
+        &workspace.expect("campaign status nights.sqlite", 1),
+        &["splitbrain repro a/runs/"],
+    );
 }

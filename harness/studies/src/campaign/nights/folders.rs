@@ -9,6 +9,7 @@ use rusqlite::{Transaction, params};
 
 use super::Nights;
 use crate::campaign::folder::CampaignFolder;
+use crate::campaign::plan::Header;
 use crate::failure::Result;
 
 /// The table, since version 2.
@@ -51,10 +52,26 @@ impl Nights {
         let paths = self.strings(query, &[campaign, night])?;
         Ok(paths.into_iter().map(PathBuf::from).collect())
     }
+
+    /// Whether a directory holds the plan of this night.
+    pub(in crate::campaign) fn is_directory_of(
+        &self,
+        campaign: &str,
+        night: &str,
+        directory: &Path,
+    ) -> Result<bool> {
+        let hashes = self.strings(
+            "SELECT plan FROM night WHERE campaign = ?1 AND night = ?2",
+            &[campaign, night],
+        )?;
+        let plan = std::fs::read_to_string(directory.join("plan.jsonl")).unwrap_or_default();
+        let header = serde_json::from_str::<Header>(plan.lines().next().unwrap_or_default());
+        Ok(header.is_ok_and(|header| hashes.contains(&header.hash)))
+    }
 }
 
 /// The way from one absolute folder to another.
-fn relative(from: &Path, to: &Path) -> PathBuf {
+pub(in crate::campaign) fn relative(from: &Path, to: &Path) -> PathBuf {
     let shared = from
         .components()
         .zip(to.components())

@@ -4,6 +4,7 @@
 //! host are errors; what was not run is skipped: neither looks like a pass. Whether planted bugs were caught as often as they
 //! must be is one case, together with the campaign's thresholds.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
@@ -13,39 +14,64 @@ use super::{again, title};
 use crate::campaign::findings::{Findings, verdict_name};
 use crate::campaign::plan::Unit;
 use crate::campaign::record::Record;
+use crate::campaign::report::{self, Entry};
 use crate::failure::{Failure, Result};
 use crate::output::printable;
 
-/// The report.
-///
-/// # Errors
-/// [`Failure::Host`] if it cannot be made.
-pub fn junit(findings: &Findings) -> Result<String> {
-    let night = &findings.night;
-    let header = &night.plan.header;
-    let mut report = Report::new(format!("{} {}", header.campaign, header.night));
-    for subject in night.subjects().iter().filter(|subject| !subject.planted) {
-        let mut suite = TestSuite::new(subject.name.clone());
-        for (unit, record) in night.units().filter(|(unit, _)| unit.subject() == subject.name) {
-            suite.add_test_case(case(findings, unit, record));
+impl report::Report {
+    /// The report as JUnit XML.
+    ///
+    /// # Errors
+    /// [`Failure::Host`] if it cannot be made.
+    pub fn junit(&self) -> Result<String> {
+        let (findings, night) = (&self.findings, &self.findings.night);
+        let header = &night.plan.header;
+        let mut report = Report::new(format!("{} {}", header.campaign, header.night));
+        for subject in night.subjects().iter().filter(|subject| !subject.planted) {
+            let mut suite = TestSuite::new(subject.name.clone());
+            // Seeds and unit IDs change every night, so the runs of a test are numbered instead.
+            let mut numbers: BTreeMap<String, u64> = BTreeMap::new();
+            for (unit, record) in night.units().filter(|(unit, _)| unit.subject() == subject.name) {
+                let number = numbers.entry(unit.conditions()).or_default();
+                *number += 1;
+                let name = format!("{}: {}, run {number}", unit.subject(), unit.conditions());
+                suite.add_test_case(case(findings, name, unit, record));
+            }
+            report.add_test_suite(suite);
         }
-        report.add_test_suite(suite);
+        let mut thresholds = TestSuite::new("campaign");
+        let doubts = self.doubts();
+        let status = if doubts.is_empty() {
+            TestCaseStatus::success()
+        } else {
+            not_passed(NonSuccessKind::Error, "unknown", &doubts.join("; "))
+        };
+        thresholds.add_test_case(TestCase::new("thresholds are met and mutants are caught", status));
+        thresholds.add_test_cases(self.bugs.iter().map(bug_case));
+        report.add_test_suite(thresholds);
+        report
+            .to_string()
+            .map_err(|error| Failure::host(format!("cannot generate the JUnit report: {error}")))
     }
-    let mut thresholds = TestSuite::new("campaign");
-    let doubts = night.doubts();
-    let status = if doubts.is_empty() {
-        TestCaseStatus::success()
-    } else {
-        not_passed(NonSuccessKind::Error, "unknown", &doubts.join("; "))
-    };
-    thresholds.add_test_case(TestCase::new("thresholds are met and mutants are caught", status));
-    report.add_test_suite(thresholds);
-    report
-        .to_string()
-        .map_err(|error| Failure::host(format!("cannot generate the JUnit report: {error}")))
 }
 
-fn case(findings: &Findings, unit: &Unit, record: Option<&Record>) -> TestCase {
+fn bug_case(bug: &Entry) -> TestCase {
+    let text = format!("{}. {}", bug.headline(), bug.details());
+    let status = match (bug.is_open(), &bug.acknowledged) {
+        (false, _) => TestCaseStatus::success(),
+        (true, None) => not_passed(NonSuccessKind::Failure, "bug", &text),
+        (true, Some(_)) => {
+            let mut status = TestCaseStatus::skipped();
+            status.set_type("known-issue").set_message(printable(&text));
+            status
+        }
+    };
+    let mut case = TestCase::new(format!("bug {}", bug.id), status);
+    case.set_classname(bug.system.clone());
+    case
+}
+
+fn case(findings: &Findings, name: String, unit: &Unit, record: Option<&Record>) -> TestCase {
     let status = match record.map(|record| (record.verdict, record)) {
         None => {
             let mut status = TestCaseStatus::skipped();
@@ -64,9 +90,8 @@ fn case(findings: &Findings, unit: &Unit, record: Option<&Record>) -> TestCase {
         }
         Some((verdict, record)) => not_passed(NonSuccessKind::Error, verdict_name(verdict), &record.reason),
     };
-    // The id tells apart what differs in options that the title does not name: of two cases with one name some readers of
-    // such reports show the first only.
-    let mut case = TestCase::new(format!("{} [{}]", title(unit), unit.id), status);
+    let mut case = TestCase::new(name, status);
+    case.set_system_out(printable(&format!("{} [{}]", title(unit), unit.id)));
     case.set_classname(unit.subject());
     if let Some(wall) = record.and_then(|record| record.wall_ms) {
         case.set_time(Duration::from_millis(wall));
@@ -84,6 +109,7 @@ fn not_passed(kind: NonSuccessKind, of: &str, message: &str) -> TestCaseStatus {
 mod tests {
     use super::*;
     use crate::campaign::night::Night;
+    use crate::campaign::outputs::junit;
     use crate::campaign::synthetic;
 
     #[test]

@@ -2,84 +2,117 @@
 
 use splitbrain_reports::results::RunVerdict;
 
-use super::{again, title};
-use crate::campaign::findings::{Findings, verdict_name};
+use super::{again, other_signatures, title};
+use crate::campaign::findings::verdict_name;
+use crate::campaign::night::{Night, Tally};
 use crate::campaign::plan::Unit;
 use crate::campaign::record::Record;
-use crate::output::printable;
+use crate::campaign::report::{Entry, Report};
+use crate::output::{printable, shortened};
 
 /// What GitHub takes for one step's summary, bytes; a longer one is not shown at all.
 pub const STEP_SUMMARY_MAX: usize = 1 << 20;
 /// Room for the line that tells what was left out.
 const LEFT_OUT_MAX: usize = 200;
 
-/// The night in at most so many bytes: what matters most stands first, and what no longer fits is counted.
-#[must_use]
-pub fn markdown(findings: &Findings, max: usize) -> String {
-    let mut text = head(findings);
-    let mut left_out = 0;
-    for (title, heading, rows) in tables(findings) {
-        if rows.is_empty() {
-            continue;
-        }
-        let mut section = format!("\n### {title}\n\n{heading}\n");
-        let mut fits = true;
-        for row in &rows {
-            fits = fits && text.len() + section.len() + row.len() + 1 + LEFT_OUT_MAX <= max;
-            if fits {
-                section += row;
-                section.push('\n');
-            } else {
-                left_out += 1;
+impl Report {
+    /// The night in at most so many bytes: what matters most stands first, and what no longer fits is counted.
+    #[must_use]
+    pub fn markdown(&self, max: usize) -> String {
+        let mut text = head(self);
+        let mut left_out = 0;
+        for (title, heading, rows) in tables(self) {
+            if rows.is_empty() {
+                continue;
+            }
+            let mut section = format!("\n### {title}\n\n{heading}\n");
+            let mut fits = true;
+            for row in &rows {
+                fits = fits && text.len() + section.len() + row.len() + 1 + LEFT_OUT_MAX <= max;
+                if fits {
+                    section += row;
+                    section.push('\n');
+                } else {
+                    left_out += 1;
+                }
+            }
+            if text.len() + section.len() + LEFT_OUT_MAX <= max {
+                text += &section;
             }
         }
-        if text.len() + section.len() + LEFT_OUT_MAX <= max {
-            text += &section;
+        if left_out > 0 {
+            text += &format!("\n{left_out} rows are omitted because of the size limit.\n");
         }
+        text
     }
-    if left_out > 0 {
-        text += &format!("\n{left_out} rows are omitted because of the size limit.\n");
-    }
-    text
 }
 
-fn head(findings: &Findings) -> String {
-    let night = &findings.night;
+fn head(report: &Report) -> String {
+    let night = &report.findings.night;
     let header = &night.plan.header;
-    let glyph = match findings.verdict() {
+    let glyph = match report.verdict() {
         RunVerdict::Pass => "✓",
         RunVerdict::Unknown => "?",
         RunVerdict::HarnessError => "⊘",
         RunVerdict::Violation => "✗",
     };
+    let (campaign, night) = (cell(&header.campaign), cell(&header.night));
     let mut text = format!(
-        "## {glyph} {}: {}, campaign run {}\n\n| system | units | pass | violation | unknown | harness \
-         error | not run |\n|---|--:|--:|--:|--:|--:|--:|\n",
-        verdict_name(findings.verdict()),
-        cell(&header.campaign),
-        cell(&header.night)
+        "## {glyph} {}: {campaign}, campaign run {night}\n",
+        verdict_name(report.verdict())
     );
+    let lines = [
+        ("Build of", report.build_lines()),
+        ("?", report.doubts()),
+        ("!", report.notes.clone()),
+    ];
+    for (prefix, lines) in lines {
+        text.extend(lines.iter().map(|line| format!("\n- {prefix} {}\n", cell(line))));
+    }
+    text
+}
+
+fn bugs(report: &Report) -> Rows {
+    let row = |bug: &Entry| {
+        let commands: Vec<String> = bug
+            .reproduce
+            .iter()
+            .chain(&bug.bisect)
+            .map(|it| cell(it))
+            .collect();
+        let [headline, summary, details] =
+            [bug.headline(), shortened(&bug.summary), bug.details()].map(|it| cell(&it));
+        let (state, id) = (report.state_of(bug), &bug.id);
+        format!(
+            "| {state} | {id} | {headline}<br>{summary} | {details} | {} |",
+            commands.join("<br>")
+        )
+    };
+    report.current_bugs().map(row).collect()
+}
+
+fn tallies(night: &Night) -> Rows {
     let subjects = night.subjects().into_iter().map(|subject| {
         let planted = if subject.planted { " (mutant)" } else { "" };
         (format!("{}{planted}", cell(&subject.name)), subject.tally)
     });
-    for (name, tally) in subjects.chain([("all except mutants".to_owned(), night.clean())]) {
-        text += &format!(
-            "| {name} | {} | {} | {} | {} | {} | {} |\n",
+    let row = |(name, tally): (String, Tally)| {
+        format!(
+            "| {name} | {} | {} | {} | {} | {} | {} |",
             tally.units, tally.pass, tally.violation, tally.unknown, tally.harness_error, tally.not_run
-        );
-    }
-    for doubt in night.doubts() {
-        text += &format!("\n- ? {}\n", cell(&doubt));
-    }
-    text
+        )
+    };
+    subjects
+        .chain([("all except mutants".to_owned(), night.clean())])
+        .map(row)
+        .collect()
 }
 
 type Rows = Vec<String>;
 
 /// The tables, the more important before the others.
-fn tables(findings: &Findings) -> Vec<(&'static str, &'static str, Rows)> {
-    let night = &findings.night;
+fn tables(report: &Report) -> Vec<(&'static str, &'static str, Rows)> {
+    let (findings, night) = (&report.findings, &report.findings.night);
     let violations = night.violations().map(|(unit, record)| {
         let signatures: Vec<&str> = record
             .signatures
@@ -108,7 +141,7 @@ fn tables(findings: &Findings) -> Vec<(&'static str, &'static str, Rows)> {
     let warned = night.clean_records();
     let warned =
         warned.filter(|(_, record)| record.verdict == RunVerdict::Pass && !record.signatures.is_empty());
-    let signatures = findings.sightings.iter().flatten().map(|sighting| {
+    let signatures = other_signatures(report).into_iter().map(|sighting| {
         let signature = &sighting.signature;
         format!(
             "| {} | {} | {} | {} | {} | {} | {:.1} |",
@@ -122,6 +155,16 @@ fn tables(findings: &Findings) -> Vec<(&'static str, &'static str, Rows)> {
         )
     });
     vec![
+        (
+            "Bugs",
+            "| state | ID | bug | evidence | commands |\n|---|---|---|---|---|",
+            bugs(report),
+        ),
+        (
+            "Runs",
+            "| system | units | pass | violation | unknown | harness error | not run |\n|---|--:|--:|--:|--:|--:|--:|",
+            tallies(night),
+        ),
         (
             "Violations",
             "| unit | violation | signatures | reproduce |\n|---|---|---|---|",
@@ -166,7 +209,9 @@ fn cell(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::campaign::findings::Findings;
     use crate::campaign::night::Night;
+    use crate::campaign::outputs::markdown;
     use crate::campaign::synthetic;
 
     fn findings(units: u64, reason: &str) -> Findings {

@@ -5,14 +5,15 @@ mod markdown;
 mod prometheus;
 mod text;
 
-pub use junit::junit;
-pub use markdown::{STEP_SUMMARY_MAX, markdown};
-pub use prometheus::prometheus;
-pub use text::text;
+pub use markdown::STEP_SUMMARY_MAX;
+
+pub use crate::compat::campaign::{junit, markdown, prometheus, text};
 
 use super::findings::Findings;
 use super::plan::Unit;
 use super::record::Record;
+use super::report::Report;
+use super::sightings::Sighting;
 
 /// A unit in a line, without what it came to.
 pub(super) fn title(unit: &Unit) -> String {
@@ -29,4 +30,11 @@ fn again(findings: &Findings, record: &Record) -> String {
         Some(run) => crate::rerun::repro(&run.display().to_string()),
         None => record.command.clone(),
     }
+}
+
+/// The signatures that no bug stands for: those of mutants and of unconfirmed findings.
+fn other_signatures(report: &Report) -> Vec<&Sighting> {
+    let all = report.findings.sightings.iter().flatten();
+    all.filter(|it| it.planted || it.signature.is_unconfirmed() || report.bugs.is_empty())
+        .collect()
 }

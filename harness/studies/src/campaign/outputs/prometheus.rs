@@ -1,79 +1,95 @@
 //! A night as a text file for Prometheus, such as node_exporter's textfile collector reads.
 
-use crate::campaign::findings::{Findings, verdict_name};
+use crate::campaign::findings::verdict_name;
 use crate::campaign::night::Tally;
+use crate::campaign::report::Report;
 use crate::campaign::sightings::{Sighting, State};
-use crate::exit::Exit;
 
 /// The states that are counted.
 const STATES: [&str; 4] = ["new", "ongoing", "regressed", "quiet"];
 
-/// The file's text.
-#[must_use]
-pub fn prometheus(findings: &Findings) -> String {
-    let night = &findings.night;
-    let campaign = label(&night.plan.header.campaign);
-    let mut text = String::new();
-    family(
-        &mut text,
-        "splitbrain_campaign_units",
-        "Units of the latest campaign run, by system and outcome.",
-    );
-    for subject in night.subjects() {
-        let planted = subject.planted;
-        for (verdict, count) in counts(&subject.tally) {
-            text += &format!(
-                "splitbrain_campaign_units{{campaign=\"{campaign}\",system=\"{}\",planted=\"{planted}\",verdict=\"{verdict}\"}} \
-                 {count}\n",
-                label(&subject.name)
-            );
-        }
-    }
-    family(
-        &mut text,
-        "splitbrain_campaign_verdict",
-        "1 for the verdict of the latest campaign run, 0 for the others.",
-    );
-    for verdict in ["pass", "violation", "harness-error", "unknown"] {
-        let is_it = u8::from(verdict == verdict_name(findings.verdict()));
-        text += &format!(
-            "splitbrain_campaign_verdict{{campaign=\"{campaign}\",verdict=\"{verdict}\"}} {is_it}\n"
-        );
-    }
-    family(
-        &mut text,
-        "splitbrain_campaign_exit_code",
-        "The exit code of campaign status for the latest campaign run, without --fail-on.",
-    );
-    let code = u8::from(night.exit() != Exit::Pass) * night.exit().code();
-    text += &format!("splitbrain_campaign_exit_code{{campaign=\"{campaign}\"}} {code}\n");
-    if let Some(sightings) = &findings.sightings {
+impl Report {
+    /// The report as metrics.
+    #[must_use]
+    pub fn prometheus(&self) -> String {
+        let (findings, night) = (&self.findings, &self.findings.night);
+        let campaign = label(&night.plan.header.campaign);
+        let mut text = String::new();
         family(
             &mut text,
-            "splitbrain_campaign_signatures",
-            "Failure signatures by their state in the latest campaign run.",
+            "splitbrain_campaign_units",
+            "Units of the latest campaign run, by system and outcome.",
         );
-        // Apart: the failures of a planted bug vary from night to night, and nobody is to be woken by a new one.
-        for (planted, name) in [false, true]
-            .into_iter()
-            .flat_map(|planted| STATES.map(|name| (planted, name)))
-        {
-            let is_such = |sighting: &&Sighting| sighting.planted == planted && state(sighting.state) == name;
-            let count = sightings.iter().filter(is_such).count();
+        for subject in night.subjects() {
+            let planted = subject.planted;
+            for (verdict, count) in counts(&subject.tally) {
+                text += &format!(
+                    "splitbrain_campaign_units{{campaign=\"{campaign}\",system=\"{}\",planted=\"{planted}\",verdict=\"{verdict}\"}} \
+                 {count}\n",
+                    label(&subject.name)
+                );
+            }
+        }
+        family(
+            &mut text,
+            "splitbrain_campaign_verdict",
+            "1 for the verdict of the latest campaign run, 0 for the others.",
+        );
+        for verdict in ["pass", "violation", "harness-error", "unknown"] {
+            let is_it = u8::from(verdict == verdict_name(self.verdict()));
             text += &format!(
-                "splitbrain_campaign_signatures{{campaign=\"{campaign}\",planted=\"{planted}\",state=\"{name}\"}} {count}\n"
+                "splitbrain_campaign_verdict{{campaign=\"{campaign}\",verdict=\"{verdict}\"}} {is_it}\n"
             );
         }
+        family(
+            &mut text,
+            "splitbrain_campaign_exit_code",
+            "The exit code of campaign status for the latest campaign run, without --fail-on.",
+        );
+        let code = crate::run::exit(self.verdict()).code();
+        text += &format!("splitbrain_campaign_exit_code{{campaign=\"{campaign}\"}} {code}\n");
+        if let Some(sightings) = &findings.sightings {
+            family(
+                &mut text,
+                "splitbrain_campaign_signatures",
+                "Failure signatures by their state in the latest campaign run.",
+            );
+            // Apart: the failures of a planted bug vary from night to night, and nobody is to be woken by a new one.
+            for (planted, name) in [false, true]
+                .into_iter()
+                .flat_map(|planted| STATES.map(|name| (planted, name)))
+            {
+                let is_such =
+                    |sighting: &&Sighting| sighting.planted == planted && state(sighting.state) == name;
+                let count = sightings.iter().filter(is_such).count();
+                text += &format!(
+                    "splitbrain_campaign_signatures{{campaign=\"{campaign}\",planted=\"{planted}\",state=\"{name}\"}} {count}\n"
+                );
+            }
+        }
+        if self.has_history {
+            family(
+                &mut text,
+                "splitbrain_campaign_bugs",
+                "Bugs by their state after the latest campaign run.",
+            );
+            for state in ["new", "regressed", "open", "fixed"] {
+                let count = self.bugs.iter().filter(|bug| self.state_of(bug) == state).count();
+                text += &format!(
+                    "splitbrain_campaign_bugs{{campaign=\"{campaign}\",state=\"{state}\"}} {count}\n"
+                );
+            }
+        }
+        let walls = night.records.iter().flatten().filter_map(|record| record.wall_ms);
+        family(
+            &mut text,
+            "splitbrain_campaign_run_seconds",
+            "Total duration of the runs in the latest campaign run.",
+        );
+        let seconds = walls.sum::<u64>() as f64 / 1e3;
+        text += &format!("splitbrain_campaign_run_seconds{{campaign=\"{campaign}\"}} {seconds}\n");
+        text
     }
-    let walls = night.records.iter().flatten().filter_map(|record| record.wall_ms);
-    family(
-        &mut text,
-        "splitbrain_campaign_run_seconds",
-        "Total duration of the runs in the latest campaign run.",
-    );
-    let seconds = walls.sum::<u64>() as f64 / 1e3;
-    text += &format!("splitbrain_campaign_run_seconds{{campaign=\"{campaign}\"}} {seconds}\n");
-    text
 }
 
 fn family(text: &mut String, name: &str, help: &str) {
@@ -112,7 +128,9 @@ mod tests {
     use splitbrain_reports::results::RunVerdict;
 
     use super::*;
+    use crate::campaign::findings::Findings;
     use crate::campaign::night::Night;
+    use crate::campaign::outputs::prometheus;
     use crate::campaign::synthetic;
 
     #[test]

@@ -2,9 +2,12 @@
 
 use splitbrain_reports::results::RunVerdict;
 
-use super::{again, title};
-use crate::campaign::findings::Findings;
-use crate::campaign::night::{Night, Subject, Tally};
+use super::{again, other_signatures, title};
+use crate::campaign::night::{Subject, Tally};
+use crate::campaign::plan::Unit;
+use crate::campaign::record::Record;
+use crate::campaign::report::Report;
+use crate::campaign::sightings::Sighting;
 use crate::output::{self, Table, wrap};
 
 /// More runs without a verdict than this nobody reads in a terminal.
@@ -13,63 +16,108 @@ const WITHOUT_VERDICT_MAX: usize = 20;
 /// The first titles of the table of planted bugs.
 const PLANTED: [&str; 4] = ["mutant", "runs", "missed", "caught"];
 
-/// The night as text for a terminal of so many columns.
-#[must_use]
-pub fn text(findings: &Findings, width: usize) -> String {
-    let night = &findings.night;
-    let (header, all) = (&night.plan.header, night.tally());
-    let mut text = format!(
-        "{}  {}, campaign run {}: {} of {} finished\n\n",
-        output::run_badge(findings.verdict()),
-        header.campaign,
-        header.night,
-        all.finished(),
-        output::plural(all.units, "run")
-    );
-    let (planted, clean): (Vec<_>, Vec<_>) =
-        night.subjects().into_iter().partition(|subject| subject.planted);
-    let tables = [
-        (clean, ["system", "runs", "pass", "violation"]),
-        (planted, PLANTED),
-    ];
-    let tables = tables.into_iter().filter(|(subjects, _)| !subjects.is_empty());
-    let tables: Vec<String> = tables
-        .map(|(subjects, titles)| tallies(&subjects, titles).render(width))
-        .collect();
-    text += &tables.join("\n");
-    for doubt in night.doubts() {
-        text += &format!("\n? {doubt}");
-    }
-    for (unit, record) in night.violations() {
-        let said = wrap(
-            &format!("{}: {}", title(unit), record.reason),
-            width.saturating_sub(2),
+impl Report {
+    /// The report for a terminal with this many columns.
+    #[must_use]
+    pub fn text(&self, width: usize) -> String {
+        let (findings, night) = (&self.findings, &self.findings.night);
+        let (header, all) = (&night.plan.header, night.tally());
+        let mut text = format!(
+            "{}  {}, campaign run {}: {} of {} finished\n",
+            output::run_badge(self.verdict()),
+            header.campaign,
+            header.night,
+            all.finished(),
+            output::plural(all.units, "run")
         );
-        text += &format!(
-            "\n✗ {}\n  {}",
-            said.replace('\n', "\n  "),
-            again(findings, record)
+        text.extend(
+            self.build_lines()
+                .iter()
+                .map(|line| output::paragraph(&format!("build of {line}"), 0, width)),
         );
+        text += &format!("\n{}", bugs(self, width));
+        let (planted, clean): (Vec<_>, Vec<_>) =
+            night.subjects().into_iter().partition(|subject| subject.planted);
+        let tables = [
+            (clean, ["system", "runs", "pass", "violation"]),
+            (planted, PLANTED),
+        ];
+        let tables = tables.into_iter().filter(|(subjects, _)| !subjects.is_empty());
+        let tables: Vec<String> = tables
+            .map(|(subjects, titles)| tallies(&subjects, titles).render(width))
+            .collect();
+        text += &tables.join("\n");
+        for doubt in self.doubts() {
+            text += &format!(
+                "\n{}",
+                output::paragraph(&format!("? {doubt}"), 0, width).trim_end()
+            );
+        }
+        for note in &self.notes {
+            text += &format!(
+                "\n{}",
+                output::paragraph(&format!("! {note}"), 0, width).trim_end()
+            );
+        }
+        for (unit, record) in night
+            .violations()
+            .filter(|(unit, record)| self.needs_listing(unit, record))
+        {
+            let said = wrap(
+                &format!("{}: {}", title(unit), record.reason),
+                width.saturating_sub(2),
+            );
+            text += &format!(
+                "\n✗ {}\n  {}",
+                said.replace('\n', "\n  "),
+                again(findings, record)
+            );
+        }
+        text += &without_verdict(self, width);
+        let sightings = other_signatures(self);
+        if !sightings.is_empty() {
+            text = format!("{}\n\n{}", text.trim_end(), signatures(&sightings, width));
+        }
+        text.trim_end().to_owned() + "\n"
     }
-    text += &without_verdict(night, width);
-    if let Some(sightings) = findings
-        .sightings
-        .as_ref()
-        .filter(|sightings| !sightings.is_empty())
-    {
-        text = format!("{}\n\n{}", text.trim_end(), signatures(sightings, width));
+
+    /// Whether a run has something to report that the list of bugs does not: all but confirmed findings.
+    fn needs_listing(&self, unit: &Unit, record: &Record) -> bool {
+        !self.is_explained(&unit.id)
+            || record
+                .signatures
+                .iter()
+                .any(|it| it.is_warning() || it.is_unconfirmed())
     }
-    text.trim_end().to_owned() + "\n"
+}
+
+fn bugs(report: &Report, width: usize) -> String {
+    let mut text = String::new();
+    for bug in report.current_bugs() {
+        let glyph = if bug.is_open() { "✗" } else { "✓" };
+        let headline = format!("{glyph} {} {}: {}", report.state_of(bug), bug.id, bug.headline());
+        text += &output::paragraph(&headline, 0, width);
+        if bug.is_open() {
+            text += &output::paragraph(&output::shortened(&bug.summary), 2, width);
+        }
+        text += &output::paragraph(&bug.details(), 2, width);
+        let commands = bug.reproduce.iter().chain(&bug.bisect).filter(|_| bug.is_open());
+        text.extend(commands.map(|command| format!("  {command}\n")));
+        text.push('\n');
+    }
+    text
 }
 
 /// Why runs have no verdict, which is what a night that is unknown leaves one to ask. A planted bug may well keep its cluster
 /// from doing enough: of those, only what the harness or the host failed is told.
-fn without_verdict(night: &Night, width: usize) -> String {
+fn without_verdict(report: &Report, width: usize) -> String {
     let mut text = String::new();
     let mut left = 0;
     let mut told = 0;
-    for (unit, record) in night.units() {
-        let Some(record) = record else { continue };
+    for (unit, record) in report.findings.night.units() {
+        let Some(record) = record.filter(|record| report.needs_listing(unit, record)) else {
+            continue;
+        };
         let glyph = match record.verdict {
             RunVerdict::HarnessError => "⊘",
             RunVerdict::Unknown if unit.mutant.is_none() => "?",
@@ -120,7 +168,7 @@ fn row(name: String, tally: &Tally) -> Vec<String> {
         .collect()
 }
 
-fn signatures(sightings: &[crate::campaign::sightings::Sighting], width: usize) -> String {
+fn signatures(sightings: &[&Sighting], width: usize) -> String {
     let mut table = Table::new()
         .text("signature")
         .text("state")
@@ -150,6 +198,9 @@ fn signatures(sightings: &[crate::campaign::sightings::Sighting], width: usize) 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::campaign::findings::Findings;
+    use crate::campaign::night::Night;
+    use crate::campaign::outputs::text;
     use crate::campaign::synthetic;
 
     #[test]

@@ -1,23 +1,34 @@
 //! What is said first: what is new tonight.
 
-use crate::campaign::findings::Findings;
-use crate::campaign::outputs;
-use crate::campaign::sightings::{Sighting, State};
+use splitbrain_reports::results::RunVerdict;
+
+use crate::campaign::report::Report;
 use crate::output::plural;
 
-/// So many failures are named; the table has all.
-const NAMED_MAX: usize = 3;
 /// Longer reasons of runs are cut.
 const REASON_MAX: usize = 300;
 
 /// The night's verdict in a few sentences.
-pub(super) fn reason(findings: &Findings) -> String {
-    let night = &findings.night;
+pub(super) fn reason(report: &Report) -> String {
+    let (findings, night) = (&report.findings, &report.findings.night);
     let (clean, tally) = (night.clean(), night.tally());
-    let mut said = Vec::new();
-    if clean.violation > 0 {
-        said.push(violations(findings));
-    } else {
+    let mut said = Vec::from_iter(
+        report
+            .too_little_tested()
+            .map(|why| format!("Too little was tested: {why}.")),
+    );
+    said.extend(bugs(report));
+    let unexplained = night
+        .violations()
+        .filter(|(unit, _)| !report.is_explained(&unit.id))
+        .count() as u64;
+    if unexplained > 0 {
+        said.push(format!(
+            "{} violated a claim without a signature, which counts as new.",
+            plural(unexplained, "run")
+        ));
+    }
+    if clean.violation == 0 && report.bugs.iter().all(|bug| !bug.is_present) {
         let verdict = clean.pass + clean.violation;
         said.push(match (clean.units, verdict) {
             (0, _) if tally.units == 0 => {
@@ -31,11 +42,14 @@ pub(super) fn reason(findings: &Findings) -> String {
             ),
         });
     }
-    if clean.harness_error > 0 {
+    let mut errors = findings.night.clean_records().filter(|(unit, record)| {
+        record.verdict == RunVerdict::HarnessError && !report.is_explained(&unit.id)
+    });
+    if let Some((_, first)) = errors.next() {
+        let runs = plural(errors.count() as u64 + 1, "run");
         said.push(format!(
-            "{} of a clean system ended with a harness error{}.",
-            plural(clean.harness_error, "run"),
-            first_error(findings)
+            "{runs} of a clean system ended with a harness error: {}.",
+            short(&first.reason)
         ));
     }
     let left = [(clean.unknown, "without a verdict"), (tally.not_run, "not run")];
@@ -50,98 +64,25 @@ pub(super) fn reason(findings: &Findings) -> String {
     said.join(" ")
 }
 
-fn violations(findings: &Findings) -> String {
-    let violated: Vec<_> = findings.night.violations().collect();
-    let runs = plural(violated.len() as u64, "run");
-    let unsigned = violated
-        .iter()
-        .filter(|(_, record)| record.signatures.is_empty())
-        .count();
-    let unsigned = match unsigned {
-        0 => String::new(),
-        // What nothing is known by is not known.
-        count => format!(
-            " {} without a signature: that counts as new.",
-            plural(count as u64, "run")
-        ),
+/// The number of bugs in each state, if there are any.
+fn bugs(report: &Report) -> Option<String> {
+    let counts = ["found", "new", "regressed", "fixed", "open"]
+        .into_iter()
+        .filter_map(|state| {
+            let count = report
+                .current_bugs()
+                .filter(|bug| report.state_of(bug) == state)
+                .count();
+            let state = if state == "open" { "still open" } else { state };
+            (count > 0).then(|| format!("{count} {state}"))
+        });
+    let counts = Some(Vec::from_iter(counts).join(", ")).filter(|it| !it.is_empty())?;
+    let advice = match report.bugs.iter().find(|bug| bug.is_news) {
+        _ if !report.has_history => " Use `campaign merge` to see which are new.",
+        Some(bug) if report.state_of(bug) == "open" => " An open bug now fails a test that used to pass.",
+        _ => "",
     };
-    let (Some(sightings), Some(new)) = (&findings.sightings, &findings.new) else {
-        let (unit, record) = violated[0];
-        return format!(
-            "{runs} of a clean system violated a claim; the first: {}: {}. Use `campaign merge` to see which \
-             failures are new.",
-            outputs::title(unit),
-            short(&record.reason)
-        );
-    };
-    let of_clean = |sighting: &&Sighting| {
-        violated
-            .iter()
-            .any(|(_, record)| record.signatures.contains(&sighting.signature))
-    };
-    let tonight: Vec<&Sighting> = sightings.iter().filter(of_clean).collect();
-    let (new, known): (Vec<&Sighting>, Vec<&Sighting>) = tonight
-        .iter()
-        .partition(|sighting| new.contains(&sighting.signature.id));
-    let back = new
-        .iter()
-        .filter(|sighting| sighting.state == State::Regressed)
-        .count();
-    let back = match back {
-        0 => String::new(),
-        _ if back == new.len() => ", a regression".to_owned(),
-        _ => format!(", {back} of them regressions"),
-    };
-    let mut said = match (new.len(), known.len()) {
-        (0, 0) => format!("{runs} of a clean system violated a claim."),
-        (0, _) => format!(
-            "Nothing new: {runs} of a clean system showed {} seen before: {}.",
-            plural(known.len() as u64, "failure"),
-            named(&known)
-        ),
-        (_, 0) => format!(
-            "{} new{back}: {}.",
-            plural(new.len() as u64, "failure"),
-            named(&new)
-        ),
-        (_, others) => format!(
-            "{} new{back}: {}. Seen again: {}.",
-            plural(new.len() as u64, "failure"),
-            named(&new),
-            plural(others as u64, "failure")
-        ),
-    };
-    said += &unsigned;
-    said
-}
-
-fn named(sightings: &[&Sighting]) -> String {
-    let name = |sighting: &&Sighting| {
-        let signature = &sighting.signature;
-        format!(
-            "{} {} {} not {} ({}, in {})",
-            signature.subject,
-            signature.read_mode,
-            if signature.is_of_updates() { "are" } else { "is" },
-            signature.model,
-            signature.anomaly,
-            plural(sighting.tonight.len() as u64, "run")
-        )
-    };
-    let mut names: Vec<String> = sightings.iter().take(NAMED_MAX).map(name).collect();
-    if sightings.len() > NAMED_MAX {
-        names.push(format!("{} more", sightings.len() - NAMED_MAX));
-    }
-    names.join("; ")
-}
-
-fn first_error(findings: &Findings) -> String {
-    use splitbrain_reports::results::RunVerdict::HarnessError;
-    let mut units = findings.night.units();
-    let first = units.find_map(|(unit, record)| {
-        record.filter(|record| unit.mutant.is_none() && record.verdict == HarnessError)
-    });
-    first.map_or_else(String::new, |record| format!(": {}", short(&record.reason)))
+    Some(format!("Bugs: {counts}.{advice}"))
 }
 
 fn short(text: &str) -> String {

@@ -1,0 +1,190 @@
+//! The builds that a nightly run tests. They are identified before its first run, and must not change afterward.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use splitbrain_reports::build::Build;
+use splitbrain_runner::build::identify;
+
+use super::folder::CampaignFolder;
+use super::plan::{Plan, Unit};
+use super::tracker::Event;
+use crate::failure::{Failure, Result};
+use crate::options::TestOptions;
+
+/// A version command that prints the time changes its output within this period.
+const CLOCK_TICK: Duration = Duration::from_millis(1100);
+
+/// The options of a run that select its programs: the system, its release, and the options that name files.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Target(Vec<String>);
+
+impl Target {
+    pub(super) fn of(unit: &Unit) -> Self {
+        Self::split(&unit.arguments).0
+    }
+
+    /// Separates the target from the other arguments.
+    pub(super) fn split(arguments: &[String]) -> (Self, Vec<String>) {
+        let selects = |word: &String| {
+            let prefixes = ["--system=", "--upgrade-to=", "--option=program="];
+            prefixes.iter().any(|it| word.starts_with(it))
+                || word.starts_with("--option=") && word.contains('/')
+        };
+        let (target, others) = arguments.iter().cloned().partition(selects);
+        (Self(target), others)
+    }
+
+    pub(super) fn arguments(&self) -> &[String] {
+        &self.0
+    }
+
+    pub(super) fn key(&self) -> String {
+        self.0.join(" ")
+    }
+
+    /// The target of a later plan that replaces this one: itself, or else the most similar one of the same system.
+    pub(super) fn successor(&self, system: &str, units: &[Unit]) -> Option<Self> {
+        let of_system = units
+            .iter()
+            .filter(|unit| unit.system == system && unit.mutant.is_none());
+        let upgrades = |target: &Self| target.0.iter().any(|word| word.starts_with("--upgrade-to="));
+        let targets = of_system
+            .map(Self::of)
+            .filter(|it| upgrades(it) == upgrades(self));
+        targets.min_by_key(|it| {
+            (
+                it != self,
+                it.0.iter().filter(|word| !self.0.contains(word)).count(),
+            )
+        })
+    }
+}
+
+/// The builds of a night.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Builds {
+    label: Option<String>,
+    /// By the key of a target, its system and its build.
+    targets: BTreeMap<String, (String, Build)>,
+}
+
+impl Builds {
+    /// Identifies the programs that a plan would run now.
+    pub(super) fn identify(plan: &Plan, label: Option<&str>) -> Self {
+        let mut builds = Self {
+            label: label.map(str::to_owned),
+            targets: BTreeMap::new(),
+        };
+        for unit in &plan.units {
+            let entry = builds.targets.entry(Target::of(unit).key());
+            entry.or_insert_with(|| (unit.system.clone(), current(unit, label)));
+        }
+        builds
+    }
+
+    /// The builds of a night, which are recorded now unless it has begun before. Without a `label`, the recorded one stays.
+    pub(super) fn record(directory: &CampaignFolder, plan: &Plan, label: Option<&str>) -> Result<Self> {
+        let Some(recorded) = Self::recorded(directory)? else {
+            let builds = Self::identify(plan, label);
+            return Event::Builds(builds.clone()).store(directory).map(|()| builds);
+        };
+        match recorded.change(plan, label.or(recorded.label.as_deref())) {
+            Some(change) => Err(mixed(&change)),
+            None => Ok(recorded),
+        }
+    }
+
+    /// The builds with which a night has begun.
+    pub(super) fn recorded(directory: &CampaignFolder) -> Result<Option<Self>> {
+        Ok(Event::builds(&Event::all(directory)?).next().cloned())
+    }
+
+    /// How the programs of the plan differ from these builds now, if they do.
+    pub(super) fn change(&self, plan: &Plan, label: Option<&str>) -> Option<String> {
+        self.targets
+            .keys()
+            .find_map(|key| self.change_of(key, plan, label))
+    }
+
+    /// Fails if the programs of a target have changed.
+    pub(super) fn verify(&self, target: &Target, plan: &Plan) -> Result<()> {
+        self.change_of(&target.key(), plan, self.label.as_deref())
+            .map_or(Ok(()), |change| Err(mixed(&change)))
+    }
+
+    fn change_of(&self, key: &str, plan: &Plan, label: Option<&str>) -> Option<String> {
+        let (system, before) = self.targets.get(key)?;
+        let unit = plan.units.iter().find(|unit| Target::of(unit).key() == key)?;
+        let now = Some(current(unit, label)).filter(|now| now != before)?;
+        let prints_time = (&now.digest, &now.label) == (&before.digest, &before.label) && {
+            std::thread::sleep(CLOCK_TICK);
+            current(unit, label) != now
+        };
+        (!prints_time).then(|| format!("the build of {system} has changed from `{before}` to `{now}`"))
+    }
+
+    /// Whether two shards tested the same programs. Versions are not compared where a digest is known, because they can
+    /// contain the name of the host or the time.
+    pub(super) fn agree(&self, other: &Self) -> bool {
+        let identity =
+            |(_, it): &(String, Build)| (it.label.clone(), it.digest.clone().or(it.version.clone()));
+        self.targets
+            .values()
+            .map(identity)
+            .eq(other.targets.values().map(identity))
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.targets.is_empty()
+    }
+
+    pub(super) fn of(&self, target: &Target) -> Build {
+        self.by_key(&target.key())
+    }
+
+    pub(super) fn by_key(&self, key: &str) -> Build {
+        self.targets
+            .get(key)
+            .map(|(_, build)| build.clone())
+            .unwrap_or_default()
+    }
+
+    /// Each system with its build.
+    pub(super) fn all(&self) -> Vec<&(String, Build)> {
+        let mut all: Vec<_> = self.targets.values().collect();
+        all.sort_by_key(|(system, _)| system);
+        all.dedup();
+        all
+    }
+
+    /// The option that gives a run the label.
+    pub(super) fn label_option(&self) -> Option<String> {
+        self.label.as_ref().map(|label| format!("--build={label}"))
+    }
+}
+
+/// The build that a unit would test now. If it cannot be identified, the unit's run reports why.
+fn current(unit: &Unit, label: Option<&str>) -> Build {
+    let target = Target::of(unit);
+    let arguments = if unit.is_search {
+        target.arguments()
+    } else {
+        &unit.arguments
+    };
+    let mut build = TestOptions::from_arguments(arguments)
+        .and_then(identify)
+        .unwrap_or_default();
+    build.label = label.map(str::to_owned);
+    build
+}
+
+fn mixed(change: &str) -> Failure {
+    Failure::Host {
+        problem: format!("{change}, and one nightly run cannot test two builds"),
+        mend: Some(
+            "restore that build, or start another run with `campaign nightly` or `campaign plan`".to_owned(),
+        ),
+    }
+}

@@ -1,0 +1,124 @@
+//! The verdict of a nightly run, and the exit code of each gate.
+
+use splitbrain_reports::results::RunVerdict;
+
+use super::{Entry, Report};
+use crate::campaign::findings::FailOn;
+use crate::exit::Exit;
+use crate::failure::{Failure, Result};
+use crate::output::plural;
+use crate::run;
+
+/// No gate passes a night on which less than this share of the units ran, or of the runs reached a result, unless the
+/// campaign's thresholds allow that.
+const TESTED_PERCENT_MIN: u64 = 50;
+
+impl Report {
+    /// The verdict, which no gate or known issue changes.
+    #[must_use]
+    pub fn verdict(&self) -> RunVerdict {
+        let present = self
+            .bugs
+            .iter()
+            .filter(|bug| bug.is_present)
+            .map(|bug| bug.verdict);
+        let doubts = (!self.doubts().is_empty()).then_some(RunVerdict::Unknown);
+        present
+            .chain(doubts)
+            .fold(self.findings.verdict(), RunVerdict::max)
+    }
+
+    /// What prevents a pass apart from findings and errors, a sentence each.
+    pub(in crate::campaign) fn doubts(&self) -> Vec<String> {
+        let undecided = self.bugs.iter().filter(|bug| is_undecided(bug));
+        let undecided = undecided.map(|bug| {
+            format!(
+                "the replays of the open bug {} did not show that it is fixed",
+                bug.id
+            )
+        });
+        [
+            self.findings.night.doubts(),
+            self.unconfirmed.clone(),
+            undecided.collect(),
+        ]
+        .concat()
+    }
+
+    /// The exit code.
+    ///
+    /// # Errors
+    /// [`Failure::Usage`] if the gate needs earlier nights, and none are known.
+    pub fn exit(&self, fail_on: FailOn) -> Result<Exit> {
+        if fail_on == FailOn::New && !self.has_history {
+            return Err(Failure::Usage(
+                "finding new failures requires earlier results: merge the directory with `splitbrain campaign merge DIR \
+                 -o nights.sqlite`, then run `campaign status` on that database"
+                    .to_owned(),
+            ));
+        }
+        let night = &self.findings.night;
+        let bugs = self.bugs.iter().filter(|bug| bug.acknowledged.is_none());
+        let of_bugs = bugs.map(|bug| match fail_on {
+            FailOn::New if bug.is_news || bug.has_expired => bug.verdict,
+            FailOn::New => RunVerdict::Pass,
+            _ if bug.is_present => bug.verdict,
+            _ if is_undecided(bug) => RunVerdict::Unknown,
+            _ => RunVerdict::Pass,
+        });
+        // What no bug explains is neither known nor acknowledged.
+        let unexplained = night
+            .clean_records()
+            .filter(|(unit, _)| !self.is_explained(&unit.id));
+        let unexplained = unexplained
+            .map(|(_, record)| record.verdict)
+            .filter(|it| *it > RunVerdict::Unknown);
+        let is_doubtful = night.unconfirmed() > 0
+            || !self.unconfirmed.is_empty()
+            || self.too_little_tested().is_some()
+            || fail_on == FailOn::Unknown && !night.doubts().is_empty();
+        let all = of_bugs
+            .chain(unexplained)
+            .chain(is_doubtful.then_some(RunVerdict::Unknown));
+        Ok(run::exit(all.max().unwrap_or(RunVerdict::Pass)))
+    }
+
+    /// Whether a unit has shown one of the bugs.
+    pub(in crate::campaign) fn is_explained(&self, unit: &String) -> bool {
+        self.bugs.iter().any(|bug| bug.units.contains(unit))
+    }
+
+    /// Why the night tested too little for any gate, if it did.
+    pub(in crate::campaign) fn too_little_tested(&self) -> Option<String> {
+        let night = &self.findings.night;
+        let (thresholds, clean) = (night.plan.header.thresholds, night.clean());
+        let has_result = |subject: &str| {
+            self.bugs
+                .iter()
+                .any(|bug| bug.system == subject && !bug.units.is_empty())
+        };
+        if let Some(subject) = night
+            .untested()
+            .iter()
+            .find(|it| !it.planted && !has_result(&it.name))
+        {
+            return Some(format!("no run of {} has a verdict", subject.name));
+        }
+        let finished_min = TESTED_PERCENT_MIN.min(thresholds.finished_percent_min.into());
+        let unknown_max = (100 - TESTED_PERCENT_MIN).max(thresholds.unknown_percent_max.into());
+        let is_enough = clean.finished() * 100 >= clean.units * finished_min
+            && clean.unknown * 100 <= clean.finished() * unknown_max;
+        let conclusive = clean.finished() - clean.unknown;
+        (!is_enough || night.plan.units.is_empty()).then(|| {
+            format!(
+                "only {conclusive} of {} have a result",
+                plural(clean.units, "planned run")
+            )
+        })
+    }
+}
+
+/// Whether this night has tried to replay an open bug, and neither met it nor shown that it is fixed.
+fn is_undecided(bug: &Entry) -> bool {
+    bug.is_open() && bug.was_replayed && !bug.is_present
+}

@@ -1,0 +1,247 @@
+//! The report of a nightly run: its builds, its bugs and its results, and the gate that they decide.
+
+mod entry;
+mod gate;
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use serde::Serialize;
+use splitbrain_reports::build::Build;
+
+pub(super) use self::entry::Entry;
+use super::builds::Builds;
+use super::findings::Findings;
+use super::folder::CampaignFolder;
+use super::known_issues::KnownIssues;
+use super::night::Night;
+use super::nights::Nights;
+use super::partition::Partition;
+use super::setup::Setup;
+use super::tracker::{Event, Ledger};
+use crate::failure::Result;
+
+/// Everything that is reported about a nightly run, in any format.
+#[derive(Clone, Debug)]
+pub struct Report {
+    pub(super) findings: Findings,
+    pub(super) builds: Builds,
+    /// The most important first.
+    pub(super) bugs: Vec<Entry>,
+    /// Whether earlier nights are known. Otherwise nothing can be called new.
+    pub(super) has_history: bool,
+    /// The unconfirmed findings of runs that are not units.
+    pub(super) unconfirmed: Vec<String>,
+    /// What needs attention in the file of known issues.
+    pub(super) notes: Vec<String>,
+}
+
+/// Which night of a database to report on.
+#[derive(Clone, Copy, Debug, Default)]
+#[non_exhaustive]
+pub struct Selection<'a> {
+    /// The campaign, if there are several.
+    pub campaign: Option<&'a str>,
+    /// The night, if it is not the latest.
+    pub night: Option<&'a str>,
+    /// The night after which a bug counts as new, if it is not the previous one.
+    pub baseline: Option<&'a str>,
+}
+
+/// For each night, the directories that hold its runs.
+pub(super) type Directories = BTreeMap<String, Vec<PathBuf>>;
+
+impl From<Findings> for Report {
+    /// A report without builds and bugs.
+    fn from(findings: Findings) -> Self {
+        Self {
+            has_history: findings.new.is_some(),
+            findings,
+            builds: Builds::default(),
+            bugs: Vec::new(),
+            unconfirmed: Vec::new(),
+            notes: Vec::new(),
+        }
+    }
+}
+
+impl Report {
+    /// The report of one shard of a night's directory.
+    ///
+    /// # Errors
+    /// If the directory cannot be read.
+    pub fn of_directory(
+        directory: &CampaignFolder,
+        partition: Partition,
+        known: &KnownIssues,
+    ) -> Result<Self> {
+        let (night, events) = (Night::of_folder(directory)?, Event::all(directory)?);
+        let before = Setup::read(directory)?.ledger;
+        let (has_history, mut ledger) = (before.is_some(), before.unwrap_or_default());
+        ledger.add(&night, &events);
+        let night = night.part(partition);
+        if partition != Partition::WHOLE {
+            // The directory may be shared with other shards.
+            let mut places = 0..;
+            ledger.bugs.retain(|bug| {
+                let is_replayed_here = places.next().is_some_and(|place| partition.has(place));
+                let is_found_here = night
+                    .plan
+                    .units
+                    .iter()
+                    .any(|unit| bug.tonight.units.contains(&unit.id));
+                is_found_here
+                    || is_replayed_here && !bug.tonight.replays.is_empty()
+                    || bug.tonight.runs > 0 && bug.tonight.units.is_empty()
+            });
+        }
+        let directories =
+            Directories::from([(night.plan.header.night.clone(), vec![directory.path().to_owned()])]);
+        let mut report = Self::from(Findings::of_night(night, Some(directory.path())));
+        report.has_history = has_history;
+        report.add_bugs((&ledger, &events), &directories, known, None);
+        Ok(report)
+    }
+
+    /// The report of a night in a database.
+    ///
+    /// # Errors
+    /// If the database cannot be read, or lacks what is selected.
+    pub fn of_database(path: &Path, selection: Selection<'_>, known: &KnownIssues) -> Result<Self> {
+        let file = Nights::open(path)?;
+        let nights = file.of_campaign(selection.campaign)?;
+        Self::of_nights(
+            &file,
+            path.parent().unwrap_or(Path::new("")),
+            &nights,
+            selection,
+            known,
+        )
+    }
+
+    /// The same for nights that have been read from the database in the directory `here`.
+    pub(super) fn of_nights(
+        file: &Nights,
+        here: &Path,
+        nights: &[Night],
+        selection: Selection<'_>,
+        known: &KnownIssues,
+    ) -> Result<Self> {
+        let mut findings = Findings::among(nights, selection.night, selection.baseline)?;
+        let header = &findings.night.plan.header;
+        let (mut ledger, mut events, mut directories) = (Ledger::default(), Vec::new(), Directories::new());
+        for night in nights.iter().filter(|it| it.plan.header.night <= header.night) {
+            let name = &night.plan.header.night;
+            events = file.events(&header.campaign, name)?;
+            ledger.add(night, &events);
+            let paths = file.folders(&header.campaign, name)?;
+            directories.insert(name.clone(), paths.iter().map(|it| here.join(it)).collect());
+        }
+        findings.folders = directories.get(&header.night).cloned().unwrap_or_default();
+        let mut report = Self::from(findings);
+        report.add_bugs((&ledger, &events), &directories, known, selection.baseline);
+        Ok(report)
+    }
+
+    pub(super) fn add_bugs(
+        &mut self,
+        (ledger, events): (&Ledger, &[Event]),
+        directories: &Directories,
+        known: &KnownIssues,
+        baseline: Option<&str>,
+    ) {
+        let night = &self.findings.night.plan.header.night;
+        self.builds = Event::builds(events).next().cloned().unwrap_or_default();
+        self.bugs = ledger
+            .bugs
+            .iter()
+            .map(|bug| Entry::new(bug, night, baseline, directories))
+            .collect();
+        for issue in &known.0 {
+            let (id, entry) = (&issue.id, self.bugs.iter_mut().find(|it| it.id == issue.id));
+            self.notes.push(match (entry, &issue.expires) {
+                (None, _) => {
+                    format!("the known issue {id} is not a bug of this campaign; correct or remove its entry")
+                }
+                (Some(entry), _) if !entry.is_open() => {
+                    format!("the known issue {id} is fixed; remove its entry")
+                }
+                (Some(entry), Some(date)) if issue.has_expired(night) => {
+                    entry.has_expired = true;
+                    format!("the known issue {id} expired on {date}; fix the bug, or renew its entry")
+                }
+                (Some(entry), _) => {
+                    entry.acknowledged = Some(issue.clone());
+                    continue;
+                }
+            });
+        }
+        self.bugs.sort_by_key(Entry::rank);
+        let unconfirmed = events.iter().filter_map(|event| match event {
+            Event::Unconfirmed { summary, run } => {
+                Some(format!("{summary}; see {} of this campaign run", run.display()))
+            }
+            _ => None,
+        });
+        self.unconfirmed = unconfirmed.collect();
+    }
+
+    /// The bugs that the summaries list: all but those that were fixed before this night.
+    pub(super) fn current_bugs(&self) -> impl Iterator<Item = &Entry> {
+        self.bugs.iter().filter(|it| it.is_open() || it.is_newly_fixed)
+    }
+
+    /// The word for the state of a bug.
+    pub(super) fn state_of(&self, bug: &Entry) -> &'static str {
+        if self.has_history {
+            bug.state_name()
+        } else {
+            "found"
+        }
+    }
+
+    /// The tested builds, a line each.
+    pub(super) fn build_lines(&self) -> Vec<String> {
+        let mut groups: Vec<(Vec<&str>, &Build)> = Vec::new();
+        for (system, build) in self.builds.all() {
+            match groups.iter_mut().find(|(_, known)| *known == build) {
+                Some((systems, _)) => systems.push(system),
+                None => groups.push((vec![system], build)),
+            }
+        }
+        groups
+            .iter()
+            .map(|(systems, build)| format!("{}: {build}", systems.join(", ")))
+            .collect()
+    }
+
+    /// As one line of JSON.
+    #[must_use]
+    #[expect(clippy::missing_panics_doc, reason = "the data is always valid JSON")]
+    pub fn json(&self) -> String {
+        #[derive(Serialize)]
+        struct SystemBuild<'a> {
+            system: &'a str,
+            #[serde(flatten)]
+            build: &'a Build,
+        }
+        #[derive(Serialize)]
+        struct All<'a, T> {
+            #[serde(flatten)]
+            results: T,
+            builds: Vec<SystemBuild<'a>>,
+            bugs: &'a [Entry],
+            notes: &'a [String],
+        }
+        let builds = self.builds.all().into_iter();
+        let all = All {
+            results: self.findings.data(self.verdict(), self.doubts()),
+            builds: builds
+                .map(|(system, build)| SystemBuild { system, build })
+                .collect(),
+            bugs: &self.bugs,
+            notes: &self.notes,
+        };
+        serde_json::to_string(&all).expect("a report is plain data") + "\n"
+    }
+}

@@ -1,0 +1,86 @@
+//! What a night's directory holds beside its plan, so that a shard needs no access to the database.
+
+use std::fs;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+
+use super::file::CampaignFile;
+use super::folder::{CampaignFolder, write_durably};
+use super::nights::{Nights, relative};
+use super::plan::Plan;
+use super::tracker::Ledger;
+use crate::failure::{Failure, Result};
+use crate::store::DASHBOARD_LINK;
+
+/// The file `setup.json`. The directories of earlier releases have none.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct Setup {
+    /// Identifies the contents of the campaign file and its system files.
+    pub(super) fingerprint: Option<String>,
+    /// The bugs before this night, if it was planned with a database.
+    pub(super) ledger: Option<Ledger>,
+}
+
+impl Setup {
+    pub(super) fn read(directory: &CampaignFolder) -> Result<Self> {
+        let path = path(directory);
+        let fail = |error: &dyn std::fmt::Display| {
+            Failure::Input(format!(
+                "{}: {error}; plan the campaign again in another directory",
+                path.display()
+            ))
+        };
+        match fs::read_to_string(&path) {
+            Ok(text) => serde_json::from_str(&text).map_err(|error| fail(&error)),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Self::default()),
+            Err(error) => Err(fail(&error)),
+        }
+    }
+}
+
+/// The hash of a plan for a fixed date and seed. Unlike one of the text, it ignores comments and layout.
+pub(super) fn fingerprint(file: &CampaignFile) -> Result<String> {
+    Ok(Plan::make(file, "2000-01-01", Some(1))?.header.hash)
+}
+
+fn path(directory: &CampaignFolder) -> PathBuf {
+    directory.path().join("setup.json")
+}
+
+/// Creates the directory of a night. With a `database`, the night replays the bugs that this knows. Planning the same
+/// night again changes nothing.
+///
+/// # Errors
+/// As [`CampaignFolder::plan`], and if the database cannot be read.
+pub fn create_night(
+    path: &Path,
+    file: &CampaignFile,
+    plan: &Plan,
+    database: Option<&Path>,
+) -> Result<CampaignFolder> {
+    let header = &plan.header;
+    let directory = CampaignFolder::plan(path, plan)?;
+    if self::path(&directory).exists() {
+        return Ok(directory);
+    }
+    let ledger = database.map(|it| Nights::create(it)?.ledger_before(&header.campaign, &header.night));
+    let setup = Setup {
+        fingerprint: Some(fingerprint(file)?),
+        ledger: ledger.transpose()?,
+    };
+    let way = database.and_then(|it| {
+        Some(relative(
+            &path.canonicalize().ok()?,
+            it.canonicalize().ok()?.parent()?,
+        ))
+    });
+    let dashboard = way.unwrap_or_default().join("campaign.html");
+    write_durably(
+        &path.join(DASHBOARD_LINK),
+        dashboard.as_os_str().as_encoded_bytes(),
+    )?;
+    let text = serde_json::to_string(&setup).expect("it is plain data");
+    write_durably(&self::path(&directory), text.as_bytes()).map(|()| directory)
+}

@@ -1,0 +1,230 @@
+//! One bug, and the evidence for its state.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
+use serde::{Deserialize, Serialize};
+use splitbrain_reports::build::Build;
+
+use super::reproducer::Reproducer;
+use crate::bugs::{Faults, Occurrence, Replay, Symptom};
+use crate::campaign::plan::sha256;
+
+/// A bug is fixed when its clean replays would happen with at most this probability if it were still there.
+pub(super) const FIXED_RISK: f64 = 0.01;
+/// How many reproducers a bug keeps.
+const REPRODUCERS_MAX: usize = 4;
+
+/// The state of a bug after a nightly run. Lists show them in this order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum State {
+    New,
+    /// It was fixed before this nightly run, and is back.
+    Regressed,
+    Open,
+    Fixed,
+    /// An earlier release found it and then no longer saw it. Those recorded no builds, so it cannot be called fixed.
+    Quiet,
+}
+
+/// The directory of a run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct StoredRun {
+    pub(crate) night: String,
+    /// Relative to the directory of that night.
+    pub(crate) path: PathBuf,
+}
+
+/// A replay that did not fail, on a build that is not known to have the bug.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+struct CleanReplay {
+    reproducer: String,
+    build: Build,
+}
+
+/// A bug of one system.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Bug {
+    pub(crate) id: String,
+    pub(crate) state: State,
+    pub(crate) system: String,
+    pub(crate) symptom: Symptom,
+    /// The finding of its first run.
+    pub(crate) summary: String,
+    /// The faults that it needs.
+    pub(crate) faults: Faults,
+    pub(crate) first_seen: String,
+    pub(crate) last_seen: String,
+    /// The night on which it was last new or regressed, or spread to a test that had passed.
+    pub(crate) changed: String,
+    /// The night on which it was last fixed.
+    pub(crate) fixed_on: Option<String>,
+    /// The build with which it appeared or returned, and the one before.
+    pub(crate) first_bad_build: Build,
+    pub(crate) last_good_build: Option<Build>,
+    /// The number of runs that showed it.
+    pub(crate) runs: u64,
+    pub(crate) example: Option<StoredRun>,
+    pub(crate) reproducers: Vec<Reproducer>,
+    /// The night of its last replay.
+    pub(super) last_replayed: String,
+    /// Whether it was investigated since it appeared or returned.
+    pub(super) is_investigated: bool,
+    /// The cells of the plan in which it occurred.
+    pub(super) cells: BTreeSet<String>,
+    /// Other faults that were suspected in a run which shrinking showed to be this bug, with the build of that run.
+    pub(super) aliases: Vec<(Faults, Build)>,
+    bad_builds: Vec<Build>,
+    clean_replays: Vec<CleanReplay>,
+    /// For a bug of an earlier release, on how many consecutive nights its cells passed.
+    pub(super) quiet_nights: u64,
+    #[serde(skip)]
+    pub(crate) tonight: Activity,
+}
+
+/// What happened to a bug in the latest nightly run.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct Activity {
+    /// The number of runs that showed it.
+    pub(crate) runs: u64,
+    /// The units among them.
+    pub(crate) units: BTreeSet<String>,
+    /// The tests that passed on the previous build, and now show it for the first time.
+    pub(crate) newly_failing: BTreeSet<String>,
+    /// The reproducer and the outcome of each replay.
+    pub(crate) replays: Vec<(String, Replay)>,
+    /// Why a replay was inconclusive.
+    pub(crate) problem: Option<String>,
+    /// Whether the tested build is known to have it.
+    pub(crate) is_build_bad: bool,
+    /// A run that can be investigated, and its occurrence.
+    pub(super) candidate: Option<(PathBuf, Occurrence, Reproducer)>,
+}
+
+impl Bug {
+    pub(super) fn new(system: &str, found: &Occurrence, faults: Faults, night: &str) -> Self {
+        let identity = serde_json::to_string(&(system, &found.symptom, &faults)).expect("it is plain data");
+        Self {
+            id: format!("{:.8}", sha256(identity.as_bytes())),
+            state: State::New,
+            system: system.to_owned(),
+            symptom: found.symptom.clone(),
+            summary: found.summary.clone(),
+            faults,
+            first_seen: night.to_owned(),
+            last_seen: night.to_owned(),
+            changed: night.to_owned(),
+            fixed_on: None,
+            first_bad_build: Build::default(),
+            last_good_build: None,
+            runs: 0,
+            example: None,
+            reproducers: Vec::new(),
+            last_replayed: String::new(),
+            is_investigated: false,
+            cells: BTreeSet::new(),
+            aliases: Vec::new(),
+            bad_builds: Vec::new(),
+            clean_replays: Vec::new(),
+            quiet_nights: 0,
+            tonight: Activity::default(),
+        }
+    }
+
+    pub(crate) fn is_open(&self) -> bool {
+        self.state <= State::Open
+    }
+
+    /// Whether an occurrence on this build is this bug.
+    pub(super) fn explains(&self, found: &Occurrence, build: &Build) -> bool {
+        let is_alias = |(suspects, of): &(Faults, Build)| *suspects == found.suspects && of == build;
+        found.is_of(&self.symptom, &self.faults)
+            || self.symptom.matches(&found.symptom)
+                && self.faults.is_subset(&found.preceding)
+                && self.aliases.iter().any(is_alias)
+    }
+
+    pub(super) fn is_in(&self, build: &Build) -> bool {
+        self.bad_builds.contains(build)
+    }
+
+    /// Records that the build of this night has the bug.
+    pub(super) fn confirm(&mut self, build: &Build, night: &str) {
+        let was_open = self.is_open();
+        if !was_open {
+            (self.state, self.is_investigated) = (State::Regressed, false);
+            night.clone_into(&mut self.changed);
+            self.first_bad_build = build.clone();
+            let mut clean = self.clean_replays.iter().rev().map(|it| &it.build);
+            self.last_good_build = clean.find(|it| *it != build).cloned();
+        }
+        // These replays missed the bug, unless it was fixed in between.
+        for clean in std::mem::take(&mut self.clean_replays) {
+            if was_open || clean.build == *build {
+                self.count(&clean.reproducer, false);
+            }
+        }
+        if !self.is_in(build) {
+            self.bad_builds.push(build.clone());
+        }
+        (self.quiet_nights, self.tonight.is_build_bad) = (0, true);
+    }
+
+    /// Records a replay. A failure has been [confirmed](Self::confirm) before.
+    pub(super) fn add_replay(&mut self, reproducer: &str, outcome: Replay, build: &Build) {
+        self.tonight.replays.push((reproducer.to_owned(), outcome));
+        match outcome {
+            Replay::Failed => self.count(reproducer, true),
+            Replay::Clean if self.is_in(build) => self.count(reproducer, false),
+            Replay::Clean => self.clean_replays.push(CleanReplay {
+                reproducer: reproducer.to_owned(),
+                build: build.clone(),
+            }),
+            Replay::Inconclusive => {}
+        }
+    }
+
+    fn count(&mut self, reproducer: &str, has_failed: bool) {
+        if let Some(known) = self.reproducers.iter_mut().find(|it| it.id() == reproducer) {
+            known.rate.runs += 1;
+            known.rate.failed += u32::from(has_failed);
+        }
+    }
+
+    /// Puts these reproducers before the known ones.
+    pub(super) fn add_reproducers(&mut self, mut new: Vec<Reproducer>) {
+        for known in std::mem::take(&mut self.reproducers) {
+            match new.iter_mut().find(|it| it.id() == known.id()) {
+                Some(same) => {
+                    same.rate.runs += known.rate.runs;
+                    same.rate.failed += known.rate.failed;
+                }
+                None => new.push(known),
+            }
+        }
+        new.truncate(REPRODUCERS_MAX);
+        self.reproducers = new;
+    }
+
+    /// The number of clean replays on other builds since it last failed.
+    pub(crate) fn clean_replays(&self) -> usize {
+        self.clean_replays.len()
+    }
+
+    /// The probability of those replays if the bug were still there.
+    pub(super) fn chance_of_clean_replays(&self) -> f64 {
+        let chance = |reproducer: &Reproducer| {
+            let id = reproducer.id();
+            let clean = self.clean_replays.iter().filter(|it| it.reproducer == id).count();
+            reproducer.rate.chance_of_clean(clean as u32)
+        };
+        self.reproducers.iter().map(chance).product()
+    }
+
+    /// How many clean replays of its first reproducer show that it is fixed.
+    pub(crate) fn replays_needed(&self) -> u32 {
+        let rate = self.reproducers.first().map(|it| it.rate);
+        rate.unwrap_or_default().clean_runs_needed(FIXED_RISK)
+    }
+}

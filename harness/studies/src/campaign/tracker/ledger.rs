@@ -1,0 +1,228 @@
+//! Derives the state of all bugs from the events of each night.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+use splitbrain_reports::build::Build;
+use splitbrain_reports::results::RunVerdict;
+
+use super::bug::{Activity, Bug, FIXED_RISK, State, StoredRun};
+use super::event::{Event, Found, Investigated, Replayed};
+use super::legacy;
+use crate::bugs::{Occurrence, Replay};
+use crate::campaign::builds::{Builds, Target};
+use crate::campaign::night::Night;
+use crate::campaign::plan::Unit;
+
+/// The bugs of a campaign after some night.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Ledger {
+    /// In the order of their discovery.
+    pub(crate) bugs: Vec<Bug>,
+    /// For each cell of the plan, the latest build on which one of its runs passed.
+    passed: BTreeMap<String, Build>,
+}
+
+/// The night that is being added.
+struct Context<'a> {
+    name: &'a str,
+    builds: &'a Builds,
+    units: BTreeMap<&'a str, &'a Unit>,
+}
+
+impl Ledger {
+    /// Adds the next night.
+    pub(crate) fn add(&mut self, night: &Night, events: &[Event]) {
+        let unknown = Builds::default();
+        let builds = Event::builds(events).next();
+        let context = Context {
+            name: &night.plan.header.night,
+            builds: builds.unwrap_or(&unknown),
+            units: night.plan.units.iter().map(|it| (it.id.as_str(), it)).collect(),
+        };
+        for bug in &mut self.bugs {
+            (bug.state, bug.tonight) = (bug.state.max(State::Open), Activity::default());
+        }
+        self.reopen_on_bad_builds(&context, &night.plan.units);
+        self.add_findings(&context, night, events);
+        self.add_replays(&context, events);
+        let passed = night
+            .clean_records()
+            .filter(|(_, it)| it.verdict == RunVerdict::Pass);
+        let passed: BTreeMap<&String, &Unit> = passed.map(|(unit, _)| (&unit.cell, unit)).collect();
+        if builds.is_none() {
+            legacy::age(&mut self.bugs, &passed.keys().copied().collect());
+        }
+        for (cell, unit) in passed {
+            self.passed
+                .insert(cell.clone(), context.builds.of(&Target::of(unit)));
+        }
+    }
+
+    /// A build that has shown a bug has it, even if no run of this night meets it.
+    fn reopen_on_bad_builds(&mut self, context: &Context<'_>, units: &[Unit]) {
+        for bug in self.bugs.iter_mut().filter(|it| it.state != State::Quiet) {
+            let target = bug
+                .reproducers
+                .first()
+                .and_then(|it| it.target.successor(&bug.system, units));
+            let build = target.map(|it| context.builds.of(&it));
+            if let Some(build) = build.filter(|it| !context.builds.is_empty() && bug.is_in(it)) {
+                bug.confirm(&build, context.name);
+            }
+        }
+    }
+
+    fn add_findings(&mut self, context: &Context<'_>, night: &Night, events: &[Event]) {
+        let (mut runs, mut investigations) = (Vec::new(), Vec::new());
+        for event in events {
+            match event {
+                Event::Found(found) => runs.push(found),
+                Event::Investigated(it) => investigations.push(it),
+                _ => {}
+            }
+        }
+        let recorded: BTreeSet<&String> = runs.iter().filter_map(|it| it.unit.as_ref()).collect();
+        let others = night
+            .clean_records()
+            .filter(|(unit, _)| !recorded.contains(&unit.id));
+        let others: Vec<Found> = others
+            .filter_map(|(unit, record)| legacy::found(unit, record))
+            .collect();
+        let mut all = Vec::new();
+        for found in runs.into_iter().chain(&others) {
+            for occurrence in &found.occurrences {
+                let is_of = |it: &&&Investigated| {
+                    Some(&it.run) == found.run.as_ref() && it.symptom == occurrence.symptom
+                };
+                all.push((found, occurrence, investigations.iter().find(is_of).copied()));
+            }
+        }
+        // The best evidence defines a bug, and the rest is matched against it. A replay also shows the bug that it was
+        // made for, so a unit is the better reproducer.
+        all.sort_by_key(|(found, occurrence, investigation)| {
+            let is_shrunk = investigation.is_some_and(|it| it.shrunk.is_some());
+            let faults = (occurrence.suspects.len(), occurrence.preceding.len());
+            (
+                !is_shrunk,
+                investigation.is_none(),
+                found.unit.is_none(),
+                occurrence.symptom.is_vague(),
+                faults,
+            )
+        });
+        for (found, occurrence, investigation) in all {
+            self.add_occurrence(context, found, occurrence, investigation);
+        }
+    }
+
+    fn add_occurrence(
+        &mut self,
+        context: &Context<'_>,
+        found: &Found,
+        occurrence: &Occurrence,
+        investigation: Option<&Investigated>,
+    ) {
+        let build = context.builds.of(&found.reproducer.target);
+        let shrunk = investigation.and_then(|it| it.shrunk.as_ref());
+        let unit = found.unit.as_deref().and_then(|id| context.units.get(id));
+        let passed = unit
+            .and_then(|unit| self.passed.get(&unit.cell))
+            .filter(|it| **it != build);
+        let is_same = |bug: &Bug| match shrunk {
+            Some((faults, _)) => bug.faults == *faults && bug.symptom.matches(&occurrence.symptom),
+            None => bug.explains(occurrence, &build),
+        };
+        let candidates = (0..)
+            .zip(&self.bugs)
+            .filter(|(_, bug)| bug.system == found.system && is_same(bug));
+        // An occurrence that fits an open bug is no evidence that a fixed one has returned.
+        let known = candidates.min_by_key(|(_, bug)| (!bug.is_open(), bug.symptom != occurrence.symptom));
+        let at = known.map(|(at, _)| at).unwrap_or_else(|| {
+            let faults = shrunk.map_or(&occurrence.suspects, |(faults, _)| faults);
+            let mut bug = Bug::new(&found.system, occurrence, faults.clone(), context.name);
+            (bug.first_bad_build, bug.last_good_build) = (build.clone(), passed.cloned());
+            self.bugs.push(bug);
+            self.bugs.len() - 1
+        });
+        let bug = &mut self.bugs[at];
+        bug.confirm(&build, context.name);
+        bug.symptom.refine(&occurrence.symptom);
+        context.name.clone_into(&mut bug.last_seen);
+        (bug.runs, bug.tonight.runs) = (bug.runs + 1, bug.tonight.runs + 1);
+        if let Some(unit) = unit {
+            bug.tonight.units.insert(unit.id.clone());
+            if bug.cells.insert(unit.cell.clone()) && passed.is_some() && bug.state == State::Open {
+                bug.tonight.newly_failing.insert(unit.conditions());
+                context.name.clone_into(&mut bug.changed);
+            }
+        }
+        if shrunk.is_some() && !bug.explains(occurrence, &build) {
+            bug.aliases.retain(|(_, of)| *of == build);
+            bug.aliases.push((occurrence.suspects.clone(), build));
+        }
+        keep_evidence(bug, context.name, found, occurrence, investigation);
+    }
+
+    fn add_replays(&mut self, context: &Context<'_>, events: &[Event]) {
+        let replays = events.iter().filter_map(|event| match event {
+            Event::Replayed(replay) => Some(replay),
+            _ => None,
+        });
+        let mut replays: Vec<&Replayed> = replays.collect();
+        replays.sort_by_key(|it| it.outcome != Replay::Failed);
+        for replay in replays {
+            let Some(bug) = self.bugs.iter_mut().find(|bug| bug.id == replay.bug) else {
+                continue;
+            };
+            let build = context.builds.by_key(&replay.target);
+            if replay.outcome == Replay::Failed {
+                bug.confirm(&build, context.name);
+            }
+            bug.add_replay(&replay.reproducer, replay.outcome, &build);
+            bug.tonight.problem = bug.tonight.problem.take().or(replay.problem.clone());
+            context.name.clone_into(&mut bug.last_replayed);
+        }
+        for bug in self
+            .bugs
+            .iter_mut()
+            .filter(|it| it.state == State::Open && !it.tonight.is_build_bad)
+        {
+            if bug.chance_of_clean_replays() <= FIXED_RISK {
+                (bug.state, bug.fixed_on) = (State::Fixed, Some(context.name.to_owned()));
+            }
+        }
+    }
+}
+
+/// Keeps the reproducers and the example of the first investigation since a bug appeared or returned.
+fn keep_evidence(
+    bug: &mut Bug,
+    night: &str,
+    found: &Found,
+    occurrence: &Occurrence,
+    investigation: Option<&Investigated>,
+) {
+    let stored = |path: &std::path::PathBuf| StoredRun {
+        night: night.to_owned(),
+        path: path.clone(),
+    };
+    match investigation {
+        _ if bug.is_investigated => {}
+        Some(it) => {
+            bug.add_reproducers(it.reproducers.clone());
+            bug.example = Some(stored(it.shrunk.as_ref().map_or(&it.run, |(_, run)| run)));
+            bug.is_investigated = true;
+        }
+        None if bug.tonight.candidate.is_some() => {}
+        None => {
+            if bug.reproducers.is_empty() && !found.reproducer.arguments.is_empty() {
+                bug.reproducers.push(found.reproducer.clone());
+            }
+            if let Some(run) = &found.run {
+                bug.example = Some(stored(run));
+                bug.tonight.candidate = Some((run.clone(), occurrence.clone(), found.reproducer.clone()));
+            }
+        }
+    }
+}

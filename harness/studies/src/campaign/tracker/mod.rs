@@ -1,0 +1,20 @@
+//! Tracks each bug of a campaign from the night on which it is found until it is fixed, and afterward.
+//!
+//! A nightly run stores what it observes as [`Event`]s, which are only ever added. The state of the bugs is not stored:
+//! a [`Ledger`] derives it from the events of all nights, so shards can be merged in any order.
+
+mod bug;
+mod event;
+mod investigation;
+mod ledger;
+mod legacy;
+mod replay;
+mod reproducer;
+#[cfg(test)]
+mod tests;
+mod tonight;
+
+pub(super) use bug::{Bug, State, StoredRun};
+pub(super) use event::Event;
+pub(super) use ledger::Ledger;
+pub(super) use tonight::Tonight;

@@ -1,0 +1,99 @@
+//! A test that shows a bug. It is stored in the database, so it does not depend on any run directory.
+
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::bugs::FailureRate;
+use crate::campaign::builds::Target;
+use crate::campaign::plan::{Unit, sha256};
+use crate::executor::run_command;
+use crate::failure::{Failure, Result};
+use crate::store::RunFolder;
+use crate::test_file::Test;
+use crate::{rerun, schedule_file};
+
+/// The options that say where a run's files are, and not what it tests.
+const LOCATIONS: [&str; 3] = ["store", "name", "schedule"];
+
+/// The options of `run` and the fault schedule of a test, with its record of failing.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) struct Reproducer {
+    /// The programs that it was found with.
+    pub(crate) target: Target,
+    /// The other options.
+    pub(crate) arguments: Vec<String>,
+    /// The text of its schedule file, unless the seed determines its faults.
+    pub(crate) schedule: Option<String>,
+    pub(crate) load_ms: u64,
+    pub(crate) rate: FailureRate,
+}
+
+impl Reproducer {
+    /// The test of a unit that is not a hunt.
+    pub(crate) fn of_unit(unit: &Unit) -> Self {
+        let (target, arguments) = Target::split(&unit.arguments);
+        Self {
+            target,
+            arguments,
+            schedule: None,
+            load_ms: unit.time_limit.as_millis(),
+            rate: FailureRate::default(),
+        }
+    }
+
+    /// The test of a stored run. The run may name a copy of the system file, so the caller knows the `target` better.
+    pub(super) fn of_run(directory: &Path, target: &Target) -> Result<Self> {
+        let test = Test::read(&RunFolder::open(directory)?.test_json())?;
+        let options = rerun::arguments(&test, test.has_all_read_modes).into_iter();
+        let options = options.filter(|(flag, _)| !LOCATIONS.contains(flag));
+        let words: Vec<String> = options.map(|(flag, value)| format!("--{flag}={value}")).collect();
+        let schedule = || schedule_file::to_toml(&test.schedule, &[], test.first_node());
+        Ok(Self {
+            target: target.clone(),
+            arguments: Target::split(&words).1,
+            schedule: test.schedule_file.is_some().then(schedule),
+            load_ms: test.time_limit.as_millis(),
+            rate: FailureRate::default(),
+        })
+    }
+
+    /// Identifies the test, whatever its target and its rate.
+    pub(super) fn id(&self) -> String {
+        let text = serde_json::to_string(&(&self.arguments, &self.schedule)).expect("they are strings");
+        format!("{:.16}", sha256(text.as_bytes()))
+    }
+
+    pub(super) fn duration(&self) -> Duration {
+        Duration::from_millis(self.load_ms)
+    }
+
+    /// The command that runs it against `target`, in `store`.
+    pub(super) fn command(&self, target: &Target, store: &Path) -> Result<Command> {
+        let mut command = run_command()?;
+        command
+            .args(target.arguments())
+            .args(&self.arguments)
+            .arg("--store")
+            .arg(store);
+        if let Some(schedule) = &self.schedule {
+            let path = store.join(format!("{}.toml", self.id()));
+            std::fs::create_dir_all(store).map_err(|error| Failure::not_writable(store, &error))?;
+            RunFolder::write(&path, schedule.as_bytes())?;
+            command.arg("--schedule").arg(path);
+        }
+        Ok(command)
+    }
+
+    /// The same as a line for a shell, unless it needs a schedule file.
+    pub(crate) fn command_line(&self) -> Option<String> {
+        let words = self.target.arguments().iter().chain(&self.arguments);
+        let words: Vec<String> = words.map(|word| rerun::quoted(word)).collect();
+        self.schedule
+            .is_none()
+            .then(|| format!("{} run {}", rerun::program(), words.join(" ")))
+    }
+}

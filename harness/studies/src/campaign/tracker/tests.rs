@@ -1,0 +1,340 @@
+//! Stories of several nights, with recorded events instead of processes.
+
+use splitbrain_reports::assessment::{Finding, FindingKind};
+use splitbrain_reports::results::RunVerdict;
+
+use super::event::{Event, Found, Investigated, Replayed};
+use super::replay::next_reproducer;
+use super::reproducer::Reproducer;
+use super::{Ledger, State};
+use crate::bugs::{FailureRate, Faults, Occurrence, Replay, Symptom};
+use crate::campaign::builds::{Builds, Target};
+use crate::campaign::file::CampaignFile;
+use crate::campaign::findings::{FailOn, Findings};
+use crate::campaign::known_issues::KnownIssues;
+use crate::campaign::night::Night;
+use crate::campaign::plan::Plan;
+use crate::campaign::report::{Directories, Report};
+use crate::campaign::synthetic;
+use crate::exit::Exit;
+use crate::samples;
+
+const CAMPAIGN: &str = "name = 'story'\n[[matrix]]\nsystems = ['raft']\nread-modes = ['log']\n\
+                        nemeses = [['kill'], ['partition'], ['kill', 'partition']]\ntime-limit = '9s'";
+
+/// The nights so far. All units of the latest one pass, until they are made to fail.
+#[derive(Default)]
+struct Story {
+    nights: Vec<(Night, Vec<Event>)>,
+}
+
+fn faults(kinds: &str) -> Faults {
+    kinds.split_whitespace().map(str::to_owned).collect()
+}
+
+fn crash(message: &str) -> Symptom {
+    Symptom::of_finding(&Finding::crash("n1", Some(message.to_owned()), ""))
+}
+
+impl Story {
+    /// Begins a night with this build. Without one, an earlier release runs it.
+    fn night(&mut self, build: Option<&str>) -> &mut Self {
+        let date = format!("2026-01-{:02}", self.nights.len() + 1);
+        let plan = Plan::make(&CampaignFile::parse(CAMPAIGN).unwrap(), &date, None).unwrap();
+        let pass = |unit| Some(synthetic::record(&plan, unit, RunVerdict::Pass, ""));
+        let records = plan.units.iter().map(pass).collect();
+        let builds = build.map(|label| Event::Builds(Builds::identify(&plan, Some(label))));
+        self.nights
+            .push((Night { plan, records }, Vec::from_iter(builds)));
+        self
+    }
+
+    fn on(&mut self, build: &str) -> &mut Self {
+        self.night(Some(build))
+    }
+
+    /// Makes a unit show a bug after the `suspects`.
+    fn fail(&mut self, place: usize, symptom: &Symptom, suspects: &str) -> &mut Self {
+        let (night, events) = self.nights.last_mut().unwrap();
+        let unit = &night.plan.units[place];
+        night.records[place] = Some(synthetic::record(&night.plan, unit, RunVerdict::Violation, "a"));
+        night.records[place].as_mut().unwrap().verdict = symptom.verdict();
+        if !events.is_empty() {
+            let occurrence = Occurrence {
+                symptom: symptom.clone(),
+                summary: format!("summary: {symptom}"),
+                preceding: unit.nemesis.iter().cloned().collect(),
+                suspects: faults(suspects),
+            };
+            events.push(Event::Found(Found {
+                system: unit.subject(),
+                unit: Some(unit.id.clone()),
+                run: Some(events.len().to_string().into()),
+                occurrences: vec![occurrence],
+                reproducer: Reproducer::of_unit(unit),
+            }));
+        }
+        self
+    }
+
+    /// Investigates the latest failure.
+    fn shrink(&mut self, needs: &str, failed: u32, runs: u32) -> &mut Self {
+        let (_, events) = self.nights.last_mut().unwrap();
+        let Some(Event::Found(mut found)) = events.last().cloned() else {
+            panic!()
+        };
+        found.reproducer.rate = FailureRate { failed, runs };
+        events.push(Event::Investigated(Investigated {
+            run: found.run.unwrap(),
+            symptom: found.occurrences.remove(0).symptom,
+            shrunk: Some((faults(needs), "shrunk".into())),
+            reproducers: vec![found.reproducer],
+        }));
+        self
+    }
+
+    /// Replays the first bug with this outcome for as long as a night would, and returns the number of replays.
+    fn replay(&mut self, outcome: Replay) -> u64 {
+        let was_open = self.ledger_of(self.nights.len() - 1).bugs[0].is_open();
+        for nonce in 0.. {
+            let bug = self.ledger_of(self.nights.len()).bugs.remove(0);
+            let Some(reproducer) = next_reproducer(&bug, was_open) else {
+                return nonce;
+            };
+            let (night, events) = self.nights.last_mut().unwrap();
+            events.push(Event::Replayed(Replayed {
+                bug: bug.id.clone(),
+                reproducer: reproducer.id(),
+                target: Target::of(&night.plan.units[0]).key(),
+                outcome,
+                problem: (outcome == Replay::Inconclusive).then(|| "unknown read mode".to_owned()),
+                nonce,
+                wall_ms: 0,
+            }));
+        }
+        unreachable!()
+    }
+
+    fn ledger_of(&self, nights: usize) -> Ledger {
+        let mut ledger = Ledger::default();
+        self.nights[..nights]
+            .iter()
+            .for_each(|(night, events)| ledger.add(night, events));
+        ledger
+    }
+
+    fn report(&self, known_issues: &str) -> Report {
+        let nights: Vec<Night> = self.nights.iter().map(|(night, _)| night.clone()).collect();
+        let mut report = Report::from(Findings::among(&nights, None, None).unwrap());
+        let (ledger, known) = (
+            self.ledger_of(nights.len()),
+            KnownIssues::parse(known_issues).unwrap(),
+        );
+        report.add_bugs(
+            (&ledger, &self.nights.last().unwrap().1),
+            &Directories::new(),
+            &known,
+            None,
+        );
+        report
+    }
+
+    /// Asserts the states of the bugs in the order of their discovery, and the exit code of `--fail-on new`.
+    #[track_caller]
+    fn expect(&self, states: &[State], exit: Exit) {
+        let bugs = self.ledger_of(self.nights.len()).bugs;
+        assert_eq!(Vec::from_iter(bugs.iter().map(|bug| bug.state)), states);
+        assert_eq!(self.report("").exit(FailOn::New).unwrap(), exit);
+    }
+}
+
+fn with_loss(failed: u32, runs: u32) -> Story {
+    let mut story = Story::default();
+    story
+        .on("good")
+        .on("bad")
+        .fail(0, &Symptom::Updates, "kill")
+        .shrink("kill", failed, runs);
+    story
+}
+
+#[test]
+fn a_bug_is_fixed_only_on_another_build_and_regresses_at_once() {
+    let mut story = with_loss(4, 4);
+    story.expect(&[State::New], Exit::Violation);
+    let bug = story.report("").bugs.remove(0);
+    assert_eq!(bug.last_good_build.unwrap().label.as_deref(), Some("good"));
+    assert_eq!(story.on("fix").replay(Replay::Clean), 4);
+    story.expect(&[State::Fixed], Exit::Pass);
+    assert!(story.report("").text(200).contains("Fixed after 4 clean replays"));
+    assert_eq!(story.on("later").replay(Replay::Clean), 1);
+    assert_eq!(story.on("revert").replay(Replay::Failed), 1);
+    story.expect(&[State::Regressed], Exit::Violation);
+    for _ in 0..5 {
+        story.on("revert").replay(Replay::Clean);
+        story.expect(&[State::Open], Exit::Pass);
+        assert_eq!(story.report("").exit(FailOn::Violation).unwrap(), Exit::Violation);
+    }
+}
+
+#[test]
+fn returning_to_a_build_that_had_a_bug_is_a_regression() {
+    let mut story = with_loss(4, 4);
+    story.on("fix").replay(Replay::Clean);
+    story.on("bad").expect(&[State::Regressed], Exit::Violation);
+}
+
+#[test]
+fn the_clean_replays_of_a_rare_bug_add_up_over_nights() {
+    let mut story = with_loss(1, 8);
+    assert_eq!(story.on("a").replay(Replay::Clean), 30);
+    story.expect(&[State::Open], Exit::Pass);
+    assert_eq!(story.report("").exit(FailOn::Violation).unwrap(), Exit::Unknown);
+    story.on("b").replay(Replay::Clean);
+    story.on("c").replay(Replay::Clean);
+    story.expect(&[State::Fixed], Exit::Pass);
+}
+
+#[test]
+fn a_reproducer_that_no_longer_runs_leaves_its_bug_open() {
+    let mut story = with_loss(4, 4);
+    assert_eq!(story.on("fix").replay(Replay::Inconclusive), 2);
+    story.expect(&[State::Open], Exit::Pass);
+    assert!(
+        story
+            .report("")
+            .text(200)
+            .contains("inconclusive: unknown read mode")
+    );
+}
+
+#[test]
+fn the_same_symptom_after_another_fault_is_new_until_shrinking_shows_otherwise() {
+    let mut story = with_loss(4, 4);
+    story
+        .on("bad")
+        .fail(2, &Symptom::Updates, "kill")
+        .expect(&[State::Open], Exit::Pass);
+    story.on("bad").fail(2, &Symptom::Updates, "partition");
+    story.expect(&[State::Open, State::New], Exit::Violation);
+    story.shrink("kill", 4, 4).expect(&[State::Open], Exit::Pass);
+    story
+        .on("bad")
+        .fail(2, &Symptom::Updates, "partition")
+        .expect(&[State::Open], Exit::Pass);
+    story
+        .on("next")
+        .fail(2, &Symptom::Updates, "partition")
+        .shrink("partition", 4, 4);
+    story.expect(&[State::Open, State::New], Exit::Violation);
+}
+
+#[test]
+fn a_test_that_passed_on_the_previous_build_and_now_fails_is_news() {
+    let mut story = with_loss(4, 4);
+    story
+        .on("next")
+        .fail(2, &Symptom::Updates, "kill")
+        .expect(&[State::Open], Exit::Violation);
+    assert!(story.report("").text(200).contains("now also fails"));
+    story
+        .on("next")
+        .fail(2, &Symptom::Updates, "kill")
+        .expect(&[State::Open], Exit::Pass);
+}
+
+#[test]
+fn every_kind_of_finding_is_a_bug_beside_a_known_one() {
+    for finding in samples::findings().iter().filter(|it| it.confirmed) {
+        let mut story = with_loss(4, 4);
+        story
+            .on("next")
+            .fail(0, &Symptom::Updates, "kill")
+            .fail(0, &Symptom::of_finding(finding), "kill");
+        let is_violation = !matches!(finding.kind, FindingKind::Crash | FindingKind::CorruptResponse);
+        story.expect(
+            &[State::Open, State::New],
+            if is_violation { Exit::Violation } else { Exit::Host },
+        );
+    }
+    let mut story = Story::default();
+    story
+        .on("a")
+        .fail(0, &crash("panicked: a"), "")
+        .on("a")
+        .fail(0, &crash("panicked: a"), "");
+    story.expect(&[State::Open], Exit::Pass);
+    story
+        .fail(1, &crash("panicked: b"), "")
+        .expect(&[State::Open, State::New], Exit::Host);
+}
+
+#[test]
+fn a_known_issue_passes_every_gate_until_it_expires_or_is_fixed() {
+    let mut story = with_loss(4, 4);
+    let id = story.report("").bugs[0].id.clone();
+    let file = format!(
+        "[[issue]]\nid = '{id}'\nlink = 'T-1'\nexpires = 2026-01-02\n[[issue]]\nid = 'f00'\nlink = 'T-2'"
+    );
+    let report = story.report(&file);
+    for gate in [FailOn::New, FailOn::Violation, FailOn::Unknown] {
+        assert_eq!(report.exit(gate).unwrap(), Exit::Pass);
+    }
+    assert_eq!(report.verdict(), RunVerdict::Violation);
+    assert!(report.text(200).contains("Known issue: T-1") && report.notes[0].contains("f00 is not a bug"));
+    let report = story.on("bad").report(&file);
+    assert!(
+        report.exit(FailOn::New).unwrap() == Exit::Violation
+            && report.notes[0].contains("expired on 2026-01-02")
+    );
+    story.on("fix").replay(Replay::Clean);
+    assert!(story.report(&file).notes[0].contains("is fixed"));
+}
+
+#[test]
+fn a_night_that_ran_less_than_half_of_its_plan_passes_no_gate() {
+    let mut story = Story::default();
+    story.on("a").nights[0].0.records[2] = None;
+    story.expect(&[], Exit::Pass);
+    story.nights[0].0.records[1] = None;
+    story.expect(&[], Exit::Unknown);
+}
+
+#[test]
+fn the_failures_of_an_earlier_release_become_bugs() {
+    let stale = Symptom::StaleReads {
+        subject: "log".to_owned(),
+        rule: "linearizable".to_owned(),
+    };
+    let mut story = Story::default();
+    story.night(None).fail(0, &stale, "").fail(1, &stale, "");
+    for _ in 0..3 {
+        story.night(None).fail(0, &stale, "");
+    }
+    story
+        .on("a")
+        .fail(0, &stale, "kill")
+        .expect(&[State::Open, State::Quiet], Exit::Pass);
+    story
+        .on("b")
+        .fail(1, &stale, "partition")
+        .expect(&[State::Open, State::Regressed], Exit::Violation);
+}
+
+#[test]
+fn junit_names_are_the_same_every_night() {
+    let names = |seed| {
+        let plan = Plan::make(&CampaignFile::parse(CAMPAIGN).unwrap(), "2026-01-01", Some(seed)).unwrap();
+        let night = Night {
+            records: vec![None; plan.units.len()],
+            plan,
+        };
+        let xml = Report::from(Findings::of_night(night, None)).junit().unwrap();
+        Vec::from_iter(
+            xml.lines()
+                .filter(|line| line.contains("<testcase"))
+                .map(str::to_owned),
+        )
+    };
+    assert!(names(1).len() == 4 && names(1) == names(2));
+}

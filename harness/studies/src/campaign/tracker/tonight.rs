@@ -1,0 +1,182 @@
+//! The tracker's part of a nightly run that is being executed.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+
+use splitbrain_reports::results::RunResults;
+
+use super::bug::Bug;
+use super::event::{Event, Found};
+use super::ledger::Ledger;
+use super::reproducer::Reproducer;
+use crate::bugs::Occurrence;
+use crate::campaign::builds::{Builds, Target};
+use crate::campaign::folder::CampaignFolder;
+use crate::campaign::night::Night;
+use crate::campaign::partition::Partition;
+use crate::campaign::plan::{Plan, Unit};
+use crate::campaign::setup::Setup;
+use crate::executor::{Batches, Finished};
+use crate::exit::Exit;
+use crate::failure::Result;
+
+/// Replays and investigations may each take this share of the budget,
+const BUDGET_SHARE: f64 = 0.25;
+/// or this long if the campaign has none.
+const UNBUDGETED: Duration = Duration::from_secs(3600);
+
+/// Replays known bugs, records the findings of units, and investigates new bugs.
+pub(crate) struct Tonight<'a> {
+    pub(super) directory: &'a CampaignFolder,
+    pub(super) plan: &'a Plan,
+    pub(crate) builds: Builds,
+    /// The bugs before this night.
+    pub(super) known: Ledger,
+    /// How long the replays may take, and how long the investigations.
+    pub(crate) share: Duration,
+    /// Whether a run of this process has shown a bug that needs an investigation.
+    pub(crate) has_unknown_bug: bool,
+}
+
+impl<'a> Tonight<'a> {
+    pub(crate) fn new(
+        directory: &'a CampaignFolder,
+        plan: &'a Plan,
+        builds: Builds,
+        budget: Option<Duration>,
+    ) -> Result<Self> {
+        Ok(Self {
+            directory,
+            plan,
+            builds,
+            known: Setup::read(directory)?.ledger.unwrap_or_default(),
+            share: budget.map_or(UNBUDGETED, |it| it.mul_f64(BUDGET_SHARE)),
+            has_unknown_bug: false,
+        })
+    }
+
+    /// The bugs after what this night has observed so far.
+    pub(super) fn ledger(&self) -> Result<Ledger> {
+        let mut ledger = self.known.clone();
+        ledger.add(&Night::of_folder(self.directory)?, &Event::all(self.directory)?);
+        Ok(ledger)
+    }
+
+    /// The known bugs that a shard replays.
+    pub(super) fn bugs_of(&self, partition: Partition) -> impl Iterator<Item = &Bug> {
+        let bugs = (0..).zip(&self.known.bugs);
+        bugs.filter(move |(at, _)| partition.has(*at)).map(|(_, bug)| bug)
+    }
+
+    /// The time that the replays of a shard have taken, also before a restart.
+    pub(crate) fn time_of_replays(&self, partition: Partition) -> Result<Duration> {
+        let wall_ms = |event: Event| match event {
+            Event::Replayed(it) if self.bugs_of(partition).any(|bug| bug.id == it.bug) => it.wall_ms,
+            _ => 0,
+        };
+        Ok(Duration::from_millis(
+            Event::all(self.directory)?.into_iter().map(wall_ms).sum(),
+        ))
+    }
+
+    /// Records the bugs that a run of a unit showed.
+    pub(crate) fn add_run(&mut self, unit: &Unit, results: &RunResults, run: &Path) -> Result<()> {
+        let (occurrences, target) = (Occurrence::all(results), Target::of(unit));
+        if occurrences.is_empty() || unit.mutant.is_some() {
+            return Ok(());
+        }
+        let reproducer = match unit.is_search {
+            true => Reproducer::of_run(run, &target)?,
+            false => Reproducer::of_unit(unit),
+        };
+        self.store(Found {
+            system: unit.subject(),
+            unit: Some(unit.id.clone()),
+            run: self.relative(run),
+            occurrences,
+            reproducer,
+        })
+    }
+
+    /// Records what a run that is not a unit showed, apart from the occurrences that are `expected`.
+    pub(super) fn add_extra_run(
+        &mut self,
+        (system, target): (&str, &Target),
+        results: &RunResults,
+        run: &Path,
+        expected: impl Fn(&Occurrence) -> bool,
+    ) -> Result<()> {
+        for finding in results.assessment.findings.iter().filter(|it| !it.confirmed) {
+            self.add_unconfirmed(finding.sentence(), run)?;
+        }
+        let mut occurrences = Occurrence::all(results);
+        occurrences.retain(|it| !expected(it));
+        if occurrences.is_empty() {
+            return Ok(());
+        }
+        self.store(Found {
+            system: system.to_owned(),
+            unit: None,
+            run: self.relative(run),
+            occurrences,
+            reproducer: Reproducer::of_run(run, target)?,
+        })
+    }
+
+    /// Records a finding that no unit's result has, and that is not known to be a bug.
+    pub(crate) fn add_unconfirmed(&self, summary: String, run: &Path) -> Result<()> {
+        let run = self.relative(run).unwrap_or_default();
+        Event::Unconfirmed { summary, run }.store(self.directory)
+    }
+
+    fn store(&mut self, found: Found) -> Result<()> {
+        let build = self.builds.of(&found.reproducer.target);
+        let bugs = self.known.bugs.iter();
+        let known = bugs.filter(|bug| bug.system == found.system && bug.is_open() && bug.is_investigated);
+        let is_known = |it: &Occurrence| known.clone().any(|bug| bug.explains(it, &build));
+        self.has_unknown_bug |= !found.occurrences.iter().all(is_known);
+        Event::Found(found).store(self.directory)
+    }
+
+    /// A path below the night's directory, relative to that.
+    pub(super) fn relative(&self, path: &Path) -> Option<PathBuf> {
+        let night = self.directory.path().canonicalize().ok()?;
+        Some(path.canonicalize().ok()?.strip_prefix(night).ok()?.to_owned())
+    }
+
+    /// Executes a child that tests `target`. Its results count only if the build is still the same afterward.
+    pub(super) fn execute(
+        &self,
+        executor: &mut Batches,
+        command: Command,
+        target: &Target,
+    ) -> Result<Finished> {
+        self.directory.check_room()?;
+        let child = executor.run(command)?;
+        self.builds.verify(target, self.plan)?;
+        Ok(child)
+    }
+
+    /// The command of one run of a reproducer, for the bug with this ID.
+    pub(super) fn command(&self, reproducer: &Reproducer, target: &Target, bug: &str) -> Result<Command> {
+        let mut command = reproducer.command(target, &self.store_of(bug))?;
+        command
+            .arg(format!("--name={}", self.plan.header.campaign))
+            .args(self.builds.label_option());
+        Ok(command)
+    }
+
+    /// The store for the runs that concern one bug.
+    pub(super) fn store_of(&self, bug: &str) -> PathBuf {
+        self.directory.path().join("bugs").join(bug)
+    }
+
+    /// Where the lock for a bug lies, behind those of the units.
+    pub(super) fn lock_place(&self, bug: &str) -> usize {
+        self.plan.units.len() + usize::from_str_radix(bug.get(..7).unwrap_or_default(), 16).unwrap_or(0)
+    }
+}
+
+/// The exit code of the signal that interrupted a phase, if one did.
+pub(super) type Interruption = Option<Exit>;

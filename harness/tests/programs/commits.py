@@ -1,0 +1,46 @@
+"""A register server whose bugs are named in the file `commit` of its working copy.
+
+usage: commits.py ADDRESS COMMIT_FILE
+"""
+
+import json
+import socketserver
+import sys
+import threading
+from pathlib import Path
+from typing import Any
+
+BUGS = Path(sys.argv[2]).read_text().split()
+LOCK = threading.Lock()
+values: dict[str, int] = {}
+writes = 0
+
+
+def respond(request: dict[str, Any]) -> dict[str, Any]:
+    global writes
+    key = str(request.get("key"))
+    if request["type"] == "status":
+        return {"role": "leader", "term": 1, "committed": 0, "applied": 0, "last": 0}
+    if request["type"] == "read":
+        return {"value": values.get(key)}
+    writes += 1
+    if "alarm" in BUGS and writes == 10:
+        print("ERROR index out of step", file=sys.stderr, flush=True)
+    if "loss" not in BUGS or writes % 2 == 1:
+        values[key] = request["value"]
+    return {}
+
+
+class Handler(socketserver.StreamRequestHandler):
+    def handle(self) -> None:
+        for line in self.rfile:
+            message = json.loads(line)
+            request = message["body"]
+            with LOCK:
+                body = respond(request)
+            body.update(type=request["type"] + "_ok", in_reply_to=request["msg_id"], version=0)
+            self.wfile.write(json.dumps({"src": "n1", "dest": message["src"], "body": body}).encode() + b"\n")
+
+
+host, port = sys.argv[1].split(":")
+socketserver.ThreadingTCPServer((host, int(port)), Handler).serve_forever()

@@ -1,0 +1,62 @@
+//! The top of a campaign's page: the tested builds and the state of the bugs.
+
+use super::results::Campaign;
+
+/// Everything that the page of a campaign shows.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub struct Dashboard {
+    /// The results of its nights.
+    pub campaign: Campaign,
+    /// The builds of the latest night, a line each.
+    pub builds: Vec<String>,
+    /// The open bugs and those that the latest night found fixed, the most important first.
+    pub bugs: Vec<Bug>,
+    /// The bugs that were fixed earlier.
+    pub fixed: Vec<Bug>,
+}
+
+/// A bug on the page.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Bug {
+    /// Its ID.
+    pub id: String,
+    /// `new`, `regressed`, `open`, `fixed`, `quiet`, or `found` if no other night is known.
+    pub state: &'static str,
+    /// Its system, faults and symptom.
+    pub headline: String,
+    /// The finding of its first run.
+    pub summary: String,
+    /// Its first bad build, and the evidence for its state.
+    pub details: String,
+    /// The commands that reproduce and bisect it.
+    pub commands: Vec<String>,
+    /// The report of its example, relative to the page.
+    pub report: Option<String>,
+}
+
+impl From<Campaign> for Dashboard {
+    fn from(campaign: Campaign) -> Self {
+        Self {
+            campaign,
+            builds: Vec::new(),
+            bugs: Vec::new(),
+            fixed: Vec::new(),
+        }
+    }
+}
+
+impl Bug {
+    pub(super) fn class(&self) -> &'static str {
+        match self.state {
+            "new" | "regressed" => self.state,
+            "fixed" | "quiet" => "quiet",
+            _ => "ongoing",
+        }
+    }
+
+    pub(super) fn href(&self) -> Option<String> {
+        self.report.as_deref().map(crate::page::href)
+    }
+}
