@@ -91,9 +91,13 @@ pub fn sightings(nights: &[Night]) -> Vec<Sighting> {
         }
     }
     for (at, night) in nights.iter().enumerate() {
-        for (signature, seen) in &mut all {
-            seen.nights.push((0, 0));
-            for (unit, record) in night.units() {
+        let mut by_subject: BTreeMap<String, Vec<_>> = BTreeMap::new();
+for (unit, record) in night.units() {
+by_subject.entry(unit.subject()).or_default().push((unit, record));
+}
+for (signature, seen) in &mut all {
+seen.nights.push((0, 0));
+for (unit, record) in by_subject.get(&signature.subject).into_iter().flatten() {
                 let Some(record) = record.filter(|record| could_show(unit, record, signature)) else {
                     continue;
                 };
@@ -177,7 +181,7 @@ fn state(nights: &[(u64, u64)]) -> State {
     }
 }
 
-/// Whether a run could have shown a failure: it tested what failed, and each read mode concerned got a verdict by the model that
+/// Whether a run of its system could have shown a failure: each read mode concerned got a verdict by the model that
 /// was broken; any read mode by any, where updates are at fault, or the cluster as a whole. A search of everything tries them all.
 fn could_show(unit: &Unit, record: &Record, signature: &Signature) -> bool {
     let decided = (record.claims.iter()).filter(|claim| claim.verdict != ClaimVerdict::Unknown);
@@ -191,7 +195,7 @@ fn could_show(unit: &Unit, record: &Record, signature: &Signature) -> bool {
             true => decided.clone().next().is_some(),
             false => signature.read_mode.split(" + ").all(is_decided),
         };
-    record.signatures.contains(signature) || unit.subject() == signature.subject && was_tested()
+    record.signatures.contains(signature) || was_tested()
 }
 
 impl State {

@@ -24,7 +24,10 @@ fn merged(root: &Path, nights: usize, units: u64) -> PathBuf {
                 (_, true) if place % 3 > 0 => (RunVerdict::Violation, "planted"),
                 _ => (RunVerdict::Pass, ""),
             };
-            let record = synthetic::record(&plan, unit, verdict, shape);
+            let mut record = synthetic::record(&plan, unit, verdict, shape);
+for signature in &mut record.signatures {
+shape.clone_into(&mut signature.anomaly);
+}
             // Not durably: ten thousand syncs would be what the test measures.
             fs::write(folder.record_file(unit), record.text()).unwrap();
         }
@@ -44,12 +47,14 @@ fn what_is_new_stands_first() {
     for part in [
         "Violation",
         "campaign run 2026-01-03",
-        "1 failure new: raft log is not linearizable (stale-read, in 1 run). Seen again: 1 failure.",
+        "Bugs: 1 new, 1 still open.",
         "1 without a verdict, 1 not run",
     ] {
         assert!(head.contains(part), "`{part}` is not in: {head}");
     }
-    let summary: Summary =
+    let places = ["linearizable (new)", "linearizable (known)", "id=\"strip\"", "id=\"trends\""];
+assert!(places.map(|part| html.find(part).unwrap()).is_sorted());
+let summary: Summary =
         serde_json::from_str(&fs::read_to_string(root.path().join("campaign.json")).unwrap()).unwrap();
     assert_eq!(
         (summary.verdict, summary.night.as_str()),
@@ -64,7 +69,7 @@ fn a_folder_alone_tells_nothing_as_new() {
     merged(root.path(), 1, 20);
     let folder = CampaignFolder::open(&root.path().join("2026-01-01")).unwrap();
     let html = fs::read_to_string(of_folder(&folder, Partition::WHOLE).unwrap()).unwrap();
-    assert!(html.contains("to see which failures are new."));
+    assert!(html.contains("to see which are new."));
     assert!(!html.contains("badge state new") && html.contains("</span> seen</span>"));
 }
 

@@ -43,7 +43,7 @@ impl Ledger {
         for bug in &mut self.bugs {
             (bug.state, bug.tonight) = (bug.state.max(State::Open), Activity::default());
         }
-        self.reopen_on_bad_builds(&context, &night.plan.units);
+        self.reopen_on_bad_builds(&context, &Target::all(&night.plan));
         self.add_findings(&context, night, events);
         self.add_replays(&context, events);
         let passed = night
@@ -60,13 +60,13 @@ impl Ledger {
     }
 
     /// A build that has shown a bug has it, even if no run of this night meets it.
-    fn reopen_on_bad_builds(&mut self, context: &Context<'_>, units: &[Unit]) {
+    fn reopen_on_bad_builds(&mut self, context: &Context<'_>, targets: &[(&str, Target)]) {
         for bug in self.bugs.iter_mut().filter(|it| it.state != State::Quiet) {
             let target = bug
                 .reproducers
                 .first()
-                .and_then(|it| it.target.successor(&bug.system, units));
-            let build = target.map(|it| context.builds.of(&it));
+                .and_then(|it| it.target.successor(&bug.system, targets));
+            let build = target.map(|it| context.builds.of(it));
             if let Some(build) = build.filter(|it| !context.builds.is_empty() && bug.is_in(it)) {
                 bug.confirm(&build, context.name);
             }

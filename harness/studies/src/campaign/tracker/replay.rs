@@ -64,7 +64,7 @@ impl Tonight<'_> {
         else {
             return Ok(false);
         };
-        let Some(target) = reproducer.target.successor(&bug.system, &self.plan.units) else {
+        let Some(target) = reproducer.target.successor(&bug.system, &Target::all(self.plan)).cloned() else {
             return Ok(false);
         };
         let child = self.execute(executor, self.command(reproducer, &target, id)?, &target)?;
