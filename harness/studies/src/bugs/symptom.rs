@@ -120,15 +120,17 @@ impl Symptom {
     }
 
     /// The start of its text, which selects it among the symptoms of a run.
-pub(crate) fn selector(&self) -> String {
-match self {
-Self::Updates => "updates".to_owned(),
-Self::StaleReads { subject, .. } | Self::MissedWrites { subject, .. } => format!("{subject} reads"),
-Self::Other { .. } => self.to_string(),
-}
-}
+    pub(crate) fn selector(&self) -> String {
+        match self {
+            Self::Updates => "updates".to_owned(),
+            Self::StaleReads { subject, .. } | Self::MissedWrites { subject, .. } => {
+                format!("{subject} reads")
+            }
+            Self::Other { .. } => self.to_string(),
+        }
+    }
 
-/// Whether it matches symptoms that do not match each other.
+    /// Whether it matches symptoms that do not match each other.
     pub(crate) fn is_vague(&self) -> bool {
         matches!(self, Self::MissedWrites { .. })
     }

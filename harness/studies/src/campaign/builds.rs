@@ -45,22 +45,30 @@ impl Target {
     }
 
     /// The distinct targets of the units without a mutant, each with its system.
-pub(super) fn all(plan: &Plan) -> Vec<(&str, Self)> {
-let (mut cells, mut all) = (BTreeSet::new(), Vec::new());
-for unit in plan.units.iter().filter(|unit| unit.mutant.is_none() && cells.insert(&unit.cell)) {
-let target = (unit.system.as_str(), Self::of(unit));
-all.extend(Some(target).filter(|it| !all.contains(it)));
-}
-all
-}
+    pub(super) fn all(plan: &Plan) -> Vec<(&str, Self)> {
+        let (mut cells, mut all) = (BTreeSet::new(), Vec::new());
+        for unit in plan
+            .units
+            .iter()
+            .filter(|unit| unit.mutant.is_none() && cells.insert(&unit.cell))
+        {
+            let target = (unit.product(), Self::of(unit));
+            all.extend(Some(target).filter(|it| !all.contains(it)));
+        }
+        all
+    }
 
-/// The target of a later plan that replaces this one: itself, or else the most similar one of the same system.
-pub(super) fn successor<'a>(&self, system: &str, all: &'a [(&str, Self)]) -> Option<&'a Self> {
-let of_system = all.iter().filter(|(name, _)| *name == system).map(|(_, target)| target);
-let upgrades = |target: &Self| target.0.iter().any(|word| word.starts_with("--upgrade-to="));
+    /// The target of a later plan that replaces this one: itself, or else the most similar one of the same system.
+    pub(super) fn successor<'a>(&self, system: &str, all: &'a [(&str, Self)]) -> Option<&'a Self> {
+        let of_system = all
+            .iter()
+            .filter(|(name, _)| *name == system)
+            .map(|(_, target)| target);
+        let upgrades = |target: &Self| target.0.iter().any(|word| word.starts_with("--upgrade-to="));
         let targets = of_system.filter(|it| upgrades(it) == upgrades(self));
         targets.min_by_key(|it| {
-            (*it != self,
+            (
+                *it != self,
                 it.0.iter().filter(|word| !self.0.contains(word)).count(),
             )
         })

@@ -118,6 +118,11 @@ impl Unit {
         }
     }
 
+    /// The system without its release, under which its bugs are tracked.
+    pub(super) fn product(&self) -> &str {
+        self.system.split_once('@').map_or(&self.system, |(name, _)| name)
+    }
+
     /// The command of the program that it is.
     pub(super) fn verb(&self) -> &'static str {
         match self.is_search {

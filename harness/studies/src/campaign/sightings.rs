@@ -92,12 +92,12 @@ pub fn sightings(nights: &[Night]) -> Vec<Sighting> {
     }
     for (at, night) in nights.iter().enumerate() {
         let mut by_subject: BTreeMap<String, Vec<_>> = BTreeMap::new();
-for (unit, record) in night.units() {
-by_subject.entry(unit.subject()).or_default().push((unit, record));
-}
-for (signature, seen) in &mut all {
-seen.nights.push((0, 0));
-for (unit, record) in by_subject.get(&signature.subject).into_iter().flatten() {
+        for (unit, record) in night.units() {
+            by_subject.entry(unit.subject()).or_default().push((unit, record));
+        }
+        for (signature, seen) in &mut all {
+            seen.nights.push((0, 0));
+            for (unit, record) in by_subject.get(&signature.subject).into_iter().flatten() {
                 let Some(record) = record.filter(|record| could_show(unit, record, signature)) else {
                     continue;
                 };

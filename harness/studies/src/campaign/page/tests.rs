@@ -25,9 +25,9 @@ fn merged(root: &Path, nights: usize, units: u64) -> PathBuf {
                 _ => (RunVerdict::Pass, ""),
             };
             let mut record = synthetic::record(&plan, unit, verdict, shape);
-for signature in &mut record.signatures {
-shape.clone_into(&mut signature.anomaly);
-}
+            for signature in &mut record.signatures {
+                shape.clone_into(&mut signature.anomaly);
+            }
             // Not durably: ten thousand syncs would be what the test measures.
             fs::write(folder.record_file(unit), record.text()).unwrap();
         }
@@ -52,9 +52,14 @@ fn what_is_new_stands_first() {
     ] {
         assert!(head.contains(part), "`{part}` is not in: {head}");
     }
-    let places = ["linearizable (new)", "linearizable (known)", "id=\"strip\"", "id=\"trends\""];
-assert!(places.map(|part| html.find(part).unwrap()).is_sorted());
-let summary: Summary =
+    let places = [
+        "linearizable (new)",
+        "linearizable (known)",
+        "id=\"strip\"",
+        "id=\"trends\"",
+    ];
+    assert!(places.map(|part| html.find(part).unwrap()).is_sorted());
+    let summary: Summary =
         serde_json::from_str(&fs::read_to_string(root.path().join("campaign.json")).unwrap()).unwrap();
     assert_eq!(
         (summary.verdict, summary.night.as_str()),

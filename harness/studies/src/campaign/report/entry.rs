@@ -38,9 +38,9 @@ pub(crate) struct Entry {
     /// The directory of its example, if that is stored here.
     pub(crate) run: Option<PathBuf>,
     /// The text that selects it among the bugs of that run.
-#[serde(skip)]
-selector: String,
-/// The command that runs its reproducer without that directory.
+    #[serde(skip)]
+    selector: String,
+    /// The command that runs its reproducer without that directory.
     #[serde(skip)]
     command: Option<String>,
     pub(crate) reproduce: Option<String>,
@@ -88,7 +88,7 @@ impl Entry {
             run: None,
             command: bug.reproducers.iter().find_map(|it| it.command_line()),
             selector: bug.symptom.selector(),
-reproduce: None,
+            reproduce: None,
             bisect: None,
             acknowledged: None,
             units: bug.tonight.units.iter().cloned().collect(),
@@ -117,7 +117,7 @@ reproduce: None,
             let (program, run) = (rerun::program(), quoted(&run));
             format!(
                 "{program} bisect {run} --good {good} --bad {bad} --bug {} --build BUILD_COMMAND",
-quoted(&self.selector)
+                quoted(&self.selector)
             )
         });
         self.run = run;

@@ -71,13 +71,15 @@ pub(crate) struct Bug {
     pub(super) last_replayed: String,
     /// Whether it was investigated since it appeared or returned.
     pub(super) is_investigated: bool,
-    /// The cells of the plan in which it occurred.
-    pub(super) cells: BTreeSet<String>,
+    /// Whether shrinking has established its faults.
+    pub(super) is_shrunk: bool,
+    /// The tests in which it occurred.
+    pub(super) tests: BTreeSet<String>,
     /// Other faults that were suspected in a run which shrinking showed to be this bug, with the build of that run.
     pub(super) aliases: Vec<(Faults, Build)>,
     bad_builds: Vec<Build>,
     clean_replays: Vec<CleanReplay>,
-    /// For a bug of an earlier release, on how many consecutive nights its cells passed.
+    /// For a bug of an earlier release, on how many consecutive nights its tests passed.
     pub(super) quiet_nights: u64,
     #[serde(skip)]
     pub(crate) tonight: Activity,
@@ -123,7 +125,8 @@ impl Bug {
             reproducers: Vec::new(),
             last_replayed: String::new(),
             is_investigated: false,
-            cells: BTreeSet::new(),
+            is_shrunk: false,
+            tests: BTreeSet::new(),
             aliases: Vec::new(),
             bad_builds: Vec::new(),
             clean_replays: Vec::new(),

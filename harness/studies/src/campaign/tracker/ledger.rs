@@ -19,8 +19,8 @@ use crate::campaign::plan::Unit;
 pub(crate) struct Ledger {
     /// In the order of their discovery.
     pub(crate) bugs: Vec<Bug>,
-    /// For each cell of the plan, the latest build on which one of its runs passed.
-    passed: BTreeMap<String, Build>,
+    /// For each test, the builds on which it passed in the latest night that had a pass.
+    passed: BTreeMap<String, Vec<Build>>,
 }
 
 /// The night that is being added.
@@ -50,24 +50,23 @@ impl Ledger {
             .clean_records()
             .filter(|(_, it)| it.verdict == RunVerdict::Pass);
         let passed: BTreeMap<&String, &Unit> = passed.map(|(unit, _)| (&unit.cell, unit)).collect();
-        if builds.is_none() {
-            legacy::age(&mut self.bugs, &passed.keys().copied().collect());
+        let mut tests: BTreeMap<String, Vec<Build>> = BTreeMap::new();
+        for unit in passed.into_values() {
+            tests
+                .entry(test_of(unit))
+                .or_default()
+                .push(context.builds.of(&Target::of(unit)));
         }
-        for (cell, unit) in passed {
-            self.passed
-                .insert(cell.clone(), context.builds.of(&Target::of(unit)));
-        }
+        legacy::age(&mut self.bugs, |test| tests.contains_key(test), builds.is_none());
+        self.passed.extend(tests);
     }
 
     /// A build that has shown a bug has it, even if no run of this night meets it.
     fn reopen_on_bad_builds(&mut self, context: &Context<'_>, targets: &[(&str, Target)]) {
         for bug in self.bugs.iter_mut().filter(|it| it.state != State::Quiet) {
-            let target = bug
-                .reproducers
-                .first()
-                .and_then(|it| it.target.successor(&bug.system, targets));
-            let build = target.map(|it| context.builds.of(it));
-            if let Some(build) = build.filter(|it| !context.builds.is_empty() && bug.is_in(it)) {
+            let of_system = targets.iter().filter(|(system, _)| *system == bug.system);
+            let mut builds = of_system.map(|(_, target)| context.builds.of(target));
+            if let Some(build) = builds.find(|it| !context.builds.is_empty() && bug.is_in(it)) {
                 bug.confirm(&build, context.name);
             }
         }
@@ -126,9 +125,11 @@ impl Ledger {
         let build = context.builds.of(&found.reproducer.target);
         let shrunk = investigation.and_then(|it| it.shrunk.as_ref());
         let unit = found.unit.as_deref().and_then(|id| context.units.get(id));
-        let passed = unit
-            .and_then(|unit| self.passed.get(&unit.cell))
-            .filter(|it| **it != build);
+        let test = unit.map(|unit| test_of(unit));
+        let passed = test.as_ref().and_then(|test| self.passed.get(test));
+        let passed = passed
+            .filter(|builds| !builds.contains(&build))
+            .and_then(|builds| builds.last());
         let is_same = |bug: &Bug| match shrunk {
             Some((faults, _)) => bug.faults == *faults && bug.symptom.matches(&occurrence.symptom),
             None => bug.explains(occurrence, &build),
@@ -150,9 +151,9 @@ impl Ledger {
         bug.symptom.refine(&occurrence.symptom);
         context.name.clone_into(&mut bug.last_seen);
         (bug.runs, bug.tonight.runs) = (bug.runs + 1, bug.tonight.runs + 1);
-        if let Some(unit) = unit {
+        if let Some((unit, test)) = unit.zip(test) {
             bug.tonight.units.insert(unit.id.clone());
-            if bug.cells.insert(unit.cell.clone()) && passed.is_some() && bug.state == State::Open {
+            if bug.tests.insert(test) && passed.is_some() && bug.state == State::Open {
                 bug.tonight.newly_failing.insert(unit.conditions());
                 context.name.clone_into(&mut bug.changed);
             }
@@ -193,6 +194,13 @@ impl Ledger {
             }
         }
     }
+}
+
+/// Identifies the test of a unit. Unlike its cell, this stays the same when the system file or the release changes.
+fn test_of(unit: &Unit) -> String {
+    let (_, options) = Target::split(&unit.arguments);
+    let options = options.into_iter().filter(|it| !it.starts_with("--seed="));
+    Unit::id_of(options.chain([unit.product().to_owned()]))
 }
 
 /// Keeps the reproducers and the example of the first investigation since a bug appeared or returned.

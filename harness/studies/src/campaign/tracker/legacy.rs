@@ -1,7 +1,5 @@
 //! The bugs of the nights that earlier releases stored, which have only signatures.
 
-use std::collections::BTreeSet;
-
 use splitbrain_reports::assertions::SATISFIED;
 use splitbrain_reports::assessment::{Finding, FindingKind};
 
@@ -37,7 +35,7 @@ pub(super) fn found(unit: &Unit, record: &Record) -> Option<Found> {
         reproducer.arguments.clear();
     }
     Some(Found {
-        system: unit.subject(),
+        system: unit.product().to_owned(),
         unit: Some(unit.id.clone()),
         run: record.run.as_ref().map(Into::into),
         occurrences,
@@ -60,13 +58,14 @@ fn symptom(signature: &Signature) -> Symptom {
     Symptom::of_finding(&finding)
 }
 
-/// Applies the released rule for quiet signatures after a night on which these cells passed.
-pub(super) fn age(bugs: &mut [Bug], passed: &BTreeSet<&String>) {
-    for bug in bugs
+/// Applies the released rule for quiet signatures to the bugs that cannot be replayed: all after a night of an earlier
+/// release, and those without a reproducer after any night.
+pub(super) fn age(bugs: &mut [Bug], has_passed: impl Fn(&String) -> bool, is_earlier_release: bool) {
+    let absent = bugs
         .iter_mut()
-        .filter(|bug| bug.state == State::Open && bug.tonight.runs == 0)
-    {
-        bug.quiet_nights += u64::from(bug.cells.iter().any(|cell| passed.contains(cell)));
+        .filter(|bug| bug.state == State::Open && !bug.tonight.is_build_bad);
+    for bug in absent.filter(|bug| is_earlier_release || bug.reproducers.is_empty()) {
+        bug.quiet_nights += u64::from(bug.tests.iter().any(&has_passed));
         if bug.quiet_nights >= QUIET_NIGHTS_MIN {
             bug.state = State::Quiet;
         }

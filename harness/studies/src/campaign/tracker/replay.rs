@@ -64,7 +64,11 @@ impl Tonight<'_> {
         else {
             return Ok(false);
         };
-        let Some(target) = reproducer.target.successor(&bug.system, &Target::all(self.plan)).cloned() else {
+        let Some(target) = reproducer
+            .target
+            .successor(&bug.system, &Target::all(self.plan))
+            .cloned()
+        else {
             return Ok(false);
         };
         let child = self.execute(executor, self.command(reproducer, &target, id)?, &target)?;

@@ -322,6 +322,20 @@ fn the_failures_of_an_earlier_release_become_bugs() {
 }
 
 #[test]
+fn a_bug_is_followed_across_releases() {
+    let plan = |systems: &str| {
+        let text = format!("name = 'a'\n[[matrix]]\nsystems = [{systems}]\ntime-limit = '9s'");
+        Plan::make(&CampaignFile::parse(&text).unwrap(), "2026-01-01", None).unwrap()
+    };
+    let (old, new) = (plan("'etcd@3.5.1'"), plan("'raft', 'etcd@3.5.5'"));
+    let (target, targets) = (Target::of(&old.units[0]), Target::all(&new));
+    assert_eq!(
+        target.successor(old.units[0].product(), &targets),
+        Some(&Target::of(&new.units[1]))
+    );
+}
+
+#[test]
 fn junit_names_are_the_same_every_night() {
     let names = |seed| {
         let plan = Plan::make(&CampaignFile::parse(CAMPAIGN).unwrap(), "2026-01-01", Some(seed)).unwrap();

@@ -91,7 +91,7 @@ impl<'a> Tonight<'a> {
             false => Reproducer::of_unit(unit),
         };
         self.store(Found {
-            system: unit.subject(),
+            system: unit.product().to_owned(),
             unit: Some(unit.id.clone()),
             run: self.relative(run),
             occurrences,
