@@ -130,15 +130,23 @@ impl Ledger {
         let passed = passed
             .filter(|builds| !builds.contains(&build))
             .and_then(|builds| builds.last());
+        let has_faults = |bug: &Bug| shrunk.is_some_and(|(faults, _)| bug.faults == *faults);
         let is_same = |bug: &Bug| match shrunk {
-            Some((faults, _)) => bug.faults == *faults && bug.symptom.matches(&occurrence.symptom),
-            None => bug.explains(occurrence, &build),
+            _ if has_faults(bug) => bug.symptom.matches(&occurrence.symptom),
+            Some(_) if bug.is_shrunk => false,
+            _ => bug.explains(occurrence, &build),
         };
         let candidates = (0..)
             .zip(&self.bugs)
             .filter(|(_, bug)| bug.system == found.system && is_same(bug));
         // An occurrence that fits an open bug is no evidence that a fixed one has returned.
-        let known = candidates.min_by_key(|(_, bug)| (!bug.is_open(), bug.symptom != occurrence.symptom));
+        let known = candidates.min_by_key(|(_, bug)| {
+            (
+                !has_faults(bug),
+                !bug.is_open(),
+                bug.symptom != occurrence.symptom,
+            )
+        });
         let at = known.map(|(at, _)| at).unwrap_or_else(|| {
             let faults = shrunk.map_or(&occurrence.suspects, |(faults, _)| faults);
             let mut bug = Bug::new(&found.system, occurrence, faults.clone(), context.name);
@@ -149,6 +157,9 @@ impl Ledger {
         let bug = &mut self.bugs[at];
         bug.confirm(&build, context.name);
         bug.symptom.refine(&occurrence.symptom);
+        if let Some((faults, _)) = shrunk {
+            (bug.faults, bug.is_shrunk) = (faults.clone(), true);
+        }
         context.name.clone_into(&mut bug.last_seen);
         (bug.runs, bug.tonight.runs) = (bug.runs + 1, bug.tonight.runs + 1);
         if let Some((unit, test)) = unit.zip(test) {

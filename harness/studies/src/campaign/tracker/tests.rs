@@ -336,6 +336,18 @@ fn a_bug_is_followed_across_releases() {
 }
 
 #[test]
+fn shrinking_a_known_bug_later_corrects_its_faults() {
+    let mut story = Story::default();
+    story.on("a").fail(2, &Symptom::Updates, "kill partition");
+    story
+        .on("a")
+        .fail(2, &Symptom::Updates, "partition")
+        .shrink("kill", 4, 4)
+        .expect(&[State::Open], Exit::Pass);
+    assert_eq!(story.report("").bugs[0].faults, faults("kill"));
+}
+
+#[test]
 fn junit_names_are_the_same_every_night() {
     let names = |seed| {
         let plan = Plan::make(&CampaignFile::parse(CAMPAIGN).unwrap(), "2026-01-01", Some(seed)).unwrap();
