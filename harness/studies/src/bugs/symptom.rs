@@ -5,9 +5,10 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use splitbrain_checker::counterexample::AnomalyClass;
 use splitbrain_reports::assessment::{Finding, FindingKind, MissedWrites};
-use splitbrain_reports::results::{RunResults, RunVerdict};
+use splitbrain_reports::results::{ClaimVerdict, RunResults, RunVerdict};
 
 use crate::blame::is_of_updates;
+use crate::check::invariants::{ELECTION, RULES};
 
 /// What a bug does.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -159,9 +160,38 @@ impl Symptom {
         let is_complete = assessment.gaps.is_empty() && assessment.errors.is_empty() && !results.interrupted;
         let is_hidden = assessment.findings.iter().any(|it| self.may_be_hidden_by(it));
         match results.verdict {
+            _ if !self.was_checked(results) => Replay::Inconclusive,
             RunVerdict::Pass => Replay::Clean,
             RunVerdict::Violation if is_complete && !is_hidden => Replay::Clean,
             _ => Replay::Inconclusive,
+        }
+    }
+
+    /// Whether the run still has the claim or the assertion that the bug violates.
+    fn was_checked(&self, results: &RunResults) -> bool {
+        let valid = || {
+            results
+                .claims
+                .iter()
+                .filter(|it| it.verdict == ClaimVerdict::Valid)
+        };
+        let holds = |subject: &str, rule: &String| {
+            subject
+                .split(" + ")
+                .all(|mode| valid().any(|it| it.read_mode == mode && it.claim == *rule))
+        };
+        // The claims of the cluster are listed only when they are violated.
+        let is_of_cluster = |subject| RULES.iter().chain([&ELECTION]).any(|rule| rule.of == subject);
+        match self {
+            Self::Updates => valid().next().is_some(),
+            Self::StaleReads { subject, rule } | Self::MissedWrites { subject, rule } => holds(subject, rule),
+            Self::Other {
+                kind, subject, rule, ..
+            } => match kind {
+                FindingKind::Violation => is_of_cluster(subject) || holds(subject, rule),
+                FindingKind::Assertion => results.assertions.iter().any(|it| it.title() == *subject),
+                _ => true,
+            },
         }
     }
 
@@ -206,6 +236,7 @@ impl fmt::Display for Symptom {
 
 #[cfg(test)]
 mod tests {
+    use splitbrain_reports::assertions::Assertion;
     use splitbrain_reports::assessment::Gap;
 
     use super::*;
@@ -215,6 +246,25 @@ mod tests {
         let mut finding = Finding::new(FindingKind::Violation, "lease", "linearizable", "");
         (finding.anomaly, finding.missed_writes) = (Some("stale-read".to_owned()), missed_writes);
         finding
+    }
+
+    /// A run with these findings, in which the other claims of these tests held.
+    fn checked(findings: &[Finding]) -> RunResults {
+        let (mut results, mut others) = (
+            samples::run(findings),
+            samples::run(&[stale(None), samples::findings().remove(0)]),
+        );
+        others
+            .claims
+            .iter_mut()
+            .for_each(|it| it.verdict = ClaimVerdict::Valid);
+        results.claims.extend(others.claims);
+        results.assertions.push(Assertion {
+            kind: "always".to_owned(),
+            name: "sorted".to_owned(),
+            ..Assertion::default()
+        });
+        results
     }
 
     #[test]
@@ -234,8 +284,17 @@ mod tests {
         let symptoms = Symptom::all(&samples::run(&samples::findings()));
         assert_eq!(symptoms.len(), 5);
         for (symptom, finding) in symptoms.iter().zip(samples::findings()) {
-            assert_eq!(symptom.replayed(&samples::run(&[finding])), Replay::Failed);
-            assert_eq!(symptom.replayed(&samples::run(&[])), Replay::Clean);
+            assert_eq!(
+                symptom.replayed(&checked(std::slice::from_ref(&finding))),
+                Replay::Failed
+            );
+            assert_eq!(symptom.replayed(&checked(&[])), Replay::Clean);
+            let is_always_checked =
+                finding.verdict() == RunVerdict::HarnessError || finding.kind == FindingKind::Liveness;
+            assert_eq!(
+                symptom.replayed(&samples::run(&[])) == Replay::Clean,
+                is_always_checked
+            );
         }
     }
 
@@ -247,14 +306,14 @@ mod tests {
         );
         let replays = others
             .iter()
-            .map(|it| symptom.replayed(&samples::run(std::slice::from_ref(it))));
+            .map(|it| symptom.replayed(&checked(std::slice::from_ref(it))));
         let clean: Vec<usize> = (0..)
             .zip(replays)
             .filter(|(_, it)| *it == Replay::Clean)
             .map(|(at, _)| at)
             .collect();
         assert_eq!(clean, [1], "only a failed assertion leaves the history checked");
-        let mut incomplete = samples::run(&others[1..2]);
+        let mut incomplete = checked(&others[1..2]);
         incomplete
             .assessment
             .gaps

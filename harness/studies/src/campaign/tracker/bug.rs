@@ -11,7 +11,7 @@ use crate::bugs::{Faults, Occurrence, Replay, Symptom};
 use crate::campaign::plan::sha256;
 
 /// A bug is fixed when its clean replays would happen with at most this probability if it were still there.
-pub(super) const FIXED_RISK: f64 = 0.01;
+const FIXED_RISK: f64 = 0.01;
 /// How many reproducers a bug keeps.
 const REPRODUCERS_MAX: usize = 4;
 
@@ -215,19 +215,23 @@ impl Bug {
         self.clean_replays.len()
     }
 
-    /// The probability of those replays if the bug were still there.
-    pub(super) fn chance_of_clean_replays(&self) -> f64 {
+    /// The accepted probability of those replays if the bug were still there. Each build is another chance to be wrong.
+    fn risk(&self) -> f64 {
+        FIXED_RISK / self.bad_builds.len().max(1) as f64
+    }
+
+    pub(super) fn has_enough_clean_replays(&self) -> bool {
         let chance = |reproducer: &Reproducer| {
             let id = reproducer.id();
             let clean = self.clean_replays.iter().filter(|it| it.reproducer == id).count();
             reproducer.rate.chance_of_clean(clean as u32)
         };
-        self.reproducers.iter().map(chance).product()
+        self.reproducers.iter().map(chance).product::<f64>() <= self.risk()
     }
 
     /// How many clean replays of its first reproducer show that it is fixed.
     pub(crate) fn replays_needed(&self) -> u32 {
         let rate = self.reproducers.first().map(|it| it.rate);
-        rate.unwrap_or_default().clean_runs_needed(FIXED_RISK)
+        rate.unwrap_or_default().clean_runs_needed(self.risk())
     }
 }

@@ -151,7 +151,7 @@ impl Tonight<'_> {
 
     /// Repeats the original run, until the executor's clock reaches `deadline`.
     fn measure(&mut self, executor: &mut Batches, case: &mut Case<'_>, deadline: Duration) -> Result<()> {
-        let (symptom, original) = (&case.occurrence.symptom, &mut case.original);
+        let (build, original) = (self.builds.of(&case.original.target), &mut case.original);
         for _ in 0..MEASURED_RUNS_MAX {
             let has_time =
                 executor.elapsed() + original.duration() <= deadline && executor.interrupted().is_none();
@@ -162,14 +162,14 @@ impl Tonight<'_> {
             let Some(run) = self.execute(executor, command, &original.target)?.stored() else {
                 break;
             };
-            let is_expected = |it: &Occurrence| it.symptom.matches(symptom);
+            let is_expected = |it: &Occurrence| case.bug.explains(it, &build);
             self.add_extra_run(
                 (&case.bug.system, &original.target),
                 &run.results,
                 &run.directory,
                 is_expected,
             )?;
-            let outcome = symptom.replayed(&run.results);
+            let outcome = self.outcome(case.bug, &original.target, &run.results);
             original.rate.runs += u32::from(outcome != Replay::Inconclusive);
             original.rate.failed += u32::from(outcome == Replay::Failed);
             let FailureRate { failed, runs } = original.rate;

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use splitbrain_reports::build::Build;
 use splitbrain_reports::results::RunVerdict;
 
-use super::bug::{Activity, Bug, FIXED_RISK, State, StoredRun};
+use super::bug::{Activity, Bug, State, StoredRun};
 use super::event::{Event, Found, Investigated, Replayed};
 use super::legacy;
 use crate::bugs::{Occurrence, Replay};
@@ -200,7 +200,7 @@ impl Ledger {
             .iter_mut()
             .filter(|it| it.state == State::Open && !it.tonight.is_build_bad)
         {
-            if bug.chance_of_clean_replays() <= FIXED_RISK {
+            if bug.has_enough_clean_replays() {
                 (bug.state, bug.fixed_on) = (State::Fixed, Some(context.name.to_owned()));
             }
         }

@@ -2,9 +2,9 @@
 
 use std::collections::VecDeque;
 
-use splitbrain_reports::results::RunResults;
+use splitbrain_reports::results::{RunResults, RunVerdict};
 
-use super::bug::{Bug, FIXED_RISK};
+use super::bug::Bug;
 use super::event::{Event, Replayed};
 use super::reproducer::Reproducer;
 use super::tonight::{Interruption, Tonight};
@@ -76,7 +76,13 @@ impl Tonight<'_> {
             Some(run) => {
                 self.add_extra_run((&bug.system, &target), &run.results, &run.directory, |_| false)?;
                 let outcome = self.outcome(bug, &target, &run.results);
-                (outcome, run.results.reason)
+                match run.results.verdict {
+                    RunVerdict::Pass => (
+                        outcome,
+                        "the test no longer has the claim or the assertion that failed".to_owned(),
+                    ),
+                    _ => (outcome, run.results.reason),
+                }
             }
             None => (
                 Replay::Inconclusive,
@@ -108,7 +114,7 @@ impl Tonight<'_> {
     }
 
     /// The same symptom after other faults may be another bug, which says nothing about this one.
-    fn outcome(&self, bug: &Bug, target: &Target, results: &RunResults) -> Replay {
+    pub(super) fn outcome(&self, bug: &Bug, target: &Target, results: &RunResults) -> Replay {
         let build = self.builds.of(target);
         match bug.symptom.replayed(results) {
             Replay::Failed if !Occurrence::all(results).iter().any(|it| bug.explains(it, &build)) => {
@@ -134,7 +140,7 @@ pub(super) fn next_reproducer(bug: &Bug, was_open: bool) -> Option<&Reproducer> 
     let is_enough = match (bug.tonight.is_build_bad, was_open) {
         _ if count(Replay::Failed) > 0 || replays.len() >= REPLAYS_MAX => true,
         (true, _) => clean >= CHECKS_MAX,
-        (false, true) => bug.chance_of_clean_replays() <= FIXED_RISK,
+        (false, true) => bug.has_enough_clean_replays(),
         (false, false) => {
             clean >= CHECKS_MAX.min(reproducer.rate.clean_runs_needed(REGRESSION_RISK) as usize)
         }
