@@ -247,7 +247,7 @@ impl<'a, 'b> Campaign<'a, 'b> {
         let Some(results) = results_in(&latest).filter(may_be_adopted) else {
             return Ok(false);
         };
-        self.tracker.add_run(unit, &results, &latest)?;
+        self.tracker.add_unit(unit, &results)?;
         let run = self.run_folder(unit);
         let started = run
             .as_deref()
@@ -307,12 +307,8 @@ impl<'a, 'b> Campaign<'a, 'b> {
             })?;
         }
         // Before the record, which marks the unit as finished.
-        let runs = match unit.is_search {
-            true => search::failing_runs(&child.output),
-            false => Vec::from_iter(child.stored().map(|it| (it.results, it.directory))),
-        };
-        for (results, run) in runs {
-            self.tracker.add_run(unit, &results, &run)?;
+        if let Some(results) = &results {
+            self.tracker.add_unit(unit, results)?;
         }
         let at = Circumstances {
             started: ended.started,

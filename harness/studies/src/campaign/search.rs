@@ -1,7 +1,7 @@
 //! Units that look for unknown bugs: each is a `splitbrain hunt` in place of a `run`.
 
 use std::fmt::Display;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Output;
 
 use serde::Deserialize;
@@ -127,24 +127,6 @@ fn unit(searches: &Searches, subject: &str, seed: u64) -> Result<Unit> {
     })
 }
 
-/// The runs that a hunt with `--keep-going` has kept, with their directories.
-pub(super) fn failing_runs(output: &Output) -> Vec<(RunResults, PathBuf)> {
-    #[derive(Deserialize)]
-    struct Kept {
-        #[serde(default)]
-        findings: Vec<Run>,
-    }
-    #[derive(Deserialize)]
-    struct Run {
-        run: Option<PathBuf>,
-    }
-    let kept = parse_json::<Kept>(&output.stdout)
-        .into_iter()
-        .flat_map(|it| it.findings);
-    kept.filter_map(|it| Some((results_in(it.run.as_deref()?)?, it.run?)))
-        .collect()
-}
-
 /// What a search came to, as the results of a unit: those of the run that it found, if it found one.
 pub(super) fn results(unit: &Unit, output: &Output) -> Option<RunResults> {
     #[derive(Deserialize)]
@@ -161,6 +143,11 @@ pub(super) fn results(unit: &Unit, output: &Output) -> Option<RunResults> {
     if let Some(mut results) = found {
         // Every finding of a hunt names its run.
         results.assessment.absorb(&assessment, Path::new(""));
+        let errors = record
+            .failed
+            .iter()
+            .map(|it| format!("{}: {}", it.run.display(), it.reason));
+        results.assessment.errors.extend(errors);
         return Some(results);
     }
     let signals = [Exit::Interrupted, Exit::Terminated].map(|exit| Some(i32::from(exit.code())));

@@ -44,6 +44,21 @@ pub(crate) fn runs_in(store: &Path) -> Vec<PathBuf> {
         .collect()
 }
 
+/// The directories of all finished runs below a directory, at any depth.
+pub(crate) fn runs_below(directory: &Path) -> Vec<PathBuf> {
+    let is_searched =
+        |path: &PathBuf| path.symlink_metadata().is_ok_and(|it| it.is_dir()) && !path.ends_with("nodes");
+    let own = directory
+        .join("results.json")
+        .is_file()
+        .then(|| directory.to_owned());
+    entries(directory)
+        .filter(is_searched)
+        .flat_map(|it| runs_below(&it))
+        .chain(own)
+        .collect()
+}
+
 /// Removes everything but the `kept` runs from a store, and the store itself if that leaves it empty.
 pub(crate) fn prune(store: &Path, kept: &[&Path]) {
     // Files and links go first, so that no link is followed.

@@ -7,7 +7,7 @@ use splitbrain_reports::build::Build;
 use splitbrain_reports::results::RunVerdict;
 
 use super::Directories;
-use crate::bugs::{FailureRate, Faults, Replay};
+use crate::bugs::{FailureRate, Faults};
 use crate::campaign::known_issues::KnownIssue;
 use crate::campaign::tracker::{Bug, State, StoredRun};
 use crate::output::plural;
@@ -56,8 +56,12 @@ pub(crate) struct Entry {
     /// Whether this night showed it, or tested a build that has it.
     #[serde(skip)]
     pub(crate) is_present: bool,
+    /// Whether it is open, and this night should have shown that it is present or fixed, but did neither.
     #[serde(skip)]
-    pub(crate) was_replayed: bool,
+    pub(crate) is_undecided: bool,
+    /// Whether a test that passed on the previous build shows it. That may be a second bug with the same symptom.
+    #[serde(skip)]
+    pub(crate) has_spread: bool,
     /// Whether its known issue has expired, which makes it count as new.
     #[serde(skip)]
     pub(crate) has_expired: bool,
@@ -95,7 +99,8 @@ impl Entry {
             is_news: bug.is_open() && baseline.map_or(bug.changed == night, |it| bug.changed.as_str() > it),
             is_newly_fixed: bug.state == State::Fixed && bug.fixed_on.as_deref() == Some(night),
             is_present: bug.tonight.is_build_bad,
-            was_replayed: !bug.tonight.replays.is_empty(),
+            is_undecided: false,
+            has_spread: !bug.tonight.newly_failing.is_empty(),
             has_expired: false,
             verdict: bug.symptom.verdict(),
         };
@@ -216,11 +221,8 @@ fn status(bug: &Bug) -> String {
         "{clean} of the {} clean replays that a fix needs",
         bug.replays_needed()
     );
-    let is_conclusive = tonight.replays.iter().any(|(_, it)| *it != Replay::Inconclusive);
+    let is_conclusive = tonight.is_conclusive();
     match (bug.state, &tonight.problem) {
-        (State::Fixed, Some(problem)) if !is_conclusive => {
-            format!("Fixed, but its regression test was inconclusive: {problem}")
-        }
         (State::Fixed, _) => format!(
             "Fixed after {} on other builds; {rate} before.",
             plural(clean, "clean replay")

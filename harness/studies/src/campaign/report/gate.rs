@@ -2,7 +2,7 @@
 
 use splitbrain_reports::results::RunVerdict;
 
-use super::{Entry, Report};
+use super::Report;
 use crate::campaign::findings::FailOn;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
@@ -28,18 +28,19 @@ impl Report {
             .fold(self.findings.verdict(), RunVerdict::max)
     }
 
-    /// What prevents a pass apart from findings and errors, a sentence each.
+    /// What prevents a pass apart from the verdicts of the units and the bugs, a sentence each.
     pub(in crate::campaign) fn doubts(&self) -> Vec<String> {
-        let undecided = self.bugs.iter().filter(|bug| is_undecided(bug));
+        let undecided = self.bugs.iter().filter(|bug| bug.is_undecided);
         let undecided = undecided.map(|bug| {
             format!(
-                "the replays of the open bug {} did not show that it is fixed",
+                "the open bug {} has too few conclusive replays on this build",
                 bug.id
             )
         });
         [
             self.findings.night.doubts(),
             self.unconfirmed.clone(),
+            self.errors.clone(),
             undecided.collect(),
         ]
         .concat()
@@ -58,12 +59,15 @@ impl Report {
             ));
         }
         let night = &self.findings.night;
-        let bugs = self.bugs.iter().filter(|bug| bug.acknowledged.is_none());
+        let bugs = self
+            .bugs
+            .iter()
+            .filter(|bug| bug.acknowledged.is_none() || bug.has_spread);
         let of_bugs = bugs.map(|bug| match fail_on {
             FailOn::New if bug.is_news || bug.has_expired => bug.verdict,
             FailOn::New => RunVerdict::Pass,
             _ if bug.is_present => bug.verdict,
-            _ if is_undecided(bug) => RunVerdict::Unknown,
+            _ if bug.is_undecided => RunVerdict::Unknown,
             _ => RunVerdict::Pass,
         });
         // What no bug explains is neither known nor acknowledged.
@@ -77,7 +81,9 @@ impl Report {
             || !self.unconfirmed.is_empty()
             || self.too_little_tested().is_some()
             || fail_on == FailOn::Unknown && !night.doubts().is_empty();
+        let errors = self.errors.iter().map(|_| RunVerdict::HarnessError);
         let all = of_bugs
+            .chain(errors)
             .chain(unexplained)
             .chain(is_doubtful.then_some(RunVerdict::Unknown));
         Ok(run::exit(all.max().unwrap_or(RunVerdict::Pass)))
@@ -116,9 +122,4 @@ impl Report {
             )
         })
     }
-}
-
-/// Whether this night has tried to replay an open bug, and neither met it nor shown that it is fixed.
-fn is_undecided(bug: &Entry) -> bool {
-    bug.is_open() && bug.was_replayed && !bug.is_present
 }

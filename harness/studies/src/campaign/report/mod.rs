@@ -32,7 +32,9 @@ pub struct Report {
     pub(super) has_history: bool,
     /// The unconfirmed findings of runs that are not units.
     pub(super) unconfirmed: Vec<String>,
-    /// What needs attention in the file of known issues.
+    /// The failures of the harness or the host in units that also have findings.
+    pub(super) errors: Vec<String>,
+    /// What needs attention in the file of known issues or in the regression tests.
     pub(super) notes: Vec<String>,
 }
 
@@ -60,6 +62,7 @@ impl From<Findings> for Report {
             builds: Builds::default(),
             bugs: Vec::new(),
             unconfirmed: Vec::new(),
+            errors: Vec::new(),
             notes: Vec::new(),
         }
     }
@@ -91,7 +94,7 @@ impl Report {
                     .iter()
                     .any(|unit| bug.tonight.units.contains(&unit.id));
                 is_found_here
-                    || is_replayed_here && !bug.tonight.replays.is_empty()
+                    || is_replayed_here && bug.tonight.units.is_empty()
                     || bug.tonight.runs > 0 && bug.tonight.units.is_empty()
             });
         }
@@ -177,6 +180,32 @@ impl Report {
             });
         }
         self.bugs.sort_by_key(Entry::rank);
+        let is_tracking = events.contains(&Event::Tracking);
+        for bug in &mut self.bugs {
+            let is_planned = self
+                .findings
+                .night
+                .plan
+                .units
+                .iter()
+                .any(|unit| unit.product() == bug.system);
+            bug.is_undecided = is_tracking && is_planned && bug.is_open() && !bug.is_present;
+        }
+        for bug in ledger.bugs.iter().filter(|bug| !bug.is_open()) {
+            let problem = bug
+                .tonight
+                .problem
+                .iter()
+                .filter(|_| !bug.tonight.is_conclusive());
+            self.notes.extend(
+                problem.map(|it| format!("the regression test of the bug {} was inconclusive: {it}", bug.id)),
+            );
+        }
+        let errors = events.iter().filter_map(|event| match event {
+            Event::Error(error) => Some(format!("harness error: {error}")),
+            _ => None,
+        });
+        self.errors = errors.collect();
         let unconfirmed = events.iter().filter_map(|event| match event {
             Event::Unconfirmed { summary, run } => {
                 Some(format!("{summary}; see {} of this campaign run", run.display()))

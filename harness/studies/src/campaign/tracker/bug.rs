@@ -104,6 +104,15 @@ pub(crate) struct Activity {
     pub(super) candidate: Option<(PathBuf, Occurrence, Reproducer)>,
 }
 
+impl Activity {
+    /// Whether any replay was conclusive.
+    pub(crate) fn is_conclusive(&self) -> bool {
+        self.replays
+            .iter()
+            .any(|(_, outcome)| *outcome != Replay::Inconclusive)
+    }
+}
+
 impl Bug {
     pub(super) fn new(system: &str, found: &Occurrence, faults: Faults, night: &str) -> Self {
         let identity = serde_json::to_string(&(system, &found.symptom, &faults)).expect("it is plain data");

@@ -19,9 +19,13 @@ use crate::failure::{Failure, Result};
 pub(crate) enum Event {
     /// The builds that all runs of the night test.
     Builds(Builds),
+    /// The night was planned with the known bugs, so it should have replayed them.
+    Tracking,
     Found(Found),
     Investigated(Investigated),
     Replayed(Replayed),
+    /// A failure of the harness or the host in a unit whose verdict is that of its findings.
+    Error(String),
     /// A finding that is not confirmed, in a run that is not a unit.
     Unconfirmed {
         summary: String,

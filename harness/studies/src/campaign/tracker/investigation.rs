@@ -10,7 +10,7 @@ use super::event::{Event, Investigated};
 use super::reproducer::Reproducer;
 use super::tonight::{Interruption, Tonight};
 use crate::bugs::{FailureRate, Faults, Occurrence, Replay};
-use crate::executor::retention::results_in;
+use crate::executor::retention::{results_in, runs_below};
 use crate::executor::{Batches, parse_json, this_program};
 use crate::failure::Result;
 use crate::output;
@@ -180,19 +180,4 @@ impl Tonight<'_> {
         }
         Ok(())
     }
-}
-
-/// The directories of all runs below a directory.
-fn runs_below(directory: &Path) -> Vec<PathBuf> {
-    let entries = std::fs::read_dir(directory).into_iter().flatten().flatten();
-    let directories =
-        entries.filter(|it| it.file_type().is_ok_and(|kind| kind.is_dir()) && it.file_name() != "nodes");
-    let own = directory
-        .join("results.json")
-        .is_file()
-        .then(|| directory.to_owned());
-    directories
-        .flat_map(|it| runs_below(&it.path()))
-        .chain(own)
-        .collect()
 }

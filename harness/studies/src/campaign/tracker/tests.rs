@@ -44,8 +44,8 @@ impl Story {
         let pass = |unit| Some(synthetic::record(&plan, unit, RunVerdict::Pass, ""));
         let records = plan.units.iter().map(pass).collect();
         let builds = build.map(|label| Event::Builds(Builds::identify(&plan, Some(label))));
-        self.nights
-            .push((Night { plan, records }, Vec::from_iter(builds)));
+        let events = builds.into_iter().flat_map(|builds| [builds, Event::Tracking]);
+        self.nights.push((Night { plan, records }, events.collect()));
         self
     }
 
@@ -345,6 +345,22 @@ fn shrinking_a_known_bug_later_corrects_its_faults() {
         .shrink("kill", 4, 4)
         .expect(&[State::Open], Exit::Pass);
     assert_eq!(story.report("").bugs[0].faults, faults("kill"));
+}
+
+#[test]
+fn a_known_bug_hides_neither_an_error_nor_the_lack_of_its_replays() {
+    let mut story = with_loss(4, 4);
+    assert_eq!(
+        story.on("next").report("").exit(FailOn::Unknown).unwrap(),
+        Exit::Unknown
+    );
+    story
+        .fail(0, &Symptom::Updates, "kill")
+        .expect(&[State::Open], Exit::Pass);
+    story.nights[2]
+        .1
+        .push(Event::Error("the disk is full".to_owned()));
+    story.expect(&[State::Open], Exit::Host);
 }
 
 #[test]

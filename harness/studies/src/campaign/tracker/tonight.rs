@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use splitbrain_reports::results::RunResults;
+use splitbrain_reports::results::{RunResults, RunVerdict};
 
 use super::bug::Bug;
 use super::event::{Event, Found};
@@ -14,9 +14,11 @@ use crate::bugs::Occurrence;
 use crate::campaign::builds::{Builds, Target};
 use crate::campaign::folder::CampaignFolder;
 use crate::campaign::night::Night;
+use crate::campaign::outputs::title;
 use crate::campaign::partition::Partition;
 use crate::campaign::plan::{Plan, Unit};
 use crate::campaign::setup::Setup;
+use crate::executor::retention::{results_in, runs_below};
 use crate::executor::{Batches, Finished};
 use crate::exit::Exit;
 use crate::failure::Result;
@@ -46,11 +48,15 @@ impl<'a> Tonight<'a> {
         builds: Builds,
         budget: Option<Duration>,
     ) -> Result<Self> {
+        let known = Setup::read(directory)?.ledger;
+        if known.is_some() {
+            Event::Tracking.store(directory)?;
+        }
         Ok(Self {
             directory,
             plan,
             builds,
-            known: Setup::read(directory)?.ledger.unwrap_or_default(),
+            known: known.unwrap_or_default(),
             share: budget.map_or(UNBUDGETED, |it| it.mul_f64(BUDGET_SHARE)),
             has_unknown_bug: false,
         })
@@ -80,10 +86,32 @@ impl<'a> Tonight<'a> {
         ))
     }
 
-    /// Records the bugs that a run of a unit showed.
-    pub(crate) fn add_run(&mut self, unit: &Unit, results: &RunResults, run: &Path) -> Result<()> {
+    /// Records the bugs of a unit that has ended with these results.
+    pub(crate) fn add_unit(&mut self, unit: &Unit, results: &RunResults) -> Result<()> {
+        if unit.mutant.is_some() || results.assessment.findings.is_empty() {
+            return Ok(());
+        }
+        for error in &results.assessment.errors {
+            Event::Error(format!("{}: {error}", title(unit))).store(self.directory)?;
+        }
+        let store = self.directory.store(unit);
+        if !unit.is_search {
+            return self.add_run(unit, results, &store.join("latest"));
+        }
+        // A hunt keeps a run for each of its findings. A signal may have ended the nodes of its last runs.
+        for run in runs_below(&store) {
+            if let Some(results) =
+                results_in(&run).filter(|it| !it.interrupted || it.verdict == RunVerdict::Violation)
+            {
+                self.add_run(unit, &results, &run)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn add_run(&mut self, unit: &Unit, results: &RunResults, run: &Path) -> Result<()> {
         let (occurrences, target) = (Occurrence::all(results), Target::of(unit));
-        if occurrences.is_empty() || unit.mutant.is_some() {
+        if occurrences.is_empty() {
             return Ok(());
         }
         let reproducer = match unit.is_search {
