@@ -1,5 +1,6 @@
 //! The builds that a nightly run tests. They are identified before its first run, and must not change afterward.
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -81,6 +82,8 @@ pub(crate) struct Builds {
     label: Option<String>,
     /// By the key of a target, its system and its build.
     targets: BTreeMap<String, (String, Build)>,
+    /// The keys of the targets whose version command prints the time. Its output cannot identify their builds.
+    timed: BTreeSet<String>,
 }
 
 impl Builds {
@@ -88,11 +91,28 @@ impl Builds {
     pub(super) fn identify(plan: &Plan, label: Option<&str>) -> Self {
         let mut builds = Self {
             label: label.map(str::to_owned),
-            targets: BTreeMap::new(),
+            ..Self::default()
         };
+        let mut versioned = Vec::new();
         for unit in &plan.units {
-            let entry = builds.targets.entry(Target::of(unit).key());
-            entry.or_insert_with(|| (unit.system.clone(), current(unit, label)));
+            if let Entry::Vacant(entry) = builds.targets.entry(Target::of(unit).key()) {
+                let (_, build) = entry.insert((unit.system.clone(), current(unit, label)));
+                versioned.extend(build.version.is_some().then_some(unit));
+            }
+        }
+        if !versioned.is_empty() {
+            std::thread::sleep(CLOCK_TICK);
+        }
+        for unit in versioned {
+            let (key, now) = (Target::of(unit).key(), current(unit, label));
+            if let Some((_, build)) = builds
+                .targets
+                .get_mut(&key)
+                .filter(|(_, it)| it.version != now.version)
+            {
+                build.version = None;
+                builds.timed.insert(key);
+            }
         }
         builds
     }
@@ -130,23 +150,9 @@ impl Builds {
     fn change_of(&self, key: &str, plan: &Plan, label: Option<&str>) -> Option<String> {
         let (system, before) = self.targets.get(key)?;
         let unit = plan.units.iter().find(|unit| Target::of(unit).key() == key)?;
-        let now = Some(current(unit, label)).filter(|now| now != before)?;
-        let prints_time = (&now.digest, &now.label) == (&before.digest, &before.label) && {
-            std::thread::sleep(CLOCK_TICK);
-            current(unit, label) != now
-        };
-        (!prints_time).then(|| format!("the build of {system} has changed from `{before}` to `{now}`"))
-    }
-
-    /// Whether two shards tested the same programs. Versions are not compared where a digest is known, because they can
-    /// contain the name of the host or the time.
-    pub(super) fn agree(&self, other: &Self) -> bool {
-        let identity =
-            |(_, it): &(String, Build)| (it.label.clone(), it.digest.clone().or(it.version.clone()));
-        self.targets
-            .values()
-            .map(identity)
-            .eq(other.targets.values().map(identity))
+        let mut now = current(unit, label);
+        now.version.take_if(|_| self.timed.contains(key));
+        (now != *before).then(|| format!("the build of {system} has changed from `{before}` to `{now}`"))
     }
 
     pub(super) fn is_empty(&self) -> bool {

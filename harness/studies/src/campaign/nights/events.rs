@@ -31,9 +31,7 @@ pub(super) fn merge(
             .execute(params![campaign, night, hash, text])
             .map_err(|error| failure(name, &error))?;
     }
-    let events = read(transaction, name, campaign, night)?;
-    let builds: Vec<_> = Event::builds(&events).collect();
-    if builds.windows(2).all(|pair| pair[0].agree(pair[1])) {
+    if Event::builds(&read(transaction, name, campaign, night)?).count() <= 1 {
         return Ok(());
     }
     Err(Failure::Input(format!(
