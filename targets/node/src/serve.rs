@@ -224,13 +224,20 @@ pub fn main(args: &NodeArgs) -> ExitCode {
     }
 }
 
-/// Ends the process when any of its threads or tasks panics: a node that lost a part of itself must not go on
-/// half alive, deaf to its peers perhaps but still answering reads.
+/// Ends the process when any thread or task panics, so that a node never keeps serving without one of them.
+///
+/// It prints no backtrace. The default hook holds a lock while it allocates memory for one, and a failed allocation waits for
+/// the same lock, so a node would hang under a memory fault if `RUST_BACKTRACE` is set.
 fn exit_on_panic() {
     const EXIT_CODE: i32 = 101;
-    let print = std::panic::take_hook();
-    std::panic::set_hook(Box::new(move |panic| {
-        print(panic);
+    std::panic::set_hook(Box::new(|panic| {
+        let thread = std::thread::current();
+        // The exit must not depend on the log.
+        let _ = writeln!(
+            io::stderr(),
+            "thread '{}' {panic}",
+            thread.name().unwrap_or("<unnamed>")
+        );
         std::process::exit(EXIT_CODE);
     }));
 }

@@ -52,7 +52,8 @@ impl<R: Serialize + Send + 'static> Writer<R> {
                     report.send_replace(Progress::Failed(Arc::new(error)));
                 }
             })
-            .expect("the system grants a thread at start");
+            // The nemesis attributes the exit to a memory fault by the words "spawn thread".
+            .expect("cannot spawn thread `wal`; raise the limits on memory and processes");
         (
             Self {
                 batches: Some(batches),
