@@ -74,6 +74,12 @@ pub(crate) fn malformed(text: impl Into<String>) -> Lost {
     (MALFORMED, text.into())
 }
 
+/// Whether reading failed because a response is invalid. TLS reports a corrupted record as invalid data too.
+pub(crate) fn is_malformed(error: &io::Error) -> bool {
+    error.kind() == io::ErrorKind::InvalidData
+        && !error.get_ref().is_some_and(|cause| cause.is::<rustls::Error>())
+}
+
 /// A connection failed while a request may have been in flight.
 #[expect(clippy::needless_pass_by_value, reason = "it is an argument of `map_err`")]
 pub(crate) fn broken(error: io::Error) -> Lost {

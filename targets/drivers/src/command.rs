@@ -25,8 +25,8 @@ use tokio::time::{Instant, timeout, timeout_at};
 use crate::call::{CLIENT_FAILED, Call, Completion};
 use crate::client::{MALFORMED, RESPONSE_BYTES_MAX};
 use crate::driver::{Connection, Driver, Endpoint, LateResponse, not_configured};
+use crate::json_lines::late::{LateLines, request_type};
 use crate::json_lines::{self, decode_response};
-use crate::late::Late;
 use crate::settings::{External, Program, SettingError, Settings};
 use crate::status::{NodeStatus, StatusError};
 use crate::transcript;
@@ -68,7 +68,9 @@ struct Process {
     is_busy: bool,
     /// Whether a line that cannot be decoded responded to the last request.
     has_invalid_response: bool,
-    late: Late,
+    late: LateLines,
+    /// The type of the last request, if it timed out.
+    timed_out: Option<RequestBody<'static>>,
 }
 
 impl Pool {
@@ -105,7 +107,8 @@ impl Pool {
             last_msg_id: 0,
             is_busy: false,
             has_invalid_response: false,
-            late: Late::default(),
+            late: LateLines::new(),
+            timed_out: None,
         };
         let nodes: Vec<String> = self.programs.iter().map(|(id, _)| id.to_string()).collect();
         let body = [
@@ -147,7 +150,7 @@ impl Pool {
 
 impl Process {
     fn begin(&mut self, client: &str, body: RequestBody<'_>) {
-        self.last_msg_id += 1;
+        (self.last_msg_id, self.timed_out) = (self.last_msg_id + 1, None);
         let request = Request {
             src: client.into(),
             dest: self.node.to_string().into(),
@@ -185,7 +188,7 @@ impl Process {
             while let Some(line) = self.received.next_line() {
                 let line = line.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
                 transcript::received(|| transcript::excerpt(line));
-                self.late.deliver(line);
+                self.late.deliver_line(line, None);
                 let reply = decode_response(line, body, self.last_msg_id).inspect_err(|_| {
                     self.has_invalid_response = json_lines::in_reply_to(line) == Some(self.last_msg_id);
                 });
@@ -238,7 +241,10 @@ impl Process {
         self.begin(client, call.body.clone());
         Ok(match timeout_at(deadline, self.finish(&call.body)).await {
             Ok(reply) => Completion::of(reply?, call.body.is_read()),
-            Err(_) => call.error(ErrorCode::TIMEOUT, "no response before the timeout"),
+            Err(_) => {
+                self.timed_out = Some(request_type(&call.body));
+                call.error(ErrorCode::TIMEOUT, "no response before the timeout")
+            }
         })
     }
 }
@@ -271,9 +277,12 @@ impl Connection for Lease {
     }
 
     fn late_response(&mut self) -> Option<LateResponse> {
-        self.process
-            .as_mut()
-            .map(|process| process.late.expect(process.last_msg_id))
+        let process = self.process.as_mut()?;
+        Some(
+            process
+                .late
+                .expect(process.last_msg_id, process.timed_out.take()?),
+        )
     }
 }
 

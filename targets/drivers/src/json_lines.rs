@@ -1,5 +1,6 @@
 //! The driver for the client protocol itself: one JSON message per line, over TCP.
 
+pub(crate) mod late;
 mod membership;
 
 use std::io;
@@ -14,13 +15,14 @@ use splitbrain_service::wire::{
     encode_request,
 };
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout, timeout_at};
 
+use self::late::{LateLines, request_type};
 use crate::call::{Call, Completion};
+use crate::client::is_malformed;
 use crate::connector::{Connector, rejected};
 use crate::driver::{Action, Connection, Driver, Endpoint, LateResponse};
-use crate::late::Late;
+use crate::late::linger;
 use crate::membership::Membership;
 use crate::settings::{SettingError, Settings};
 use crate::status::{NodeStatus, StatusError};
@@ -32,9 +34,6 @@ const ANSWER_BYTES_MAX: usize = 16 << 20;
 
 /// How much of a malformed response an error quotes.
 const SHOWN_BYTES_MAX: usize = 200;
-/// How long a closed connection waits for a late response, and how many connections may do so at a time.
-const LINGER: Duration = Duration::from_secs(10);
-static LINGERING: Semaphore = Semaphore::const_new(64);
 
 /// The action of a system that implements the request `transfer_leadership`.
 pub const TRANSFER_LEADERSHIP: Action = Action {
@@ -237,7 +236,9 @@ pub struct ClientConn {
     line: Vec<u8>,
     received: LineBuffer,
     usable: bool,
-    late: Late,
+    late: LateLines,
+    /// The type of the last request, if it timed out after it was sent.
+    timed_out: Option<RequestBody<'static>>,
 }
 
 impl ClientConn {
@@ -268,7 +269,8 @@ impl ClientConn {
             last_msg_id: 0,
             line: Vec::with_capacity(256),
             received: LineBuffer::new(ANSWER_BYTES_MAX),
-            late: Late::default(),
+            late: LateLines::new(),
+            timed_out: None,
             usable: true,
         })
     }
@@ -287,18 +289,18 @@ impl ClientConn {
     }
 
     /// Closes the sending half, so that the server can release the connection, and reads the late responses.
-    async fn linger(mut self: Box<Self>) -> io::Result<()> {
+    async fn read_late(mut self: Box<Self>) -> io::Result<()> {
         self.stream.shutdown().await?;
-        while !self.late.is_empty() && self.stream.read_buf(self.received.spare()).await? > 0 {
+        while self.late.oldest().is_some() && self.stream.read_buf(self.received.spare()).await? > 0 {
             while let Some(line) = self.received.next_line() {
-                self.late.deliver(line.map_err(invalid)?);
+                self.late.deliver_line(line.map_err(invalid)?, self.late.oldest());
             }
         }
         Ok(())
     }
 
     async fn send(&mut self, body: &RequestBody<'_>) -> io::Result<()> {
-        self.last_msg_id += 1;
+        (self.last_msg_id, self.timed_out) = (self.last_msg_id + 1, None);
         let request = Request {
             src: self.src.as_str().into(),
             dest: self.dest.as_str().into(),
@@ -317,7 +319,7 @@ impl ClientConn {
             while let Some(line) = self.received.next_line() {
                 let line = line.map_err(invalid)?;
                 transcript::received(|| transcript::excerpt(line));
-                self.late.deliver(line);
+                self.late.deliver_line(line, None);
                 if let Some(reply) = decode_response(line, body, self.last_msg_id)? {
                     return Ok(reply);
                 }
@@ -350,13 +352,11 @@ impl Connection for ClientConn {
             Ok(Ok(())) => match timeout_at(deadline, self.receive(&call.body)).await {
                 // The whole request has left: a late answer will be told by its number.
                 Err(_) => {
-                    self.usable = true;
+                    (self.usable, self.timed_out) = (true, Some(request_type(&call.body)));
                     Err((ErrorCode::TIMEOUT, "no response before the timeout".to_owned()))
                 }
                 Ok(Err(error)) => {
-                    // TLS reports a corrupted record as invalid data too, but that is no response.
-                    let is_tls = error.get_ref().is_some_and(|cause| cause.is::<rustls::Error>());
-                    is_unreadable = error.kind() == io::ErrorKind::InvalidData && !is_tls;
+                    is_unreadable = is_malformed(&error);
                     let text = match is_unreadable {
                         true => error.to_string(),
                         false => format!("the connection was lost: {error}"),
@@ -383,14 +383,12 @@ impl Connection for ClientConn {
     }
 
     fn late_response(&mut self) -> Option<LateResponse> {
-        self.usable.then(|| self.late.expect(self.last_msg_id))
+        Some(self.late.expect(self.last_msg_id, self.timed_out.take()?))
     }
 
     fn close(self: Box<Self>) {
-        if !self.late.is_empty()
-            && let Ok(permit) = LINGERING.try_acquire()
-        {
-            tokio::spawn(async move { (timeout(LINGER, self.linger()).await, permit) });
+        if self.late.oldest().is_some() {
+            linger(self.read_late());
         }
     }
 }

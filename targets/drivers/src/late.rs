@@ -1,47 +1,61 @@
 //! The requests of one connection that have timed out, and whose responses are still wanted.
 
 use std::collections::VecDeque;
+use std::time::Duration;
 
-use splitbrain_service::wire::decode_other_reply;
-use tokio::sync::oneshot;
+use tokio::sync::{Semaphore, oneshot};
+use tokio::time::timeout;
 
 use crate::call::Completion;
 use crate::driver::LateResponse;
 
 /// How many are awaited. A node that drops requests would otherwise let the list grow.
 const AWAITED_MAX: usize = 16;
+/// How long a closed connection waits for a late response, and how many connections may do so at a time.
+const LINGER: Duration = Duration::from_secs(10);
+static LINGERING: Semaphore = Semaphore::const_new(64);
 
-/// The IDs of the requests, each with the receiver of its response.
-#[derive(Debug, Default)]
-pub(crate) struct Late(VecDeque<(u64, oneshot::Sender<Completion>)>);
+/// The IDs of the requests, each with the `T` that decoding its response needs, and the receiver of that response.
+#[derive(Debug)]
+pub(crate) struct Late<T>(VecDeque<(u64, T, oneshot::Sender<Completion>)>);
 
 // Released types that contain this have these traits.
-impl std::panic::UnwindSafe for Late {}
-impl std::panic::RefUnwindSafe for Late {}
+impl<T> std::panic::UnwindSafe for Late<T> {}
+impl<T> std::panic::RefUnwindSafe for Late<T> {}
 
-impl Late {
-    pub(crate) fn expect(&mut self, msg_id: u64) -> LateResponse {
+impl<T> Late<T> {
+    pub(crate) fn new() -> Self {
+        Self(VecDeque::new())
+    }
+
+    pub(crate) fn expect(&mut self, id: u64, request: T) -> LateResponse {
         let (sender, receiver) = oneshot::channel();
         if self.0.len() == AWAITED_MAX {
             self.0.pop_front();
         }
-        self.0.push_back((msg_id, sender));
+        self.0.push_back((id, request, sender));
         Box::pin(async { receiver.await.ok() })
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+    /// The ID of the first request that is still awaited.
+    pub(crate) fn oldest(&self) -> Option<u64> {
+        self.0.front().map(|(id, ..)| *id)
     }
 
-    /// Delivers a line of the client protocol, if it responds to one of the requests.
-    pub(crate) fn deliver(&mut self, line: &[u8]) {
-        if !self.is_empty()
-            && let Ok(reply) = decode_other_reply(line)
-            && let Some(at) = self.0.iter().position(|(id, _)| Some(*id) == reply.in_reply_to)
-            && let Some((_, sender)) = self.0.remove(at)
+    /// Delivers the response to the request `id`, if that is awaited.
+    pub(crate) fn deliver(&mut self, id: u64, decode: impl FnOnce(T) -> Completion) {
+        if let Some(at) = self.0.iter().position(|(awaited, ..)| *awaited == id)
+            && let Some((_, request, sender)) = self.0.remove(at)
         {
             // The run may have ended.
-            let _ = sender.send(Completion::of(reply, false));
+            let _ = sender.send(decode(request));
         }
+    }
+}
+
+/// Reads the late responses of a closed connection in the background, for a limited time.
+pub(crate) fn linger(read: impl Future<Output = std::io::Result<()>> + Send + 'static) {
+    if let Ok(permit) = LINGERING.try_acquire() {
+        tokio::spawn(async move { (timeout(LINGER, read).await, permit) });
     }
 }

@@ -14,7 +14,7 @@ use super::document::UUID;
 use super::wire::Link;
 use super::{Config, SECONDARY};
 use crate::client::{
-    Client, Context, ROUTE_INTERVAL, before_write, integer, malformed, register_name, unavailable,
+    Client, Context, MALFORMED, ROUTE_INTERVAL, before_write, integer, malformed, register_name, unavailable,
     unsupported,
 };
 use crate::driver::Endpoint;
@@ -154,9 +154,11 @@ impl MongoClient {
         let committed = link
             .succeed("commitTransaction", &in_transaction(commit, "admin"))
             .await;
-        committed
-            .map(|_| contents)
-            .map_err(|(_, text)| (ErrorCode::CRASH, text))
+        match committed {
+            Ok(_) => Ok(contents),
+            Err(malformed @ (MALFORMED, _)) => Err(malformed),
+            Err((_, text)) => Err((ErrorCode::CRASH, text)),
+        }
     }
 }
 

@@ -9,11 +9,12 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 
 use super::*;
-use crate::call::Call;
+use crate::call::{Call, Completion};
 use crate::settings::Table;
 use crate::template::Variables;
 
-/// Responds to every command with `response`, and records those other than `isMaster`.
+/// Responds to every command with `response`, and records those other than `isMaster`. The response to a
+/// commit is not BSON.
 async fn serve(mut stream: TcpStream, response: Value, commands: Arc<Mutex<Vec<Value>>>) {
     let mut prefix = [0; 21];
     while stream.read_exact(&mut prefix).await.is_ok() {
@@ -28,11 +29,14 @@ async fn serve(mut stream: TcpStream, response: Value, commands: Arc<Mutex<Vec<V
         document.to_writer(&mut message).unwrap();
         let length = message.len() as u32;
         message[..4].copy_from_slice(&length.to_le_bytes());
+        if document::decode(&body).is_some_and(|command| command.get("commitTransaction").is_some()) {
+            message[prefix.len()..].fill(0xff);
+        }
         stream.write_all(&message).await.unwrap();
     }
 }
 
-async fn call(body: RequestBody<'_>, replica_set: Option<&str>) -> (Outcome, Vec<Value>) {
+async fn call(body: RequestBody<'_>, replica_set: Option<&str>) -> (Completion, Vec<Value>) {
     let mut response = json!({"ok": 1, "ismaster": true, "n": 0, "cursor": {"firstBatch": []}});
     if let Some(name) = replica_set {
         response["setName"] = name.into();
@@ -60,8 +64,8 @@ async fn call(body: RequestBody<'_>, replica_set: Option<&str>) -> (Outcome, Vec
         .connect(Endpoint { node, addr, timeout }, "c1")
         .await
         .unwrap();
-    let outcome = connection.call(&Call { body, timeout }).await.outcome;
-    (outcome, commands.lock().unwrap().clone())
+    let completion = connection.call(&Call { body, timeout }).await;
+    (completion, commands.lock().unwrap().clone())
 }
 
 #[test]
@@ -94,12 +98,27 @@ async fn a_linearizable_read_of_a_standalone_server_waits_for_the_journal() {
         key: 1,
         read_mode: Some("linearizable".into()),
     };
-    let (outcome, commands) = call(read.clone(), None).await;
-    assert_eq!((outcome, commands[0].get("readConcern")), (Outcome::Ok, None));
+    let (completion, commands) = call(read.clone(), None).await;
+    assert_eq!(
+        (completion.outcome, commands[0].get("readConcern")),
+        (Outcome::Ok, None)
+    );
     assert_eq!(commands[1]["writeConcern"]["j"], true);
     let (_, commands) = call(read, Some("rs")).await;
     assert_eq!(
         (commands.len(), &commands[0]["readConcern"]),
         (1, &json!({"level": "linearizable"}))
+    );
+}
+
+#[tokio::test]
+async fn a_malformed_response_to_a_commit_is_reported() {
+    let body = json!({"type": "txn", "txn": [["append", 1, 2]]});
+    let (body, is_read) = (body.as_object().unwrap().clone(), false);
+    let (completion, commands) = call(RequestBody::Other { body, is_read }, Some("rs")).await;
+    assert_eq!(commands[1]["commitTransaction"], 1);
+    assert_eq!(
+        (completion.outcome, completion.is_unreadable),
+        (Outcome::Info, true)
     );
 }

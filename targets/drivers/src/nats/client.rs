@@ -11,11 +11,14 @@ use splitbrain_service::wire::{ErrorCode, Reply, RequestBody, Served};
 use tokio::io::AsyncReadExt as _;
 use tokio::time::{Instant, timeout, timeout_at};
 
+use super::stream::late_response;
 use super::wire::{Said, next};
 use super::{CLUSTER, Nats};
 use crate::call::{Call, Completion};
+use crate::client::{is_malformed, malformed};
 use crate::connector::{dial, rejected};
-use crate::driver::{Connection, Endpoint};
+use crate::driver::{Connection, Endpoint, LateResponse};
+use crate::late::{Late, linger};
 use crate::optimistic::Lost;
 use crate::padding::Padding;
 use crate::stream::Stream;
@@ -47,6 +50,9 @@ pub(super) struct NatsConn {
     /// No other client of the cluster has it.
     inbox: String,
     asked: u64,
+    /// The number of the first request of the last exchange that has no response.
+    awaited: u64,
+    late: Late<()>,
     usable: bool,
     /// Whether all was sent of what was last begun: else the server takes what follows for the rest.
     is_said: bool,
@@ -89,6 +95,8 @@ impl NatsConn {
             received,
             inbox: String::new(),
             asked: 0,
+            awaited: 0,
+            late: Late::new(),
             usable: true,
             is_said: true,
             dest,
@@ -155,11 +163,12 @@ impl NatsConn {
         }
         let deadline = self.deadline;
         match timeout_at(deadline, self.exchange(&requests, first, payloads.len())).await {
-            // Answers may still come, and are then passed over: they have other subjects.
+            // A late response has another subject than those of later requests.
             Err(_) => {
                 self.usable = self.is_said;
                 Err((ErrorCode::TIMEOUT, "the request timed out".to_owned()))
             }
+            Ok(Err(error)) if is_malformed(&error) => Err(malformed(error.to_string())),
             Ok(Err(error)) => Err((ErrorCode::CRASH, format!("the connection failed: {error}"))),
             Ok(Ok(answers)) => {
                 self.usable = true;
@@ -178,19 +187,17 @@ impl NatsConn {
     ) -> io::Result<Option<Vec<Vec<u8>>>> {
         self.say(requests).await?;
         let mut answers: Vec<Option<Vec<u8>>> = vec![None; count];
-        while answers.iter().any(Option::is_none) {
+        while let Some(missing) = answers.iter().position(Option::is_none) {
+            self.awaited = first + missing as u64;
             match self.hear().await? {
                 Said::Message {
                     subject,
                     is_unserved,
                     payload,
                 } => {
-                    let number = subject
-                        .rsplit('.')
-                        .next()
-                        .and_then(|number| number.parse::<u64>().ok());
+                    let number = request_number(&subject);
                     let at = number.and_then(|number| usize::try_from(number.checked_sub(first)?).ok());
-                    // One that is not among them answers a request that was given up.
+                    // Any other one is a late response.
                     let Some(answer) = at.and_then(|at| answers.get_mut(at)) else {
                         continue;
                     };
@@ -218,7 +225,19 @@ impl NatsConn {
     /// moment: what has arrived is kept.
     async fn hear(&mut self) -> io::Result<Said> {
         loop {
-            match next(&mut self.received).map_err(io::Error::other)? {
+            let said =
+                next(&mut self.received).map_err(|it| io::Error::new(io::ErrorKind::InvalidData, it))?;
+            if let Some(Said::Message {
+                subject,
+                is_unserved,
+                payload,
+            }) = &said
+                && let Some(number) = request_number(subject)
+            {
+                self.late
+                    .deliver(number, |()| late_response(*is_unserved, payload));
+            }
+            match said {
                 Some(Said::Ping) => self.say(b"PONG\r\n").await?,
                 Some(said) => return Ok(said),
                 None => {
@@ -229,6 +248,11 @@ impl NatsConn {
             }
         }
     }
+}
+
+/// The number of the request that has this reply subject.
+fn request_number(subject: &str) -> Option<u64> {
+    subject.rsplit('.').next()?.parse().ok()
 }
 
 #[async_trait]
@@ -262,5 +286,89 @@ impl Connection for NatsConn {
 
     fn is_usable(&self) -> bool {
         self.usable
+    }
+
+    fn late_response(&mut self) -> Option<LateResponse> {
+        self.usable.then(|| self.late.expect(self.awaited, ()))
+    }
+
+    fn close(mut self: Box<Self>) {
+        if self.late.oldest().is_some() {
+            linger(async move {
+                while let Some(oldest) = self.late.oldest() {
+                    match self.hear().await {
+                        Err(error) if is_malformed(&error) => {
+                            let (code, text) = malformed(error.to_string());
+                            self.late
+                                .deliver(oldest, |()| Completion::without_reply(code, false, text));
+                        }
+                        received => drop(received?),
+                    }
+                }
+                Ok(())
+            });
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use tokio::io::AsyncWriteExt as _;
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    /// The late response to a `send`, if the server writes these bytes after the client has closed the connection.
+    async fn late(bytes: &str) -> Completion {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let accept = async {
+            let (mut server, _) = listener.accept().await.unwrap();
+            let greeting = b"INFO {\"server_id\":\"s\",\"client_id\":1}\r\nPONG\r\n";
+            server.write_all(greeting).await.unwrap();
+            server
+        };
+        let open = NatsConn::open(&super::super::NATS, listener.local_addr().unwrap(), NodeId(1));
+        let (conn, mut server) = tokio::join!(open, accept);
+        let mut conn = Box::new(conn.unwrap());
+        let body = json!({"type": "send", "key": "1", "msg": 5})
+            .as_object()
+            .unwrap()
+            .clone();
+        let (body, timeout) = (
+            RequestBody::Other { body, is_read: false },
+            Duration::from_millis(10),
+        );
+        assert_eq!(
+            conn.call(&Call { body, timeout }).await.error,
+            Some(ErrorCode::TIMEOUT)
+        );
+        let late = conn.late_response().unwrap();
+        conn.close();
+        server.write_all(bytes.as_bytes()).await.unwrap();
+        late.await.unwrap()
+    }
+
+    #[tokio::test]
+    async fn a_late_response_is_delivered_and_decoded() {
+        let message = |payload: &str| format!("MSG {INBOX}.s.1.1 1 {}\r\n{payload}\r\n", payload.len());
+        for (bytes, is_malformed, text) in [
+            (message(r#"{"seq":4}"#), false, ""),
+            (
+                message(r#"{"error":{"description":"no quorum"}}"#),
+                false,
+                "no quorum",
+            ),
+            (message("garbage"), true, "garbage"),
+            ("garbage\r\n".to_owned(), true, "garbage"),
+        ] {
+            let late = late(&bytes).await;
+            assert!(
+                late.is_unreadable == is_malformed && late.text.contains(text),
+                "{bytes}: {late:?}"
+            );
+            assert_eq!(late.error.is_none(), text.is_empty());
+        }
     }
 }

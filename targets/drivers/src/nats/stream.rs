@@ -8,11 +8,12 @@ use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 use splitbrain_service::forms::{self, Form};
 use splitbrain_service::objects::{Content, Kind, Step};
-use splitbrain_service::wire::{ErrorCode, ReplyBody};
+use splitbrain_service::wire::{ErrorCode, Reply, ReplyBody, Served};
 use tokio::time::Instant;
 
 use super::Nats;
 use super::client::NatsConn;
+use crate::call::Completion;
 use crate::client::malformed;
 use crate::driver::Endpoint;
 use crate::optimistic::{Lost, without_effect};
@@ -200,6 +201,25 @@ pub(crate) async fn prepare(driver: &Nats, at: Endpoint) -> Result<(), StatusErr
     conn.deadline = Instant::now() + at.timeout;
     let made = conn.make().await;
     made.map_err(|(_, text)| StatusError::NoAnswer(text))
+}
+
+/// Decodes the response to a request that has timed out. Only its error is of interest.
+pub(super) fn late_response(is_unserved: bool, payload: &[u8]) -> Completion {
+    let problem = match is_unserved {
+        true => Err((ErrorCode::TEMPORARILY_UNAVAILABLE, "no responders".to_owned())),
+        false => read::<Answer>(payload).map(|it| it.error.filter(|it| it.err_code != NO_MESSAGE)),
+    };
+    let body = match problem {
+        Ok(None) => ReplyBody::Other(Map::new()),
+        Ok(Some(problem)) => ReplyBody::error(ErrorCode::CRASH, problem.description),
+        Err((code, text)) => return Completion::without_reply(code, false, text),
+    };
+    let reply = Reply {
+        in_reply_to: None,
+        served: Served::default(),
+        body,
+    };
+    Completion::of(reply, false)
 }
 
 fn read<T: DeserializeOwned>(answer: &[u8]) -> Result<T, Lost> {
