@@ -5,6 +5,7 @@ mod option_macro;
 pub(crate) mod results;
 pub(crate) mod rules;
 pub(crate) mod run_options;
+mod served;
 pub(crate) mod system_file;
 pub(crate) mod verdict;
 

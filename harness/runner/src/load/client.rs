@@ -48,16 +48,14 @@ pub struct Load {
     pub served: Served,
     /// The first malformed response, described in a sentence.
     pub malformed: OnceLock<String>,
-    pub(crate) errors: Arc<Errors>,
+    pub(crate) errors: Errors,
     pub(crate) service: Service,
-    /// The roles of the nodes.
-    pub(super) roles: OnceLock<Arc<View>>,
     /// Where acknowledgements are reported to triggers.
     pub(crate) events: OnceLock<Events>,
     /// The faults, if writes avoid their nodes.
     pub(crate) avoided: OnceLock<Arc<NemesisLog>>,
-    /// Which nodes are in the cluster, if that can change.
-    pub(crate) view: OnceLock<Arc<View>>,
+    /// The roles of the nodes, and which of them are in the cluster.
+    pub(super) view: OnceLock<Arc<View>>,
 }
 
 impl Load {
@@ -77,9 +75,8 @@ impl Load {
             latencies: Mutex::new(Latencies::new(read_modes)),
             served: Served::new(read_modes, nodes.len()),
             malformed: OnceLock::new(),
-            errors: Arc::default(),
+            errors: Errors::default(),
             service: Service::new(nodes.len()),
-            roles: OnceLock::new(),
             events: OnceLock::new(),
             avoided: OnceLock::new(),
             view: OnceLock::new(),
@@ -96,6 +93,28 @@ impl Load {
         self.avoided.get().is_some_and(|faults| {
             self.events.get().is_some_and(Events::is_injecting) || faults.targets(&self.nodes[node])
         })
+    }
+
+    /// Records a response that cannot be decoded, which ends the run. `what` is the response or the late response.
+    fn report_corrupt(&self, (node, f): (&str, &str), time_ns: u64, what: &str, problem: &str) {
+        let mut finding = Finding::corrupt_response(format!("{node}'s {what} to `{f}` {problem}"));
+        (finding.node, finding.time_ns) = (Some(node.to_owned()), Some(time_ns));
+        finding.operation = Some(f.to_owned());
+        let first = self.errors.corrupt_response.get_or_init(|| finding);
+        self.malformed.get_or_init(|| first.summary.clone());
+    }
+
+    /// Records the response to a request that had timed out at a client of `node`.
+    fn report_late(&self, request: &Request, node: usize, operation: Operation, late: &Completion) {
+        let now_ns = self.pen.clock().now_ns();
+        let response = self.errors.report_late(request, now_ns, late);
+        self.service
+            .record_late(node, operation, request.invoked_ns, response);
+        if late.is_unreadable {
+            let node = request.node.as_ref().unwrap_or(&self.nodes[node]);
+            let problem = format!("cannot be parsed: {}", late.text);
+            self.report_corrupt((node, request.f), now_ns, "late response", &problem);
+        }
     }
 
     /// The generator.
@@ -235,14 +254,15 @@ impl Client {
             Some(code) if completion.reply.is_some() && code.is_definite() => Some(Cause::Rejection),
             Some(_) => Some(Cause::Unknown),
         };
+        let operation = Operation {
+            name: op.f,
+            read_mode: (op.effect == Effect::Reads).then_some(self.placement.read_mode),
+        };
         load.service.record(&Attempt {
             node,
-            operation: Operation {
-                name: op.f,
-                read_mode: (op.effect == Effect::Reads).then_some(self.placement.read_mode),
-            },
+            operation,
             invoked_ns,
-            is_leader: load.roles.get().and_then(|view| view.is_leader(node)),
+            is_leader: load.view.get().and_then(|view| view.is_leader(node)),
             receiver: self.session.receiver(node),
             error: cause.map(|cause| (completion.text.as_str(), cause)),
         });
@@ -265,9 +285,13 @@ impl Client {
         };
         load.errors
             .report(&request, load.pen.clock().now_ns(), completion);
-        let (errors, clock) = (Arc::clone(&load.errors), load.pen.clock());
-        self.session
-            .on_late_response(move |late| errors.report_late(&request, clock.now_ns(), &late));
+        // A response that never arrives must not keep the history open.
+        let load = Arc::downgrade(&self.load);
+        self.session.on_late_response(move |late| {
+            if let Some(load) = load.upgrade() {
+                load.report_late(&request, node, operation, &late);
+            }
+        });
     }
 
     /// Records a response that ends the run: a finding, unless the client program has failed.
@@ -282,20 +306,12 @@ impl Client {
             &*self.load,
             &self.load.nodes[self.session.receiver(node).unwrap_or(node)],
         );
-        let sentence = match failure {
-            Some(text) => load
-                .errors
-                .client_failure
-                .get_or_init(|| format!("`{}` at {node} failed: {text}", op.f)),
-            None => {
-                let mut finding =
-                    Finding::corrupt_response(format!("{node}'s response to `{}` {problem}", op.f));
-                (finding.node, finding.time_ns) = (Some(node.clone()), Some(time_ns));
-                finding.operation = Some(op.f.to_owned());
-                &load.errors.corrupt_response.get_or_init(|| finding).summary
-            }
+        let Some(text) = failure else {
+            return load.report_corrupt((node, op.f), time_ns, "response", problem);
         };
+        let sentence = format!("`{}` at {node} failed: {text}", op.f);
         load.malformed.get_or_init(|| sentence.clone());
+        load.errors.client_failure.get_or_init(|| sentence);
     }
 
     /// Invokes and records one operation. In an open loop, its latency counts from `due_ns`.

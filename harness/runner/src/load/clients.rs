@@ -55,10 +55,7 @@ impl Load {
             read_modes,
             test.concurrency,
         ));
-        load.roles.get_or_init(|| Arc::clone(view));
-        if test.schedule.spares() > 0 {
-            load.view.get_or_init(|| Arc::clone(view));
-        }
+        load.view.get_or_init(|| Arc::clone(view));
         Ok(load)
     }
 }

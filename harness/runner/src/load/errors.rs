@@ -73,7 +73,8 @@ impl Errors {
     }
 
     /// Records the response to a request that had timed out. The outcome in the history remains unknown.
-    pub(super) fn report_late(&self, request: &Request, now_ns: u64, completion: &Completion) {
+    /// Returns the response as a phrase.
+    pub(super) fn report_late(&self, request: &Request, now_ns: u64, completion: &Completion) -> String {
         let response = match completion.error {
             None => "a success".to_owned(),
             Some(_) => format!("`{:.MESSAGE_CHARS_MAX$}`", completion.text),
@@ -82,6 +83,7 @@ impl Errors {
         self.keep(request, || {
             format!("timed out, and its late response was {response}")
         });
+        response
     }
 
     fn log(&self, request: &Request, now_ns: u64, text: &str) {

@@ -9,13 +9,13 @@ use crate::workload::Weights;
 /// Counts of the ok operations that were invoked since the last [`restart`](Self::restart).
 #[derive(Debug)]
 pub struct Served {
-    since_ns: AtomicU64,
+    pub(crate) since_ns: AtomicU64,
     writes: AtomicU64,
     cas: AtomicU64,
     /// By read mode.
     reads: Vec<AtomicU64>,
     /// By node: when the latest ok read and the latest acknowledged update were invoked there.
-    latest_ns: Vec<[AtomicU64; 2]>,
+    pub(crate) latest_ns: Vec<[AtomicU64; 2]>,
 }
 
 impl Served {
@@ -64,18 +64,6 @@ impl Served {
     /// The count of the reads of this read mode.
     pub(super) fn reads(&self, read_mode: usize) -> u64 {
         self.reads[read_mode].load(Ordering::Relaxed)
-    }
-
-    /// Whether every node serves again what it served before the last restart.
-    #[must_use]
-    pub fn has_resumed(&self) -> bool {
-        let since_ns = self.since_ns.load(Ordering::SeqCst);
-        let mut latest = self
-            .latest_ns
-            .iter()
-            .flatten()
-            .map(|ns| ns.load(Ordering::Relaxed));
-        latest.all(|ns| ns == 0 || ns >= since_ns)
     }
 
     /// When the latest update that `node` acknowledged was invoked; for a workload without updates, its latest ok operation.

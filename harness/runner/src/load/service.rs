@@ -58,6 +58,8 @@ pub(crate) struct Pending {
     /// How many requests have failed since [`Service::expect`].
     pub(crate) failures: u64,
     pub(crate) last_failure: Failure,
+    /// The last response that arrived after its timeout, as a phrase.
+    pub(crate) late_response: Option<String>,
     /// Whether the error could be a regular result: this node serves other operations, and every node returns it.
     pub(crate) may_be_result: bool,
     /// Whether a node that refused it at first has taken it over, although the status shows no such change of roles.
@@ -88,6 +90,8 @@ struct Entry {
     failures: u64,
     /// [`Service::expect`] resets it.
     last_failure: Failure,
+    /// The last late response while it was pending.
+    late_response: Option<String>,
     /// Whether it has been served by a follower, and by a leader.
     roles: [bool; 2],
     /// The role during the latest successes, and when the first of them was invoked.
@@ -230,6 +234,17 @@ impl Service {
         nodes[node][index].1.note(attempt);
     }
 
+    /// Records the response to a request that had timed out. It does not count as service.
+    pub(crate) fn record_late(&self, node: usize, operation: Operation, invoked_ns: u64, response: String) {
+        if let Some((_, entry)) = self.nodes()[node].iter_mut().find(|it| it.0 == operation)
+            && entry
+                .pending_since_ns
+                .is_some_and(|since_ns| invoked_ns >= since_ns)
+        {
+            entry.late_response = Some(response);
+        }
+    }
+
     /// From now on, requires a success of each operation that has had none since `healed_ns`, or whose last request failed.
     pub(crate) fn expect(&self, healed_ns: u64) {
         for (_, entry) in self.nodes().iter_mut().flatten() {
@@ -261,6 +276,7 @@ impl Service {
                     interval_ns: entry.interval_ns(),
                     failures: entry.failures,
                     last_failure: failure.clone(),
+                    late_response: entry.late_response.clone(),
                     may_be_result: failure.cause == Cause::Rejection
                         && serves_others
                         && peers.iter().all(fails_alike),

@@ -69,11 +69,9 @@ impl ClusterRules<'_> {
                 RuleOutcome::Violated(finding)
             }
             (None, unserved) => {
-                let (outcome, reason) = unserved.as_ref()?.outcome(self.test);
-                if matches!(outcome, RuleOutcome::Violated(_)) {
-                    self.violate(&SERVICE, &reason);
-                }
-                outcome
+                let unserved = unserved.as_ref()?;
+                self.assessment.limits.extend(unserved.limits(self.test));
+                unserved.outcome(self.test, |reason| self.violate(&SERVICE, reason))
             }
         };
         if let (RuleOutcome::Violated(finding), true) = (&mut outcome, after.is_out_of_space) {

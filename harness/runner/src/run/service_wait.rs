@@ -49,7 +49,8 @@ impl ServiceWait<'_> {
             false => Err(EXISTING.to_owned()),
         };
         loop {
-            let (pending, now_ns, waited) = (self.pending(), self.load.pen.clock().now_ns(), began.elapsed());
+            let (corrupted, pending) = self.pending();
+            let (now_ns, waited) = (self.load.pen.clock().now_ns(), began.elapsed());
             let awaited = || pending.iter().filter(|it| !it.has_moved);
             let is_over = if awaited().all(|it| it.failures == 0) || recovery.is_misconfigured {
                 let intervals = |it: &Pending| Duration::from_nanos(it.interval_ns) * REQUEST_INTERVALS;
@@ -62,6 +63,7 @@ impl ServiceWait<'_> {
             if is_over {
                 return Unserved {
                     pending,
+                    corrupted,
                     now_ns,
                     recovery_time,
                     overload: overload.map(|it| it.share()),
@@ -77,17 +79,15 @@ impl ServiceWait<'_> {
         }
     }
 
-    /// What the members must still serve. A node with corrupted files may refuse to serve.
-    fn pending(&self) -> Vec<Pending> {
+    /// What the members have not served again: those with corrupted files, which may refuse to serve, and the others.
+    fn pending(&self) -> (Vec<Pending>, Vec<Pending>) {
         let roles: Vec<_> = (0..self.cluster.addrs().len())
             .map(|node| self.view.is_leader(node))
             .collect();
-
-        let mut pending = self.load.service.pending(&roles);
-        pending.retain(|it| {
-            !self.view.is_outside(it.node) && !self.cluster.is_corrupted(Node(it.node as u16 + 1))
-        });
+        let pending = self.load.service.pending(&roles).into_iter();
         pending
+            .filter(|it| !self.view.is_outside(it.node))
+            .partition(|it| self.cluster.is_corrupted(Node(it.node as u16 + 1)))
     }
 
     fn exemption(&self, recovery: &Recovery) -> Option<String> {

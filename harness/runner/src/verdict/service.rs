@@ -3,10 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use splitbrain_reports::assessment::{Gap, Limit, RuleOutcome};
+use splitbrain_reports::assessment::{Finding, Gap, Limit, RuleOutcome};
 
-use super::findings;
-use crate::check::invariants::SERVICE;
 use crate::config::test_file::Test;
 use crate::load::service::{Cause, Pending};
 
@@ -23,6 +21,8 @@ const LISTED_MAX: usize = 2;
 #[derive(Clone, Debug)]
 pub(crate) struct Unserved {
     pub(crate) pending: Vec<Pending>,
+    /// The same for the nodes whose files were corrupted, which may refuse to serve.
+    pub(crate) corrupted: Vec<Pending>,
     pub(crate) now_ns: u64,
     pub(crate) recovery_time: Duration,
     /// The share of the wait for which the host was overloaded, or why that is unknown.
@@ -60,11 +60,7 @@ impl Unserved {
 
     /// A sentence for each node that refuses something.
     pub(crate) fn sentences(&self, test: &Test) -> Vec<String> {
-        let (nodes, mut by_node) = (test.all_nodes(), BTreeMap::<usize, Vec<&Pending>>::new());
-
-        self.refused()
-            .for_each(|it| by_node.entry(responsible(it)).or_default().push(it));
-        let mut groups: Vec<Vec<&Pending>> = by_node.into_values().collect();
+        let (nodes, mut groups) = (test.all_nodes(), group_by(self.refused(), responsible));
         groups.sort_by_key(|pending| {
             !pending
                 .iter()
@@ -81,19 +77,22 @@ impl Unserved {
                 Some(_) => node.clone(),
                 None => format!("the clients of {node} were"),
             };
+            let late = commonest.late_response.as_ref();
+            let late = late.or_else(|| pending.iter().find_map(|it| it.late_response.as_ref()));
             format!(
-                "{subject} served no {} for {} s without faults: the last {} requests failed, most recently with `{}`",
+                "{subject} served no {} for {} s without faults: the last {} requests failed, most recently with `{}`{}",
                 operations(test, pending),
                 self.now_ns.saturating_sub(since_ns) / 1_000_000_000,
                 pending.iter().map(|it| it.failures).sum::<u64>(),
-                commonest.last_failure.error
+                commonest.last_failure.error,
+                late.map_or_else(String::new, |it| format!(", and the last late response was {it}"))
             )
         };
         groups.iter().map(sentence).collect()
     }
 
-    /// The result of the rule. A violation comes with the reason of its claim.
-    pub(crate) fn outcome(&self, test: &Test) -> (RuleOutcome, String) {
+    /// The result of the rule, apart from its [`limits`](Self::limits). `violate` turns a reason into the finding.
+    pub(crate) fn outcome(&self, test: &Test, violate: impl FnOnce(&str) -> Finding) -> RuleOutcome {
         let mut sentences = self.sentences(test);
         let others = sentences.split_off(sentences.len().min(LISTED_MAX));
         let reason = sentences.join("; ");
@@ -107,14 +106,13 @@ impl Unserved {
         let mut lost = self
             .refused()
             .filter(|it| is_lost(it, self.now_ns, self.recovery_time));
-        let outcome = match (lost.clone().min_by_key(|it| it.node), &self.exemption) {
-            _ if sentences.is_empty() => self.untested(test),
+        match (lost.clone().min_by_key(|it| it.node), &self.exemption) {
+            _ if sentences.is_empty() => RuleOutcome::Held,
             (_, Some(exemption)) => gap(exemption, "see the logs in the run's nodes/ directory"),
             (None, _) => gap("too few requests failed to report a finding", "raise --rate"),
             _ if self.is_host_busy() => gap("the host may be overloaded", "stop other programs"),
             (Some(first), None) => {
-                let mut finding =
-                    findings::of_claim(&SERVICE.broken(&test.system, reason.clone(), Vec::new()));
+                let mut finding = violate(&reason);
                 (finding.node, finding.time_ns) = (
                     Some(test.all_nodes()[responsible(first)].clone()),
                     Some(first.since_ns),
@@ -135,30 +133,56 @@ impl Unserved {
                 }
                 RuleOutcome::Violated(finding)
             }
-        };
-        (outcome, reason)
+        }
     }
 
-    /// The result if nothing was refused without an explanation.
-    fn untested(&self, test: &Test) -> RuleOutcome {
-        let Some(first) = self.pending.first() else {
-            return RuleOutcome::Held;
+    /// A limit for each reason why a pending operation was not checked. It names all nodes to which the reason applies.
+    pub(crate) fn limits(&self, test: &Test) -> Vec<Limit> {
+        let nodes = test.all_nodes();
+        let limit = |pending: Vec<&Pending>, verb: &str, reason: &str, advice: Option<&str>| {
+            let clause = |of_node: &Vec<&Pending>| {
+                format!("{} {verb} {}", nodes[of_node[0].node], operations(test, of_node))
+            };
+            let clauses = Vec::from_iter(group_by(pending, |it| it.node).iter().map(clause));
+            let detail = format!("{}{reason}", clauses.join(", and "));
+            (!clauses.is_empty()).then(|| Limit::of_run(NAME, detail, advice.map(str::to_owned)))
         };
-        let is_alike = |it: &&Pending| (it.node, it.has_moved) == (first.node, first.has_moved);
-        let what = operations(test, &Vec::from_iter(self.pending.iter().filter(is_alike)));
-        let node = &test.all_nodes()[first.node];
-        let (detail, advice) = match first.has_moved {
-            true => (
-                format!("{node} no longer serves {what}, which another node took over"),
-                "report the roles of the nodes in their status",
+        let (moved, mut unrequested): (Vec<_>, Vec<_>) = self.pending.iter().partition(|it| it.has_moved);
+        unrequested.retain(|it| it.failures == 0);
+        let limits = [
+            limit(
+                moved,
+                "no longer serves",
+                ", which another node took over",
+                Some("report the roles of the nodes in their status"),
             ),
-            false => (
-                format!("{node} was sent no {what} after the cluster recovered"),
-                "raise --rate",
+            limit(
+                unrequested,
+                "was sent no",
+                " after the cluster recovered",
+                Some("raise --rate"),
             ),
-        };
-        RuleOutcome::OutOfScope(Limit::of_run(NAME, detail, Some(advice.to_owned())))
+            limit(
+                self.corrupted.iter().collect(),
+                "served no",
+                " after the faults, which is not required of a node with corrupted files",
+                None,
+            ),
+        ];
+        limits.into_iter().flatten().collect()
     }
+}
+
+/// The operations of each node, in the order of the nodes.
+fn group_by<'a>(
+    pending: impl IntoIterator<Item = &'a Pending>,
+    node: fn(&Pending) -> usize,
+) -> Vec<Vec<&'a Pending>> {
+    let mut groups = BTreeMap::<usize, Vec<&Pending>>::new();
+    for it in pending {
+        groups.entry(node(it)).or_default().push(it);
+    }
+    groups.into_values().collect()
 }
 
 /// The operations as a list with `or`.
@@ -180,11 +204,23 @@ fn operations(test: &Test, pending: &[&Pending]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::check::invariants::SERVICE;
     use crate::config::configure;
     use crate::config::options::TestOptions;
     use crate::load::service::{Failure, Operation};
+    use crate::verdict::findings;
+
+    fn test() -> Test {
+        configure(TestOptions::from_command("splitbrain run").unwrap()).unwrap()
+    }
 
     fn outcome(change: impl FnOnce(&mut Unserved)) -> RuleOutcome {
+        let violate =
+            |reason: &str| findings::of_claim(&SERVICE.broken("raft", reason.to_owned(), Vec::new()));
+        unserved(change).outcome(&test(), violate)
+    }
+
+    fn unserved(change: impl FnOnce(&mut Unserved)) -> Unserved {
         let pending = Pending {
             node: 1,
             operation: Operation {
@@ -200,19 +236,20 @@ mod tests {
                 error: "frozen".to_owned(),
                 cause: Cause::Rejection,
             },
+            late_response: None,
             may_be_result: false,
             has_moved: false,
         };
         let mut unserved = Unserved {
             pending: vec![pending],
+            corrupted: Vec::new(),
             now_ns: 32_000_000_000,
             recovery_time: Duration::from_secs(30),
             overload: Ok(0.1),
             exemption: None,
         };
         change(&mut unserved);
-        let test = configure(TestOptions::from_command("splitbrain run").unwrap()).unwrap();
-        unserved.outcome(&test).0
+        unserved
     }
 
     #[test]
@@ -251,11 +288,39 @@ mod tests {
     }
 
     #[test]
-    fn what_was_not_requested_again_is_a_limit() {
-        assert!(matches!(
-            outcome(|it| it.pending[0].failures = 0),
-            RuleOutcome::OutOfScope(_)
-        ));
-        assert_eq!(outcome(|it| it.pending.clear()), RuleOutcome::Held);
+    fn a_finding_quotes_the_late_response() {
+        let outcome = outcome(|it| it.pending[0].late_response = Some("`the disk is full`".to_owned()));
+        assert!(matches!(outcome, RuleOutcome::Violated(finding)
+            if finding.summary.ends_with("the last late response was `the disk is full`")));
+    }
+
+    #[test]
+    fn every_node_that_was_not_checked_is_in_a_limit() {
+        let unchecked = |it: &mut Unserved| {
+            let refused = it.pending[0].clone();
+            let at = |node, failures, has_moved| Pending {
+                node,
+                failures,
+                has_moved,
+                ..refused.clone()
+            };
+            it.pending = vec![at(0, 0, false), at(1, 9, true), at(2, 0, false)];
+            it.corrupted = vec![at(3, 9, false)];
+        };
+        assert_eq!(outcome(unchecked), RuleOutcome::Held);
+        assert_eq!(
+            Vec::from_iter(
+                unserved(unchecked)
+                    .limits(&test())
+                    .into_iter()
+                    .map(|it| it.detail)
+            ),
+            [
+                "n2 no longer serves write, which another node took over",
+                "n1 was sent no write, and n3 was sent no write after the cluster recovered",
+                "n4 served no write after the faults, which is not required of a node with corrupted files"
+            ]
+        );
+        assert_eq!(unserved(|_| {}).limits(&test()), []);
     }
 }

@@ -228,3 +228,19 @@ fn an_error_that_the_serving_nodes_also_return_may_be_a_result() {
     };
     assert_eq!([true, false].map(may_be_result), [true, false]);
 }
+
+#[test]
+fn only_a_late_response_to_a_request_after_the_faults_is_kept() {
+    let service = Service::new(3);
+    send(&service, 0..5, [(None, true); 3]);
+    service.expect(10 * SECOND);
+    send(&service, 10..15, [(None, false); 3]);
+    let write = Operation {
+        name: "write",
+        read_mode: None,
+    };
+    service.record_late(0, write, 9 * SECOND, "partitioned".to_owned());
+    service.record_late(1, write, 11 * SECOND, "frozen".to_owned());
+    let responses = service.pending(&[None; 3]).into_iter().map(|it| it.late_response);
+    assert_eq!(Vec::from_iter(responses), [None, Some("frozen".to_owned()), None]);
+}
