@@ -121,9 +121,10 @@ impl Requests {
         {
             return match (request, commands.add) {
                 (Request::List, _) => self.execute(&commands.list, at).await,
-                (Request::Add | Request::Replace(..), Some(add)) => self.execute(&add, at).await,
-                (Request::Add | Request::Replace(..), None) => Ok(String::new()),
+                (Request::Add, Some(add)) => self.execute(&add, at).await,
+                (Request::Add, None) => Ok(String::new()),
                 (Request::Remove, _) => self.execute(&commands.remove, at).await,
+                (Request::Replace(..), _) => unreachable!("`can_replace` is false with member commands"),
             };
         }
         let member = spec.member(hosts, member, generation).map_err(explain)?;
