@@ -22,7 +22,9 @@ use crate::check::{Certified, JudgeOptions, Judged, calls, flat, rules};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output;
+use crate::report::redraw::read_results;
 use crate::report::responders;
+use crate::store::RunFolder;
 use crate::workload::Model;
 
 /// What `check --help` ends with.
@@ -365,7 +367,9 @@ impl Checked {
         } else {
             None
         };
-        check_assessment::add_run(&mut report.assessment, directory, excuse);
+        // A run without results has observed nothing.
+        let results = RunFolder::open(directory).and_then(|run| read_results(&run));
+        check_assessment::add_run(&mut report.assessment, results.unwrap_or_default(), excuse);
         let of_history =
             std::mem::replace(&mut report.verdict, check_assessment::verdict(&report.assessment));
         if of_history == report.verdict {

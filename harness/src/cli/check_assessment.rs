@@ -1,8 +1,5 @@
 //! The findings, gaps and limits of a `check`: those of the history, and those that only its run can know.
 
-use std::fs;
-use std::path::Path;
-
 use splitbrain_reports::assessment::{Assessment, Finding, FindingKind, Gap, Limit, RuleOutcome};
 use splitbrain_reports::results::{ClaimVerdict, RunResults, RunVerdict};
 
@@ -40,11 +37,8 @@ pub(super) fn of_history(checked: &Judged, model: &str) -> Assessment {
     assessment
 }
 
-/// Adds what the run in `directory` observed outside its history. `excuse` says why its system promises nothing.
-pub(super) fn add_run(assessment: &mut Assessment, directory: &Path, excuse: Option<String>) {
-    let text = fs::read_to_string(directory.join("results.json")).unwrap_or_default();
-    // A run without results has observed nothing.
-    let results = RunResults::from_json(&text).unwrap_or_default();
+/// Adds what a run observed outside its history. `excuse` says why its system promises nothing.
+pub(super) fn add_run(assessment: &mut Assessment, results: RunResults, excuse: Option<String>) {
     let (run, claims) = (results.assessment, results.claims);
     let shown = results.counterexample.as_ref().map(|it| &it.read_mode);
     let is_in_history = |finding: &Finding| {
@@ -86,5 +80,48 @@ pub(super) fn verdict(assessment: &Assessment) -> ClaimVerdict {
         RunVerdict::Pass => ClaimVerdict::Valid,
         RunVerdict::Violation => ClaimVerdict::Invalid,
         RunVerdict::Unknown | RunVerdict::HarnessError => ClaimVerdict::Unknown,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+    use splitbrain_reports::results::{Claim, LatencyMs, StalenessFigures};
+
+    use super::*;
+
+    #[test]
+    fn a_counterexample_of_one_claim_does_not_hide_another_violated_rule() {
+        let claim = |(subject, rule): (&str, &str)| -> Claim {
+            from_value(json!({
+                "system": "raft", "read_mode": subject, "claim": rule, "claim_overridden": false, "promise": "",
+                "verdict": ClaimVerdict::Invalid, "reason": "", "shown_by": [],
+                "staleness": StalenessFigures::default(), "read_latency_ms": LatencyMs::default(),
+            }))
+            .unwrap()
+        };
+        let counterexample =
+            json!({"read_mode": "log", "model": "linearizable", "key": 1, "reason": "", "ops": []});
+        let mut results = RunResults {
+            claims: [("log", "linearizable"), ("replication", "consistent")]
+                .map(claim)
+                .into(),
+            counterexample: Some(from_value(counterexample).unwrap()),
+            ..RunResults::default()
+        };
+        results.assessment.findings = results
+            .claims
+            .iter()
+            .map(|it| Finding::of_claim(it, ""))
+            .collect();
+        // The history is valid for the model of this check.
+        let mut assessment = Assessment::default();
+        add_run(&mut assessment, results, None);
+        let findings = assessment
+            .findings
+            .iter()
+            .map(|it| (it.subject.as_str(), it.confirmed));
+        assert_eq!(Vec::from_iter(findings), [("replication", false)]);
+        assert_eq!(verdict(&assessment), ClaimVerdict::Unknown);
     }
 }

@@ -14,6 +14,7 @@ use splitbrain_reports::assessment::Assessment;
 use splitbrain_reports::results::{RunResults, RunVerdict};
 
 use crate::config;
+use crate::executor::retention::results_in;
 use crate::executor::{Stored, run_alone, test_command};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
@@ -83,7 +84,7 @@ impl Attempt {
         // Earlier versions left only the runs themselves.
         let runs = fs::read_dir(run.path().join("repro/repro"));
         let runs = runs.into_iter().flatten().flatten();
-        runs.filter_map(|entry| read_results(&RunFolder::open(&entry.path()).ok()?).ok())
+        runs.filter_map(|entry| results_in(&entry.path()))
             .map(|results| Self::of(original, &results))
             .collect()
     }

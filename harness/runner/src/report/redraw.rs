@@ -57,21 +57,5 @@ pub fn redraw(folder: &RunFolder) -> Result<()> {
 /// # Errors
 /// [`Failure::Input`] if it was never judged, or its results cannot be read.
 pub fn read_results(folder: &RunFolder) -> Result<RunResults> {
-    let path = folder.results();
-    let text = fs::read_to_string(&path).map_err(|error| {
-        Failure::Input(format!(
-            "{}: {error}; the run was never checked: `splitbrain check --read-mode MODE {}` checks its \
-             history",
-            path.display(),
-            folder.history().display()
-        ))
-    })?;
-    RunResults::from_json(&text).map_err(|error| {
-        Failure::Input(format!(
-            "{}:{}:{}: {error}",
-            path.display(),
-            error.line(),
-            error.column()
-        ))
-    })
+    folder.read_results()
 }

@@ -5,6 +5,8 @@ use std::io;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
+use splitbrain_reports::results::RunResults;
+
 use crate::config::defaults::STORE_DEFAULT;
 use crate::failure::{Failure, Result};
 
@@ -97,6 +99,26 @@ impl RunFolder {
     #[must_use]
     pub fn results(&self) -> PathBuf {
         self.path.join("results.json")
+    }
+
+    /// Reads `results.json`.
+    pub(crate) fn read_results(&self) -> Result<RunResults> {
+        let path = self.results();
+        let text = fs::read_to_string(&path).map_err(|error| {
+            Failure::Input(format!(
+                "{}: {error}; the run was never checked: `splitbrain check --read-mode MODE {}` checks its history",
+                path.display(),
+                self.history().display()
+            ))
+        })?;
+        RunResults::from_json(&text).map_err(|error| {
+            Failure::Input(format!(
+                "{}:{}:{}: {error}",
+                path.display(),
+                error.line(),
+                error.column()
+            ))
+        })
     }
 
     /// The page.

@@ -9,7 +9,7 @@ use std::thread::available_parallelism;
 use serde::{Deserialize, Serialize};
 use splitbrain_reports::assertions::SATISFIED;
 use splitbrain_reports::assessment::{Assessment, Finding, FindingKind, Gap};
-use splitbrain_reports::results::{Claim, Condition, RunResults};
+use splitbrain_reports::results::{Claim, Condition};
 
 use super::decision::withhold_claims;
 use super::evidence::condition;
@@ -67,8 +67,7 @@ impl FasterRun {
 
     /// Adds its findings and warnings to those of its repetition. What did not recur remains unconfirmed.
     pub(crate) fn carry_over(&self, assessment: &mut Assessment) {
-        let text = std::fs::read_to_string(self.directory.join("results.json"));
-        match text.and_then(|text| Ok(RunResults::from_json(&text)?)) {
+        match RunFolder::open(&self.directory).and_then(|run| run.read_results()) {
             Ok(results) => assessment.absorb(&results.assessment, &self.directory),
             Err(error) => assessment.errors.push(format!(
                 "the results of the faster run {} cannot be read: {error}; run the test again",

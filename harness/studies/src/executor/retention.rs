@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use splitbrain_reports::results::RunResults;
 
 use crate::failure::{Failure, Result};
+use crate::report::redraw::read_results;
 use crate::rerun;
 use crate::schedule_file;
 use crate::store::RunFolder;
@@ -73,7 +74,7 @@ pub(crate) fn prune(store: &Path, kept: &[&Path]) {
 
 /// The results of the run in a directory, if it has any.
 pub(crate) fn results_in(run: &Path) -> Option<RunResults> {
-    RunResults::from_json(&fs::read_to_string(run.join("results.json")).ok()?).ok()
+    read_results(&RunFolder::open(run).ok()?).ok()
 }
 
 /// Copies a run by hard links, so that the copy outlives its removal.
