@@ -76,6 +76,23 @@ pub(crate) fn warned() -> RunResults {
     results
 }
 
+/// The results of a run with every finding and a warning.
+pub(crate) fn with_everything() -> RunResults {
+    let mut results = run(&findings());
+    results.assessment.warnings = warned().assessment.warnings;
+    results
+}
+
+/// Asserts that a text contains all that [`with_everything`] has observed.
+#[track_caller]
+pub(crate) fn assert_mentions_everything(text: &str) {
+    let assessment = with_everything().assessment;
+    let findings = assessment.findings.iter().map(|it| &it.summary);
+    for sentence in findings.chain(assessment.warnings.iter().map(|it| &it.detail)) {
+        assert!(text.contains(sentence), "`{sentence}` is not in:\n{text}");
+    }
+}
+
 /// These results as they are read if an earlier release has stored them, without an assessment.
 pub(crate) fn as_released(results: &RunResults) -> RunResults {
     let stored = serde_json::to_string(&RunResults {

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use serde::Serialize;
 use splitbrain_reports::assessment::Assessment;
-use splitbrain_reports::results::{RunVerdict, SystemError};
+use splitbrain_reports::results::{RunResults, RunVerdict};
 
 use published::WITHDRAWN;
 pub use published::{INSTALLED, KNOWN_BUGS, KnownBug};
@@ -57,7 +57,7 @@ struct Ran {
     seed: u64,
     verdict: RunVerdict,
     reason: String,
-    /// Whether the promise was broken that the bug is about.
+    /// Whether it has a confirmed finding of the kind that the entry describes.
     is_broken: bool,
     /// The version that ran, by its own word.
     version: Option<String>,
@@ -201,13 +201,16 @@ fn run(
     let report = directory.join("report.html");
     Ok(Ran {
         seed,
-        is_broken: results.verdict == RunVerdict::Violation
-            || bug.ends_servers && results.error_of_system() == Some(SystemError::Crash),
+        is_broken: reproduces(bug, &results),
         verdict: results.verdict,
         reason: results.reason,
         version: results.system_version,
         report: report.is_file().then_some(report),
     })
+}
+
+fn reproduces(bug: &KnownBug, results: &RunResults) -> bool {
+    results.assessment.confirmed().any(|it| bug.describes(it.kind))
 }
 
 /// The schedule of a run with these further options. A control that selects its own faults has none.
@@ -227,9 +230,10 @@ fn kept(id: &str, faults: &str, store: &Path) -> Result<PathBuf> {
 impl Found {
     /// A version that should be free of the bug and is not says more than a bug that did not show.
     fn exit(&self) -> Exit {
+        let has_failed = |ran: &Ran| ran.is_broken || ran.verdict == RunVerdict::Violation;
         match self.found {
             true => Exit::Pass,
-            false if self.unaffected_runs.iter().any(|ran| ran.is_broken) => Exit::Violation,
+            false if self.unaffected_runs.iter().any(has_failed) => Exit::Violation,
             false => Exit::Unknown,
         }
     }
@@ -302,10 +306,11 @@ fn prose(found: &Found, width: usize) -> String {
     ] {
         for ran in runs {
             let what = match ran.verdict {
+                _ if ran.is_broken => "violated the guarantee",
                 RunVerdict::Pass => "pass",
                 RunVerdict::Unknown => "unknown",
-                RunVerdict::HarnessError if !ran.is_broken => "not tested",
-                RunVerdict::Violation | RunVerdict::HarnessError => "violated the guarantee",
+                RunVerdict::HarnessError => "not tested",
+                RunVerdict::Violation => "another violation",
             };
             tell(&format!(
                 "{system} {version}, seed {}: {what}: {}",
@@ -326,6 +331,7 @@ mod tests {
     use super::*;
     use crate::config::configure;
     use crate::options::TestOptions;
+    use crate::samples;
 
     #[test]
     fn each_names_versions_that_can_be_had_and_a_run_that_can_be() {
@@ -364,38 +370,59 @@ mod tests {
     }
 
     #[test]
-    fn a_bug_counts_as_found_only_if_the_other_version_keeps_its_promise() {
-        use RunVerdict::{Pass, Unknown, Violation};
-        let ran = |verdict| Ran {
+    fn only_a_confirmed_finding_of_the_described_kind_is_a_reproduction() {
+        use splitbrain_reports::assessment::FindingKind::{Crash, Liveness, Violation};
+        for (id, kinds) in [
+            ("etcd-14370", &[Violation][..]),
+            ("etcd-21966", &[Crash]),
+            ("nats-7556", &[Violation, Liveness]),
+        ] {
+            let mut findings = samples::findings();
+            findings.retain(|it| reproduces(named(id).unwrap(), &samples::run(std::slice::from_ref(it))));
+            assert_eq!(Vec::from_iter(findings.iter().map(|it| it.kind)), kinds, "{id}");
+        }
+    }
+
+    fn found(affected: RunVerdict, unaffected: RunVerdict) -> Found {
+        let ran = |verdict, is_broken| Ran {
             seed: 1,
-            is_broken: verdict == Violation,
+            is_broken,
             verdict,
             reason: String::new(),
             version: None,
             report: None,
         };
-        let exit = |affected, unaffected| {
-            let is_shown = affected == Violation;
-            let found = Found {
-                bug: "x",
-                system: "x",
-                affected: "1",
-                unaffected: "2",
-                affected_by: &[],
-                remedy: &[],
-                promise: "",
-                breaks: "",
-                report: "",
-                affected_runs: vec![ran(affected)],
-                unaffected_runs: vec![ran(unaffected)],
-                found: is_shown && unaffected == Pass,
-                assessment: Assessment::default(),
-            };
-            found.exit()
-        };
-        assert_eq!(exit(Violation, Pass), Exit::Pass);
-        assert_eq!(exit(Violation, Violation), Exit::Violation);
-        assert_eq!(exit(Pass, Pass), Exit::Unknown);
-        assert_eq!(exit(Violation, Unknown), Exit::Unknown);
+        let is_shown = affected == RunVerdict::Violation;
+        Found {
+            bug: "x",
+            system: "x",
+            affected: "1",
+            unaffected: "2",
+            affected_by: &[],
+            remedy: &[],
+            promise: "",
+            breaks: "",
+            report: "",
+            affected_runs: vec![ran(affected, is_shown)],
+            unaffected_runs: vec![ran(unaffected, false)],
+            found: is_shown && unaffected == RunVerdict::Pass,
+            assessment: Assessment::default(),
+        }
+    }
+
+    #[test]
+    fn a_bug_counts_as_found_only_if_the_control_passes() {
+        use RunVerdict::{Pass, Unknown, Violation};
+        assert_eq!(found(Violation, Pass).exit(), Exit::Pass);
+        assert_eq!(found(Violation, Violation).exit(), Exit::Violation);
+        assert_eq!(found(Pass, Pass).exit(), Exit::Unknown);
+        assert_eq!(found(Violation, Unknown).exit(), Exit::Unknown);
+    }
+
+    #[test]
+    fn the_summary_has_every_finding_and_warning() {
+        let mut found = found(RunVerdict::Violation, RunVerdict::Pass);
+        found.assessment = samples::with_everything().assessment;
+        samples::assert_mentions_everything(&prose(&found, usize::MAX));
     }
 }

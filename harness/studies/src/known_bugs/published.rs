@@ -1,6 +1,8 @@
 //! Published bugs of released systems. A new one is an entry below, once it was found in at least four of five attempts, and the other
 //! version has passed as many.
 
+use splitbrain_reports::assessment::FindingKind;
+
 /// A published bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KnownBug {
@@ -22,7 +24,7 @@ pub struct KnownBug {
     pub options: &'static [&'static str],
     /// The faults of that run, where they must strike in one order: a schedule that says why.
     pub faults: Option<&'static str>,
-    /// Whether a server that ends by itself shows it, as well as what clients see.
+    /// Whether the bug is a crash of a server.
     pub ends_servers: bool,
     /// What the affected version is told besides, where it depends on how it is used.
     pub affected_by: &'static [&'static str],
@@ -42,7 +44,20 @@ impl KnownBug {
             _ => format!("{}@{version}", self.system),
         }
     }
+
+    /// Whether a finding of this kind is what the entry describes.
+    pub(super) fn describes(&self, kind: FindingKind) -> bool {
+        match kind {
+            FindingKind::Crash => self.ends_servers,
+            FindingKind::Violation => !self.ends_servers,
+            FindingKind::Liveness => LOSE_SERVICE.contains(&self.id),
+            _ => false,
+        }
+    }
 }
+
+/// The entries that describe a loss of service. [`KnownBug`] is released, and cannot have a field for that.
+const LOSE_SERVICE: &[&str] = &["nats-7556"];
 
 /// Released entries that turned out not to show their bug, each with the reason.
 pub(super) const WITHDRAWN: &[(&str, &str)] = &[(
