@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use splitbrain_reports::assessment::Finding;
 use splitbrain_reports::results::{RunResults, RunVerdict};
 
 use super::options::{Plan, SEEDS_APART, Target};
@@ -105,7 +106,7 @@ impl<'a> Hunter<'a> {
                     continue;
                 }
             };
-            for line in output::findings(&results.assessment, &results.reason, output::width()).lines() {
+            for line in observations(&results, output::width()).lines() {
                 output::note(&format!("{}, seed {seed}: {line}", target.name()));
             }
             match results.verdict {
@@ -150,6 +151,16 @@ impl<'a> Hunter<'a> {
     }
 }
 
+/// The findings, warnings and errors of a run, except for the violation that catches a mutant, which the table reports.
+fn observations(results: &RunResults, width: usize) -> String {
+    let mut others = results.assessment.clone();
+    let catches = |it: &Finding| it.verdict() == RunVerdict::Violation;
+    if let Some(first) = others.findings.iter().position(catches) {
+        others.findings.remove(first);
+    }
+    output::findings(&others, "", width)
+}
+
 /// What a violation showed, and when: the end of the op that cannot be explained.
 fn caught(results: &RunResults, load_before: Duration) -> Caught {
     let broken = results.counterexample.as_ref();
@@ -170,5 +181,20 @@ fn caught(results: &RunResults, load_before: Duration) -> Caught {
     Caught {
         anomaly,
         after: load_before + after,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::samples;
+
+    #[test]
+    fn every_finding_and_warning_of_a_run_is_printed() {
+        samples::assert_mentions_everything(&observations(&samples::with_everything(), usize::MAX));
+        assert_eq!(
+            observations(&samples::run(&samples::findings()[..1]), usize::MAX),
+            ""
+        );
     }
 }
