@@ -24,6 +24,13 @@ pub(super) struct Measured {
     pub(super) best: Best,
 }
 
+impl Measured {
+    /// Whether most of the runs failed.
+    pub(super) fn is_reliable(&self) -> bool {
+        2 * self.tally.failed > self.tally.of
+    }
+}
+
 impl Bench {
     /// Runs the whole a few times. Of the bugs that the stored run may have shown, the one that showed again most often, if one
     /// did; of several alike, the first. By any kind of violation, if it came as others too.

@@ -175,15 +175,12 @@ fn look(
     folder: &Path,
     mut bench: Bench,
 ) -> Result<Exit> {
-    let mut measured = speeds.iter().map(|speed| {
+    let measured = choose_speed(speeds, |speed| {
         let mut stored = stored.clone();
-        stored.test.speed = *speed;
+        stored.test.speed = speed;
         measure(options, &stored, &mut bench)
     });
-    let whole = match measured
-        .find(|whole| !matches!(whole, Ok(None)))
-        .unwrap_or(Ok(None))
-    {
+    let whole = match measured {
         Ok(Some(whole)) => whole,
         Ok(None) => return Ok(never_again(stored, folder, &bench)),
         Err(Stop::Signal(exit)) => {
@@ -266,6 +263,32 @@ struct Whole {
     same_nodes: bool,
 }
 
+/// Measures the run at each speed, until it fails in most of its repetitions.
+///
+/// An accelerated failure counts only if it recurs at speed 1, which squares the reproduction rate. For a rare failure, the
+/// additional trials cost more than the acceleration saves.
+fn choose_speed(
+    speeds: &[Speed],
+    mut measure: impl FnMut(Speed) -> std::result::Result<Option<Whole>, Stop>,
+) -> std::result::Result<Option<Whole>, Stop> {
+    let mut chosen: Option<Whole> = None;
+    for speed in speeds {
+        match measure(*speed) {
+            Ok(Some(whole)) => {
+                let unused = chosen.replace(whole);
+                unused.inspect(|it| crate::executor::retention::remove(&it.measured.best.folder));
+            }
+            Ok(None) => {}
+            Err(Stop::Budget) if chosen.is_some() => break,
+            Err(stop) => return Err(stop),
+        }
+        if chosen.as_ref().is_some_and(|it| it.measured.is_reliable()) {
+            break;
+        }
+    }
+    Ok(chosen)
+}
+
 /// Measures how often the run fails again, and by which of its failures mostly. None if it never does.
 fn measure(
     options: &ShrinkOptions,
@@ -329,7 +352,7 @@ fn measure(
             Err(Stop::Budget) if bench.player.runs() > 0 => break,
             Err(stop) => return Err(stop),
         };
-        let is_reliable = !has_episodes || 2 * measured.tally.failed > measured.tally.of;
+        let is_reliable = !has_episodes || measured.is_reliable();
         let whole = Whole { measured, same_nodes };
         let unused = if is_reliable || best.is_none() {
             best.replace(whole)
@@ -378,4 +401,50 @@ fn tidy(folder: &Path) {
     }
     let _ = fs::remove_dir(&tried);
     let _ = fs::remove_dir(folder);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::rule::Tally;
+    use super::trial::Best;
+    use super::*;
+    use crate::config::configure;
+    use crate::options::TestOptions;
+    use crate::samples;
+
+    #[test]
+    fn a_failure_that_is_rare_under_acceleration_is_shrunk_at_speed_one() {
+        let test = configure(TestOptions::from_command("splitbrain run").unwrap()).unwrap();
+        let store = tempfile::tempdir().unwrap();
+        let whole = |speed: Speed, failed| Whole {
+            measured: Measured {
+                bug: Bug::Planted,
+                varies: false,
+                tally: Tally { failed, of: 3 },
+                best: Best {
+                    setup: Setup::new(&test, test.schedule.clone()),
+                    results: samples::run(&[]),
+                    folder: store.path().join(speed.to_string()),
+                },
+            },
+            same_nodes: false,
+        };
+        // The failures at speeds 5 and 1. `None` is the end of the budget.
+        for (failures, expected) in [
+            ([Some(2), Some(3)], "5"),
+            ([Some(1), Some(1)], "1"),
+            ([Some(0), Some(1)], "1"),
+            ([Some(1), Some(0)], "5"),
+            ([Some(1), None], "5"),
+        ] {
+            let chosen = choose_speed(&[5, 1].map(Speed::Times), |speed| {
+                let failed = failures[usize::from(speed.factor() == 1)].ok_or(Stop::Budget)?;
+                Ok((failed > 0).then(|| whole(speed, failed)))
+            });
+            assert!(
+                chosen.unwrap().unwrap().measured.best.folder.ends_with(expected),
+                "{failures:?}"
+            );
+        }
+    }
 }

@@ -31,7 +31,7 @@ pub(super) struct Stored {
 const TRIED_SPEED: u32 = 5;
 
 impl Stored {
-    /// The speeds at which to try it, until it fails again.
+    /// The speeds at which to try it, until it fails reliably.
     ///
     /// # Errors
     /// [`Failure::Host`] if the wanted speed is impossible here.
