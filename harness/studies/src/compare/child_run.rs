@@ -9,7 +9,8 @@ use splitbrain_reports::comparison::Run;
 use splitbrain_reports::results::RunVerdict;
 
 use super::plan::PlannedRun;
-use crate::executor::{Finished, Stored, test_command};
+use crate::executor::stalls::repeat_if_stalled;
+use crate::executor::{Batches, Finished, Stored, test_command};
 use crate::failure::Result;
 use crate::store::{ComparisonFolder, RunFolder};
 use crate::test_file::Test;
@@ -27,6 +28,20 @@ pub(super) struct ChildRun {
 }
 
 impl ChildRun {
+    /// Repeats it if it stalled on a busy host. No other run may be in progress.
+    pub(super) fn repeat_if_stalled(
+        mut self,
+        run: &PlannedRun,
+        executor: &mut Batches,
+        store: &Path,
+    ) -> Self {
+        if executor.interrupted().is_none() {
+            let repeat = || executor.run(run.command(store)?)?.results("the repetition");
+            self.stored = self.stored.map(|first| repeat_if_stalled(first, repeat));
+        }
+        self
+    }
+
     /// Adds what it observed to the assessment of its system.
     pub(super) fn add_to(&self, assessments: &mut Assessments, system: &str) {
         if let Some(Stored {

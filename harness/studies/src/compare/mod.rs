@@ -77,7 +77,10 @@ pub fn run_comparison(options: &ComparisonOptions) -> Result<Exit> {
             field.describe(planned)
         ));
         let child = ChildRun::from(Ok(executor.run(planned.command(&folder.runs())?)?));
-        field.take(planned, &child)?;
+        field.take(
+            planned,
+            &child.repeat_if_stalled(planned, &mut executor, &folder.runs()),
+        )?;
     }
     // The results of the runs so far must survive an error in the scenarios.
     let columns = selection.run(&field.subjects(), &mut executor, &folder, &mut field.assessments);

@@ -6,7 +6,7 @@ use std::process::Command;
 use splitbrain_reports::results::Results;
 
 pub use crate::executor::child::{command_of, last_lines as last_words, this_program, wait};
-use crate::executor::run_alone;
+use crate::executor::run_once;
 use crate::failure::Result;
 
 /// The results of a run, and its directory.
@@ -20,7 +20,7 @@ pub struct Stored {
 
 /// Executes a command that prints the results of a run as JSON. `what` names the run in an error.
 pub fn stored(command: &mut Command, what: &str) -> Result<Stored> {
-    let stored = run_alone(command, what)?;
+    let stored = run_once(command, what)?;
     Ok(Stored {
         results: stored.results.into(),
         folder: stored.directory,

@@ -159,7 +159,15 @@ impl Batches {
 
 /// Executes one run for a command that has no partial results, and so ends with its run at a signal. `what` names the run
 /// in an error. Unlike an [`Executor`], this also works within an asynchronous runtime.
+///
+/// The run is repeated once if it stalled on a busy host.
 pub(crate) fn run_alone(command: &mut Command, what: &str) -> Result<Stored> {
+    let first = run_once(command, what)?;
+    Ok(stalls::repeat_if_stalled(first, || run_once(command, what)))
+}
+
+/// The same without a repetition.
+pub(crate) fn run_once(command: &mut Command, what: &str) -> Result<Stored> {
     let begun = Instant::now();
     let output = command.output().map_err(|error| cannot_start(&error))?;
     Finished {

@@ -6,10 +6,39 @@ use std::time::Duration;
 
 use splitbrain_reports::results::RunResults;
 
+use super::Stored;
+use crate::failure::Result;
+use crate::output;
+
 /// How many runs are repeated at most. The rest of the machine is idle meanwhile.
 const REPEATS_MAX: u32 = 3;
 
-/// The run that waits to be repeated, or is being repeated.
+/// Repeats a run once if it stalled on a busy host, and returns the run that counts. That has the warnings of both.
+///
+/// A run with a finding or an error is not repeated, so a repetition can only close gaps.
+pub(crate) fn repeat_if_stalled(first: Stored, repeat: impl FnOnce() -> Result<Stored>) -> Stored {
+    let (results, observed) = (&first.results, &first.results.assessment);
+    let has_only_gaps = observed.findings.is_empty() && observed.errors.is_empty();
+    if !results.stalled_on_busy_host || results.interrupted || !has_only_gaps {
+        return first;
+    }
+    output::note(&format!(
+        "repeating {}, whose cluster did not recover on a busy host",
+        first.directory.display()
+    ));
+    match repeat() {
+        Ok(mut second) => {
+            second.results.assessment.absorb(observed, &first.directory);
+            second
+        }
+        Err(failure) => {
+            output::note(&format!("error: {failure}"));
+            first
+        }
+    }
+}
+
+/// The run of a hunt that waits to be repeated, or is being repeated.
 #[derive(Default)]
 pub(crate) struct Stalls<T> {
     /// With the duration of its load and of the wait for its recovery, in seconds.
@@ -45,6 +74,36 @@ impl<T: Clone> Stalls<T> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::failure::Failure;
+    use crate::samples;
+
+    fn stored(directory: &str, stalled_on_busy_host: bool, results: RunResults) -> Stored {
+        Stored {
+            results: RunResults {
+                stalled_on_busy_host,
+                ..results
+            },
+            directory: directory.into(),
+            acceleration: None,
+            faster_run: None,
+        }
+    }
+
+    #[test]
+    fn a_repetition_removes_no_finding_and_no_warning() {
+        let pass = || Ok(stored("second", false, samples::run(&[])));
+        let is_repeated = |first| repeat_if_stalled(first, pass).directory.ends_with("second");
+        assert!(!is_repeated(stored("first", false, samples::run(&[]))));
+        for finding in samples::findings() {
+            assert!(!is_repeated(stored("first", true, samples::run(&[finding]))));
+        }
+        let warned = || stored("first", true, samples::warned());
+        let repeated = repeat_if_stalled(warned(), pass);
+        assert!(repeated.directory.ends_with("second"));
+        assert_eq!(repeated.results.assessment.warnings[0].run, Some("first".into()));
+        let failed = repeat_if_stalled(warned(), || Err(Failure::host("cannot start")));
+        assert!(failed.directory.ends_with("first"));
+    }
 
     #[test]
     fn a_stalled_run_is_repeated_once_and_alone() {

@@ -112,7 +112,7 @@ impl Selection {
                 let child = finished
                     .next()
                     .filter(|it| !it.as_ref().is_ok_and(was_prevented))
-                    .map(ChildRun::from);
+                    .map(|it| ChildRun::from(it).repeat_if_stalled(run, executor, &directory.runs()));
                 let column = &mut columns[*position];
                 column.is_interrupted |= child.is_none();
                 child.iter().for_each(|child| child.add_to(assessments, &label));
