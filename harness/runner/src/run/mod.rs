@@ -351,3 +351,35 @@ fn log_to(path: &Path) -> Result<()> {
     let _ = log.try_init();
     Ok(())
 }
+
+#[cfg(test)]
+mod tests {
+    use splitbrain_reports::assessment::Finding;
+
+    use super::*;
+    use crate::config::configure;
+    use crate::config::options::TestOptions;
+
+    #[test]
+    fn a_repetition_without_a_cluster_keeps_the_finding_of_the_faster_run() {
+        let test = configure(TestOptions::from_command("splitbrain run").unwrap()).unwrap();
+        let (directory, mut results) = (tempfile::tempdir().unwrap(), conclude::initial_results(&test));
+        results
+            .assessment
+            .findings
+            .push(Finding::crash("n1", None, "n1 panicked"));
+        std::fs::write(directory.path().join("test.json"), test.to_json()).unwrap();
+        std::fs::write(
+            directory.path().join("results.json"),
+            serde_json::to_string(&results).unwrap(),
+        )
+        .unwrap();
+        let faster_run = serde_json::json!({
+            "directory": directory.path(), "reason": "", "acceleration": {"speed": 2, "cpus": 1, "delay_ms": 0},
+        });
+        let faster_run = serde_json::from_value(faster_run).unwrap();
+        let repetition = abandoned(&test, &Failure::host("no network"), Some(&faster_run)).assessment;
+        assert_eq!(Vec::from_iter(repetition.runs()), [directory.path()]);
+        assert_eq!(repetition.errors, ["no network"]);
+    }
+}

@@ -13,6 +13,7 @@ mod drivers;
 mod event_log;
 mod evidence;
 mod existing_clusters;
+mod findings;
 mod hunt;
 mod long_runs;
 mod maelstrom;
