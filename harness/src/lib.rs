@@ -31,7 +31,7 @@ pub use test_run::{Finished, Run};
 use splitbrain_runner::config::{catalog, options, rerun, test_file};
 use splitbrain_runner::{check, config, exit, failure, names, output, report, run, store, utc};
 use splitbrain_studies::{
-    bug_report, campaign, compare, hunt, known_bugs, mutants, repro, serve, shrink, simulate,
+    bisect, bug_report, campaign, compare, hunt, known_bugs, mutants, repro, serve, shrink, simulate,
 };
 use splitbrain_workloads as workload;
 use splitbrain_workloads::units;

@@ -34,6 +34,7 @@ const MANUAL: &[Bundled] = bundled! {
     "docs/getting-started/tutorial.md"
     "docs/getting-started/valkey.md"
     "docs/guides/antithesis.md"
+    "docs/guides/bisecting.md"
     "docs/guides/campaigns.md"
     "docs/guides/causes.md"
     "docs/guides/ci.md"

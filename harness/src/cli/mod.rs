@@ -36,6 +36,7 @@ use splitbrain_node::NodeArgs;
 
 use check::CheckArgs;
 
+use crate::bisect::{self, BisectOptions};
 use crate::compare::{self, ComparisonOptions};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
@@ -110,6 +111,13 @@ steps. Ctrl-C keeps the smallest configuration confirmed so far.
 Exit codes: 1 the failure reproduced (whether or not the run became smaller), 2 the run has no violation, 3 the failure \
 did not reproduce, 4 harness or host failure, 130 and 143 interrupted while measuring the reproduction rate.";
 
+const BISECTING: &str = "\
+Runs `git bisect` in a temporary worktree of the current directory's repository, and leaves your checkout unchanged. Each \
+commit is built, and repeats the test of RUN as often as the bug's failure rate requires. Only the same bug counts.
+
+Exit codes: 1 the first bad commit was found, 2 invalid input, such as a --good that fails or a --bad that does not, 3 several \
+candidates remain or the runs are inconclusive, 4 --good or --bad does not start, or a host failure, 130 and 143 interrupted.";
+
 #[derive(Debug, Subcommand)]
 enum Command {
     /// Run a cluster under load and faults, and check its history
@@ -137,6 +145,9 @@ enum Command {
     /// Minimize a failing run
     #[command(after_help = SHRINKING)]
     Shrink(ShrinkOptions),
+    /// Find the commit that introduced the bug of a stored run
+    #[command(after_help = BISECTING)]
+    Bisect(BisectOptions),
     /// Regenerate the HTML report of stored results, or write a bug report
     Report(report::ReportArgs),
     /// Print the log lines, faults, role changes and client errors of a run in time order
@@ -316,6 +327,7 @@ fn dispatch(command: Command, files: &[Bundled]) -> Result<ExitCode> {
         Command::Export(args) => export::export(&args).map(ExitCode::from),
         Command::Repro(options) => repro::repro(&options).map(ExitCode::from),
         Command::Shrink(options) => shrink::shrink(&options).map(ExitCode::from),
+        Command::Bisect(options) => bisect::bisect(&options).map(ExitCode::from),
         Command::Report(args) => report::report(&args).map(ExitCode::from),
         Command::Logs(args) => logs::logs(&args).map(ExitCode::from),
         Command::Serve(args) => serve::serve(&args).map(ExitCode::from),

@@ -7,6 +7,7 @@
 //! | [`hunt`] | generates fault schedules until a claim is violated |
 //! | [`shrink`] | minimizes a failing run |
 //! | [`repro`] | repeats a stored run, and measures its failure rate |
+//! | [`bisect`] | finds the commit that introduced the bug of a stored run |
 //! | [`controls`] | runs negative controls, which show that a test can fail |
 //! | [`known_bugs`] | reproduces published bugs of released systems |
 //! | [`mutants`] | checks that the mutants of the bundled systems are detected |
@@ -16,6 +17,7 @@
 //!
 //! All of them start their runs through `executor`. `campaign` imports `hunt`, which imports `shrink`.
 
+pub mod bisect;
 mod blame;
 pub mod bug_report;
 mod bugs;

@@ -204,6 +204,19 @@ fn text(found: &Found) -> String {
     )
 }
 
+/// The test that `repro RUN --store STORE` runs. Its system file and its schedule are written to that store.
+pub(crate) fn replay(run: &RunFolder, store: &std::path::Path) -> Result<Test> {
+    let options = ReproOptions {
+        run: run.path().to_owned(),
+        times: 1,
+        same_nodes: false,
+        speed: None,
+        store: Some(store.to_owned()),
+        json: false,
+    };
+    again(run, &options)
+}
+
 /// The test of a stored run as it is run again.
 fn again(folder: &RunFolder, options: &ReproOptions) -> Result<Test> {
     let mut test = Test::read(&folder.test_json())?;

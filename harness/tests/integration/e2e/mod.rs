@@ -1,5 +1,6 @@
 //! Tests that run real processes in namespaces. They mostly wait, so `scripts/test` runs several per core.
 
+mod bisect;
 mod campaign;
 mod catalog;
 mod cluster_claims;

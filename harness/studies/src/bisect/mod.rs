@@ -1,0 +1,187 @@
+//! `bisect`: finds the commit that introduced the bug of a stored run.
+//!
+//! `git bisect` chooses the commits, in a temporary worktree (`git.rs`). Each is built and runs the stored test (`tester.rs`),
+//! whose paths lead into that worktree (`relocate.rs`), as often as the bug's failure rate requires (`search.rs`).
+
+mod git;
+mod relocate;
+mod report;
+mod search;
+mod tester;
+
+use std::path::PathBuf;
+
+use clap::Args;
+use splitbrain_reports::results::RunResults;
+
+use self::git::{Repository, Worktree};
+use self::report::Report;
+use self::search::Search;
+use self::tester::{Observed, Tester};
+use crate::bugs::Symptom;
+use crate::executor::Batches;
+use crate::executor::status::Status;
+use crate::exit::Exit;
+use crate::failure::{Failure, Result};
+use crate::report::redraw::read_results;
+use crate::store::{RunFolder, new_entry};
+use crate::test_file::Test;
+use crate::units::Span;
+use crate::utc::Utc;
+use crate::{output, repro};
+
+/// The name of a bisection and of its runs in a store.
+const NAME: &str = "bisect";
+/// The results, in the bisection's directory.
+const RECORD: &str = "bisect.json";
+
+/// The options of `bisect`.
+#[derive(Args, Debug)]
+pub struct BisectOptions {
+    /// Directory of a run that shows the bug, such as store/latest
+    run: PathBuf,
+    /// A commit without the bug
+    #[arg(long, value_name = "REV")]
+    good: String,
+    /// A later commit with the bug
+    #[arg(long, value_name = "REV")]
+    bad: String,
+    /// Shell command that builds the system, in the root of a temporary worktree. A commit is skipped if it fails
+    #[arg(long, value_name = "COMMAND")]
+    build: String,
+    /// Choose among the run's bugs by a part of the description [default: the first]
+    #[arg(long, value_name = "TEXT")]
+    bug: Option<String>,
+    /// Number of runs within which --bad must fail
+    #[arg(long, value_name = "N", default_value_t = 30)]
+    runs: u32,
+    /// Time after which to stop and report the remaining candidates [default: none]
+    #[arg(long, value_name = "TIME")]
+    budget: Option<Span>,
+    /// Directory in which the results, build logs and failing runs are stored, under bisect/ [default: RUN]
+    #[arg(long, value_name = "DIR")]
+    store: Option<PathBuf>,
+    /// Print the results (bisect.json) as one line of JSON
+    #[arg(long)]
+    json: bool,
+}
+
+/// Finds the first commit with the bug of a run, in the repository of the current directory.
+///
+/// # Errors
+/// If the run has no bug, a revision is unknown, or no worktree can be created. Later failures are part of the report.
+pub fn bisect(options: &BisectOptions) -> Result<Exit> {
+    if options.runs == 0 || options.budget.is_some_and(|budget| budget.0.is_zero()) {
+        return Err(Failure::Usage(
+            "--runs and --budget must be more than 0".to_owned(),
+        ));
+    }
+    let run = RunFolder::open(&options.run)?;
+    let symptom = choose_bug(&read_results(&run)?, options.bug.as_deref())?;
+    let stored = Test::read(&run.test_json())?;
+    check_system(&stored)?;
+    let repository = Repository::find()?;
+    let [good, bad] = repository.resolve(&options.good, &options.bad)?;
+    let store = options.store.as_deref().unwrap_or(run.path());
+    let directory = new_entry(store, NAME, &Utc::now().compact(), stored.seed)?;
+    let mut test = repro::replay(&run, &directory)?;
+    (test.store, test.name) = (directory.join("runs"), NAME.to_owned());
+
+    let executor = Batches::new(options.budget.map(|budget| budget.0))?;
+    let worktree = Worktree::create(&repository, &bad)?;
+    relocate::relocate(&mut test, &repository, &bad, &worktree.path)?;
+    let width = output::width_to_read();
+    output::note(output::paragraph(&format!("bisecting: {symptom}"), 0, width).trim_end());
+    let mut tester = Tester {
+        executor,
+        worktree,
+        repository: &repository,
+        directory: &directory,
+        build_command: &options.build,
+        test,
+        symptom: &symptom,
+        status: Status::start(None),
+        built: None,
+        observed: Observed::default(),
+    };
+    let mut search = Search::default();
+    let end = search.run(&mut tester, [&good, &bad], options.runs);
+    tester.status.finish();
+    let observed = std::mem::take(&mut tester.observed);
+    drop(tester);
+
+    let report = Report::new(end, search, observed, &symptom, [good, bad], &directory);
+    let json = serde_json::to_string_pretty(&report).expect("a report is plain data") + "\n";
+    if let Err(failure) = RunFolder::write(&directory.join(RECORD), json.as_bytes()) {
+        output::note(&format!("error: {failure}"));
+    }
+    output::print(&match options.json {
+        true => serde_json::to_string(&report).expect("a report is plain data") + "\n",
+        false => report.text(&repository, width),
+    });
+    Ok(report.exit)
+}
+
+/// The first bug of a run, or the only one whose description contains `wanted`.
+fn choose_bug(results: &RunResults, wanted: Option<&str>) -> Result<Symptom> {
+    let all = Symptom::with_findings(results);
+    let Some((first, _)) = all.first() else {
+        return Err(Failure::Input(
+            "the run has no confirmed finding; give a run with a violation or a crash".to_owned(),
+        ));
+    };
+    let Some(wanted) = wanted else {
+        return Ok(first.clone());
+    };
+    let mut matching = all.iter().filter(|(symptom, finding)| {
+        symptom.to_string().contains(wanted) || finding.summary.contains(wanted)
+    });
+    let problem = match (matching.next(), matching.next()) {
+        (Some((symptom, _)), None) => return Ok(symptom.clone()),
+        (None, _) => "no bug",
+        _ => "several bugs",
+    };
+    let listed: String = all.iter().map(|(symptom, _)| format!("\n  {symptom}")).collect();
+    Err(Failure::Usage(format!(
+        "--bug `{wanted}` matches {problem} of the run; give a part of exactly one of these:{listed}"
+    )))
+}
+
+/// Rejects the systems that a build command cannot replace.
+fn check_system(test: &Test) -> Result<()> {
+    let problem = match test.spec() {
+        Some(spec) if spec.is_external() => {
+            "is an existing cluster; give a run whose nodes Splitbrain starts"
+        }
+        None if test.system()?.is_bundled() => {
+            "is a part of this program, which --build does not replace; use `git bisect run` with `repro` instead"
+        }
+        _ => return Ok(()),
+    };
+    Err(Failure::Usage(format!(
+        "cannot bisect {}: it {problem}",
+        test.system
+    )))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::samples;
+
+    #[test]
+    fn a_bug_is_chosen_by_its_description() {
+        let results = samples::run(&samples::findings());
+        let all = Symptom::all(&results);
+        assert_eq!(choose_bug(&results, None).unwrap(), all[0]);
+        assert_eq!(choose_bug(&results, Some(&all[2].to_string())).unwrap(), all[2]);
+        for (wanted, expected) in [("no such text", "matches no bug"), (" ", "matches several bugs")] {
+            let message = choose_bug(&results, Some(wanted)).unwrap_err().to_string();
+            assert!(
+                message.contains(expected) && message.contains(&all[1].to_string()),
+                "{message}"
+            );
+        }
+        assert!(choose_bug(&samples::run(&[]), None).is_err());
+    }
+}
