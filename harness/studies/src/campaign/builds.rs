@@ -108,7 +108,7 @@ impl Builds {
             if let Some((_, build)) = builds
                 .targets
                 .get_mut(&key)
-                .filter(|(_, it)| it.version != now.version)
+                .filter(|(_, it)| now.version.is_some() && it.version != now.version)
             {
                 build.version = None;
                 builds.timed.insert(key);
@@ -151,7 +151,10 @@ impl Builds {
         let (system, before) = self.targets.get(key)?;
         let unit = plan.units.iter().find(|unit| Target::of(unit).key() == key)?;
         let mut now = current(unit, label);
-        now.version.take_if(|_| self.timed.contains(key));
+        // On a busy host, the version command can time out.
+        if self.timed.contains(key) || now.version.is_none() {
+            now.version.clone_from(&before.version);
+        }
         (now != *before).then(|| format!("the build of {system} has changed from `{before}` to `{now}`"))
     }
 

@@ -99,9 +99,9 @@ impl Report {
         let night = &self.findings.night;
         let (thresholds, clean) = (night.plan.header.thresholds, night.clean());
         let has_result = |subject: &str| {
-            self.bugs
-                .iter()
-                .any(|bug| bug.system == subject && !bug.units.is_empty())
+            night
+                .clean_records()
+                .any(|(unit, _)| unit.system == subject && self.is_explained(&unit.id))
         };
         if let Some(subject) = night
             .untested()
