@@ -118,6 +118,7 @@ impl Unserved {
                     Some(first.since_ns),
                 );
                 (finding.operation, finding.evidence) = (Some(first.operation.name.to_owned()), others);
+                finding.message = Some(super::findings::normalized(&first.last_failure.error));
                 if let Err(unknown) = &self.overload {
                     finding.mark_unconfirmed(unknown);
                 }
@@ -258,6 +259,7 @@ mod tests {
             panic!()
         };
         assert!(finding.confirmed && finding.node.as_deref() == Some("n2"));
+        assert_eq!(finding.message.as_deref(), Some("frozen"));
         assert_eq!(
             finding.summary,
             "the cluster did not recover: n2 served no write for 30 s without faults: the last 40 requests failed, most recently with `frozen`"
