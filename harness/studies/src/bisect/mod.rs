@@ -18,7 +18,7 @@ use self::git::{Repository, Worktree};
 use self::report::Report;
 use self::search::Search;
 use self::tester::{Observed, Tester};
-use crate::bugs::Symptom;
+use crate::bugs::{Occurrence, Symptom};
 use crate::executor::Batches;
 use crate::executor::status::Status;
 use crate::exit::Exit;
@@ -77,7 +77,9 @@ pub fn bisect(options: &BisectOptions) -> Result<Exit> {
         ));
     }
     let run = RunFolder::open(&options.run)?;
-    let symptom = choose_bug(&read_results(&run)?, options.bug.as_deref())?;
+    let Occurrence {
+        symptom, suspects, ..
+    } = choose_bug(&read_results(&run)?, options.bug.as_deref())?;
     let stored = Test::read(&run.test_json())?;
     check_system(&stored)?;
     let repository = Repository::find()?;
@@ -100,6 +102,7 @@ pub fn bisect(options: &BisectOptions) -> Result<Exit> {
         build_command: &options.build,
         test,
         symptom: &symptom,
+        faults: &suspects,
         status: Status::start(None),
         built: None,
         observed: Observed::default(),
@@ -123,9 +126,9 @@ pub fn bisect(options: &BisectOptions) -> Result<Exit> {
 }
 
 /// The first bug of a run, or the only one whose description contains `wanted`.
-fn choose_bug(results: &RunResults, wanted: Option<&str>) -> Result<Symptom> {
-    let all = Symptom::with_findings(results);
-    let Some((first, _)) = all.first() else {
+fn choose_bug(results: &RunResults, wanted: Option<&str>) -> Result<Occurrence> {
+    let all = Occurrence::all(results);
+    let Some(first) = all.first() else {
         return Err(Failure::Input(
             "the run has no confirmed finding; give a run with a violation or a crash".to_owned(),
         ));
@@ -133,15 +136,21 @@ fn choose_bug(results: &RunResults, wanted: Option<&str>) -> Result<Symptom> {
     let Some(wanted) = wanted else {
         return Ok(first.clone());
     };
-    let mut matching = all.iter().filter(|(symptom, finding)| {
-        symptom.to_string().contains(wanted) || finding.summary.contains(wanted)
-    });
+    // A campaign prints the selector of its bug, which it may know more precisely than this run shows it.
+    let is_selected = |it: &&Occurrence| it.symptom.selector() == wanted;
+    let is_vague = |it: &&Occurrence| it.symptom.is_vague() && Symptom::Updates.selector() == wanted;
+    if let Some(selected) = all.iter().find(is_selected).or_else(|| all.iter().find(is_vague)) {
+        return Ok(selected.clone());
+    }
+    let mut matching = all
+        .iter()
+        .filter(|it| it.symptom.to_string().contains(wanted) || it.summary.contains(wanted));
     let problem = match (matching.next(), matching.next()) {
-        (Some((symptom, _)), None) => return Ok(symptom.clone()),
+        (Some(only), None) => return Ok(only.clone()),
         (None, _) => "no bug",
         _ => "several bugs",
     };
-    let listed: String = all.iter().map(|(symptom, _)| format!("\n  {symptom}")).collect();
+    let listed: String = all.iter().map(|it| format!("\n  {}", it.symptom)).collect();
     Err(Failure::Usage(format!(
         "--bug `{wanted}` matches {problem} of the run; give a part of exactly one of these:{listed}"
     )))
@@ -172,13 +181,16 @@ mod tests {
     #[test]
     fn a_bug_is_chosen_by_its_description() {
         let results = samples::run(&samples::findings());
-        let all = Symptom::all(&results);
+        let all = Occurrence::all(&results);
         assert_eq!(choose_bug(&results, None).unwrap(), all[0]);
-        assert_eq!(choose_bug(&results, Some(&all[2].to_string())).unwrap(), all[2]);
+        assert_eq!(
+            choose_bug(&results, Some(&all[2].symptom.to_string())).unwrap(),
+            all[2]
+        );
         for (wanted, expected) in [("no such text", "matches no bug"), (" ", "matches several bugs")] {
             let message = choose_bug(&results, Some(wanted)).unwrap_err().to_string();
             assert!(
-                message.contains(expected) && message.contains(&all[1].to_string()),
+                message.contains(expected) && message.contains(&all[1].symptom.to_string()),
                 "{message}"
             );
         }

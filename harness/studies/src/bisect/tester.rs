@@ -16,7 +16,7 @@ use super::git::{Repository, Worktree, confine};
 use super::relocate::Relocation;
 use super::report::{describe, short};
 use super::search::{Attempt, Commit, Project, Range, State};
-use crate::bugs::{Replay, Symptom};
+use crate::bugs::{Faults, Occurrence, Replay, Symptom};
 use crate::executor::status::Status;
 use crate::executor::{Batches, Priority, Stored, retention, test_command};
 use crate::exit::Exit;
@@ -81,6 +81,8 @@ pub(super) struct Tester<'a> {
     pub(super) build_command: &'a str,
     pub(super) test: Test,
     pub(super) symptom: &'a Symptom,
+    /// The suspected faults. The same symptom after others may be another bug.
+    pub(super) faults: &'a Faults,
     pub(super) status: Status,
     /// The commit whose programs are in place.
     pub(super) built: Option<String>,
@@ -167,10 +169,10 @@ impl Tester<'_> {
             assessment,
         } = &mut self.observed;
         assessment.absorb(&run.results.assessment, &run.directory);
-        for symptom in Symptom::all(&run.results)
+        let others = Occurrence::all(&run.results)
             .into_iter()
-            .filter(|it| !self.symptom.matches(it))
-        {
+            .filter(|it| !it.is_of(self.symptom, self.faults));
+        for symptom in others.map(|it| it.symptom) {
             match other_bugs
                 .iter_mut()
                 .find(|known| known.symptom.matches(&symptom))
@@ -235,7 +237,13 @@ impl Project for Tester<'_> {
         let finished = self.executor.run(self.run_command(&commit.id)?)?;
         let attempt = match finished.stored() {
             Some(run) => {
-                let replay = self.symptom.replayed(&run.results);
+                let is_same = |it: &Occurrence| it.is_of(self.symptom, self.faults);
+                let replay = match self.symptom.replayed(&run.results) {
+                    Replay::Failed if !Occurrence::all(&run.results).iter().any(is_same) => {
+                        Replay::Inconclusive
+                    }
+                    replay => replay,
+                };
                 self.observe(&commit.id, &run, replay);
                 match replay {
                     Replay::Failed => Attempt::Failed,
