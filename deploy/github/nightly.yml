@@ -1,8 +1,8 @@
-# A nightly campaign on GitHub Actions: plan once, run the shards in a matrix, and merge the results.
-# Copy this file to .github/workflows/ in a repository that contains Splitbrain's source.
+# A nightly campaign on GitHub Actions: build and plan once, run the shards in a matrix, and report.
+# Copy this file to .github/workflows/, and set the repository variable SPLITBRAIN_GIT to the address of Splitbrain's
+# repository. The artifact `nights` has the dashboard, campaign.html, and the runs that it links to.
 #
-# The workflow needs read access to the repository. It uses sudo only to install iptables and to enable unprivileged
-# user namespaces. The tests do not run as root.
+# The workflow uses sudo only to install iptables and to enable unprivileged user namespaces. Tests do not run as root.
 name: nightly campaign
 
 on:
@@ -15,26 +15,47 @@ permissions:
 
 concurrency: nightly-campaign
 
+env:
+  # Replace these with your build command and the paths that it creates.
+  BUILD_COMMAND: make
+  BUILD_OUTPUT: build
+  BUILD_LABEL: ${{ github.sha }}
+  NIGHTS: nights
+
 jobs:
   plan:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
+    outputs:
+      night: ${{ steps.plan.outputs.night }}
     steps:
       - uses: actions/checkout@v4
-      - run: make build
-      # Derive the seeds from the run number, leaving room for repeats. The label includes the time, so that a manual
-      # run does not collide with the scheduled one.
-      - run: |
-          target/release/splitbrain campaign plan campaigns/nightly.toml -o night \
-            --night "$(date -u +%F.%H%M)" --first-seed "$((GITHUB_RUN_NUMBER * 1000))"
-      # The plan carries the label, so jobs that start after midnight still belong to it.
-      - uses: actions/upload-artifact@v4
+      - name: Install Splitbrain and build the system
+        env:
+          REPOSITORY: ${{ vars.SPLITBRAIN_GIT }}
+        run: |
+          cargo install --locked --git "$REPOSITORY" --root .splitbrain splitbrain
+          echo "$PWD/.splitbrain/bin" >>"$GITHUB_PATH"
+          sh -ec "$BUILD_COMMAND"
+      # The cache carries the database, the corpus and the runs between nights. Each entry needs a new key.
+      - uses: actions/cache@v4
         with:
-          name: plan
-          path: |
-            night/plan.jsonl
-            target/release/splitbrain
-          overwrite: true
+          path: nights
+          key: nights-${{ github.run_id }}-${{ github.run_attempt }}-plan
+          restore-keys: nights-
+      - name: Plan
+        id: plan
+        # Artifacts lose permissions, modification times and symbolic links, so the jobs exchange tar files.
+        run: |
+          [ -e nights ] || echo '::warning::The cache has no earlier results, so all bugs count as new.'
+          NIGHT=$(date -u +%F.%H%M)
+          echo "night=$NIGHT" >>"$GITHUB_OUTPUT"
+          NIGHT=$NIGHT sh deploy/campaign.sh plan
+          mkdir -p nights/corpus
+          # shellcheck disable=SC2086
+          tar -cf plan.tar .splitbrain $BUILD_OUTPUT "nights/$NIGHT" nights/corpus
+      - uses: actions/upload-artifact@v4
+        with: { name: plan, path: plan.tar, retention-days: 3, overwrite: true }
 
   run:
     needs: plan
@@ -43,90 +64,87 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [0, 1, 2, 3, 4, 5, 6, 7]
+        shard: [0, 1, 2, 3, 4, 5, 6, 7]
+    env:
+      NIGHT: ${{ needs.plan.outputs.night }}
+      SPLITBRAIN_PARTITION_INDEX: ${{ strategy.job-index }}
+      SPLITBRAIN_PARTITION_COUNT: ${{ strategy.job-total }}
     steps:
+      - uses: actions/checkout@v4
+      - uses: actions/download-artifact@v4
+        with: { name: plan }
+      # A job that is run again resumes from the results of its earlier attempt.
       - uses: actions/download-artifact@v4
         with:
-          name: plan
-      - run: |
+          pattern: shard-${{ env.NIGHT }}-${{ strategy.job-index }}
+          merge-multiple: true
+      - name: Prepare the runner
+        id: prepare
+        run: |
+          tar -xf plan.tar
+          [ ! -e shard.tar ] || tar -xf shard.tar
+          echo "$PWD/.splitbrain/bin" >>"$GITHUB_PATH"
           sudo apt-get update && sudo apt-get install -y --no-install-recommends iptables
           sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
-          chmod +x target/release/splitbrain
-          target/release/splitbrain doctor
-      # A restarted job resumes its shard and retries harness errors.
-      - uses: actions/download-artifact@v4
-        if: github.run_attempt > 1
-        continue-on-error: true
-        with:
-          name: part-${{ strategy.job-index }}
-          path: night
-      - name: run this shard
-        env:
-          SPLITBRAIN_PARTITION_INDEX: ${{ strategy.job-index }}
-          SPLITBRAIN_PARTITION_COUNT: ${{ strategy.job-total }}
-        # The merge job decides the result. Violations and unknown verdicts do not fail this job.
+      - name: Run the shard
+        timeout-minutes: 330
+        # A shard that finishes writes its page. Only the report job fails for its findings.
         run: |
-          code=0
-          target/release/splitbrain campaign run night --budget 5h --keep failures --retry-harness-errors || code=$?
-          # Remove symbolic links so that runs are not uploaded twice.
-          find night/runs -name latest -type l -delete
-          case $code in 0 | 1 | 3) ;; *) exit "$code" ;; esac
-      # The inputs of the merge: the plan and one record per unit.
+          rm -f "nights/$NIGHT/campaign.html"
+          sh deploy/campaign.sh run --budget 5h || test -e "nights/$NIGHT/campaign.html"
+      - name: Archive the results
+        if: always() && steps.prepare.outcome == 'success'
+        run: tar -cf shard.tar nights
       - uses: actions/upload-artifact@v4
-        if: always()
+        if: always() && steps.prepare.outcome == 'success'
         with:
-          name: part-${{ strategy.job-index }}
-          path: |
-            night/plan.jsonl
-            night/units
+          name: shard-${{ env.NIGHT }}-${{ strategy.job-index }}
+          path: shard.tar
+          retention-days: 3
           overwrite: true
-      # The full run directories, for debugging.
-      - uses: actions/upload-artifact@v4
-        if: always()
-        with:
-          name: runs-${{ strategy.job-index }}-${{ github.run_attempt }}
-          path: night/runs
 
-  merge:
-    needs: run
+  report:
+    needs: [plan, run]
     # The units of failed shards are reported as not run.
-    if: always() && needs.run.result != 'skipped'
+    if: always() && needs.plan.result == 'success'
     runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    env:
+      NIGHT: ${{ needs.plan.outputs.night }}
     steps:
+      - uses: actions/checkout@v4
+      - uses: actions/download-artifact@v4
+        with: { name: plan }
       - uses: actions/download-artifact@v4
         with:
-          name: plan
-          path: artifacts/plan
-      - uses: actions/download-artifact@v4
-        with:
-          pattern: part-*
-          path: artifacts
-      # Carry the database forward in the cache. Cache entries are immutable, so each run uses a new key.
+          pattern: shard-${{ env.NIGHT }}-*
+          path: .shards
       - uses: actions/cache/restore@v4
         with:
-          path: nights.sqlite
-          key: nights-${{ github.run_id }}-${{ github.run_attempt }}
+          path: nights
+          key: nights-${{ github.run_id }}-${{ github.run_attempt }}-report
           restore-keys: nights-
-      - name: merge and report new failures
+          fail-on-cache-miss: true
+      - name: Combine the shards
+        id: combine
+        # Every shard has a copy of the corpus, so the newest version of each file is kept. The links named `latest`
+        # would add a second copy of each run to the artifact.
         run: |
-          # If the cache is lost, restore the database from the artifacts of an earlier workflow run.
-          [ -e nights.sqlite ] || echo '::warning::no results database was found in the cache: all failures count as new'
-          program=artifacts/plan/target/release/splitbrain
-          chmod +x "$program"
-          "$program" campaign merge artifacts/part-* -o nights.sqlite
-          "$program" campaign status nights.sqlite --junit junit.xml --step-summary "$GITHUB_STEP_SUMMARY"
-      # Save the database even after a violation, so that later runs recognize it.
+          tar -xf plan.tar .splitbrain
+          echo "$PWD/.splitbrain/bin" >>"$GITHUB_PATH"
+          mkdir -p .shards
+          find .shards -name shard.tar | while read -r archive; do
+            tar -xf "$archive" -C "${archive%/*}" --exclude=latest
+            cp -au "${archive%/*}/nights" .
+          done
+      - name: Report
+        run: sh deploy/campaign.sh report --step-summary "$GITHUB_STEP_SUMMARY"
+      # Save the results even if the gate fails, so that the next night replays the new bugs.
       - uses: actions/cache/save@v4
-        if: always()
+        if: always() && steps.combine.outcome == 'success'
         with:
-          path: nights.sqlite
-          key: nights-${{ github.run_id }}-${{ github.run_attempt }}
+          path: nights
+          key: nights-${{ github.run_id }}-${{ github.run_attempt }}-report
       - uses: actions/upload-artifact@v4
-        if: always()
-        with:
-          name: nights
-          path: |
-            nights.sqlite
-            campaign*.html
-            junit.xml
-          overwrite: true
+        if: always() && steps.combine.outcome == 'success'
+        with: { name: nights, path: nights, retention-days: 14, overwrite: true }

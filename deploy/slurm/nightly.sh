@@ -1,35 +1,25 @@
 #!/bin/sh
-# A campaign as a Slurm job array. Each task runs one shard in a shared directory.
+# A nightly campaign as a Slurm job array. The exit code is that of the gate. Start it on a login node, in a
+# checkout that nothing else uses, for example from cron:
 #
-#   splitbrain campaign plan campaigns/nightly.toml -o "$HOME/nights/2026-01-31" --night 2026-01-31
-#   sbatch --array=0-7 deploy/slurm/nightly.sh "$HOME/nights/2026-01-31"
+#   17 1 * * * cd ~/my-system && flock -n .git/nightly sh -c 'git pull -q && sh deploy/slurm/nightly.sh'
 #
-# Compute nodes need iptables and unprivileged user namespaces; check with `splitbrain doctor`. The directory can be
-# on NFS, but it also holds the tested nodes' logs, so prefer a local disk for long runs.
-#
-#SBATCH --job-name=splitbrain
-#SBATCH --cpus-per-task=2
-#SBATCH --mem=2G
-#SBATCH --time=07:30:00
-# CPU contention distorts results.
-#SBATCH --exclusive=user
-# Signal the job before its time limit, so that it stops cleanly and keeps finished results.
-#SBATCH --signal=B:TERM@120
-#SBATCH --requeue
-set -u
+# The compute nodes need `splitbrain`, the checkout and NIGHTS at the same paths, on a file system that supports locks.
+set -eu
 
-night=${1:?missing plan directory; usage: sbatch --array=0-7 nightly.sh DIR}
-# The shard comes from SLURM_ARRAY_TASK_ID and SLURM_ARRAY_TASK_COUNT.
-splitbrain campaign run "$night" &
-child=$!
-# Slurm signals only the shell, so forward the signal and wait.
-trap 'kill -TERM "$child"' TERM
-wait "$child"
-code=$?
-if [ "$code" -gt 128 ]; then
-    wait "$child"
-    code=$?
-fi
-# Exit codes 1 (violation) and 3 (unknown) are test results. After all tasks finish:
-#   splitbrain campaign merge "$night" -o nights.sqlite && splitbrain campaign status nights.sqlite
-exit "$code"
+NIGHT=$(date -u +%F.%H%M)
+BUILD_LABEL=$(git rev-parse HEAD)
+export NIGHTS="${NIGHTS:-$HOME/nights}" NIGHT BUILD_LABEL
+
+# Plan first, so that the dashboard does not show the previous result after a failed build.
+sh deploy/campaign.sh plan
+make # Replace this with your build command.
+
+# CPU contention distorts results, so the nodes are exclusive. SIGTERM before the time limit stops a shard cleanly.
+# A task fails for any finding, including a known one, so only the report decides the result.
+sbatch --wait --job-name=splitbrain --array="1-${SHARDS:-8}" \
+    --output="$NIGHTS/$NIGHT/shard-%a.log" --open-mode=append \
+    --cpus-per-task=2 --mem=2G --exclusive=user --time=07:30:00 --signal=B:TERM@120 --requeue \
+    deploy/campaign.sh run || true
+
+sh deploy/campaign.sh report

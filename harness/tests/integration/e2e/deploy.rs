@@ -1,6 +1,5 @@
 //! The packages and the examples in `deploy`.
 
-use std::fs;
 use std::process::Command;
 
 use crate::support::{Workspace, assert_contains, repository, said, schedule};
@@ -82,21 +81,28 @@ fn the_github_workflows_are_valid() {
     );
 }
 
+/// Runs a recipe for two consecutive nights and a failed one. The program has the assertions.
+fn run_nights(recipe: &str) {
+    let python =
+        r#"$(cd "$REPOSITORY"; realpath "${CARGO_TARGET_DIR:-target}")/kubernetes-validate/bin/python"#;
+    let script = format!(r#""{python}" -B "$REPOSITORY/harness/tests/programs/recipes/nights.py" {recipe}"#);
+    shell(&Workspace::new(), &script);
+}
+
 #[test]
-#[ignore = "needs root and Slurm; run make test-systems"]
-fn a_slurm_job_array_runs_each_unit_of_a_campaign_once() {
-    let workspace = Workspace::new();
-    let campaign = "name = 'slurm'\n[[matrix]]\nsystems = ['raft', 'zab']\nnemeses = [['pause']]\nnodes = [3]\n\
-                    seeds = [1]\ntime-limit = '6s'\nrun.rate = 200";
-    workspace.write("campaign.toml", campaign);
-    workspace.expect("campaign plan campaign.toml -o night", 0);
-    let script = r#"
-        PATH=$(dirname "$BINARY"):$PATH "$REPOSITORY/harness/tests/programs/with-slurm" \
-            sbatch --wait --array=0-1 --output=task-%a.log "$REPOSITORY/deploy/slurm/nightly.sh" "$PWD/night""#;
-    shell(&workspace, script);
-    assert_contains(&workspace.read("task-0.log"), &["slice:1/2", "Slurm"]);
-    assert_contains(&workspace.read("task-1.log"), &["slice:2/2", "Slurm"]);
-    assert_eq!(fs::read_dir(workspace.path("night/runs")).unwrap().count(), 2);
-    workspace.expect("campaign merge night -o nights.sqlite", 0);
-    assert_contains(&workspace.expect("campaign status nights.sqlite", 0), &["pass"]);
+#[ignore = "needs Python and kubernetes-validate; run make test-systems"]
+fn the_github_recipe_tracks_a_bug_across_nights() {
+    run_nights("github");
+}
+
+#[test]
+#[ignore = "needs Python and kubernetes-validate; run make test-systems"]
+fn the_kubernetes_recipe_tracks_a_bug_across_nights() {
+    run_nights("kubernetes");
+}
+
+#[test]
+#[ignore = "needs root, Slurm and kubernetes-validate; run make test-systems"]
+fn the_slurm_recipe_tracks_a_bug_across_nights() {
+    run_nights("slurm");
 }
