@@ -1,7 +1,7 @@
 //! Late responses in the client protocol. They must have the same form as timely ones.
 
 use serde_json::Map;
-use splitbrain_service::wire::RequestBody;
+use splitbrain_service::wire::{ErrorCode, RequestBody};
 
 use super::{decode_response, in_reply_to};
 use crate::call::Completion;
@@ -27,11 +27,16 @@ pub(crate) fn request_type(body: &RequestBody<'_>) -> RequestBody<'static> {
 impl LateLines {
     /// Delivers a line, if it responds to one of the requests. One without an ID responds to `default_id`.
     pub(crate) fn deliver_line(&mut self, line: &[u8], default_id: Option<u64>) {
-        let Some(id) = self.oldest().and_then(|_| in_reply_to(line).or(default_id)) else {
+        let named_id = self.oldest().and_then(|_| in_reply_to(line));
+        let Some(id) = named_id.or(default_id) else {
             return;
         };
         self.deliver(id, |request| match decode_response(line, &request, id) {
             Ok(reply) => Completion::of(reply.expect("it names no earlier request"), request.is_read()),
+            // It may be the server's reaction to the closed connection, which is no response.
+            Err(error) if named_id.is_none() => {
+                Completion::without_reply(ErrorCode::CRASH, request.is_read(), error.to_string())
+            }
             Err(error) => Completion::without_reply(MALFORMED, request.is_read(), error.to_string()),
         });
     }
@@ -92,7 +97,7 @@ mod tests {
                 "garbage",
             ),
             (line(r#""type":"write_ok","version":1"#), true, "does not match"),
-            ("garbage".to_owned(), true, "garbage"),
+            ("garbage".to_owned(), false, "garbage"),
         ] {
             let late = late(&line).await;
             assert!(
