@@ -260,7 +260,8 @@ impl CampaignFolder {
 
 /// Writes a file whole and durably: under another name, synced, renamed, and the folder synced.
 pub(super) fn write_durably(path: &Path, bytes: &[u8]) -> Result<()> {
-    let part = path.with_extension(format!("part-{}", std::process::id()));
+    // Pods that share a volume have the same process IDs.
+    let part = path.with_extension(format!("part-{}", crate::config::draw_seed()));
     let write = || -> io::Result<()> {
         let mut file = File::create(&part)?;
         file.write_all(bytes)?;
