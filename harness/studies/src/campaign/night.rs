@@ -208,7 +208,11 @@ impl Night {
     /// The systems and planted bugs of which no unit has a verdict.
     #[must_use]
     pub fn untested(&self) -> Vec<Subject> {
-        let is_untested = |subject: &Subject| subject.tally.pass + subject.tally.violation == 0;
+        let has_crashed = |name: &str| {
+            let mut records = self.clean_records().filter(|(unit, _)| unit.system == name);
+            records.any(|(_, record)| record.failures().any(|it| !it.is_unconfirmed()))
+        };
+        let is_untested = |it: &Subject| it.tally.pass + it.tally.violation == 0 && !has_crashed(&it.name);
         self.subjects().into_iter().filter(is_untested).collect()
     }
 

@@ -9,8 +9,8 @@ use crate::failure::{Failure, Result};
 use crate::output::plural;
 use crate::run;
 
-/// No gate passes a night on which less than this share of the units ran, or of the runs reached a result, unless the
-/// campaign's thresholds allow that.
+/// Every gate requires that more than this share of the units ran, and of the runs reached a result, unless the campaign's
+/// thresholds allow less.
 const TESTED_PERCENT_MIN: u64 = 50;
 
 impl Report {
@@ -98,23 +98,20 @@ impl Report {
     pub(in crate::campaign) fn too_little_tested(&self) -> Option<String> {
         let night = &self.findings.night;
         let (thresholds, clean) = (night.plan.header.thresholds, night.clean());
-        let has_result = |subject: &str| {
-            night
-                .clean_records()
-                .any(|(unit, _)| unit.system == subject && self.is_explained(&unit.id))
-        };
-        if let Some(subject) = night
-            .untested()
-            .iter()
-            .find(|it| !it.planted && !has_result(&it.name))
-        {
+
+        if let Some(subject) = night.untested().iter().find(|it| !it.planted) {
             return Some(format!("no run of {} has a verdict", subject.name));
         }
-        let finished_min = TESTED_PERCENT_MIN.min(thresholds.finished_percent_min.into());
-        let unknown_max = (100 - TESTED_PERCENT_MIN).max(thresholds.unknown_percent_max.into());
-        let is_enough = clean.finished() * 100 >= clean.units * finished_min
-            && clean.unknown * 100 <= clean.finished() * unknown_max;
-        let conclusive = clean.finished() - clean.unknown;
+        let (finished, conclusive) = (clean.finished(), clean.finished() - clean.unknown);
+        let suffices = |part: u64, all: u64, allowed: u8| {
+            part * 100 > all * TESTED_PERCENT_MIN || part * 100 >= all * u64::from(allowed)
+        };
+        let is_enough = suffices(finished, clean.units, thresholds.finished_percent_min)
+            && suffices(
+                conclusive,
+                finished,
+                100_u8.saturating_sub(thresholds.unknown_percent_max),
+            );
         (!is_enough || night.plan.units.is_empty()).then(|| {
             format!(
                 "only {conclusive} of {} have a result",

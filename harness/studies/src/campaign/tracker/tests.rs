@@ -292,7 +292,7 @@ fn a_known_issue_passes_every_gate_until_it_expires_or_is_fixed() {
 }
 
 #[test]
-fn a_night_that_ran_less_than_half_of_its_plan_passes_no_gate() {
+fn a_night_that_ran_at_most_half_of_its_plan_passes_no_gate() {
     let mut story = Story::default();
     story.on("a").nights[0].0.records[2] = None;
     story.expect(&[], Exit::Pass);
