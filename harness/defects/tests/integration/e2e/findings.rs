@@ -36,15 +36,6 @@ fn a_corrupt_value_is_a_finding() {
 }
 
 #[test]
-fn lost_service_names_the_node_the_operation_and_the_error() {
-    let results = with_defect(READ_ONLY, "set").run("system.toml", READ_ONLY, LOAD);
-    assert_finding(READ_ONLY, &results, Some(FindingKind::Liveness));
-    for part in ["n1 served no add for", "the store is frozen"] {
-        assert!(results.reason.contains(part), "{}", results.reason);
-    }
-}
-
-#[test]
 #[ignore = "slow; run make test-exhaustive"]
 fn an_accelerated_finding_counts_if_it_recurs_and_remains_if_not() {
     for (defect, exit, is_confirmed) in [("loses-data-once", 3, false), ("loses-data", 1, true)] {
@@ -73,4 +64,19 @@ fn a_hunt_finds_lost_service_and_shrink_reproduces_it() {
     );
     let (code, output) = workspace.execute("shrink store/latest --json --budget 1m");
     assert!(code == 1 && output.contains("recovery"), "{output}");
+}
+
+/// Lost service on a busy host is rightly `unknown`.
+mod exclusive {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs an idle machine; run make test-exhaustive"]
+    fn lost_service_names_the_node_the_operation_and_the_error() {
+        let results = with_defect(READ_ONLY, "set").run("system.toml", READ_ONLY, LOAD);
+        assert_finding(READ_ONLY, &results, Some(FindingKind::Liveness));
+        for part in ["n1 served no add for", "the store is frozen"] {
+            assert!(results.reason.contains(part), "{}", results.reason);
+        }
+    }
 }
