@@ -7,7 +7,7 @@ use std::fs::File;
 use std::io::{self, BufRead as _, BufReader};
 use std::path::Path;
 
-use sha2::{Digest as _, Sha256};
+use aws_lc_rs::digest::{Context, SHA256};
 
 use crate::failure::{Failure, Result};
 use crate::output::hex;
@@ -68,14 +68,15 @@ pub(super) fn verify(repository: &str, file: &Path) -> Result<bool> {
     })
 }
 
+/// The SHA-256 of a file. Every run hashes its programs, and the assembly of aws-lc is also fast in an unoptimized build.
 pub(crate) fn sha256(file: &Path) -> io::Result<String> {
-    let mut hasher = Sha256::new();
-    let mut reader = BufReader::new(File::open(file)?);
+    let mut hasher = Context::new(&SHA256);
+    let mut reader = BufReader::with_capacity(1 << 16, File::open(file)?);
     while let length @ 1.. = reader.fill_buf()?.len() {
         hasher.update(reader.buffer());
         reader.consume(length);
     }
-    Ok(hex(&hasher.finalize()))
+    Ok(hex(hasher.finish().as_ref()))
 }
 
 #[cfg(test)]
