@@ -13,6 +13,8 @@ use crate::bugs::FailureRate;
 const RISK: f64 = 0.05;
 /// The number of failures from which the failure rate is first estimated.
 const FAILURES_MEASURED: u32 = 4;
+/// The least number of runs for that estimate. A few lucky failures in a row would make every later decision hasty.
+const RUNS_MEASURED: u32 = 8;
 /// A commit is skipped once its inconclusive runs outnumber the others by this much.
 const INCONCLUSIVE_SURPLUS: u32 = 5;
 /// A commit is skipped if its cluster does not start in this many runs, and has never started.
@@ -115,7 +117,10 @@ impl Search {
             let runs = commit.failed + commit.clean;
             match commit.failed {
                 0 => runs >= runs_max,
-                failed => failed >= FAILURES_MEASURED || runs >= runs_max.saturating_mul(FAILURES_MEASURED),
+                failed => {
+                    failed >= FAILURES_MEASURED && runs >= RUNS_MEASURED
+                        || runs >= runs_max.saturating_mul(FAILURES_MEASURED)
+                }
             }
         };
         if self.test(project, bad, measured)? != State::Bad {
@@ -317,9 +322,9 @@ mod tests {
         }
     }
 
-    /// The last commit always fails, which overstates the rate: the others fail in their third run, and `latest` in its fourth.
+    /// The last commit always fails, which overstates the rate: the others fail in their second run, and `latest` in its third.
     fn fails_late(commit: usize, earlier_runs: u32, latest: usize) -> bool {
-        commit == LAST || earlier_runs == 2 + u32::from(commit == latest)
+        commit == LAST || earlier_runs == 1 + u32::from(commit == latest)
     }
 
     #[test]
