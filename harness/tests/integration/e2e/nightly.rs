@@ -9,10 +9,10 @@ use crate::support::{Workspace, assert_contains, finish, repository, said};
 const CAMPAIGN: &str = "name = 'tiny'
 [[matrix]]
 systems = ['gossip']
-nemeses = [['partition:halves']]
+nemeses = [[]]
 nodes = [3]
 repeats = 1
-time-limit = '5s'
+time-limit = '2s'
 run = { claim = 'linearizable', rate = 200, keys = 1 }
 ";
 

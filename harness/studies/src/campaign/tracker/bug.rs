@@ -117,7 +117,7 @@ impl Bug {
     pub(super) fn new(system: &str, found: &Occurrence, faults: Faults, night: &str) -> Self {
         let identity = serde_json::to_string(&(system, &found.symptom, &faults)).expect("it is plain data");
         Self {
-            id: format!("{:.8}", sha256(identity.as_bytes())),
+            id: Self::id_of(&identity),
             state: State::New,
             system: system.to_owned(),
             symptom: found.symptom.clone(),
@@ -144,7 +144,11 @@ impl Bug {
         }
     }
 
-    pub(crate) fn is_open(&self) -> bool {
+    pub(super) fn id_of(identity: &str) -> String {
+format!("{:.8}", sha256(identity.as_bytes()))
+}
+
+pub(crate) fn is_open(&self) -> bool {
         self.state <= State::Open
     }
 
