@@ -268,3 +268,26 @@ fn a_missed_write_is_observed_again_only_if_it_was_not_lost() {
     assert_eq!(count(&[read(1, (40, 50)), read(2, (60, 70))]), (1, 1));
     assert_eq!(count(&[read(1, (40, 50)), cas_found(Some(2), (60, 70))]), (1, 1));
 }
+
+#[test]
+fn a_node_skips_a_write_only_if_it_has_returned_a_later_one() {
+    let skipped = |node| {
+        let on = |key, node, op| Op {
+            key: Key(key),
+            node: Some(NodeName(node)),
+            ..op
+        };
+        let history = History {
+            ops: vec![
+                write(1, (0, 10)),
+                write(2, (20, 30)),
+                on(2, 0, write(3, (40, 50))),
+                on(2, 0, read(3, (60, 70))),
+                on(1, node, read(1, (80, 90))),
+            ],
+            ..History::default()
+        };
+        missed(&history, |_| true).skipped
+    };
+    assert_eq!([skipped(0), skipped(1)], [1, 0]);
+}

@@ -17,8 +17,10 @@ pub(crate) const UNDECIDED: &str = "claim-decided";
 const MESSAGE_CHARS_MAX: usize = 160;
 /// The words in the timestamps of log lines.
 const DATE_WORDS: &str = "Mon Tue Wed Thu Fri Sat Sun Jan Feb Mar Apr May Jun Jul Aug Sep Oct Nov Dec AM PM";
-/// Fewer missed writes may have been overwritten before anything could observe them again.
-const LOST_WRITES_MIN: u64 = 3;
+/// Fewer missed writes may all have been overwritten before anything could observe them again.
+const MISSED_WRITES_MIN: u64 = 15;
+/// The same for writes that a node missed although it did not lag behind.
+const SKIPPED_WRITES_MIN: u64 = 3;
 
 /// The finding for a violated claim.
 pub(crate) fn of_claim(claim: &Claim) -> Finding {
@@ -108,7 +110,8 @@ pub(crate) fn missed_writes(history: &History, read_modes: &str) -> Option<Misse
     };
     let missed = missed(history, is_checked);
     match missed.observed_later {
-        0 => (missed.writes >= LOST_WRITES_MIN).then_some(MissedWrites::Lost),
+        0 => (missed.skipped >= SKIPPED_WRITES_MIN || missed.writes >= MISSED_WRITES_MIN)
+            .then_some(MissedWrites::Lost),
         _ => Some(MissedWrites::Survived),
     }
 }

@@ -145,10 +145,10 @@ impl Bug {
     }
 
     pub(super) fn id_of(identity: &str) -> String {
-format!("{:.8}", sha256(identity.as_bytes()))
-}
+        format!("{:.8}", sha256(identity.as_bytes()))
+    }
 
-pub(crate) fn is_open(&self) -> bool {
+    pub(crate) fn is_open(&self) -> bool {
         self.state <= State::Open
     }
 

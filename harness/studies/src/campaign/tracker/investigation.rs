@@ -9,7 +9,7 @@ use super::bug::Bug;
 use super::event::{Event, Investigated};
 use super::reproducer::Reproducer;
 use super::tonight::{Interruption, Tonight};
-use crate::bugs::{FailureRate, Faults, Occurrence, Replay};
+use crate::bugs::{FailureRate, Faults, Occurrence, Replay, Symptom};
 use crate::executor::retention::{results_in, runs_below};
 use crate::executor::{Batches, parse_json, this_program};
 use crate::failure::Result;
@@ -117,7 +117,11 @@ impl Tonight<'_> {
         // `shrink` keeps the runs that failed in another way, also if it has no result.
         for run in runs_below(&store) {
             if let Some(results) = results_in(&run) {
-                let is_expected = |it: &Occurrence| it.symptom.matches(symptom);
+                // The trials are too short to distinguish lost writes from stale reads reliably.
+                let is_expected = |it: &Occurrence| {
+                    it.symptom.matches(symptom)
+                        || it.symptom == Symptom::Updates && matches!(symptom, Symptom::StaleReads { .. })
+                };
                 self.add_extra_run((&case.bug.system, &target), &results, &run, is_expected)?;
             }
         }

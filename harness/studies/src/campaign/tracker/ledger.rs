@@ -21,8 +21,8 @@ pub(crate) struct Ledger {
     pub(crate) bugs: Vec<Bug>,
     /// For each test, the builds on which it passed in the latest night that had a pass.
     passed: BTreeMap<String, Vec<Build>>,
-/// The configurations that have been tested.
-configurations: BTreeSet<String>,
+    /// The configurations that have been tested.
+    configurations: BTreeSet<String>,
 }
 
 /// The night that is being added.
@@ -61,8 +61,12 @@ impl Ledger {
         }
         legacy::age(&mut self.bugs, |test| tests.contains_key(test), builds.is_none());
         self.passed.extend(tests);
-let tested: BTreeMap<&String, &Unit> = night.clean_records().map(|(unit, _)| (&unit.cell, unit)).collect();
-self.configurations.extend(tested.into_values().map(configuration_of));
+        let tested: BTreeMap<&String, &Unit> = night
+            .clean_records()
+            .map(|(unit, _)| (&unit.cell, unit))
+            .collect();
+        self.configurations
+            .extend(tested.into_values().map(configuration_of));
     }
 
     /// A build that has shown a bug has it, even if no run of this night meets it.
@@ -141,24 +145,33 @@ self.configurations.extend(tested.into_values().map(configuration_of));
             _ => bug.explains(occurrence, &build),
         };
         // Settings that were never tested may have a bug of their own, with the symptom of a known one.
-let is_tested = unit.is_none_or(|unit| self.configurations.contains(&configuration_of(unit)));
-let bugs = (0..).zip(&self.bugs).filter(|(_, bug)| is_tested || bug.state == State::New);
-let candidates = bugs.filter(|(_, bug)| bug.system == found.system && is_same(bug));
-let has_test = |bug: &Bug| match &test {
-Some(test) => bug.tests.contains(test),
-None => bug.reproducers.iter().any(|it| it.id() == found.reproducer.id()),
-};
-// An occurrence that also fits an open bug of its test is no evidence that a fixed one has returned.
-let rank = |bug: &Bug| (!has_faults(bug), !has_test(bug), !bug.is_open(), bug.symptom != occurrence.symptom);
-let known = candidates.min_by_key(|(_, bug)| rank(bug));
+        let is_tested = unit.is_none_or(|unit| self.configurations.contains(&configuration_of(unit)));
+        let bugs = (0..)
+            .zip(&self.bugs)
+            .filter(|(_, bug)| is_tested || bug.state == State::New);
+        let candidates = bugs.filter(|(_, bug)| bug.system == found.system && is_same(bug));
+        let has_test = |bug: &Bug| match &test {
+            Some(test) => bug.tests.contains(test),
+            None => bug.reproducers.iter().any(|it| it.id() == found.reproducer.id()),
+        };
+        // An occurrence that also fits an open bug of its test is no evidence that a fixed one has returned.
+        let rank = |bug: &Bug| {
+            (
+                !has_faults(bug),
+                !has_test(bug),
+                !bug.is_open(),
+                bug.symptom != occurrence.symptom,
+            )
+        };
+        let known = candidates.min_by_key(|(_, bug)| rank(bug));
         let at = known.map(|(at, _)| at).unwrap_or_else(|| {
             let faults = shrunk.map_or(&occurrence.suspects, |(faults, _)| faults);
             let mut bug = Bug::new(&found.system, occurrence, faults.clone(), context.name);
             (bug.first_bad_build, bug.last_good_build) = (build.clone(), passed.cloned());
             while self.bugs.iter().any(|known| known.id == bug.id) {
-bug.id = Bug::id_of(&bug.id);
-}
-self.bugs.push(bug);
+                bug.id = Bug::id_of(&bug.id);
+            }
+            self.bugs.push(bug);
             self.bugs.len() - 1
         });
         let bug = &mut self.bugs[at];
@@ -223,9 +236,9 @@ fn test_of(unit: &Unit) -> String {
 
 /// Identifies the system of a unit and its settings.
 fn configuration_of(unit: &Unit) -> String {
-let (_, options) = Target::split(&unit.arguments);
-let settings = options.into_iter().filter(|it| it.starts_with("--option="));
-Unit::id_of(settings.chain([unit.product().to_owned()]))
+    let (_, options) = Target::split(&unit.arguments);
+    let settings = options.into_iter().filter(|it| it.starts_with("--option="));
+    Unit::id_of(settings.chain([unit.product().to_owned()]))
 }
 
 /// Keeps the reproducers and the example of the first investigation since a bug appeared or returned.

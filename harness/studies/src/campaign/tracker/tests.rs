@@ -365,14 +365,18 @@ fn a_known_bug_hides_neither_an_error_nor_the_lack_of_its_replays() {
 
 #[test]
 fn the_symptom_of_a_known_bug_under_untested_settings_is_another_bug() {
-let mut story = with_loss(4, 4);
-for (state, exit) in [(State::New, Exit::Violation), (State::Open, Exit::Pass)] {
-let (night, _) = story.on("bad").nights.last_mut().unwrap();
-night.plan.units[2].arguments.push("--option=election-timeout-ms=900".to_owned());
-story.fail(2, &Symptom::Updates, "kill").expect(&[State::Open, state], exit);
-}
-let bugs = story.ledger_of(4).bugs;
-assert!(bugs[0].id != bugs[1].id && (bugs[0].runs, bugs[1].runs) == (1, 2));
+    let mut story = with_loss(4, 4);
+    for (state, exit) in [(State::New, Exit::Violation), (State::Open, Exit::Pass)] {
+        let (night, _) = story.on("bad").nights.last_mut().unwrap();
+        night.plan.units[2]
+            .arguments
+            .push("--option=election-timeout-ms=900".to_owned());
+        story
+            .fail(2, &Symptom::Updates, "kill")
+            .expect(&[State::Open, state], exit);
+    }
+    let bugs = story.ledger_of(4).bugs;
+    assert!(bugs[0].id != bugs[1].id && (bugs[0].runs, bugs[1].runs) == (1, 2));
 }
 
 #[test]
