@@ -25,6 +25,8 @@ pub(crate) struct Entry {
     /// The finding of its first run.
     pub(crate) summary: String,
     pub(crate) faults: Faults,
+    /// Whether shrinking has shown that it needs all of them. Otherwise they are suspects.
+    pub(crate) shrunk: bool,
     pub(crate) first_seen: String,
     pub(crate) last_seen: String,
     pub(crate) first_bad_build: Build,
@@ -80,6 +82,7 @@ impl Entry {
             title: bug.symptom.to_string(),
             summary: bug.summary.clone(),
             faults: bug.faults.clone(),
+            shrunk: bug.is_shrunk,
             first_seen: bug.first_seen.clone(),
             last_seen: bug.last_seen.clone(),
             first_bad_build: bug.first_bad_build.clone(),
@@ -158,7 +161,12 @@ impl Entry {
         let faults = Vec::from_iter(self.faults.iter().map(String::as_str));
         match faults.is_empty() {
             true => format!("{}, without faults: {}", self.system, self.title),
-            false => format!("{}, with {}: {}", self.system, faults.join(" and "), self.title),
+            false => format!(
+                "{}, with {}: {}",
+                self.system,
+                faults.join(if self.shrunk { " and " } else { " or " }),
+                self.title
+            ),
         }
     }
 

@@ -72,7 +72,7 @@ pub(crate) struct Bug {
     /// Whether it was investigated since it appeared or returned.
     pub(super) is_investigated: bool,
     /// Whether shrinking has established its faults.
-    pub(super) is_shrunk: bool,
+    pub(crate) is_shrunk: bool,
     /// The tests in which it occurred.
     pub(super) tests: BTreeSet<String>,
     /// Other faults that were suspected in a run which shrinking showed to be this bug, with the build of that run.
@@ -155,7 +155,11 @@ impl Bug {
     /// Whether an occurrence on this build is this bug.
     pub(super) fn explains(&self, found: &Occurrence, build: &Build) -> bool {
         let is_alias = |(suspects, of): &(Faults, Build)| *suspects == found.suspects && of == build;
+        // Until it is shrunk, it may need any of its suspects. No other bug can have been added to the same build.
+        let shares_suspect =
+            !self.is_shrunk && *build == self.first_bad_build && !self.faults.is_disjoint(&found.suspects);
         found.is_of(&self.symptom, &self.faults)
+            || shares_suspect && self.symptom.matches(&found.symptom)
             || self.symptom.matches(&found.symptom)
                 && self.faults.is_subset(&found.preceding)
                 && self.aliases.iter().any(is_alias)

@@ -380,6 +380,20 @@ fn the_symptom_of_a_known_bug_under_untested_settings_is_another_bug() {
 }
 
 #[test]
+fn on_its_first_build_a_bug_that_was_not_shrunk_may_need_any_of_its_suspects() {
+    let mut story = Story::default();
+    story.on("a").fail(2, &Symptom::Updates, "kill partition");
+    story
+        .on("a")
+        .fail(1, &Symptom::Updates, "partition")
+        .expect(&[State::Open], Exit::Pass);
+    story
+        .on("b")
+        .fail(0, &Symptom::Updates, "kill")
+        .expect(&[State::Open, State::New], Exit::Violation);
+}
+
+#[test]
 fn junit_names_are_the_same_every_night() {
     let names = |seed| {
         let plan = Plan::make(&CampaignFile::parse(CAMPAIGN).unwrap(), "2026-01-01", Some(seed)).unwrap();
