@@ -102,7 +102,7 @@ fn nightly(args: &NightlyArgs) -> Result<Exit> {
             args,
             &directory,
             format!("The latest campaign run failed: {failure}."),
-        )
+        );
     })
 }
 
