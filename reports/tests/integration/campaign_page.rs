@@ -25,11 +25,11 @@ fn verdict_and_what_is_new_come_first_and_all_parts_are_there() {
     let order = [
         "<header class=\"verdict violation\"",
         "1 failure new tonight",
-        "id=\"failures\"",
         "id=\"nights\"",
         "id=\"matrix\"",
         "id=\"planted\"",
         "id=\"trends\"",
+        "id=\"failures\"",
         "id=\"runs\"",
         "id=\"meaning\"",
     ];
@@ -169,10 +169,13 @@ fn a_violation_without_a_signature_is_never_said_to_be_none() {
 fn a_campaign_of_nothing_has_a_page() {
     let mut campaign = sample_campaign::campaign(1, 0);
     campaign.failures.clear();
-    assert!(campaign_page(&campaign).contains("found a violation"));
+    let html = campaign_page(&campaign);
+    for section in ["bugs", "failures", "matrix", "planted"] {
+        assert!(!html.contains(&format!("id=\"{section}\"")), "{section}");
+    }
     campaign.nights.clear();
     let html = campaign_page(&campaign);
-    assert!(html.contains("has no mutants"));
+    assert!(html.contains("id=\"nights\""));
 }
 
 const READY: &str = "window.campaign && document.querySelector('#run-rows tr')";

@@ -327,7 +327,7 @@ fn a_bug_is_followed_across_releases() {
         let text = format!("name = 'a'\n[[matrix]]\nsystems = [{systems}]\ntime-limit = '9s'");
         Plan::make(&CampaignFile::parse(&text).unwrap(), "2026-01-01", None).unwrap()
     };
-    let (old, new) = (plan("'etcd@3.5.1'"), plan("'raft', 'etcd@3.5.5'"));
+    let (old, new) = (plan("'etcd@3.5.1'"), plan("'raft', 'etcd@3.5.16'"));
     let (target, targets) = (Target::of(&old.units[0]), Target::all(&new));
     assert_eq!(
         target.successor(old.units[0].product(), &targets),
