@@ -9,7 +9,7 @@ use crate::failure::{Failure, Result};
 use crate::output::plural;
 use crate::run;
 
-/// Every gate requires that more than this share of the units ran, and of the runs reached a result, unless the campaign's
+/// Every gate requires that more than this share of the units ran, and that this share of those has a result, unless the campaign's
 /// thresholds allow less.
 const TESTED_PERCENT_MIN: u64 = 50;
 
@@ -103,15 +103,11 @@ impl Report {
             return Some(format!("no run of {} has a verdict", subject.name));
         }
         let (finished, conclusive) = (clean.finished(), clean.finished() - clean.unknown);
-        let suffices = |part: u64, all: u64, allowed: u8| {
-            part * 100 > all * TESTED_PERCENT_MIN || part * 100 >= all * u64::from(allowed)
-        };
-        let is_enough = suffices(finished, clean.units, thresholds.finished_percent_min)
-            && suffices(
-                conclusive,
-                finished,
-                100_u8.saturating_sub(thresholds.unknown_percent_max),
-            );
+        let finished_min = u64::from(thresholds.finished_percent_min);
+        let has_run =
+            finished * 100 > clean.units * TESTED_PERCENT_MIN || finished * 100 >= clean.units * finished_min;
+        let unknown_max = (100 - TESTED_PERCENT_MIN).max(thresholds.unknown_percent_max.into());
+        let is_enough = has_run && clean.unknown * 100 <= finished * unknown_max;
         (!is_enough || night.plan.units.is_empty()).then(|| {
             format!(
                 "only {conclusive} of {} have a result",
