@@ -75,10 +75,26 @@ fn identity(node: &EndedNode) -> String {
         .iter()
         .find_map(|verb| node.how.find(verb));
     let how = &node.how[verb.unwrap_or(node.node.len()).min(node.how.len())..];
-    let Some(message) = fatal_message(&node.last_lines) else {
+    let Some(message) = fatal_message(&node.last_lines).or_else(|| final_error(&node.last_lines)) else {
         return how.to_owned();
     };
     format!("{how}: {}", normalized(&message))
+}
+
+/// The last line, if it is a Python exception or has the level `fatal`. Unlike a panic, such a line is not proof of a crash
+/// unless the process ends with it.
+fn final_error(lines: &[String]) -> Option<String> {
+    let mut backward = lines.iter().rev().filter(|line| !line.trim().is_empty());
+    let last = backward.next()?;
+    let follows_traceback = backward
+        .take_while(|it| it.starts_with("  "))
+        .any(|it| it.starts_with("  File \""));
+    let first_word = last.split([' ', ':']).next().unwrap_or_default();
+    let is_exception = ["Error", "Exception"].iter().any(|it| first_word.ends_with(it)) || follows_traceback;
+    let is_glog = first_word
+        .strip_prefix('F')
+        .is_some_and(|date| date.parse::<u32>().is_ok());
+    (is_exception || is_glog || last.to_ascii_lowercase().contains("fatal")).then(|| last.clone())
 }
 
 /// A message without secrets, numbers and dates, so that it is the same in every run.
@@ -119,6 +135,19 @@ pub(crate) fn missed_writes(history: &History, read_modes: &str) -> Option<Misse
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_final_exception_or_fatal_line_identifies_a_crash() {
+        let error = |lines: &[&str]| final_error(&Vec::from_iter(lines.iter().map(|it| (*it).to_owned())));
+        for last in [
+            "KeyError: 'segment'",
+            "F0131 03:00:12 wal.go:7] bad crc",
+            r#"{"level":"fatal","msg":"bad crc"}"#,
+        ] {
+            assert_eq!(error(&["started", last, ""]).as_deref(), Some(last));
+        }
+        assert_eq!(error(&["KeyError: 'segment'", "INFO elected"]), None);
+    }
 
     fn crash(node: &str, line: &str) -> EndedNode {
         EndedNode {
