@@ -151,12 +151,10 @@ impl<'a> Conclusion<'a> {
         let (outcome, results) = (&self.recorded.after.suite, &mut self.results);
         results.assertions = suite::assertions(outcome, &results.faults);
         let claims = suite::claims(&self.test.system, &results.assertions);
-        let violations = results
-            .assertions
-            .iter()
-            .filter_map(|it| Some((it, it.violation.as_ref()?)));
-        for (mut finding, (assertion, violation)) in findings::of_claims(&claims).into_iter().zip(violations)
-        {
+        let failed = [results.assertions.as_slice(), &outcome.other_lines].concat();
+        let violations = failed.iter().filter_map(|it| Some((it, it.violation.as_ref()?)));
+        let found = findings::of_claims(&suite::claims(&self.test.system, &failed));
+        for (mut finding, (assertion, violation)) in found.into_iter().zip(violations) {
             finding.time_ns = Some(violation.at_ns);
             // One pattern can match the lines of several bugs.
             finding.message =

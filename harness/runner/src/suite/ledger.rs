@@ -1,9 +1,11 @@
 //! What a suite has observed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 use splitbrain_reports::assertions::{Assertion, Status, Violation};
+
+use crate::verdict::findings::normalized;
 
 pub(super) const COMMAND: &str = "command";
 pub(crate) const FORBIDDEN_LOG: &str = "forbidden-log";
@@ -13,6 +15,7 @@ const REACHABLE: &str = "reachable";
 /// The limits on what programs can make a run keep.
 const ASSERTIONS_MAX: usize = 20_000;
 const DOUBTS_MAX: usize = 5;
+const LINES_MAX: usize = 10;
 const NAME_CHARS_MAX: usize = 500;
 pub(super) const DETAILS_CHARS_MAX: usize = 4_000;
 
@@ -20,6 +23,8 @@ pub(super) const DETAILS_CHARS_MAX: usize = 4_000;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Outcome {
     pub(crate) assertions: Vec<Assertion>,
+    /// A copy of a forbidden pattern for each further line that differs from the earlier ones in more than numbers.
+    pub(crate) other_lines: Vec<Assertion>,
     /// When each `sometimes` or `reachable` assertion first held, and its title.
     pub(crate) satisfied: Vec<(u64, String)>,
     /// Why the suite may have missed a violation, a sentence each.
@@ -39,6 +44,8 @@ pub(crate) struct Outcome {
 pub(super) struct Ledger {
     /// The index of each assertion, by its kind and its ID.
     indexes: BTreeMap<String, usize>,
+    /// The distinct lines that each forbidden pattern has matched.
+    lines: BTreeMap<String, BTreeSet<String>>,
     pub(super) outcome: Outcome,
     pub(super) has_setup_signal: bool,
     pub(super) has_violation: bool,
@@ -95,6 +102,18 @@ impl Ledger {
         (assertion.status, assertion.failures) = (Status::Failed, assertion.failures + 1);
         assertion.violation.get_or_insert_with(violation);
         self.has_violation = true;
+    }
+
+    /// Records a line that matches a forbidden pattern. Different lines may be different bugs.
+    pub(super) fn forbid(&mut self, pattern: &str, line: &str, violation: &dyn Fn() -> Violation) {
+        self.fail(FORBIDDEN_LOG, pattern, violation);
+        let lines = self.lines.entry(pattern.to_owned()).or_default();
+        let is_new = self.excuse.is_none() && lines.len() < LINES_MAX && lines.insert(normalized(line));
+        if is_new && lines.len() > 1 {
+            let mut other = self.entry(FORBIDDEN_LOG, pattern).clone();
+            other.violation = Some(violation());
+            self.outcome.other_lines.push(other);
+        }
     }
 
     /// Takes a line of SDK output into account. `violation` describes the circumstances, given the details.
@@ -262,5 +281,28 @@ mod tests {
                 "{line}"
             );
         }
+    }
+
+    #[test]
+    fn each_distinct_line_of_a_forbidden_pattern_is_kept() {
+        let mut ledger = Ledger::default();
+        for line in [
+            "ERROR index 1",
+            "ERROR index 2",
+            "ERROR checksum",
+            "ERROR checksum",
+        ] {
+            ledger.forbid("ERROR", line, &|| Violation {
+                details: line.to_owned(),
+                ..Violation::default()
+            });
+        }
+        let all = ledger
+            .outcome
+            .assertions
+            .iter()
+            .chain(&ledger.outcome.other_lines);
+        let lines = Vec::from_iter(all.map(|it| it.violation.as_ref().unwrap().details.as_str()));
+        assert_eq!(lines, ["ERROR index 1", "ERROR checksum"]);
     }
 }

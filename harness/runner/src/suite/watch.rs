@@ -9,7 +9,7 @@ use splitbrain_nemesis::process::last_lines;
 use splitbrain_reports::assertions::Violation;
 
 use super::Context;
-use super::ledger::{DETAILS_CHARS_MAX, FORBIDDEN_LOG, Ledger};
+use super::ledger::{DETAILS_CHARS_MAX, Ledger};
 use super::tail::Tail;
 use crate::cluster::{exec, sdk};
 use crate::store::LOGS;
@@ -139,7 +139,7 @@ impl<'a> Watcher<'a> {
                     {
                         let violation =
                             || context.violation(*node, format!("{line:.DETAILS_CHARS_MAX$}"), &node_logs);
-                        ledger.fail(FORBIDDEN_LOG, pattern.as_str(), &violation);
+                        ledger.forbid(pattern.as_str(), line, &violation);
                     }
                 });
             }
