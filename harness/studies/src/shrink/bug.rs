@@ -12,6 +12,7 @@
 
 use std::fmt;
 
+use splitbrain_reports::assertions::SATISFIED;
 use splitbrain_reports::assessment::{Finding, FindingKind};
 use splitbrain_reports::results::{Claim, RunResults, RunVerdict};
 
@@ -53,8 +54,11 @@ impl Bug {
         if is_planted {
             return vec![Self::Planted];
         }
-        if promises.len() > 1 && promises.len() == results.claims.len() {
-            return vec![Self::Shown(promises.into_iter().map(Target::of).collect())];
+        // A failed assertion may be another bug, which must not replace the violation of all read modes.
+        let is_of_history = |claim: &&Claim| claim.claim != SATISFIED;
+        let modes: Vec<&Claim> = promises.iter().copied().filter(is_of_history).collect();
+        if modes.len() > 1 && modes.len() == results.claims.iter().filter(is_of_history).count() {
+            return vec![Self::Shown(modes.into_iter().map(Target::of).collect())];
         }
         let of_updates = promises.iter().any(|claim| is_of_updates(claim, results));
         let widest = of_updates.then_some(Self::Updates);
@@ -114,6 +118,13 @@ impl fmt::Display for Bug {
 
 #[cfg(test)]
 mod tests {
+    #[test]
+    fn a_failed_assertion_does_not_stand_for_a_violation() {
+        let findings = crate::samples::findings();
+        let assertion = crate::samples::run(&findings[1..2]);
+        assert!(!Bug::all(&crate::samples::run(&findings[..2]), false)[0].is_in(&assertion));
+    }
+
     use splitbrain_reports::results::ClaimVerdict;
 
     use splitbrain_reports::results::{EndedNode, RunVerdict};
