@@ -24,11 +24,12 @@ pub(super) struct Finding {
 }
 
 impl Finding {
-    /// Whether its run showed this bug.
+    /// Whether its run showed this bug. One that needs no fault occurs under all faults too.
     pub(super) fn covers(&self, other: &Occurrence) -> bool {
-        self.bugs
-            .iter()
-            .any(|bug| other.is_of(&bug.symptom, &bug.suspects))
+        self.bugs.iter().any(|bug| {
+            other.is_of(&bug.symptom, &bug.suspects)
+                || bug.suspects.is_empty() && bug.symptom == other.symptom
+        })
     }
 }
 

@@ -176,6 +176,9 @@ impl Entry {
             true => format!("First seen on {}. {}", self.first_seen, self.status),
             false => format!("First bad build: {}. {}", self.first_bad_build, self.status),
         };
+        if self.is_open() && !self.shrunk && !self.faults.is_empty() {
+            text += " It has not been shrunk, so its faults are only suspects.";
+        }
         text.extend(
             self.acknowledged
                 .iter()

@@ -152,12 +152,18 @@ impl Bug {
         self.state <= State::Open
     }
 
+    /// Whether its failure rate is not measured, or its faults are only suspects.
+    pub(super) fn needs_investigation(&self) -> bool {
+        !self.is_investigated || !self.is_shrunk && !self.faults.is_empty()
+    }
+
     /// Whether an occurrence on this build is this bug.
     pub(super) fn explains(&self, found: &Occurrence, build: &Build) -> bool {
         let is_alias = |(suspects, of): &(Faults, Build)| *suspects == found.suspects && of == build;
-        // Until it is shrunk, it may need any of its suspects. No other bug can have been added to the same build.
-        let shares_suspect =
-            !self.is_shrunk && *build == self.first_bad_build && !self.faults.is_disjoint(&found.suspects);
+        // No other bug can have been added to its first build. There, it may need any of its suspects until it is shrunk,
+        // and it occurs under all faults if it needs none.
+        let may_need = self.faults.is_empty() || !self.is_shrunk && !self.faults.is_disjoint(&found.suspects);
+        let shares_suspect = may_need && *build == self.first_bad_build;
         found.is_of(&self.symptom, &self.faults)
             || shares_suspect && self.symptom.matches(&found.symptom)
             || self.symptom.matches(&found.symptom)

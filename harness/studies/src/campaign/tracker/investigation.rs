@@ -23,6 +23,8 @@ const SHRINK_RUNS: u32 = 12;
 const SHRINK_RUNS_MIN: u32 = 5;
 /// What a run takes beyond its load, roughly.
 const OVERHEAD: Duration = Duration::from_secs(3);
+/// How often a test is tried without its faults.
+const CONTROL_RUNS: u32 = 2;
 /// A run is repeated until it has failed this often,
 const MEASURED_FAILURES: u32 = 4;
 /// or has been repeated this often.
@@ -48,7 +50,7 @@ impl Tonight<'_> {
             let pending = ledger
                 .bugs
                 .iter()
-                .filter(|bug| !bug.is_investigated && !tried.contains(&bug.id));
+                .filter(|bug| bug.needs_investigation() && !tried.contains(&bug.id));
             let pending: Vec<_> = pending
                 .filter_map(|bug| Some((bug, bug.tonight.candidate.as_ref()?)))
                 .collect();
@@ -73,13 +75,18 @@ impl Tonight<'_> {
 
     fn examine(&mut self, executor: &mut Batches, mut case: Case<'_>, time: Duration) -> Result<()> {
         let (begun, run_time) = (executor.elapsed(), case.original.duration() + OVERHEAD);
-        let budget = (run_time * SHRINK_RUNS).min(time);
+
+        let has_faults = !case.occurrence.preceding.is_empty();
         let mut shrunk = None;
-        if !case.occurrence.preceding.is_empty() && budget >= run_time * SHRINK_RUNS_MIN {
+        if has_faults && !case.bug.is_investigated {
+            shrunk = self.try_without_faults(executor, &case, begun + time)?;
+        }
+        let budget = (run_time * SHRINK_RUNS).min((begun + time).saturating_sub(executor.elapsed()));
+        if has_faults && shrunk.is_none() && budget >= run_time * SHRINK_RUNS_MIN {
             output::note(&format!("shrinking bug {}: {}", case.bug.id, case.bug.symptom));
             shrunk = self.shrink(executor, &mut case, budget)?;
         }
-        if shrunk.is_none() {
+        if shrunk.is_none() && !case.bug.is_investigated {
             self.measure(executor, &mut case, begun + time)?;
         }
         // Without a measurement, the next run that shows the bug is investigated instead.
@@ -95,6 +102,52 @@ impl Tonight<'_> {
             reproducers: smallest.into_iter().chain([case.original]).collect(),
         })
         .store(self.directory)
+    }
+
+    /// Runs the test without its faults. One failure proves that the bug needs none, and has the result of [`Self::shrink`].
+    fn try_without_faults(
+        &mut self,
+        executor: &mut Batches,
+        case: &Case<'_>,
+        deadline: Duration,
+    ) -> Result<Option<(Faults, PathBuf, Reproducer)>> {
+        let (symptom, mut control) = (&case.occurrence.symptom, case.original.without_faults());
+        let mut failed = None;
+        for attempt in 0..MEASURED_RUNS_MAX {
+            let is_done = if failed.is_some() {
+                control.rate.failed >= MEASURED_FAILURES
+            } else {
+                attempt >= CONTROL_RUNS
+            };
+            // Time for one run with the faults remains.
+            if is_done
+                || executor.elapsed() + 2 * control.duration() > deadline
+                || executor.interrupted().is_some()
+            {
+                break;
+            }
+            let command = self.command(&control, &control.target, &case.bug.id)?;
+            let Some(run) = self.execute(executor, command, &control.target)?.stored() else {
+                break;
+            };
+            let is_expected = |it: &Occurrence| it.symptom.matches(symptom);
+            self.add_extra_run(
+                (&case.bug.system, &control.target),
+                &run.results,
+                &run.directory,
+                is_expected,
+            )?;
+            let outcome = symptom.replayed(&run.results);
+            // The first failure selects this test, so it does not count.
+            control.rate.runs +=
+                u32::from(outcome == Replay::Clean || outcome == Replay::Failed && failed.is_some());
+            control.rate.failed += u32::from(outcome == Replay::Failed && failed.is_some());
+            failed = failed.or_else(|| {
+                self.relative(&run.directory)
+                    .filter(|_| outcome == Replay::Failed)
+            });
+        }
+        Ok(failed.map(|run| (Faults::new(), run, control)))
     }
 
     /// The faults that the bug needs, the shrunk run and its reproducer, if that run shows the same symptom.
@@ -178,7 +231,7 @@ impl Tonight<'_> {
             original.rate.failed += u32::from(outcome == Replay::Failed);
             let FailureRate { failed, runs } = original.rate;
             output::note(&format!(
-                "repeating bug {}: {failed} of {runs} failed",
+                "repeating bug {}: {failed} of {runs} conclusive runs failed",
                 case.bug.id
             ));
         }

@@ -177,6 +177,7 @@ impl Ledger {
         let bug = &mut self.bugs[at];
         bug.confirm(&build, context.name);
         bug.symptom.refine(&occurrence.symptom);
+        let needs_evidence = bug.needs_investigation();
         if let Some((faults, _)) = shrunk {
             (bug.faults, bug.is_shrunk) = (faults.clone(), true);
         }
@@ -193,7 +194,9 @@ impl Ledger {
             bug.aliases.retain(|(_, of)| *of == build);
             bug.aliases.push((occurrence.suspects.clone(), build));
         }
-        keep_evidence(bug, context.name, found, occurrence, investigation);
+        if needs_evidence {
+            keep_evidence(bug, context.name, found, occurrence, investigation);
+        }
     }
 
     fn add_replays(&mut self, context: &Context<'_>, events: &[Event]) {
@@ -241,7 +244,7 @@ fn configuration_of(unit: &Unit) -> String {
     Unit::id_of(settings.chain([unit.product().to_owned()]))
 }
 
-/// Keeps the reproducers and the example of the first investigation since a bug appeared or returned.
+/// Keeps the reproducers and the example of an investigation, or else a run for one.
 fn keep_evidence(
     bug: &mut Bug,
     night: &str,
@@ -254,7 +257,6 @@ fn keep_evidence(
         path: path.clone(),
     };
     match investigation {
-        _ if bug.is_investigated => {}
         Some(it) => {
             bug.add_reproducers(it.reproducers.clone());
             bug.example = Some(stored(it.shrunk.as_ref().map_or(&it.run, |(_, run)| run)));
@@ -266,7 +268,9 @@ fn keep_evidence(
                 bug.reproducers.push(found.reproducer.clone());
             }
             if let Some(run) = &found.run {
-                bug.example = Some(stored(run));
+                if !bug.is_investigated {
+                    bug.example = Some(stored(run));
+                }
                 bug.tonight.candidate = Some((run.clone(), occurrence.clone(), found.reproducer.clone()));
             }
         }

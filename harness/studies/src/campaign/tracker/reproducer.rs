@@ -18,6 +18,8 @@ use crate::{rerun, schedule_file};
 /// The options that say where a run's files are, and not what it tests.
 const LOCATIONS: [&str; 3] = ["store", "name", "schedule"];
 
+const FAULT_OPTIONS: [&str; 4] = ["--nemesis=", "--fault-", "--timing=", "--writes-avoid-faults="];
+
 /// The options of `run` and the fault schedule of a test, with its record of failing.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -59,6 +61,22 @@ impl Reproducer {
             load_ms: test.time_limit.as_millis(),
             rate: FailureRate::default(),
         })
+    }
+
+    /// The same test without any fault.
+    pub(super) fn without_faults(&self) -> Self {
+        let is_of_faults = |word: &&String| FAULT_OPTIONS.iter().any(|it| word.starts_with(it));
+        Self {
+            arguments: self
+                .arguments
+                .iter()
+                .filter(|word| !is_of_faults(word))
+                .cloned()
+                .collect(),
+            schedule: None,
+            rate: FailureRate::default(),
+            ..self.clone()
+        }
     }
 
     /// Identifies the test, whatever its target and its rate.
