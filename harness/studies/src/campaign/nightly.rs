@@ -18,6 +18,7 @@ use super::folder::CampaignFolder;
 use super::nights::Nights;
 use super::plan::{Plan, check_night};
 use super::setup::{self, Setup};
+use super::tracker::Event;
 use crate::config::draw_seed;
 use crate::failure::{Failure, Result};
 use crate::output;
@@ -121,8 +122,11 @@ impl Nightly {
                     None => return Ok((latest.clone(), plan)),
                 }
             }
-            // If it were merged now, its failures would count as known although nobody has seen them.
-            if !is_merged(latest) {
+            if !is_merged(latest) && has_findings(latest)? {
+                // The next run reports its bugs as new, because nobody has seen them.
+                Event::Abandoned.store(latest)?;
+                self.merge(latest)?;
+            } else if !is_merged(latest) {
                 output::note(&format!(
                     "warning: the run {} was not finished, and is not in the database; see its results with `splitbrain campaign status {}`",
                     plan.header.night,
@@ -189,6 +193,12 @@ impl Nightly {
 #[must_use]
 pub fn is_merged(run: &CampaignFolder) -> bool {
     run.path().join(MERGED).exists()
+}
+
+fn has_findings(run: &CampaignFolder) -> Result<bool> {
+    Ok(Event::all(run)?
+        .iter()
+        .any(|event| matches!(event, Event::Found(_))))
 }
 
 fn is_recent(run: &CampaignFolder) -> bool {

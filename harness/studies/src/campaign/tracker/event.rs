@@ -21,6 +21,8 @@ pub(crate) enum Event {
     Builds(Builds),
     /// The night was planned with the known bugs, so it should have replayed them.
     Tracking,
+    /// The night was never finished, so nobody has seen its report.
+    Abandoned,
     Found(Found),
     Investigated(Investigated),
     Replayed(Replayed),

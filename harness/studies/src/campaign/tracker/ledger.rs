@@ -23,6 +23,8 @@ pub(crate) struct Ledger {
     passed: BTreeMap<String, Vec<Build>>,
     /// The configurations that have been tested.
     configurations: BTreeSet<String>,
+    /// The latest night, if it was abandoned.
+    abandoned: Option<String>,
 }
 
 /// The night that is being added.
@@ -43,8 +45,15 @@ impl Ledger {
             units: night.plan.units.iter().map(|it| (it.id.as_str(), it)).collect(),
         };
         for bug in &mut self.bugs {
-            (bug.state, bug.tonight) = (bug.state.max(State::Open), Activity::default());
+            bug.tonight = Activity::default();
+            match self.abandoned.as_ref() == Some(&bug.changed) {
+                true => context.name.clone_into(&mut bug.changed),
+                false => bug.state = bug.state.max(State::Open),
+            }
         }
+        self.abandoned = events
+            .contains(&Event::Abandoned)
+            .then(|| context.name.to_owned());
         self.reopen_on_bad_builds(&context, &Target::all(&night.plan));
         self.add_findings(&context, night, events);
         self.add_replays(&context, events);
@@ -221,7 +230,7 @@ impl Ledger {
         for bug in self
             .bugs
             .iter_mut()
-            .filter(|it| it.state == State::Open && !it.tonight.is_build_bad)
+            .filter(|it| it.is_open() && !it.tonight.is_build_bad)
         {
             if bug.has_enough_clean_replays() {
                 (bug.state, bug.fixed_on) = (State::Fixed, Some(context.name.to_owned()));

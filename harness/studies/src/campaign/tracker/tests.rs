@@ -394,6 +394,14 @@ fn on_its_first_build_a_bug_that_was_not_shrunk_may_need_any_of_its_suspects() {
 }
 
 #[test]
+fn the_bug_of_an_abandoned_night_is_new_on_the_next() {
+    let mut story = with_loss(4, 4);
+    story.nights[1].1.push(Event::Abandoned);
+    story.on("next").expect(&[State::New], Exit::Violation);
+    story.on("next").expect(&[State::Open], Exit::Pass);
+}
+
+#[test]
 fn junit_names_are_the_same_every_night() {
     let names = |seed| {
         let plan = Plan::make(&CampaignFile::parse(CAMPAIGN).unwrap(), "2026-01-01", Some(seed)).unwrap();
