@@ -101,19 +101,22 @@ fn nightly(args: &NightlyArgs) -> Result<Exit> {
         mark_unfinished(
             args,
             &directory,
-            format!("The latest campaign run failed: {failure}."),
+            &format!("The latest campaign run failed: {failure}."),
         );
     })
 }
 
 /// Makes the dashboard say why it shows an earlier run. If that fails too, the first problem is the one to report.
-fn mark_unfinished(args: &NightlyArgs, directory: &Nightly, why: String) {
+fn mark_unfinished(args: &NightlyArgs, directory: &Nightly, why: &str) {
     let mut dashboards = Dashboards::default();
     dashboards.known_issues = args.reporting.known_issues.read().unwrap_or_default();
-    dashboards.unfinished = Some(why);
-    if dashboards.write(&directory.database()).is_err() {
+    let database = directory.database();
+    if Nights::mark_unfinished(&database, why)
+        .and_then(|()| dashboards.write(&database))
+        .is_err()
+    {
         for name in ["campaign.html", "campaign.json"] {
-            let _ = std::fs::remove_file(directory.database().with_file_name(name));
+            let _ = std::fs::remove_file(database.with_file_name(name));
         }
     }
 }
@@ -135,7 +138,7 @@ fn execute_nightly(args: &NightlyArgs, file: &CampaignFile, directory: &Nightly)
         mark_unfinished(
             args,
             directory,
-            format!("The campaign run {label} has not finished."),
+            &format!("The campaign run {label} has not finished."),
         );
         if let Some(interrupted) = args.execution.run(&tonight, &plan, Partition::WHOLE)? {
             let report = Report::of_directory(&tonight, Partition::WHOLE, &dashboards.known_issues)?;

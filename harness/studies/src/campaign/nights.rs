@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 use rusqlite::{Connection, ErrorCode, OpenFlags, Transaction, TransactionBehavior, params};
 
 pub(super) use self::folders::relative;
-use super::folder::CampaignFolder;
+use super::folder::{CampaignFolder, write_durably};
 use super::night::Night;
 use super::plan::{Header, Plan, sha256};
 use super::record::Record;
@@ -210,7 +210,27 @@ impl Nights {
             let of_night = (header.campaign.as_str(), header.night.as_str());
             folders::note(&transaction, of_night, &self.path, folder).map_err(fail)?;
         }
-        transaction.commit().map_err(fail)
+        transaction.commit().map_err(fail)?;
+        let marker = unfinished_marker(&self.path);
+        match std::fs::remove_file(&marker) {
+            Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
+                Err(Failure::not_writable(&marker, &error))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Records why the latest nightly run is not in a database. The next merge removes that.
+    ///
+    /// # Errors
+    /// [`Failure::Host`] if it cannot be written.
+    pub fn mark_unfinished(path: &Path, why: &str) -> Result<()> {
+        write_durably(&unfinished_marker(path), why.as_bytes())
+    }
+
+    /// What [`Self::mark_unfinished`] has recorded.
+    pub(super) fn unfinished(&self) -> Option<String> {
+        std::fs::read_to_string(unfinished_marker(&self.path)).ok()
     }
 
     /// The names of all campaigns.
@@ -310,6 +330,10 @@ impl Nights {
         let records = plan.units.iter().map(|unit| of_units.remove(&unit.id)).collect();
         Ok(Night { plan, records })
     }
+}
+
+fn unfinished_marker(database: &Path) -> PathBuf {
+    database.with_extension("unfinished")
 }
 
 fn known_plan(transaction: &Transaction<'_>, header: &Header) -> rusqlite::Result<Option<String>> {

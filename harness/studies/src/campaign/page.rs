@@ -105,7 +105,7 @@ pub fn of_folder(folder: &CampaignFolder, partition: Partition) -> Result<PathBu
     );
     let told = Told {
         report: &report,
-        unfinished: None,
+
         nights: &[night],
         failures: &failures,
         places: &places,
@@ -133,8 +133,6 @@ pub fn of_nights(path: &Path) -> Result<Vec<PathBuf>> {
 pub struct Dashboards {
     /// The acknowledged bugs.
     pub known_issues: KnownIssues,
-    /// Why the latest nightly run is not in the database. The pages then do not present an earlier verdict as current.
-    pub unfinished: Option<String>,
 }
 
 impl Dashboards {
@@ -189,7 +187,7 @@ impl Dashboards {
             let told = Told {
                 failures: report.findings.sightings.as_deref().unwrap_or_default(),
                 report: &report,
-                unfinished: self.unfinished.as_deref(),
+
                 nights: &nights,
                 places: &places,
                 is_alone: false,
@@ -238,8 +236,7 @@ fn shapes(sighting: &Sighting) -> Vec<shown::Shape> {
 /// All that the page is made from.
 struct Told<'a> {
     report: &'a Report,
-    /// See [`Dashboards::unfinished`].
-    unfinished: Option<&'a str>,
+
     nights: &'a [Night],
     failures: &'a [Sighting],
     places: &'a Places,
@@ -292,13 +289,7 @@ impl Told<'_> {
 
     fn campaign(&self) -> shown::Campaign {
         let header = &self.report.findings.night.plan.header;
-        let (verdict, reason) = match self.unfinished {
-            Some(why) => (
-                RunVerdict::Unknown,
-                format!("{why} This page shows the earlier campaign run {}.", header.night),
-            ),
-            None => (self.report.verdict(), news::reason(self.report)),
-        };
+
         let hidden = self.nights.len().saturating_sub(shown::NIGHTS_MAX);
         let night = |(at, night): (usize, &Night)| match at < hidden {
             true => shown::Night {
@@ -309,16 +300,20 @@ impl Told<'_> {
             false => units::night(night, self.places),
         };
         let mut nights: Vec<shown::Night> = self.nights.iter().enumerate().map(night).collect();
-        if let Some(last) = nights.last_mut() {
-            last.verdict = self.report.verdict();
+        for (night, of_bugs) in nights.iter_mut().zip(&self.report.bug_verdicts) {
+            night.verdict = night.verdict.max(*of_bugs);
         }
         shown::Campaign {
             name: header.campaign.clone(),
             part: self.part.clone(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             plan: header.hash.chars().take(16).collect(),
-            verdict,
-            reason,
+            verdict: self.report.verdict(),
+            reason: self
+                .report
+                .unfinished
+                .clone()
+                .unwrap_or_else(|| news::reason(self.report)),
             doubts: [self.report.doubts(), self.report.notes.clone()].concat(),
             command: self.command.clone(),
             nights,

@@ -113,6 +113,7 @@ fn after_a_failed_night_no_file_shows_the_previous_pass() {
     workspace.write("campaign.toml", "name = 'store'\n[[matrix]");
     workspace.expect("campaign nightly campaign.toml --junit junit.xml", 2);
     assert!(!workspace.path("junit.xml").exists());
+    workspace.expect("campaign status nights/store/nights.sqlite --fail-on new", 3);
     assert_contains(
         &workspace.read("nights/store/campaign.json"),
         &["\"unknown\"", "campaign run failed"],

@@ -39,6 +39,11 @@ impl Report {
         });
         [
             self.findings.night.doubts(),
+            Vec::from_iter(
+                self.unfinished
+                    .iter()
+                    .map(|why| format!("these results are not current: {why}")),
+            ),
             self.unconfirmed.clone(),
             self.errors.clone(),
             undecided.collect(),
@@ -79,6 +84,7 @@ impl Report {
             .filter(|it| *it > RunVerdict::Unknown);
         let is_doubtful = night.unconfirmed() > 0
             || !self.unconfirmed.is_empty()
+            || self.unfinished.is_some()
             || self.too_little_tested().is_some()
             || fail_on == FailOn::Unknown && !night.doubts().is_empty();
         let errors = self.errors.iter().map(|_| RunVerdict::HarnessError);

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use serde::Serialize;
 use splitbrain_reports::build::Build;
+use splitbrain_reports::results::RunVerdict;
 
 pub(super) use self::entry::Entry;
 use super::builds::Builds;
@@ -18,7 +19,7 @@ use super::night::Night;
 use super::nights::Nights;
 use super::partition::Partition;
 use super::setup::Setup;
-use super::tracker::{Event, Ledger};
+use super::tracker::{Bug, Event, Ledger};
 use crate::failure::Result;
 
 /// Everything that is reported about a nightly run, in any format.
@@ -30,6 +31,10 @@ pub struct Report {
     pub(super) bugs: Vec<Entry>,
     /// Whether earlier nights are known. Otherwise nothing can be called new.
     pub(super) has_history: bool,
+    /// Why a later nightly run is missing. This one must then not look current.
+    pub(super) unfinished: Option<String>,
+    /// The verdict that the bugs alone give each night, the oldest first.
+    pub(super) bug_verdicts: Vec<RunVerdict>,
     /// The unconfirmed findings of runs that are not units.
     pub(super) unconfirmed: Vec<String>,
     /// The failures of the harness or the host in units that also have findings.
@@ -61,6 +66,8 @@ impl From<Findings> for Report {
             findings,
             builds: Builds::default(),
             bugs: Vec::new(),
+            unfinished: None,
+            bug_verdicts: Vec::new(),
             unconfirmed: Vec::new(),
             errors: Vec::new(),
             notes: Vec::new(),
@@ -133,15 +140,24 @@ impl Report {
         let mut findings = Findings::among(nights, selection.night, selection.baseline)?;
         let header = &findings.night.plan.header;
         let (mut ledger, mut events, mut directories) = (Ledger::default(), Vec::new(), Directories::new());
+        let mut bug_verdicts = Vec::new();
         for night in nights.iter().filter(|it| it.plan.header.night <= header.night) {
             let name = &night.plan.header.night;
             events = file.events(&header.campaign, name)?;
             ledger.add(night, &events);
+            let verdict = |bug: &Bug| match bug.tonight.is_build_bad {
+                true => bug.symptom.verdict(),
+                false if bug.is_open() && !bug.tonight.replays.is_empty() => RunVerdict::Unknown,
+                false => RunVerdict::Pass,
+            };
+            bug_verdicts.push(ledger.bugs.iter().map(verdict).max().unwrap_or(RunVerdict::Pass));
             let paths = file.folders(&header.campaign, name)?;
             directories.insert(name.clone(), paths.iter().map(|it| here.join(it)).collect());
         }
         findings.folders = directories.get(&header.night).cloned().unwrap_or_default();
         let mut report = Self::from(findings);
+        report.unfinished = file.unfinished().filter(|_| selection.night.is_none());
+        report.bug_verdicts = bug_verdicts;
         report.add_bugs((&ledger, &events), &directories, known, selection.baseline);
         Ok(report)
     }
