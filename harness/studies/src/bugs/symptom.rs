@@ -226,7 +226,7 @@ impl fmt::Display for Symptom {
                     FindingKind::Crash => write!(f, "a node {anomaly}"),
                     FindingKind::CorruptResponse => f.write_str("a response is corrupt"),
                     FindingKind::Assertion => write!(f, "{subject} fails"),
-                    _ => write!(f, "{subject} is not {rule} ({anomaly})"),
+                    _ => write!(f, "{} ({anomaly})", crate::output::breaks(subject, rule)),
                 }?;
                 message.iter().try_for_each(|message| write!(f, ": {message}"))
             }

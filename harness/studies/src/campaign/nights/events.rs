@@ -36,7 +36,7 @@ pub(super) fn merge(
     }
     Err(Failure::Input(format!(
         "{} has results of {campaign} on {night} for another build than its other shards; run all shards with the same \
-         programs and the same --build, or plan one of them with another --night",
+         programs and the same label, or plan one of them with another --night",
         directory.path().display()
     )))
 }

@@ -120,8 +120,10 @@ impl Entry {
             .as_ref()
             .filter(|it| self.state < State::Open && **it != Build::default());
         self.bisect = path.zip(good).map(|(run, good)| {
-            let [good, bad] = [(good, "GOOD"), (&self.first_bad_build, "BAD")]
-                .map(|(build, unknown)| quoted(revision(build).unwrap_or(unknown)));
+            let [good, bad] = match [good, &self.first_bad_build].map(revision) {
+                [Some(good), Some(bad)] if good != bad => [good, bad].map(quoted),
+                _ => ["GOOD", "BAD"].map(str::to_owned),
+            };
             let (program, run) = (rerun::program(), quoted(&run));
             format!(
                 "{program} bisect {run} --good {good} --bad {bad} --bug {} --build BUILD_COMMAND",

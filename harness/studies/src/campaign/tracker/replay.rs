@@ -81,7 +81,14 @@ impl Tonight<'_> {
                         outcome,
                         "the test no longer has the claim or the assertion that failed".to_owned(),
                     ),
-                    _ => (outcome, run.results.reason),
+                    _ => (
+                        outcome,
+                        run.results
+                            .assessment
+                            .gaps
+                            .first()
+                            .map_or(run.results.reason, |gap| gap.detail.clone()),
+                    ),
                 }
             }
             None => (
