@@ -114,10 +114,12 @@ impl<'a> Tonight<'a> {
         if occurrences.is_empty() {
             return Ok(());
         }
-        let reproducer = match unit.is_search {
+        let mut reproducer = match unit.is_search {
             true => Reproducer::of_run(run, &target)?,
             false => Reproducer::of_unit(unit),
         };
+        // A run without a time limit lasts as long as the system's failovers need.
+        reproducer.load_ms = reproducer.load_ms.max((results.load_seconds * 1e3) as u64);
         self.store(Found {
             system: unit.product().to_owned(),
             unit: Some(unit.id.clone()),
