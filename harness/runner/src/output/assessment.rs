@@ -18,13 +18,19 @@ pub fn findings(assessment: &Assessment, shown: &str, width: usize) -> String {
         report.map_or_else(String::new, |path| format!("  {path}\n"))
     };
     let mut text = String::new();
-    for finding in &assessment.findings {
+    for (at, finding) in assessment.findings.iter().enumerate() {
         if !shown.contains(&finding.summary) {
             let glyph = if finding.confirmed { '✗' } else { '?' };
             text += &paragraph(&format!("{glyph} {}", shortened(&finding.sentence())), 0, width);
         }
         text.extend(finding.evidence.iter().map(|line| paragraph(line, 2, width)));
-        text += &location(&finding.run);
+        if assessment
+            .findings
+            .get(at + 1)
+            .is_none_or(|next| next.run != finding.run)
+        {
+            text += &location(&finding.run);
+        }
     }
     for warning in &assessment.warnings {
         text += &paragraph(&format!("warning: {}", warning.detail), 0, width);

@@ -57,8 +57,7 @@ pub(super) fn text(comparison: &DetailedComparison, page: &Path, width: usize) -
         text += &paragraph(note, 2, width);
     }
     for (system, assessment) in &comparison.assessments {
-        let observed =
-            output::findings(assessment, &comparison.reason, width) + &output::limits(assessment, width);
+        let observed = output::findings(assessment, "", width) + &output::limits(assessment, width);
         if !observed.is_empty() {
             text += &format!("\n{system}\n{observed}");
         }
