@@ -11,7 +11,7 @@ use std::path::PathBuf;
 use clap::Args;
 use serde::{Deserialize, Serialize};
 use splitbrain_reports::assessment::Assessment;
-use splitbrain_reports::results::{RunResults, RunVerdict};
+use splitbrain_reports::results::{RunResults, RunVerdict, SystemError};
 
 use crate::config;
 use crate::executor::retention::results_in;
@@ -130,6 +130,10 @@ pub fn repro(options: &ReproOptions) -> Result<Exit> {
         same_error: 0,
     };
     let mut exit = Exit::Pass;
+    // A violation outranks a crash in the same run.
+    let error = was
+        .error_of_system()
+        .or((!was.ended.is_empty()).then_some(SystemError::Crash));
     for number in 1..=options.times {
         let Stored {
             results, directory, ..
@@ -139,10 +143,7 @@ pub fn repro(options: &ReproOptions) -> Result<Exit> {
         match results.verdict {
             RunVerdict::Violation => found.violations += 1,
             RunVerdict::Pass => {}
-            _ if was
-                .error_of_system()
-                .is_some_and(|error| results.error_of_system() == Some(error)) =>
-            {
+            _ if error.is_some() && results.error_of_system() == error => {
                 found.same_error += 1;
                 found.without_verdict += 1;
             }

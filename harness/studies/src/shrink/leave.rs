@@ -2,9 +2,12 @@
 
 use std::path::Path;
 
-use super::record::{End, Shrunk, Size};
+use splitbrain_reports::assessment::FindingKind;
+
+use super::record::{End, Other, Shrunk, Size};
 use super::rule;
 use super::stored::Stored;
+use super::target::Target;
 use super::tidy;
 use super::trial::Trials;
 use crate::executor::retention::{move_run, update_paths};
@@ -58,6 +61,17 @@ fn record(stored: &Stored, found: &Found, run: &RunFolder, test: &Test) -> Shrun
     let was = RunFolder::open(&stored.path);
     let was = was.as_ref().unwrap_or(run);
     let shown = trials.bug.shown_in(&trials.best.results);
+    // The smaller run may no longer have the crashes and failed assertions of the original.
+    let others = stored
+        .results
+        .assessment
+        .confirmed()
+        .filter(|it| it.kind != FindingKind::Violation && !trials.bug.explains(it));
+    let others = others.map(|it| Other {
+        target: Target::of_finding(it),
+        times: 1,
+        run: stored.path.clone(),
+    });
     Shrunk {
         splitbrain: env!("CARGO_PKG_VERSION").to_owned(),
         from: stored.path.clone(),
@@ -87,6 +101,6 @@ fn record(stored: &Stored, found: &Found, run: &RunFolder, test: &Test) -> Shrun
         runs: trials.bench.player.runs(),
         seconds: trials.bench.player.elapsed().as_secs_f64(),
         steps: trials.bench.steps.clone(),
-        others: trials.bench.others.clone(),
+        others: others.chain(trials.bench.others.clone()).collect(),
     }
 }
