@@ -8,9 +8,9 @@ use super::results::Campaign;
 pub struct Dashboard {
     /// The results of its nights.
     pub campaign: Campaign,
-    /// The builds of the latest night, a line each.
+    /// The builds of the latest nightly run, a line each.
     pub builds: Vec<String>,
-    /// The open bugs and those that the latest night found fixed, the most important first.
+    /// The open bugs and those that the latest nightly run found fixed, the most important first.
     pub bugs: Vec<Bug>,
     /// The bugs that were fixed earlier.
     pub fixed: Vec<Bug>,

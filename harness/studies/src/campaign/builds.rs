@@ -76,7 +76,7 @@ impl Target {
     }
 }
 
-/// The builds of a night.
+/// The builds of a nightly run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Builds {
     label: Option<String>,
@@ -117,7 +117,8 @@ impl Builds {
         builds
     }
 
-    /// The builds of a night, which are recorded now unless it has begun before. Without a `label`, the recorded one stays.
+    /// The builds of a nightly run, which are recorded now unless it has begun before. Without a `label`, the recorded
+    /// one stays.
     pub(super) fn record(directory: &CampaignFolder, plan: &Plan, label: Option<&str>) -> Result<Self> {
         let Some(recorded) = Self::recorded(directory)? else {
             let builds = Self::identify(plan, label);
@@ -129,7 +130,7 @@ impl Builds {
         }
     }
 
-    /// The builds with which a night has begun.
+    /// The builds with which a nightly run has begun.
     pub(super) fn recorded(directory: &CampaignFolder) -> Result<Option<Self>> {
         Ok(Event::builds(&Event::all(directory)?).next().cloned())
     }

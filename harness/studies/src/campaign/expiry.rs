@@ -1,4 +1,4 @@
-//! Removes the run directories of old nights.
+//! Removes the run directories of old nightly runs.
 
 use std::fs;
 use std::io;
@@ -9,8 +9,8 @@ use super::nights::Nights;
 use crate::failure::{Failure, Result};
 use crate::utc::Utc;
 
-/// Removes the runs of the nights that are more than `days` days old, except the example of each bug that is not fixed.
-/// Plans, results and reproducers stay in the database.
+/// Removes the runs of the nightly runs that are more than `days` days old, except the example of each bug that is not
+/// fixed. Plans, results and reproducers stay in the database.
 ///
 /// # Errors
 /// If the database cannot be read, or a directory cannot be removed.
@@ -30,7 +30,7 @@ pub fn expire(database: &Path, days: u32) -> Result<()> {
             .filter_map(|bug| bug.example.as_ref());
         for night in file.labels(&campaign)?.iter().filter(|night| **night < oldest) {
             for directory in file.folders(&campaign, night)?.iter().map(|it| here.join(it)) {
-                // The path is only a hint, and may now hold another night.
+                // The path is only a hint, and may now hold another nightly run.
                 if !file.is_directory_of(&campaign, night, &directory)? {
                     continue;
                 }

@@ -1,4 +1,4 @@
-//! What a night's directory holds beside its plan, so that a shard needs no access to the database.
+//! What a nightly run's directory holds beside its plan, so that a shard needs no access to the database.
 
 use std::fs;
 use std::io;
@@ -19,7 +19,7 @@ use crate::store::DASHBOARD_LINK;
 pub(super) struct Setup {
     /// Identifies the contents of the campaign file and its system files.
     pub(super) fingerprint: Option<String>,
-    /// The bugs before this night, if it was planned with a database.
+    /// The bugs before this nightly run, if it was planned with a database.
     pub(super) ledger: Option<Ledger>,
 }
 
@@ -49,8 +49,8 @@ fn path(directory: &CampaignFolder) -> PathBuf {
     directory.path().join("setup.json")
 }
 
-/// Creates the directory of a night. With a `database`, the night replays the bugs that this knows. Planning the same
-/// night again changes nothing.
+/// Creates the directory of a nightly run. With a `database`, the nightly run replays the bugs that this knows.
+/// Planning the same nightly run again changes nothing.
 ///
 /// # Errors
 /// As [`CampaignFolder::plan`], and if the database cannot be read.

@@ -1,4 +1,4 @@
-//! The events of each night, from which the state of the bugs is derived.
+//! The events of each nightly run, from which the state of the bugs is derived.
 
 use rusqlite::{Connection, Transaction, params};
 
@@ -56,7 +56,7 @@ fn read(connection: &Connection, name: &str, campaign: &str, night: &str) -> Res
 }
 
 impl Nights {
-    /// The events of a night, in the order of their hashes.
+    /// The events of a nightly run, in the order of their hashes.
     pub(in crate::campaign) fn events(&self, campaign: &str, night: &str) -> Result<Vec<Event>> {
         match self.pragma("user_version")? {
             ..3 => Ok(Vec::new()),
@@ -64,7 +64,7 @@ impl Nights {
         }
     }
 
-    /// The bugs after all nights whose labels sort before `end`.
+    /// The bugs after all nightly runs whose labels sort before `end`.
     pub(in crate::campaign) fn ledger_before(&self, campaign: &str, end: &str) -> Result<Ledger> {
         let mut ledger = Ledger::default();
         for night in self.labels(campaign)?.iter().filter(|night| night.as_str() < end) {

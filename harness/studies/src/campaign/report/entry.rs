@@ -48,17 +48,17 @@ pub(crate) struct Entry {
     pub(crate) reproduce: Option<String>,
     pub(crate) bisect: Option<String>,
     pub(in crate::campaign) acknowledged: Option<KnownIssue>,
-    /// The units of this night that showed it.
+    /// The units of this nightly run that showed it.
     pub(crate) units: Vec<String>,
     /// Whether it appeared, returned or spread after the baseline.
     #[serde(skip)]
     pub(crate) is_news: bool,
     #[serde(skip)]
     pub(crate) is_newly_fixed: bool,
-    /// Whether this night showed it, or tested a build that has it.
+    /// Whether this nightly run showed it, or tested a build that has it.
     #[serde(skip)]
     pub(crate) is_present: bool,
-    /// Whether it is open, and this night should have shown that it is present or fixed, but did neither.
+    /// Whether it is open, and this nightly run should have shown that it is present or fixed, but did neither.
     #[serde(skip)]
     pub(crate) is_undecided: bool,
     /// Whether a test that passed on the previous build shows it. That may be a second bug with the same symptom.

@@ -54,7 +54,7 @@ impl Report {
     /// The exit code.
     ///
     /// # Errors
-    /// [`Failure::Usage`] if the gate needs earlier nights, and none are known.
+    /// [`Failure::Usage`] if the gate needs earlier nightly runs, and none are known.
     pub fn exit(&self, fail_on: FailOn) -> Result<Exit> {
         if fail_on == FailOn::New && !self.has_history {
             return Err(Failure::Usage(
@@ -100,7 +100,7 @@ impl Report {
         self.bugs.iter().any(|bug| bug.units.contains(unit))
     }
 
-    /// Why the night tested too little for any gate, if it did.
+    /// Why the nightly run tested too little for any gate, if it did.
     pub(in crate::campaign) fn too_little_tested(&self) -> Option<String> {
         let night = &self.findings.night;
         let (thresholds, clean) = (night.plan.header.thresholds, night.clean());

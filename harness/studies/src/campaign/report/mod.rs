@@ -29,11 +29,11 @@ pub struct Report {
     pub(super) builds: Builds,
     /// The most important first.
     pub(super) bugs: Vec<Entry>,
-    /// Whether earlier nights are known. Otherwise nothing can be called new.
+    /// Whether earlier nightly runs are known. Otherwise nothing can be called new.
     pub(super) has_history: bool,
     /// Why a later nightly run is missing. This one must then not look current.
     pub(super) unfinished: Option<String>,
-    /// The verdict that the bugs alone give each night, the oldest first.
+    /// The verdict that the bugs alone give each nightly run, the oldest first.
     pub(super) bug_verdicts: Vec<RunVerdict>,
     /// The unconfirmed findings of runs that are not units.
     pub(super) unconfirmed: Vec<String>,
@@ -43,19 +43,19 @@ pub struct Report {
     pub(super) notes: Vec<String>,
 }
 
-/// Which night of a database to report on.
+/// Which nightly run of a database to report on.
 #[derive(Clone, Copy, Debug, Default)]
 #[non_exhaustive]
 pub struct Selection<'a> {
     /// The campaign, if there are several.
     pub campaign: Option<&'a str>,
-    /// The night, if it is not the latest.
+    /// The nightly run, if it is not the latest.
     pub night: Option<&'a str>,
-    /// The night after which a bug counts as new, if it is not the previous one.
+    /// The nightly run after which a bug counts as new, if it is not the previous one.
     pub baseline: Option<&'a str>,
 }
 
-/// For each night, the directories that hold its runs.
+/// For each nightly run, the directories that hold its runs.
 pub(super) type Directories = BTreeMap<String, Vec<PathBuf>>;
 
 impl From<Findings> for Report {
@@ -76,7 +76,7 @@ impl From<Findings> for Report {
 }
 
 impl Report {
-    /// The report of one shard of a night's directory.
+    /// The report of one shard of a nightly run's directory.
     ///
     /// # Errors
     /// If the directory cannot be read.
@@ -113,7 +113,7 @@ impl Report {
         Ok(report)
     }
 
-    /// The report of a night in a database.
+    /// The report of a nightly run in a database.
     ///
     /// # Errors
     /// If the database cannot be read, or lacks what is selected.
@@ -231,7 +231,7 @@ impl Report {
         self.unconfirmed = unconfirmed.collect();
     }
 
-    /// The bugs that the summaries list: all but those that were fixed before this night.
+    /// The bugs that the summaries list: all but those that were fixed before this nightly run.
     pub(super) fn current_bugs(&self) -> impl Iterator<Item = &Entry> {
         self.bugs.iter().filter(|it| it.is_open() || it.is_newly_fixed)
     }

@@ -32,7 +32,7 @@ pub(crate) enum State {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StoredRun {
     pub(crate) night: String,
-    /// Relative to the directory of that night.
+    /// Relative to the directory of that nightly run.
     pub(crate) path: PathBuf,
 }
 
@@ -56,9 +56,9 @@ pub(crate) struct Bug {
     pub(crate) faults: Faults,
     pub(crate) first_seen: String,
     pub(crate) last_seen: String,
-    /// The night on which it was last new or regressed, or spread to a test that had passed.
+    /// The nightly run on which it was last new or regressed, or spread to a test that had passed.
     pub(crate) changed: String,
-    /// The night on which it was last fixed.
+    /// The nightly run on which it was last fixed.
     pub(crate) fixed_on: Option<String>,
     /// The build with which it appeared or returned, and the one before.
     pub(crate) first_bad_build: Build,
@@ -67,7 +67,7 @@ pub(crate) struct Bug {
     pub(crate) runs: u64,
     pub(crate) example: Option<StoredRun>,
     pub(crate) reproducers: Vec<Reproducer>,
-    /// The night of its last replay.
+    /// The nightly run of its last replay.
     pub(super) last_replayed: String,
     /// Whether it was investigated since it appeared or returned.
     pub(super) is_investigated: bool,
@@ -79,7 +79,7 @@ pub(crate) struct Bug {
     pub(super) aliases: Vec<(Faults, Build)>,
     bad_builds: Vec<Build>,
     clean_replays: Vec<CleanReplay>,
-    /// For a bug of an earlier release, on how many consecutive nights its tests passed.
+    /// For a bug of an earlier release, on how many consecutive nightly runs its tests passed.
     pub(super) quiet_nights: u64,
     #[serde(skip)]
     pub(crate) tonight: Activity,
@@ -175,7 +175,7 @@ impl Bug {
         self.bad_builds.contains(build)
     }
 
-    /// Records that the build of this night has the bug.
+    /// Records that the build of this nightly run has the bug.
     pub(super) fn confirm(&mut self, build: &Build, night: &str) {
         let was_open = self.is_open();
         if !was_open {

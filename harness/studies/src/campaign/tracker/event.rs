@@ -17,11 +17,11 @@ use crate::failure::{Failure, Result};
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Event {
-    /// The builds that all runs of the night test.
+    /// The builds that all runs of the nightly run test.
     Builds(Builds),
-    /// The night was planned with the known bugs, so it should have replayed them.
+    /// The nightly run was planned with the known bugs, so it should have replayed them.
     Tracking,
-    /// The night was never finished, so nobody has seen its report.
+    /// The nightly run was never finished, so nobody has seen its report.
     Abandoned,
     Found(Found),
     Investigated(Investigated),
@@ -41,7 +41,7 @@ pub(crate) struct Found {
     pub(crate) system: String,
     /// The ID of its unit, unless it is a replay or part of an investigation.
     pub(crate) unit: Option<String>,
-    /// Its directory, relative to that of the night.
+    /// Its directory, relative to that of the nightly run.
     pub(crate) run: Option<PathBuf>,
     pub(crate) occurrences: Vec<Occurrence>,
     pub(crate) reproducer: Reproducer,
@@ -97,7 +97,7 @@ impl Event {
         write_durably(&directory.join(format!("{hash}.json")), text.as_bytes())
     }
 
-    /// The events of a night, in the order of their hashes.
+    /// The events of a nightly run, in the order of their hashes.
     pub(crate) fn all(night: &CampaignFolder) -> Result<Vec<Self>> {
         let fail = |path: &Path, problem: String| Failure::Input(format!("{}: {problem}", path.display()));
         let directory = directory(night);
@@ -117,7 +117,7 @@ impl Event {
         paths.iter().map(read).collect()
     }
 
-    /// The builds of a night. Earlier releases recorded none.
+    /// The builds of a nightly run. Earlier releases recorded none.
     pub(crate) fn builds(events: &[Self]) -> impl Iterator<Item = &Builds> {
         events.iter().filter_map(|event| match event {
             Self::Builds(builds) => Some(builds),

@@ -1,5 +1,5 @@
-//! Shrinks the first run of a new bug, to learn which faults it needs, and measures how often it fails. This must happen
-//! on the night of its discovery, because the next build may no longer have the bug.
+//! Shrinks the first run of a new bug, to learn which faults it needs, and measures how often it fails. This must
+//! happen on the nightly run of its discovery, because the next build may no longer have the bug.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -33,7 +33,7 @@ const MEASURED_RUNS_MAX: u32 = 12;
 /// One run of a bug that is being investigated.
 struct Case<'a> {
     bug: &'a Bug,
-    /// Relative to the directory of the night.
+    /// Relative to the directory of the nightly run.
     run: &'a Path,
     occurrence: &'a Occurrence,
     original: Reproducer,

@@ -1,4 +1,4 @@
-//! Derives the state of all bugs from the events of each night.
+//! Derives the state of all bugs from the events of each nightly run.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,20 +14,20 @@ use crate::campaign::builds::{Builds, Target};
 use crate::campaign::night::Night;
 use crate::campaign::plan::Unit;
 
-/// The bugs of a campaign after some night.
+/// The bugs of a campaign after some nightly run.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Ledger {
     /// In the order of their discovery.
     pub(crate) bugs: Vec<Bug>,
-    /// For each test, the builds on which it passed in the latest night that had a pass.
+    /// For each test, the builds on which it passed in the latest nightly run that had a pass.
     passed: BTreeMap<String, Vec<Build>>,
     /// The configurations that have been tested.
     configurations: BTreeSet<String>,
-    /// The latest night, if it was abandoned.
+    /// The latest nightly run, if it was abandoned.
     abandoned: Option<String>,
 }
 
-/// The night that is being added.
+/// The nightly run that is being added.
 struct Context<'a> {
     name: &'a str,
     builds: &'a Builds,
@@ -35,7 +35,7 @@ struct Context<'a> {
 }
 
 impl Ledger {
-    /// Adds the next night.
+    /// Adds the next nightly run.
     pub(crate) fn add(&mut self, night: &Night, events: &[Event]) {
         let unknown = Builds::default();
         let builds = Event::builds(events).next();
@@ -78,7 +78,7 @@ impl Ledger {
             .extend(tested.into_values().map(configuration_of));
     }
 
-    /// A build that has shown a bug has it, even if no run of this night meets it.
+    /// A build that has shown a bug has it, even if no run of this nightly run meets it.
     fn reopen_on_bad_builds(&mut self, context: &Context<'_>, targets: &[(&str, Target)]) {
         for bug in self.bugs.iter_mut().filter(|it| it.state != State::Quiet) {
             let of_system = targets.iter().filter(|(system, _)| *system == bug.system);

@@ -1,4 +1,4 @@
-//! The bugs of the nights that earlier releases stored, which have only signatures.
+//! The bugs of the nightly runs that earlier releases stored, which have only signatures.
 
 use splitbrain_reports::assertions::SATISFIED;
 use splitbrain_reports::assessment::{Finding, FindingKind};
@@ -58,8 +58,8 @@ fn symptom(signature: &Signature) -> Symptom {
     Symptom::of_finding(&finding)
 }
 
-/// Applies the released rule for quiet signatures to the bugs that cannot be replayed: all after a night of an earlier
-/// release, and those without a reproducer after any night.
+/// Applies the released rule for quiet signatures to the bugs that cannot be replayed: all after a nightly run of an
+/// earlier release, and those without a reproducer after any nightly run.
 pub(super) fn age(bugs: &mut [Bug], has_passed: impl Fn(&String) -> bool, is_earlier_release: bool) {
     let absent = bugs
         .iter_mut()

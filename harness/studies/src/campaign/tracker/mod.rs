@@ -1,7 +1,7 @@
-//! Tracks each bug of a campaign from the night on which it is found until it is fixed, and afterward.
+//! Tracks each bug of a campaign from the nightly run on which it is found until it is fixed, and afterward.
 //!
 //! A nightly run stores what it observes as [`Event`]s, which are only ever added. The state of the bugs is not stored:
-//! a [`Ledger`] derives it from the events of all nights, so shards can be merged in any order.
+//! a [`Ledger`] derives it from the events of all nightly runs, so shards can be merged in any order.
 
 mod bug;
 mod event;

@@ -1,4 +1,4 @@
-//! Replays the known bugs before the units of a night, to learn which are still there.
+//! Replays the known bugs before the units of a nightly run, to learn which are still there.
 
 use std::collections::VecDeque;
 
@@ -17,13 +17,13 @@ use crate::failure::Result;
 use crate::output;
 use crate::store::compaction::{self, Keep};
 
-/// The most replays of one bug in one night. Clean replays add up over nights.
+/// The most replays of one bug in one nightly run. Clean replays add up over nightly runs.
 const REPLAYS_MAX: usize = 30;
 /// The most replays that only refine the failure rate, or that test a fixed bug.
 const CHECKS_MAX: usize = 3;
 /// A fixed bug is replayed until a regression would be missed with at most this probability.
 const REGRESSION_RISK: f64 = 0.2;
-/// After this many inconclusive replays in a night, the next reproducer is used.
+/// After this many inconclusive replays in a nightly run, the next reproducer is used.
 const INCONCLUSIVE_MAX: usize = 2;
 
 impl Tonight<'_> {
@@ -33,7 +33,7 @@ impl Tonight<'_> {
         if bugs.is_empty() {
             return Ok(None);
         }
-        // What the budget did not reach on one night comes first on the next.
+        // What the budget did not reach on one nightly run comes first on the next.
         bugs.sort_by_key(|bug| &bug.last_replayed);
         let (open, fixed): (Vec<&Bug>, Vec<&Bug>) = bugs.into_iter().partition(|bug| bug.is_open());
         let queues: [VecDeque<String>; 2] =
@@ -132,7 +132,7 @@ impl Tonight<'_> {
     }
 }
 
-/// The reproducer to replay next, unless this night has enough replays of the bug.
+/// The reproducer to replay next, unless this nightly run has enough replays of the bug.
 pub(super) fn next_reproducer(bug: &Bug, was_open: bool) -> Option<&Reproducer> {
     let replays = &bug.tonight.replays;
     let count = |outcome| replays.iter().filter(|(_, it)| *it == outcome).count();

@@ -1,4 +1,4 @@
-//! Stories of several nights, with recorded events instead of processes.
+//! Stories of several nightly runs, with recorded events instead of processes.
 
 use splitbrain_reports::assessment::{Finding, FindingKind};
 use splitbrain_reports::results::RunVerdict;
@@ -22,7 +22,7 @@ use crate::samples;
 const CAMPAIGN: &str = "name = 'story'\n[[matrix]]\nsystems = ['raft']\nread-modes = ['log']\n\
                         nemeses = [['kill'], ['partition'], ['kill', 'partition']]\ntime-limit = '9s'";
 
-/// The nights so far. All units of the latest one pass, until they are made to fail.
+/// The nightly runs so far. All units of the latest one pass, until they are made to fail.
 #[derive(Default)]
 struct Story {
     nights: Vec<(Night, Vec<Event>)>,
@@ -37,7 +37,7 @@ fn crash(message: &str) -> Symptom {
 }
 
 impl Story {
-    /// Begins a night with this build. Without one, an earlier release runs it.
+    /// Begins a nightly run with this build. Without one, an earlier release runs it.
     fn night(&mut self, build: Option<&str>) -> &mut Self {
         let date = format!("2026-01-{:02}", self.nights.len() + 1);
         let plan = Plan::make(&CampaignFile::parse(CAMPAIGN).unwrap(), &date, None).unwrap();
@@ -93,7 +93,7 @@ impl Story {
         self
     }
 
-    /// Replays the first bug with this outcome for as long as a night would, and returns the number of replays.
+    /// Replays the first bug with this outcome for as long as a nightly run would, and returns the number of replays.
     fn replay(&mut self, outcome: Replay) -> u64 {
         let was_open = self.ledger_of(self.nights.len() - 1).bugs[0].is_open();
         for nonce in 0.. {

@@ -33,7 +33,7 @@ pub(crate) struct Tonight<'a> {
     pub(super) directory: &'a CampaignFolder,
     pub(super) plan: &'a Plan,
     pub(crate) builds: Builds,
-    /// The bugs before this night.
+    /// The bugs before this nightly run.
     pub(super) known: Ledger,
     /// How long the replays may take, and how long the investigations.
     pub(crate) share: Duration,
@@ -62,7 +62,7 @@ impl<'a> Tonight<'a> {
         })
     }
 
-    /// The bugs after what this night has observed so far.
+    /// The bugs after what this nightly run has observed so far.
     pub(super) fn ledger(&self) -> Result<Ledger> {
         let mut ledger = self.known.clone();
         ledger.add(&Night::of_folder(self.directory)?, &Event::all(self.directory)?);
@@ -169,7 +169,7 @@ impl<'a> Tonight<'a> {
         Event::Found(found).store(self.directory)
     }
 
-    /// A path below the night's directory, relative to that.
+    /// A path below the nightly run's directory, relative to that.
     pub(super) fn relative(&self, path: &Path) -> Option<PathBuf> {
         let night = self.directory.path().canonicalize().ok()?;
         Some(path.canonicalize().ok()?.strip_prefix(night).ok()?.to_owned())
