@@ -9,7 +9,7 @@ use super::nights::Nights;
 use crate::failure::{Failure, Result};
 use crate::utc::Utc;
 
-/// Removes the runs of the nightly runs that are more than `days` days old, except the example of each bug that is not
+/// Removes the evidence of the nightly runs that are more than `days` days old, except the example of each bug that is not
 /// fixed. Plans, results and reproducers stay in the database.
 ///
 /// # Errors
