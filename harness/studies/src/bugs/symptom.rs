@@ -112,6 +112,20 @@ impl Symptom {
         }
     }
 
+    /// Whether both are anomalies of one claim, of which a run reports only the first.
+    pub(crate) fn violates_same_claim(&self, other: &Self) -> bool {
+        let claim = |symptom: &Self| match symptom {
+            Self::Other {
+                kind: FindingKind::Violation,
+                subject,
+                rule,
+                ..
+            } => Some((subject.clone(), rule.clone())),
+            _ => None,
+        };
+        claim(self).is_some() && claim(self) == claim(other)
+    }
+
     fn without_message(&self) -> Self {
         let mut symptom = self.clone();
         if let Self::Other { message, .. } = &mut symptom {

@@ -26,10 +26,11 @@ pub(super) struct Finding {
 impl Finding {
     /// Whether its run showed this bug. One that needs no fault occurs under all faults too.
     pub(super) fn covers(&self, other: &Occurrence) -> bool {
-        self.bugs.iter().any(|bug| {
-            other.is_of(&bug.symptom, &bug.suspects)
-                || bug.suspects.is_empty() && bug.symptom == other.symptom
-        })
+        let same = |bug: &&Occurrence| {
+            bug.symptom.matches(&other.symptom) || bug.symptom.violates_same_claim(&other.symptom)
+        };
+        let mut same = self.bugs.iter().filter(same);
+        same.any(|bug| bug.suspects.is_empty() || other.is_of(&other.symptom, &bug.suspects))
     }
 }
 

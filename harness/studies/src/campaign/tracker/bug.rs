@@ -50,6 +50,8 @@ pub(crate) struct Bug {
     pub(crate) state: State,
     pub(crate) system: String,
     pub(crate) symptom: Symptom,
+    /// The other anomalies as which its first build has shown it.
+    pub(super) variants: Vec<Symptom>,
     /// The finding of its first run.
     pub(crate) summary: String,
     /// The faults that it needs.
@@ -121,6 +123,7 @@ impl Bug {
             state: State::New,
             system: system.to_owned(),
             symptom: found.symptom.clone(),
+            variants: Vec::new(),
             summary: found.summary.clone(),
             faults,
             first_seen: night.to_owned(),
@@ -164,11 +167,16 @@ impl Bug {
         // and it occurs under all faults if it needs none.
         let may_need = self.faults.is_empty() || !self.is_shrunk && !self.faults.is_disjoint(&found.suspects);
         let shares_suspect = may_need && *build == self.first_bad_build;
-        found.is_of(&self.symptom, &self.faults)
-            || shares_suspect && self.symptom.matches(&found.symptom)
-            || self.symptom.matches(&found.symptom)
-                && self.faults.is_subset(&found.preceding)
-                && self.aliases.iter().any(is_alias)
+        let has_alias = self.faults.is_subset(&found.preceding) && self.aliases.iter().any(is_alias);
+        let has_cause = found.is_of(&found.symptom, &self.faults) || shares_suspect || has_alias;
+        has_cause && self.has_symptom(&found.symptom, build)
+    }
+
+    /// Whether it can have this symptom. A new anomaly on a later build may be another bug.
+    pub(super) fn has_symptom(&self, symptom: &Symptom, build: &Build) -> bool {
+        self.symptom.matches(symptom)
+            || self.variants.contains(symptom)
+            || *build == self.first_bad_build && self.symptom.violates_same_claim(symptom)
     }
 
     pub(super) fn is_in(&self, build: &Build) -> bool {

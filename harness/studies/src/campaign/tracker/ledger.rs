@@ -149,7 +149,7 @@ impl Ledger {
             .and_then(|builds| builds.last());
         let has_faults = |bug: &Bug| shrunk.is_some_and(|(faults, _)| bug.faults == *faults);
         let is_same = |bug: &Bug| match shrunk {
-            _ if has_faults(bug) => bug.symptom.matches(&occurrence.symptom),
+            _ if has_faults(bug) => bug.has_symptom(&occurrence.symptom, &build),
             Some(_) if bug.is_shrunk => false,
             _ => bug.explains(occurrence, &build),
         };
@@ -185,7 +185,11 @@ impl Ledger {
         });
         let bug = &mut self.bugs[at];
         bug.confirm(&build, context.name);
-        bug.symptom.refine(&occurrence.symptom);
+        match bug.symptom.matches(&occurrence.symptom) {
+            true => bug.symptom.refine(&occurrence.symptom),
+            false if bug.variants.contains(&occurrence.symptom) => {}
+            false => bug.variants.push(occurrence.symptom.clone()),
+        }
         let needs_evidence = bug.needs_investigation();
         if let Some((faults, _)) = shrunk {
             (bug.faults, bug.is_shrunk) = (faults.clone(), true);

@@ -124,9 +124,8 @@ impl Tonight<'_> {
     pub(super) fn outcome(&self, bug: &Bug, target: &Target, results: &RunResults) -> Replay {
         let build = self.builds.of(target);
         match bug.symptom.replayed(results) {
-            Replay::Failed if !Occurrence::all(results).iter().any(|it| bug.explains(it, &build)) => {
-                Replay::Inconclusive
-            }
+            _ if Occurrence::all(results).iter().any(|it| bug.explains(it, &build)) => Replay::Failed,
+            Replay::Failed => Replay::Inconclusive,
             outcome => outcome,
         }
     }

@@ -402,6 +402,27 @@ fn the_bug_of_an_abandoned_night_is_new_on_the_next() {
 }
 
 #[test]
+fn the_anomalies_of_one_claim_are_one_bug_only_if_its_first_build_showed_them() {
+    let anomaly = |name: &str| {
+        let mut finding = Finding::new(FindingKind::Violation, "log", "serializable", "");
+        finding.anomaly = Some(name.to_owned());
+        Symptom::of_finding(&finding)
+    };
+    let mut story = Story::default();
+    story.on("a").fail(0, &anomaly("G2-item"), "kill");
+    for build in ["a", "b"] {
+        story
+            .on(build)
+            .fail(0, &anomaly("G-single"), "kill")
+            .expect(&[State::Open], Exit::Pass);
+    }
+    story
+        .on("b")
+        .fail(0, &anomaly("G0"), "kill")
+        .expect(&[State::Open, State::New], Exit::Violation);
+}
+
+#[test]
 fn junit_names_are_the_same_every_night() {
     let names = |seed| {
         let plan = Plan::make(&CampaignFile::parse(CAMPAIGN).unwrap(), "2026-01-01", Some(seed)).unwrap();
