@@ -158,7 +158,7 @@ impl<'a> Conclusion<'a> {
             finding.time_ns = Some(violation.at_ns);
             // One pattern can match the lines of several bugs.
             finding.message =
-                (assertion.kind == FORBIDDEN_LOG).then(|| findings::normalized(&violation.details));
+                (assertion.kind == FORBIDDEN_LOG).then(|| output::normalized(&violation.details));
             finding.node = self
                 .test
                 .all_nodes()

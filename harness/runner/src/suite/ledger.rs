@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 use splitbrain_reports::assertions::{Assertion, Status, Violation};
 
-use crate::verdict::findings::normalized;
+use crate::output::normalized;
 
 pub(super) const COMMAND: &str = "command";
 pub(crate) const FORBIDDEN_LOG: &str = "forbidden-log";

@@ -13,10 +13,6 @@ use crate::output;
 
 /// The name of the gap for a claim that the checker did not decide.
 pub(crate) const UNDECIDED: &str = "claim-decided";
-/// How much of a message identifies a finding.
-const MESSAGE_CHARS_MAX: usize = 160;
-/// The words in the timestamps of log lines.
-const DATE_WORDS: &str = "Mon Tue Wed Thu Fri Sat Sun Jan Feb Mar Apr May Jun Jul Aug Sep Oct Nov Dec AM PM";
 /// Fewer missed writes may all have been overwritten before anything could observe them again.
 const MISSED_WRITES_MIN: u64 = 15;
 /// The same for writes that a node missed although it did not lag behind.
@@ -78,7 +74,7 @@ fn identity(node: &EndedNode) -> String {
     let Some(message) = fatal_message(&node.last_lines).or_else(|| final_error(&node.last_lines)) else {
         return how.to_owned();
     };
-    format!("{how}: {}", normalized(&message))
+    format!("{how}: {}", output::normalized(&message))
 }
 
 /// The last line, if it is a Python exception or has the level `fatal`. Unlike a panic, such a line is not proof of a crash
@@ -95,21 +91,6 @@ fn final_error(lines: &[String]) -> Option<String> {
         .strip_prefix('F')
         .is_some_and(|date| date.parse::<u32>().is_ok());
     (is_exception || is_glog || last.to_ascii_lowercase().contains("fatal")).then(|| last.clone())
-}
-
-/// A message without secrets, numbers and dates, so that it is the same in every run.
-pub(crate) fn normalized(message: &str) -> String {
-    let mut normalized = String::new();
-    // A secret would no longer be recognized afterward.
-    for piece in splitbrain_drivers::secrets::redact(message).split_inclusive(|c: char| !c.is_alphanumeric())
-    {
-        let word = piece.trim_end_matches(|c: char| !c.is_alphanumeric());
-        let varies =
-            word.contains(|c: char| c.is_ascii_digit()) || DATE_WORDS.split(' ').any(|it| it == word);
-        normalized += if varies { "N" } else { word };
-        normalized += &piece[word.len()..];
-    }
-    format!("{normalized:.MESSAGE_CHARS_MAX$}")
 }
 
 /// What became of the writes that the reads of these read modes missed, if the history shows that.

@@ -118,7 +118,7 @@ impl Unserved {
                     Some(first.since_ns),
                 );
                 (finding.operation, finding.evidence) = (Some(first.operation.name.to_owned()), others);
-                finding.message = Some(super::findings::normalized(&first.last_failure.error));
+                finding.message = Some(crate::output::normalized(&first.last_failure.error));
                 if let Err(unknown) = &self.overload {
                     finding.mark_unconfirmed(unknown);
                 }
