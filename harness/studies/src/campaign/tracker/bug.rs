@@ -166,7 +166,7 @@ impl Bug {
         // No other bug can have been added to its first build. There, it may need any of its suspects until it is shrunk,
         // and it occurs under all faults if it needs none.
         let may_need = self.faults.is_empty() || !self.is_shrunk && !self.faults.is_disjoint(&found.suspects);
-        let shares_suspect = may_need && *build == self.first_bad_build;
+        let shares_suspect = may_need && self.appeared_in(build);
         let has_alias = self.faults.is_subset(&found.preceding) && self.aliases.iter().any(is_alias);
         let has_cause = found.is_of(&found.symptom, &self.faults) || shares_suspect || has_alias;
         has_cause && self.has_symptom(&found.symptom, build)
@@ -176,7 +176,12 @@ impl Bug {
     pub(super) fn has_symptom(&self, symptom: &Symptom, build: &Build) -> bool {
         self.symptom.matches(symptom)
             || self.variants.contains(symptom)
-            || *build == self.first_bad_build && self.symptom.violates_same_claim(symptom)
+            || self.appeared_in(build) && self.symptom.violates_same_claim(symptom)
+    }
+
+    /// Whether this is its first bad build. Builds that are not identified may differ.
+    fn appeared_in(&self, build: &Build) -> bool {
+        *build == self.first_bad_build && *build != Build::default()
     }
 
     pub(super) fn is_in(&self, build: &Build) -> bool {
