@@ -162,7 +162,8 @@ fn clients_are_below_the_nodes_that_they_ask() {
     let culprit = "timeline.data.groups.findIndex(({ first, lanes }) => timeline.ops.lane[timeline.data.culprits[0]] < first + lanes)";
     let unfolded = "timeline.layout.nodes.flatMap(({ isFolded }, at) => isFolded ? [] : [at])";
     assert_eq!(browser.eval(unfolded), json!([browser.eval(culprit)]));
-    browser.eval("location.hash = '#folded=0.4'");
+    // The page's pending update of the hash could otherwise overwrite this one before it is read.
+    browser.eval("clearTimeout(timeline.rest); location.hash = '#folded=0.4'");
     browser.wait(&format!("({heights}).join() === '1,2,3,2,1'"));
     assert!(browser.complaints.is_empty(), "{:?}", browser.complaints);
 }
