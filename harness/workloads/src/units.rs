@@ -189,7 +189,7 @@ impl fmt::Display for Timing {
 
 /// A number of client threads: absolute (`10`), or per node (`2n`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(try_from = "String", into = "String")]
+#[serde(try_from = "NumberOrText", into = "String")]
 pub enum Concurrency {
     /// A total number of threads.
     Threads(usize),
@@ -239,6 +239,25 @@ impl TryFrom<String> for Concurrency {
 
     fn try_from(text: String) -> Result<Self, String> {
         text.parse()
+    }
+}
+
+/// A concurrency in a file.
+#[derive(Deserialize)]
+#[serde(untagged, expecting = "a number such as 10, or \"2n\" for 2 per node")]
+enum NumberOrText {
+    Number(usize),
+    Text(String),
+}
+
+impl TryFrom<NumberOrText> for Concurrency {
+    type Error = String;
+
+    fn try_from(value: NumberOrText) -> Result<Self, String> {
+        match value {
+            NumberOrText::Number(threads) => Ok(Self::Threads(threads)),
+            NumberOrText::Text(text) => text.parse(),
+        }
     }
 }
 
