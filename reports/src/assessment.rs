@@ -56,6 +56,9 @@ pub struct Finding {
     /// The forbidden log line or the server's error, without the parts that differ between runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
+    /// The source line at which a node crashed, such as `log.rs:10`, if its output names one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub location: Option<String>,
     /// What became of the writes that its reads missed, if the history shows that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub missed_writes: Option<MissedWrites>,
@@ -137,6 +140,7 @@ pub struct Limit {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[must_use]
 #[non_exhaustive]
+#[expect(clippy::large_enum_variant, reason = "a run has only a few")]
 pub enum RuleOutcome {
     /// It was checked, and held.
     Held,
@@ -169,6 +173,7 @@ impl Finding {
             rule: rule.to_owned(),
             anomaly: None,
             message: None,
+            location: None,
             missed_writes: None,
             summary: summary.into(),
             node: None,
@@ -233,6 +238,7 @@ impl Finding {
         (self.kind, &self.subject, &self.rule, &self.anomaly)
             == (other.kind, &other.subject, &other.rule, &other.anomaly)
             && self.message == other.message
+            && (self.location.is_none() || other.location.is_none() || self.location == other.location)
             && self.confirmed >= other.confirmed
     }
 

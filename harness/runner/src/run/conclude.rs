@@ -175,7 +175,7 @@ impl<'a> Conclusion<'a> {
     fn add_system_errors(&mut self) {
         let (after, results) = (&self.recorded.after, &mut self.results);
         results.ended = crashed(self.recorded);
-        for mut finding in findings::of_crashes(&results.ended) {
+        for mut finding in crate::verdict::crashes::of_crashes(&results.ended) {
             finding.time_ns = finding
                 .node
                 .as_ref()

@@ -2,6 +2,7 @@
 
 pub mod acceleration;
 pub(crate) mod corruption;
+pub(crate) mod crashes;
 pub mod decision;
 pub(crate) mod early;
 pub(crate) mod elections;

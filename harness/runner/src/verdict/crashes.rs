@@ -1,0 +1,163 @@
+//! Turns crashes into findings, which are the same in every run of one bug.
+
+use splitbrain_nemesis::process::fatal_message;
+use splitbrain_reports::assessment::Finding;
+use splitbrain_reports::results::EndedNode;
+
+use crate::cluster::crashes;
+use crate::output;
+
+/// The extensions of source files. They distinguish `log.rs:10` from a host and a port.
+const SOURCE_EXTENSIONS: &str = "c cc cpp cxx h hpp rs go java kt scala erl ex js ts zig";
+
+/// A finding for each distinct crash.
+pub(crate) fn of_crashes(crashed: &[EndedNode]) -> Vec<Finding> {
+    let mut groups: Vec<(_, Vec<EndedNode>)> = Vec::new();
+    for node in crashed {
+        let identity = (identity(node), location(&node.last_lines));
+        match groups.iter_mut().find(|(known, _)| *known == identity) {
+            Some((_, nodes)) => nodes.push(node.clone()),
+            None => groups.push((identity, vec![node.clone()])),
+        }
+    }
+    let finding = |((identity, location), nodes): (_, Vec<EndedNode>)| {
+        let mut finding = Finding::crash(&nodes[0].node, Some(identity), crashes::in_short(&nodes));
+        finding.location = location;
+        finding
+    };
+    groups.into_iter().map(finding).collect()
+}
+
+/// How a node exited, and its panic or exception without the numbers, which differ between runs.
+fn identity(node: &EndedNode) -> String {
+    let verb = ["exited ", "was killed "]
+        .iter()
+        .find_map(|verb| node.how.find(verb));
+    let how = &node.how[verb.unwrap_or(node.node.len()).min(node.how.len())..];
+    let Some(message) = fatal_message(&node.last_lines).or_else(|| final_error(&node.last_lines)) else {
+        return how.to_owned();
+    };
+    format!("{how}: {}", output::normalized(&message))
+}
+
+/// The innermost frame of a stack trace, as `FILE:LINE`. It distinguishes crashes with a generic message.
+fn location(lines: &[String]) -> Option<String> {
+    let message = fatal_message(lines).or_else(|| final_error(lines))?;
+    let name = |path: &str| path.rsplit('/').next().unwrap_or(path).to_owned();
+    let start = lines
+        .iter()
+        .rposition(|line| !line.is_empty() && message.starts_with(line))?;
+    // Python prints the frames before the message, the innermost last.
+    let frames = lines[..start]
+        .iter()
+        .rev()
+        .take_while(|line| line.starts_with("  "));
+    let mut frames = frames.filter_map(|line| line.strip_prefix("  File \"")?.split_once("\", line "));
+    if let Some((path, rest)) = frames.next() {
+        return Some(format!("{}:{}", name(path), rest.split(',').next()?));
+    }
+    let words = lines[start..]
+        .iter()
+        .flat_map(|line| line.split([' ', '\t', '(', ')', '"', ']', ',']));
+    // Go's traces begin with the frames of its runtime.
+    words
+        .filter(|word| !word.contains("src/runtime/") && !word.starts_with("runtime/"))
+        .find_map(|word| {
+            let (path, rest) = word.split_once(':')?;
+            let (extension, line) = (
+                path.rsplit_once('.')?.1,
+                rest.split(':').next()?.parse::<u32>().ok()?,
+            );
+            let is_source = SOURCE_EXTENSIONS.split(' ').any(|it| it == extension);
+            is_source.then(|| format!("{}:{line}", name(path)))
+        })
+}
+
+/// The last line, if it is a Python exception or has the level `fatal`. Unlike a panic, such a line is not proof of a crash
+/// unless the process ends with it.
+fn final_error(lines: &[String]) -> Option<String> {
+    let mut backward = lines.iter().rev().filter(|line| !line.trim().is_empty());
+    let last = backward.next()?;
+    let follows_traceback = backward
+        .take_while(|it| it.starts_with("  "))
+        .any(|it| it.starts_with("  File \""));
+    let first_word = last.split([' ', ':']).next().unwrap_or_default();
+    let is_exception = ["Error", "Exception"].iter().any(|it| first_word.ends_with(it)) || follows_traceback;
+    let is_glog = first_word
+        .strip_prefix('F')
+        .is_some_and(|date| date.parse::<u32>().is_ok());
+    (is_exception || is_glog || last.to_ascii_lowercase().contains("fatal")).then(|| last.clone())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_final_exception_or_fatal_line_identifies_a_crash() {
+        let error = |lines: &[&str]| final_error(&Vec::from_iter(lines.iter().map(|it| (*it).to_owned())));
+        for last in [
+            "KeyError: 'segment'",
+            "F0131 03:00:12 wal.go:7] bad crc",
+            r#"{"level":"fatal","msg":"bad crc"}"#,
+        ] {
+            assert_eq!(error(&["started", last, ""]).as_deref(), Some(last));
+        }
+        assert_eq!(error(&["KeyError: 'segment'", "INFO elected"]), None);
+    }
+
+    #[test]
+    fn the_location_is_the_innermost_frame_of_the_program() {
+        for (output, expected) in [
+            (
+                "a.rs:1 started\nthread 'main' panicked at src/log.rs:10:5:\nempty",
+                Some("log.rs:10"),
+            ),
+            (
+                "panic: nil\n\npanic()\n\t/go/src/runtime/panic.go:9 +0x1\nmain.f()\n\t/x/wal.go:77 +0x2",
+                Some("wal.go:77"),
+            ),
+            (
+                "Exception in thread \"a\" E\n\tat p.Log.add(Log.java:3)",
+                Some("Log.java:3"),
+            ),
+            (
+                "  File \"/a/x.py\", line 1, in f\n  File \"/a/y.py\", line 2, in g\n    d[0]\nKeyError: 0",
+                Some("y.py:2"),
+            ),
+            ("panic: cannot reach db.example.com:5432", None),
+            ("wal.go:7 compacted", None),
+        ] {
+            let lines = Vec::from_iter(output.lines().map(str::to_owned));
+            assert_eq!(location(&lines).as_deref(), expected, "{output}");
+        }
+    }
+
+    fn crash(node: &str, line: &str) -> EndedNode {
+        EndedNode {
+            node: node.to_owned(),
+            how: format!("{node} exited with status 2"),
+            last_lines: vec![line.to_owned()],
+        }
+    }
+
+    #[test]
+    fn crashes_differ_by_their_messages_but_not_by_their_numbers() {
+        let findings = of_crashes(&[
+            crash("n1", "panic: index 17 is past 0x1f"),
+            crash("n2", "panic: empty batch"),
+            crash("n3", "panic: index 4 is past 0x2"),
+            crash("n4", "compacted the log"),
+        ]);
+        let anomalies: Vec<_> = findings.iter().map(|it| it.anomaly.as_deref().unwrap()).collect();
+        assert_eq!(
+            anomalies,
+            [
+                "exited with status 2: panic: index N is past N",
+                "exited with status 2: panic: empty batch",
+                "exited with status 2"
+            ]
+        );
+        assert!(findings[0].summary.contains("n3"));
+    }
+}
